@@ -8,6 +8,7 @@
 )]
 
 pub mod artifact;
+pub mod books;
 pub mod clock;
 pub mod effort;
 pub mod fence;

@@ -1,0 +1,92 @@
+//! The records from the JSON of the ledger's service. Each reader gives `None` for what has another shape.
+
+use std::str::FromStr;
+
+use serde_json::Value;
+
+use super::record::{Audit, Claim, OutboxRow, Receipt, Reversal, RowState};
+
+impl Receipt {
+    /// From the answer to a claim, or a field `receipt` or `applied`.
+    #[must_use]
+    pub fn from_json(receipt: &Value) -> Option<Self> {
+        Some(Self {
+            id: field(receipt, "claim_id")?,
+            claim: Claim {
+                attempt_id: field(receipt, "attempt_id")?,
+                resource: field(receipt, "resource")?,
+                token: field(receipt, "fence_token")?,
+                player: field(receipt, "player_id")?,
+                event: field(receipt, "reward_event_id")?,
+                amount: field(receipt, "amount")?,
+            },
+            bytes: receipt.to_string().into_bytes(),
+        })
+    }
+}
+
+impl Reversal {
+    /// From the answer to a reversal, or a field `reversal`.
+    #[must_use]
+    pub fn from_json(reversal: &Value) -> Option<Self> {
+        Some(Self {
+            id: field(reversal, "reversal_id")?,
+            claim_id: field(reversal, "claim_id")?,
+        })
+    }
+}
+
+impl OutboxRow {
+    /// From a row of `GET /v1/outbox`.
+    #[must_use]
+    pub fn from_json(row: &Value) -> Option<Self> {
+        let (receipt, progress) = (row.get("receipt")?, row.get("delivery")?);
+        let amount: i64 = field(receipt, "amount")?;
+        Some(Self {
+            id: field(row, "delivery_id")?,
+            key: field(row, "idempotency_key")?,
+            player: field(receipt, "player_id")?,
+            amount: if row.get("reversal")?.is_null() {
+                amount
+            } else {
+                -amount
+            },
+            state: RowState::named(
+                progress.get("state")?.as_str()?,
+                progress.get("outcome")?.as_str()?,
+            )?,
+        })
+    }
+}
+
+impl RowState {
+    /// From the ledger's names for the state of a row and for the outcome of its tries.
+    #[must_use]
+    pub fn named(state: &str, outcome: &str) -> Option<Self> {
+        match (state, outcome) {
+            ("pending" | "leased", _) => Some(Self::Open),
+            ("delivered", _) => Some(Self::Delivered),
+            ("dead", "not-done") => Some(Self::DeadNotDone),
+            ("dead", "unknown") => Some(Self::DeadUnknown),
+            ("discarded", _) => Some(Self::Discarded),
+            _ => None,
+        }
+    }
+}
+
+impl Audit {
+    /// From the answer to `GET /v1/audit`.
+    #[must_use]
+    pub fn from_json(report: &Value) -> Option<Self> {
+        let violations = report.get("violations")?.as_array()?;
+        Some(Self {
+            granted: field(report, "granted")?,
+            violations: violations.iter().map(Value::to_string).collect(),
+        })
+    }
+}
+
+/// Numbers travel as strings.
+fn field<T: FromStr>(object: &Value, name: &str) -> Option<T> {
+    object.get(name)?.as_str()?.parse().ok()
+}
