@@ -6,10 +6,12 @@ use fence_client::{FenceClient, Lease};
 use lease_core::wire::Reply;
 use serde_json::Value;
 use tests::clock::wait_until;
+use tests::http::Request;
 use tests::{Client, Exit, Launch, http, run_command};
 use tokio::task::JoinSet;
 
 use crate::client::runtime;
+use crate::disks::Disks;
 use crate::trio::{NODES, Trio};
 
 const LEASES: usize = 1_000;
@@ -125,6 +127,35 @@ fn what_would_stop_the_cluster_is_refused_and_says_what_to_do() {
     assert_eq!(trio.client(leader).say("SET job me NX PX 60000"), "+OK");
     let nobody = run_command(["cluster", "status", "--admin", "http://127.0.0.1:1"]);
     nobody.expect_failure(&["no node answers at 127.0.0.1:1", "--admin"]);
+}
+
+/// Found by the nemesis, seed 2: the first answer was lost, and every later one was a refusal.
+#[test]
+fn a_removal_that_is_asked_for_again_finds_itself_done() {
+    let trio = Trio::form(NODES);
+    let leader = trio.leader();
+    let [gone, other] = crate::trio::others(leader);
+    for asked in [leader, leader, other] {
+        let removed = trio.ask(asked, &["remove", &gone.to_string(), "--json"]);
+        assert!(!voters(&done(&removed)).contains(&gone), "{removed:#?}");
+    }
+    trio.ask(other, &["transfer", &gone.to_string()])
+        .expect_failure(&["is no member"]);
+}
+
+#[test]
+fn a_change_that_is_not_committed_is_not_said_to_be_done() {
+    let disks = Disks::new();
+    let trio = disks.form();
+    let leader = trio.leader();
+    let followers = crate::trio::others(leader);
+    followers.into_iter().for_each(|id| disks.hang(id));
+    let add = Request::new("POST", "/v1/cluster/add").json(r#"{"node": 4, "address": "127.0.0.1:1"}"#);
+    let ask = || add.send(trio.node(leader).admin()).unwrap();
+    let answer = ask();
+    assert!(answer.body.contains("nobody knows"), "{answer:?}");
+    followers.into_iter().for_each(|id| disks.go_on(id));
+    wait_until("it is done", || (ask().status == 200).then_some(()));
 }
 
 #[test]

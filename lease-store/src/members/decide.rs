@@ -102,6 +102,16 @@ pub(super) fn decide(change: &MemberChange, seen: Seen<'_>) -> Result<Membership
     }
 }
 
+/// The members are as they were asked to be. But Raft shows a change from when it is appended, and one that is not committed
+/// can be lost with its leader.
+const fn done(status: &NodeStatus) -> Result<MembershipStep, Instead> {
+    if status.change_under_way {
+        Ok(MembershipStep::Finish)
+    } else {
+        Err(Instead::Done)
+    }
+}
+
 fn add(node: u64, address: &str, seen: Seen<'_>) -> Result<MembershipStep, Instead> {
     let members = &seen.status.members;
     let refuse = |objection| Err(Instead::Refuse(objection));
@@ -131,7 +141,7 @@ fn add(node: u64, address: &str, seen: Seen<'_>) -> Result<MembershipStep, Inste
                 node,
                 address: to_owned(),
             }),
-            at if at == address => Err(Instead::Done),
+            at if at == address => done(seen.status),
             at => refuse(Objection::OtherAddress {
                 node,
                 address: at.to_owned(),
@@ -167,7 +177,7 @@ fn add(node: u64, address: &str, seen: Seen<'_>) -> Result<MembershipStep, Inste
 
 fn remove(node: u64, status: &NodeStatus) -> Result<MembershipStep, Instead> {
     let Some(member) = status.members.iter().find(|member| member.node == node) else {
-        return Err(Instead::Done);
+        return done(status);
     };
     match member.standing {
         Standing::Learner => Ok(MembershipStep::Remove { node }),

@@ -98,13 +98,13 @@ impl<R: Rt> Store<R> {
     /// # Cancel safety
     /// It may be done, or not; to ask for it again does no harm.
     pub async fn change_members(&self, change: MemberChange) -> Result<(), MemberError> {
-        let node = change.node();
-        let members = self.status().members;
-        if !matches!(change, MemberChange::Add { .. }) && !members.iter().any(|member| member.node == node) {
-            let known: Vec<u64> = members.iter().map(|member| member.node).collect();
-            return Err(MemberError::Refused {
-                reason: format!("node {node} is no member of this cluster, which has the nodes {known:?}"),
-            });
+        // This node's view may be old. Where it cannot be brought up to date, nobody knows.
+        if self.stranger(&change).is_some() {
+            if self.proven_time().await.is_err() {
+                let leader = self.leader();
+                return Err(MemberError::NotInTime { leader });
+            }
+            self.stranger(&change).map_or(Ok(()), Err)?;
         }
         let deadline = R::now() + CHANGE_WITHIN;
         loop {
@@ -128,6 +128,25 @@ impl<R: Rt> Store<R> {
                 Attempt::Again => R::sleep(ASK_AGAIN_AFTER).await,
             }
         }
+    }
+
+    /// The refusal of a change about a node that is not known here, as a mistyped one. One that has served and left is known
+    /// to whoever asks for its removal again.
+    fn stranger(&self, change: &MemberChange) -> Option<MemberError> {
+        let node = change.node();
+        let status = self.status();
+        let known: Vec<u64> = status.members.iter().map(|member| member.node).collect();
+        // A removal that is not committed may be undone yet.
+        let is_known = status.change_under_way
+            || known.contains(&node)
+            || match change {
+                MemberChange::Add { .. } => true,
+                MemberChange::Remove { .. } => self.glance(|machine| machine.lives().contains_key(&node)),
+                MemberChange::Transfer { .. } => false,
+            };
+        (!is_known).then(|| MemberError::Refused {
+            reason: format!("node {node} is no member of this cluster, which has the nodes {known:?}"),
+        })
     }
 
     /// Waits until a node that was added has its vote, as far as this one knows, but no longer than this.
