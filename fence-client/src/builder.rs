@@ -18,7 +18,7 @@ use crate::socket::Encryption;
 use crate::socket::Roots;
 use crate::tcp::Tcp;
 #[cfg(any(test, feature = "test-util"))]
-use crate::testing::TestKit;
+use crate::testing::{Observed, Observer, TestKit};
 use crate::transport::Transport;
 use crate::unavailable::UnavailablePolicy;
 use crate::watch::Watch;
@@ -33,6 +33,8 @@ pub struct ClientBuilder {
     settings: Settings,
     #[cfg(any(test, feature = "test-util"))]
     kit: Option<TestKit>,
+    #[cfg(any(test, feature = "test-util"))]
+    observer: Option<Arc<dyn Observer>>,
 }
 
 impl ClientBuilder {
@@ -138,6 +140,13 @@ impl ClientBuilder {
         self
     }
 
+    /// Shows `observer` each request and its answer.
+    #[cfg(any(test, feature = "test-util"))]
+    pub fn observer(mut self, observer: impl Observer + 'static) -> Self {
+        self.observer = Some(Arc::new(observer));
+        self
+    }
+
     /// A client of the servers at `endpoints` (`host:port`, several with commas between them), once one of them
     /// answers.
     ///
@@ -229,6 +238,14 @@ impl ClientBuilder {
         #[cfg(any(test, feature = "test-util"))]
         let transport = match &self.kit {
             Some(kit) => kit.wrap(transport),
+            None => transport,
+        };
+        #[cfg(any(test, feature = "test-util"))]
+        let transport: Arc<dyn Transport> = match self.observer {
+            Some(observer) => Arc::new(Observed {
+                inner: transport,
+                observer,
+            }),
             None => transport,
         };
         let owner = match &settings.owner {

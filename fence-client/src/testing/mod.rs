@@ -21,6 +21,7 @@
 pub mod decisions;
 mod faults;
 mod manual_clock;
+mod observer;
 mod transport;
 
 use std::sync::Arc;
@@ -36,6 +37,8 @@ use transport::Faulty;
 
 pub use faults::Gate;
 pub use manual_clock::ManualClock;
+pub(crate) use observer::Observed;
+pub use observer::{Observer, OnAnswer};
 
 /// Puts faults between one client and its store. Cloning gives another handle on the same faults.
 #[derive(Debug, Clone)]

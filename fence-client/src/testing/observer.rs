@@ -1,0 +1,51 @@
+//! Shows each request of a client and its answer, the watchdog's and each retry too: what a history is made of.
+
+use std::fmt;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
+
+use lease_core::wire::{LeaseCommand, Reply};
+
+use crate::call_error::CallError;
+use crate::transport::{Call, Lane, Request, Transport};
+
+/// What is done with the answer to one request, before the client sees it. Dropped uncalled if none comes in time.
+pub type OnAnswer = Box<dyn Fn(&Reply) + Send + Sync>;
+
+/// Sees what a client asks about leases, and changes nothing. It is called on the client's tasks, which wait for it.
+pub trait Observer: fmt::Debug + Send + Sync {
+    /// The first byte of `command` is about to leave.
+    fn sending(&self, command: &LeaseCommand) -> OnAnswer;
+}
+
+/// Any transport, with an observer.
+#[derive(Debug)]
+pub(crate) struct Observed {
+    pub(crate) inner: Arc<dyn Transport>,
+    pub(crate) observer: Arc<dyn Observer>,
+}
+
+impl Transport for Observed {
+    fn call(&self, lane: Lane, request: Request) -> Call<'_> {
+        let on_answer = Arc::new(OnceLock::new());
+        let (observer, slot) = (Arc::clone(&self.observer), Arc::clone(&on_answer));
+        let observed = Request::prepared(request.verb, request.patience, move || {
+            let command = request.into_command()?;
+            slot.get_or_init(|| observer.sending(&command));
+            Some(command)
+        });
+        let call = self.inner.call(lane, observed);
+        Box::pin(async move {
+            let answered = call.await?;
+            if let Some(on_answer) = on_answer.get() {
+                on_answer(&answered.reply);
+            }
+            Ok(answered)
+        })
+    }
+
+    fn reach(&self) -> Pin<Box<dyn Future<Output = Result<(), CallError>> + Send + '_>> {
+        self.inner.reach()
+    }
+}
