@@ -14,7 +14,7 @@ type Shorten = unsafe extern "C" fn(c_int, i64) -> c_int;
 type SyncFileRange = unsafe extern "C" fn(c_int, i64, i64, c_uint) -> c_int;
 
 /// The address of the next definition of `name` after this library's: libc's.
-fn next(name: &CStr) -> *mut c_void {
+pub(crate) fn next(name: &CStr) -> *mut c_void {
     // SAFETY: the name ends with a zero byte, and RTLD_NEXT is a valid handle.
     let found = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) };
     // Without the real call nothing that this process writes can be trusted. Unwinding through C is not defined.
@@ -58,6 +58,9 @@ pub(crate) extern "C" fn fdatasync(descriptor: c_int) -> c_int {
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn write(descriptor: c_int, bytes: *const c_void, len: usize) -> isize {
     static REAL: OnceLock<Write> = OnceLock::new();
+    if let Some(error) = fault(Operation::Write, descriptor) {
+        return fail(error) as isize;
+    }
     // SAFETY: libc defines it so.
     let real = REAL.get_or_init(|| unsafe { std::mem::transmute::<*mut c_void, Write>(next(c"write")) });
     // SAFETY: as the caller called it.
@@ -75,6 +78,9 @@ fn real_write_at() -> WriteAt {
 /// `pwrite64(2)`, which is what Rust's library calls.
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn pwrite64(descriptor: c_int, bytes: *const c_void, len: usize, offset: i64) -> isize {
+    if let Some(error) = fault(Operation::Write, descriptor) {
+        return fail(error) as isize;
+    }
     // SAFETY: as the caller called it.
     unsynced::changing(descriptor, Some(offset), Some(len), || unsafe {
         real_write_at()(descriptor, bytes, len, offset)

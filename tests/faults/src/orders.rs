@@ -8,6 +8,8 @@ use std::sync::OnceLock;
 pub(crate) enum Operation {
     /// Whatever makes written data durable.
     Sync,
+    /// Whatever writes data.
+    Write,
 }
 
 /// Where the faults of this process come from.
@@ -33,10 +35,15 @@ const LOOK_EVERY_MICROS: libc::useconds_t = 2_000;
 /// The error that `operation` on this file descriptor shall fail with, if any. Comes back once it is not ordered to hang.
 pub(crate) fn fault(operation: Operation, descriptor: libc::c_int) -> Option<libc::c_int> {
     let source = source_of(descriptor)?;
+    let mut confirmed = None;
     loop {
         // Not there: no fault is in force.
         let orders = std::fs::read_to_string(&source.order).ok()?;
-        match ordered(&orders, operation)? {
+        let fault = ordered(&orders, operation)?;
+        if confirmed.replace(fault) != Some(fault) {
+            confirm(&format!("the disk meets {operation:?} with {fault:?}"));
+        }
+        match fault {
             Fault::Error(error) => return Some(error),
             // SAFETY: it takes a number.
             Fault::Hang => unsafe { libc::usleep(LOOK_EVERY_MICROS) },
@@ -50,10 +57,28 @@ pub(crate) fn takes_unsynced(descriptor: libc::c_int) -> bool {
     source().is_some_and(|source| source.unsynced) && source_of(descriptor).is_some()
 }
 
-/// Whether the power shall be cut now.
-pub(crate) fn cut_ordered() -> bool {
+/// Whether this very order is in force.
+pub(crate) fn stands(order: &str) -> bool {
+    in_force().lines().any(|line| line.trim() == order)
+}
+
+/// By how much the wall clock is ahead.
+pub(crate) fn clock_offset_seconds() -> i64 {
+    let offset = |line: &str| line.trim().strip_prefix("clock ")?.parse().ok();
+    in_force().lines().find_map(offset).unwrap_or(0)
+}
+
+/// Says that a fault has taken effect, if that is asked for.
+pub(crate) fn confirm(what: &str) {
+    if std::env::var_os("FAULTS_CONFIRM").is_some() {
+        let line = format!("faults: {what}\n");
+        crate::calls::write(libc::STDERR_FILENO, line.as_ptr().cast(), line.len());
+    }
+}
+
+fn in_force() -> String {
     let orders = source().and_then(|source| std::fs::read_to_string(&source.order).ok());
-    orders.is_some_and(|orders| orders.lines().any(|line| line.trim() == "power cut"))
+    orders.unwrap_or_default()
 }
 
 /// The source of faults, if this file descriptor is one of those that it is for.
@@ -89,6 +114,7 @@ fn ordered(orders: &str, operation: Operation) -> Option<Fault> {
 fn parse_operation(word: &str) -> Option<Operation> {
     match word {
         "sync" => Some(Operation::Sync),
+        "write" => Some(Operation::Write),
         _ => None,
     }
 }

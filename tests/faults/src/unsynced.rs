@@ -74,6 +74,7 @@ pub(crate) fn syncing(descriptor: c_int, call: impl FnOnce() -> c_int) -> c_int 
     };
     let result = call();
     if result == 0
+        && !orders::stands("sync lies")
         && let Some(id) = status(descriptor).map(|status| id(&status))
         && let Some(noted) = lock().files.get_mut(&id)
     {
@@ -106,7 +107,7 @@ impl Unsynced {
 
     /// Takes everything that is not synced, and the process.
     fn cut_if_ordered(&mut self) {
-        if !orders::cut_ordered() {
+        if !orders::stands("power cut") {
             return;
         }
         for noted in self.files.values() {
@@ -115,6 +116,8 @@ impl Unsynced {
                 shorten(noted.file, note.len);
             }
         }
+        let taken: usize = self.files.values().map(|noted| noted.notes.len()).sum();
+        orders::confirm(&format!("the power cut takes {taken} writes"));
         // SAFETY: ends the process; nothing of it is used again.
         unsafe { libc::_exit(STATUS) }
     }
