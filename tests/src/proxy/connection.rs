@@ -1,21 +1,28 @@
 //! One connection through the proxy, in both directions.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
+use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::impairment::Fate;
+use super::transit::{Message, Transit};
 use super::{ANYBODY, Callers, Direction, State, Weather};
+use crate::clock::now;
 
-/// Bytes that one packet of this network has at the most.
+/// Bytes that are read at once, and that are kept of a caller who waits for its connection.
 const PACKET_BYTES_MAX: usize = 4_096;
 /// The first words of a peer, whose layout never changes: magic (8), length (2), checksum (4), versions (4), lane (1),
 /// in a cluster (1), cluster (8), from (8), to (8).
 const HELLO_BYTES: usize = 44;
 const HELLO_FROM: usize = 28;
+/// For so long the connection of a duplicate waits for an answer.
+const DUPLICATE_LIVES: Duration = Duration::from_secs(2);
 
 /// Takes connections until the proxy ends.
 pub(super) async fn accept(
@@ -31,10 +38,11 @@ pub(super) async fn accept(
     while let Ok((client, _)) = listener.accept().await {
         let route = Route {
             server,
+            callers,
             caller: ANYBODY,
             state: state.clone(),
         };
-        connections.spawn(route.connect(client, callers));
+        connections.spawn(route.connect(client));
         while connections.try_join_next().is_some() {}
     }
 }
@@ -42,14 +50,22 @@ pub(super) async fn accept(
 /// Who talks to whom.
 struct Route {
     server: SocketAddr,
+    callers: Callers,
     caller: u64,
     state: watch::Sender<State>,
 }
 
 impl Route {
     /// Both sockets are closed at the end.
-    async fn connect(mut self, mut client: TcpStream, callers: Callers) {
-        let mut first = vec![0; if callers == Callers::Peers { HELLO_BYTES } else { 0 }];
+    async fn connect(mut self, mut client: TcpStream) {
+        let mut first = vec![
+            0;
+            if self.callers == Callers::Peers {
+                HELLO_BYTES
+            } else {
+                0
+            }
+        ];
         if client.read_exact(&mut first).await.is_err() {
             return;
         }
@@ -80,6 +96,12 @@ impl Route {
     /// the caller has given up. What it says meanwhile is kept.
     async fn is_reached(&self, client: &mut TcpStream, first: &mut Vec<u8>) -> bool {
         let mut state = self.state.subscribe();
+        for direction in [Direction::ToServer, Direction::FromServer] {
+            state
+                .borrow()
+                .partitions(self.caller, direction)
+                .for_each(|rule| rule.hit());
+        }
         loop {
             let [one, other] = state.borrow_and_update().both(self.caller);
             if one == Weather::Cut || other == Weather::Cut {
@@ -108,19 +130,55 @@ impl Route {
             Direction::ToServer => Direction::FromServer,
             Direction::FromServer => Direction::ToServer,
         };
-        let mut packet = vec![0; PACKET_BYTES_MAX];
-        loop {
-            let read = from.read(&mut packet).await.unwrap_or_default();
-            self.pass(direction).await;
-            if read == 0 {
-                return;
-            }
-            let packet = packet.get(..read).unwrap_or_default();
-            if to.write_all(packet).await.is_err() {
-                self.pass(back).await;
-                return;
+        let (mut read, mut transit) = (BytesMut::new(), Transit::default());
+        let mut is_open = true;
+        while is_open || !transit.is_empty() {
+            read.reserve(PACKET_BYTES_MAX);
+            let has_room = transit.has_room();
+            tokio::select! {
+                biased;
+                Some(message) = transit.wait_for_next() => {
+                    self.pass(direction).await;
+                    if to.write_all(&message).await.is_err() {
+                        return self.pass(back).await;
+                    }
+                }
+                bytes = from.read_buf(&mut read), if is_open && has_room => {
+                    is_open = matches!(bytes, Ok(1..)) && self.dispatch(&mut read, &mut transit, direction);
+                }
             }
         }
+        self.pass(direction).await;
+    }
+
+    /// Sends each whole message on its way; false if one is lost without which the connection cannot go on.
+    fn dispatch(&self, read: &mut BytesMut, transit: &mut Transit, direction: Direction) -> bool {
+        while let Some(message) = Message::take(read, self.callers) {
+            let state = self.state.borrow();
+            let rules = state.rules(self.caller, direction);
+            let fate = rules.fold(Fate::UNHARMED, |fate, rule| rule.apply(fate));
+            match (&message, fate.copies, direction) {
+                (Message::Segment(_), 0, _) => return false,
+                (Message::Segment(request), 2, Direction::ToServer) => self.duplicate(request.clone()),
+                _ => {}
+            }
+            transit.send(message, fate, now());
+        }
+        true
+    }
+
+    /// Sends a request once more, as a gateway that retries does. Nobody hears the answer.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "it outlives its original, and ends with the proxy at the latest"
+    )]
+    fn duplicate(&self, request: Bytes) {
+        let server = self.server;
+        tokio::spawn(tokio::time::timeout(DUPLICATE_LIVES, async move {
+            let mut socket = TcpStream::connect(server).await?;
+            socket.write_all(&request).await?;
+            socket.read_u8().await
+        }));
     }
 
     fn count(&self) {

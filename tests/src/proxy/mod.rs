@@ -4,16 +4,23 @@
 //! and those of another one not: together with the proxies before the other nodes that cuts any pair, in either
 //! direction. A packet that is held up is not lost: as TCP sends lost packets again, it passes once the network is whole,
 //! and so does the end of a connection. Until then nobody hears anything, not even that the other side is gone.
+//!
+//! It can also delay, lose, duplicate and reorder: see [`Impairment`].
 
 mod connection;
+mod impairment;
+mod transit;
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
 
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
 use connection::accept;
+use impairment::Rule;
+pub use impairment::{Flow, Impaired, Impairment};
 
 /// Who calls, if the proxy does not ask: all callers are one.
 pub const ANYBODY: u64 = 0;
@@ -50,12 +57,27 @@ enum Callers {
 #[derive(Debug, Default)]
 struct State {
     weather: BTreeMap<(u64, Direction), Weather>,
+    rules: Vec<Arc<Rule>>,
     /// Packets that were stopped on their way, ever.
     held_up: u64,
 }
 
 impl State {
+    fn rules(&self, caller: u64, direction: Direction) -> impl Iterator<Item = &Arc<Rule>> {
+        self.rules
+            .iter()
+            .filter(move |rule| rule.covers(caller, direction))
+    }
+
+    fn partitions(&self, caller: u64, direction: Direction) -> impl Iterator<Item = &Arc<Rule>> {
+        self.rules(caller, direction)
+            .filter(|rule| rule.impairment == Impairment::Partition)
+    }
+
     fn of(&self, caller: u64, direction: Direction) -> Weather {
+        if self.partitions(caller, direction).next().is_some() {
+            return Weather::Slow;
+        }
         self.weather
             .get(&(caller, direction))
             .copied()
@@ -93,7 +115,7 @@ impl Proxy {
             let listener = TcpListener::bind("127.0.0.1:0")?;
             listener.set_nonblocking(true)?;
             let mut runtime = tokio::runtime::Builder::new_multi_thread();
-            let runtime = runtime.worker_threads(1).enable_io().build()?;
+            let runtime = runtime.worker_threads(1).enable_all().build()?;
             Ok((listener.local_addr()?, listener, runtime))
         };
         let bound = bind();
@@ -131,7 +153,12 @@ impl Proxy {
         self.set(caller, direction, Weather::Slow);
     }
 
-    /// Puts the network back. What was held up goes on.
+    /// Impairs a flow, beside whatever else is in force; `seed` decides which messages are hit.
+    pub fn impair(&self, flow: Flow, impairment: Impairment, seed: u64) -> Impaired {
+        Impaired::begin(self.state.clone(), flow, impairment, seed)
+    }
+
+    /// Puts the network back, but for impairments. What was held up goes on.
     pub fn heal(&self) {
         self.state.send_modify(|state| state.weather.clear());
     }

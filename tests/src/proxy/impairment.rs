@@ -1,0 +1,125 @@
+//! What a bad network does to messages. Any number of impairments may be in force, and each ends by itself.
+//!
+//! Between nodes a message is a frame. Elsewhere it is what one read gives, and TCP's promises are kept: bytes of one
+//! connection arrive in order and once, or the connection breaks.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use super::{Direction, State};
+use crate::random::Random;
+
+/// What happens to messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Impairment {
+    /// None passes until it ends.
+    Partition,
+    /// Each is late by up to so many milliseconds, and they keep their order.
+    Delay(u64),
+    /// So many of a hundred are lost: a frame alone, other bytes with their connection.
+    Loss(u64),
+    /// So many of a hundred arrive twice: a frame behind itself, another request on a connection of its own.
+    Duplication(u64),
+    /// One of five is late by up to so many milliseconds: a frame is overtaken by later ones, other bytes by those of
+    /// other connections.
+    Reordering(u64),
+}
+
+/// Which messages are meant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Flow {
+    /// Those on the connections of this caller; `None`: of all.
+    pub caller: Option<u64>,
+    /// Those that go this way.
+    pub direction: Direction,
+}
+
+/// An impairment in force. It ends when this is dropped.
+#[derive(Debug)]
+#[must_use = "the impairment ends when this is dropped"]
+pub struct Impaired {
+    rule: Arc<Rule>,
+    state: watch::Sender<State>,
+}
+
+#[derive(Debug)]
+pub(super) struct Rule {
+    flow: Flow,
+    pub(super) impairment: Impairment,
+    random: Mutex<Random>,
+    hits: AtomicU64,
+}
+
+/// What becomes of one message.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Fate {
+    /// How often it arrives: 0, 1 or 2.
+    pub(super) copies: u8,
+    /// It and all behind it are late by this.
+    pub(super) delay: Duration,
+    /// It alone is late by this, too.
+    pub(super) detour: Duration,
+}
+
+impl Fate {
+    pub(super) const UNHARMED: Self = Self {
+        copies: 1,
+        delay: Duration::ZERO,
+        detour: Duration::ZERO,
+    };
+}
+
+impl Impaired {
+    pub(super) fn begin(state: watch::Sender<State>, flow: Flow, impairment: Impairment, seed: u64) -> Self {
+        let rule = Arc::new(Rule {
+            flow,
+            impairment,
+            random: Mutex::new(Random::new(seed)),
+            hits: AtomicU64::new(0),
+        });
+        state.send_modify(|state| state.rules.push(Arc::clone(&rule)));
+        Self { rule, state }
+    }
+
+    /// How many messages it has met so far.
+    #[must_use]
+    pub fn hits(&self) -> u64 {
+        self.rule.hits.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for Impaired {
+    fn drop(&mut self) {
+        self.state
+            .send_modify(|state| state.rules.retain(|rule| !Arc::ptr_eq(rule, &self.rule)));
+    }
+}
+
+impl Rule {
+    pub(super) fn covers(&self, caller: u64, direction: Direction) -> bool {
+        self.flow.direction == direction && self.flow.caller.is_none_or(|meant| meant == caller)
+    }
+
+    pub(super) fn apply(&self, mut fate: Fate) -> Fate {
+        let mut random = self.random.lock().unwrap_or_else(PoisonError::into_inner);
+        match self.impairment {
+            Impairment::Partition => {}
+            Impairment::Delay(ms) => fate.delay += Duration::from_millis(random.below(ms + 1)),
+            Impairment::Loss(share) if random.percent(share) => fate.copies = 0,
+            Impairment::Duplication(share) if fate.copies == 1 && random.percent(share) => fate.copies = 2,
+            Impairment::Reordering(ms) if random.percent(20) => {
+                fate.detour += Duration::from_millis(random.below(ms + 1));
+            }
+            Impairment::Loss(_) | Impairment::Duplication(_) | Impairment::Reordering(_) => return fate,
+        }
+        self.hit();
+        fate
+    }
+
+    pub(super) fn hit(&self) {
+        self.hits.fetch_add(1, Ordering::Relaxed);
+    }
+}
