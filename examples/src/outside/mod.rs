@@ -100,7 +100,13 @@ impl Outside {
         let Ok(body) = serde_json::from_slice::<Value>(body) else {
             return refuse(StatusCode::BAD_REQUEST, "a JSON body is needed");
         };
-        if switches.refuse {
+        let amount = body
+            .get("amount")
+            .and_then(|amount| amount.as_str()?.parse::<i64>().ok());
+        let is_too_much = amount
+            .zip(switches.amount_max)
+            .is_some_and(|(amount, max)| amount.unsigned_abs() > max);
+        if switches.refuse || is_too_much {
             return refuse(StatusCode::UNPROCESSABLE_ENTITY, "this is never done");
         }
         if switches.busy {

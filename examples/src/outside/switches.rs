@@ -20,6 +20,9 @@ pub struct Switches {
     /// Refuse everything, for good.
     #[arg(long)]
     pub refuse: bool,
+    /// Refuse, for good, to give or take back more than this at once.
+    #[arg(long)]
+    pub amount_max: Option<u64>,
     /// Do nothing now.
     #[arg(long)]
     pub busy: bool,

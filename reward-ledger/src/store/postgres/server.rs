@@ -4,7 +4,8 @@
 //! user `postgres`, since the server refuses root.
 
 use std::fs;
-use std::io;
+use std::io::{self, Write as _};
+use std::net::SocketAddr;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -25,7 +26,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Whom it runs as under root; Debian's package makes this user.
 const USER: &str = "postgres";
 /// Runs the server until the standard input ends, also because whoever holds it was killed; then nothing is left.
-const KEEPER: &str = "dir=$1; shift; \"$@\" >\"$dir/log\" 2>&1 & server=$!; read -r _; kill -QUIT $server; wait $server; rm -rf \"$dir\"";
+/// Each line on it ends the server without a checkpoint, and starts it again. One that has only just begun ignores the signal.
+const KEEPER: &str = "dir=$1; shift; again=0; while [ $again = 0 ]; do \"$@\" >>\"$dir/log\" 2>&1 & server=$!; \
+    read -r _; again=$?; while kill -QUIT $server 2>/dev/null; do sleep 0.05; done; wait $server; done; rm -rf \"$dir\"";
 
 static SHARED: OnceCell<PostgresServer> = OnceCell::const_new();
 
@@ -64,6 +67,19 @@ impl PostgresServer {
     /// Safe: a server that is half started ends with the call.
     pub async fn start(settings: &[(&str, &str)]) -> io::Result<Self> {
         Self::start_with(settings, &[], None).await
+    }
+
+    /// Starts one that is also reached over TCP, at this address of loopback.
+    ///
+    /// # Errors
+    /// As [`PostgresServer::start`].
+    ///
+    /// # Cancel safety
+    /// As [`PostgresServer::start`].
+    pub async fn start_at(address: SocketAddr) -> io::Result<Self> {
+        let (host, port) = (address.ip().to_string(), address.port().to_string());
+        let settings = [("listen_addresses", host.as_str()), ("port", &port)];
+        Self::start_with(&settings, &[], Some(address.port())).await
     }
 
     /// Starts one that is also reached over TCP, on loopback, and speaks TLS there with this certificate and its key, both
@@ -142,6 +158,8 @@ impl PostgresServer {
         for (name, value) in usual.iter().chain(settings) {
             command.arg("-c").arg(format!("{name}={value}"));
         }
+        // Ctrl-C is not for the keeper, which has to clear up after it.
+        command.process_group(0);
         let keeper = command.current_dir(&dir).stdin(Stdio::piped()).spawn()?;
         let server = Self {
             dir,
@@ -167,6 +185,21 @@ impl PostgresServer {
         let make = format!("CREATE DATABASE {name} TEMPLATE template0");
         client.batch_execute(&make).await.expect("a database can be made");
         self.url(&name)
+    }
+
+    /// Has all its processes quit at once, and starts it again: it recovers from its write-ahead log. Waits for neither.
+    ///
+    /// # Errors
+    /// Its keeper is gone.
+    pub fn crash(&self) -> io::Result<()> {
+        let mut leash = self.keeper.stdin.as_ref().ok_or(io::ErrorKind::BrokenPipe)?;
+        leash.write_all(b"\n")
+    }
+
+    /// What it has logged so far.
+    #[must_use]
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.dir.join("log")).unwrap_or_default()
     }
 
     /// The URL of a database.
@@ -197,7 +230,7 @@ impl PostgresServer {
                 Err(error) => error,
             };
             if monotonic_now() > until {
-                let log = fs::read_to_string(self.dir.join("log")).unwrap_or_default();
+                let log = self.log();
                 return Err(io::Error::other(format!("it does not answer: {error:?}\n{log}")));
             }
             tokio::time::sleep(LOOK_EVERY).await;
