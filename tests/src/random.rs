@@ -34,6 +34,11 @@ impl Random {
         self.bits() % bound
     }
 
+    /// Puts `items` into any order, each as likely as another.
+    pub fn shuffle<T>(&mut self, items: &mut [T]) {
+        items.sort_by_cached_key(|_| self.bits());
+    }
+
     /// One of `choices`.
     pub fn choose<'a, T>(&mut self, choices: &'a [T]) -> &'a T {
         let at = usize::try_from(self.below(choices.len() as u64)).unwrap_or_default();

@@ -6,20 +6,28 @@ use serde_json::Value;
 
 use super::record::{Audit, Claim, OutboxRow, Receipt, Reversal, RowState};
 
+impl Claim {
+    /// From the body of a request, or from a receipt.
+    #[must_use]
+    pub fn from_json(claim: &Value) -> Option<Self> {
+        Some(Self {
+            attempt_id: field(claim, "attempt_id")?,
+            resource: field(claim, "resource")?,
+            token: field(claim, "fence_token")?,
+            player: field(claim, "player_id")?,
+            event: field(claim, "reward_event_id")?,
+            amount: field(claim, "amount")?,
+        })
+    }
+}
+
 impl Receipt {
     /// From the answer to a claim, or a field `receipt` or `applied`.
     #[must_use]
     pub fn from_json(receipt: &Value) -> Option<Self> {
         Some(Self {
             id: field(receipt, "claim_id")?,
-            claim: Claim {
-                attempt_id: field(receipt, "attempt_id")?,
-                resource: field(receipt, "resource")?,
-                token: field(receipt, "fence_token")?,
-                player: field(receipt, "player_id")?,
-                event: field(receipt, "reward_event_id")?,
-                amount: field(receipt, "amount")?,
-            },
+            claim: Claim::from_json(receipt)?,
             bytes: receipt.to_string().into_bytes(),
         })
     }

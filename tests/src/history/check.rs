@@ -32,6 +32,24 @@ pub enum Rule {
     HonestTime,
 }
 
+impl Rule {
+    /// Its short name in the documents.
+    #[must_use]
+    pub const fn code(self) -> &'static str {
+        match self {
+            Self::TokenOrder => "K1",
+            Self::MutualExclusion => "K2",
+            Self::NoEarlyExpiry => "K3",
+            Self::BoundedLateExpiry => "K4",
+            Self::NoZombieRenewal => "K5",
+            Self::NoResurrection => "K6",
+            Self::OneTokenPerRequest => "K7",
+            Self::TokenFloor => "K8",
+            Self::HonestTime => "K9",
+        }
+    }
+}
+
 /// A rule that a history breaks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {

@@ -2,11 +2,13 @@
 
 use std::sync::{Mutex, PoisonError};
 
+use serde::{Deserialize, Serialize};
+
 /// Microseconds on the clock of the run: any that never falls, a simulated one too.
 pub type Micros = u64;
 
 /// What was asked for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Op {
     /// To be granted a lease. Refused: somebody else holds it under `token`, if that was said.
     Acquire,
@@ -23,7 +25,7 @@ pub enum Op {
 }
 
 /// How an attempt ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// It was done, or answered.
     Ok,
@@ -36,7 +38,7 @@ pub enum Outcome {
 }
 
 /// One attempt.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     /// Who asked.
     pub process: u32,

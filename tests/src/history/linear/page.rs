@@ -5,14 +5,13 @@ use std::fmt::{self, Write as _};
 use super::counterexample::Counterexample;
 use super::drawing;
 use super::words::sentence;
-
-const STYLE: &str = include_str!("style.css");
+use crate::html::{escaped, head};
 
 impl Counterexample {
     /// The page: the operations as a timeline, and in words.
     #[must_use]
     pub fn page(&self) -> String {
-        let mut page = String::new();
+        let mut page = head(&format!("{} has no order", self.resource), "");
         let written = self.write_page(&mut page);
         debug_assert!(written.is_ok(), "writing to a string cannot fail");
         page
@@ -22,11 +21,7 @@ impl Counterexample {
         let (name, others) = (escaped(&self.resource), self.left_out);
         writeln!(
             page,
-            "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-             <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-             <meta name=\"color-scheme\" content=\"light dark\">\n\
-             <title>{name} has no order</title>\n<style>\n{STYLE}</style>\n</head>\n<body>\n\
-             <header><h1>{name} has no order</h1>\n\
+            "<header><h1>{name} has no order</h1>\n\
              <p>Each of these operations was done at one moment between its call and its return, or perhaps never if it had \
              no answer. There is no order of them in which every answer is right. {others} others before the last answer \
              make no difference.</p></header>\n<main>"
@@ -44,10 +39,4 @@ impl Counterexample {
         }
         page.write_str("</ol></section>\n</main>\n</body>\n</html>\n")
     }
-}
-
-/// Safe between tags.
-fn escaped(text: &str) -> String {
-    let text = text.replace('&', "&amp;");
-    text.replace('<', "&lt;").replace('>', "&gt;")
 }

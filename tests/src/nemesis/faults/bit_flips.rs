@@ -1,0 +1,154 @@
+//! One bit of a file turns while its process is down. The damage must be refused, or make no difference.
+
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::Fault;
+use crate::nemesis::failure::{Failure, Result};
+
+/// What a ledger says of damage.
+const DAMAGE: [&str; 2] = ["lost acknowledged work", "corrupt"];
+
+/// One bit of a file.
+struct Bit {
+    file: PathBuf,
+    offset: u64,
+    mask: u8,
+}
+
+impl Bit {
+    fn flip(&self) -> Result {
+        let (file, mut byte) = (File::options().read(true).write(true).open(&self.file)?, [0]);
+        file.read_exact_at(&mut byte, self.offset)?;
+        Ok(file.write_all_at(&byte.map(|byte| byte ^ self.mask), self.offset)?)
+    }
+}
+
+impl Fault<'_> {
+    /// The node must refuse to start, and leave its files as they are: with the bit turned back it goes on.
+    pub(super) fn flip_bit_of_node(&mut self) -> Result<bool> {
+        let victims = self.take_node()?;
+        let node = victims.first();
+        node.kill()?;
+        let (folder, end) = *self.random.choose(&[("log", "wal"), ("snapshots", "snapshot")]);
+        let files = fs::read_dir(node.directory.join(folder))
+            .into_iter()
+            .flatten()
+            .flatten();
+        let newest = files
+            .map(|file| file.path())
+            .filter(|file| file.extension() == Some(end.as_ref()))
+            .max();
+        let bit = newest.map(|file| self.choose_bit(file)).transpose()?.flatten();
+        if let Some(bit) = &bit {
+            bit.flip()?;
+            node.start_once()?;
+            let decided = || (node.exit().is_some() || node.is_ready()).then_some(());
+            self.pace.wait_until("the damaged node ends", decided)?;
+            if node.exit().and_then(|exit| exit.code()) != Some(1) || !node.said().contains("damaged") {
+                return Err(node.blame("does not refuse a file in which a bit has flipped"));
+            }
+            bit.flip()?;
+        }
+        node.start()?;
+        Ok(bit.is_some())
+    }
+
+    /// Much of sled's file is dead. If the ledger reads as before, the run goes on with the flipped bit; if it is refused,
+    /// with a copy from before.
+    pub(super) fn flip_bit_of_ledger(&mut self) -> Result<bool> {
+        let victims = self.take_sled()?;
+        let service = victims.first();
+        service.stop(self.pace)?;
+        let (directory, copy) = (&service.directory, service.directory.with_extension("copy"));
+        let unreadable = |said| Failure::Product(format!("the undamaged sled ledger cannot be read: {said}"));
+        let before = self.read_ledger(directory)?.map_err(unreadable)?;
+        copy_tree(directory, &copy)?;
+        let bit = self.choose_bit(directory.join("sled/db"))?;
+        bit.iter().try_for_each(Bit::flip)?;
+        match self.read_ledger(directory)? {
+            Ok(after) if after == before => {
+                self.note("harmless");
+                fs::remove_dir_all(copy)?;
+            }
+            Ok(_) => {
+                return Err(Failure::Product(
+                    "a flipped bit has changed the sled ledger unnoticed".to_owned(),
+                ));
+            }
+            Err(said) => {
+                let why = DAMAGE.iter().find(|words| said.contains(*words));
+                let unclear = || Failure::Product(format!("a damaged sled ledger is not called so: {said}"));
+                self.note(format!("refused: {}", why.ok_or_else(unclear)?));
+                fs::remove_dir_all(directory)?;
+                fs::rename(copy, directory)?;
+            }
+        }
+        service.start()?;
+        Ok(bit.is_some())
+    }
+
+    /// The rows of its export, after its audit; or why one of the two failed.
+    fn read_ledger(&self, directory: &Path) -> Result<std::result::Result<Vec<String>, String>> {
+        let host = &self.system.host;
+        let run = |verb| {
+            let mut command = Command::new(&host.binaries.ledger);
+            command
+                .arg(verb)
+                .arg(format!("--store=sled:{}", directory.display()));
+            host.run(self.pace, verb, command)
+        };
+        let exported = match (run("audit")?, run("export")?) {
+            (Err(said), Ok(_)) if said.contains("violation") => {
+                return Err(Failure::Product(format!(
+                    "the sled ledger opens, and its audit says: {said}"
+                )));
+            }
+            (audited, exported) => audited.and(exported),
+        };
+        // The first line has the time of the export.
+        let rows = |text: String| {
+            text.lines()
+                .filter(|line| line.contains("\"row\":"))
+                .skip(1)
+                .map(str::to_owned)
+                .collect()
+        };
+        Ok(exported.map(rows))
+    }
+
+    /// In a byte that is not zero, since most zeros are room that was never written.
+    fn choose_bit(&mut self, file: PathBuf) -> Result<Option<Bit>> {
+        let bytes = fs::read(&file)?;
+        let written = || (0..).zip(&bytes).filter(|(_, byte)| **byte != 0);
+        let nth = self.random.below(written().count().max(1) as u64);
+        let Some((offset, _)) = written().nth(usize::try_from(nth).unwrap_or_default()) else {
+            return Ok(None);
+        };
+        let bit = self.random.below(8);
+        self.note(format!(
+            "bit {bit} of byte {offset} of {}",
+            file.file_name().unwrap_or_default().display()
+        ));
+        Ok(Some(Bit {
+            file,
+            offset,
+            mask: 1 << bit,
+        }))
+    }
+}
+
+fn copy_tree(from: &Path, to: &Path) -> Result {
+    fs::create_dir(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            copy_tree(&entry.path(), &to.join(entry.file_name()))?;
+        } else {
+            fs::copy(entry.path(), to.join(entry.file_name()))?;
+        }
+    }
+    Ok(())
+}

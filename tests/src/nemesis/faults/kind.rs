@@ -1,0 +1,128 @@
+//! The kinds of faults, and the families that they come in.
+
+use std::fmt;
+
+use clap::ValueEnum;
+use serde::Serialize;
+
+/// A kind of fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// kill -9 of a node
+    KillNode,
+    /// kill -9 of a worker
+    KillWorker,
+    /// kill -9 of a ledger service with its publisher
+    KillLedger,
+    /// SIGSTOP of a node
+    PauseNode,
+    /// SIGSTOP of a worker, for longer than its leases
+    PauseWorker,
+    /// SIGSTOP of a ledger service with its publisher
+    PauseLedger,
+    /// PostgreSQL quits at once, and recovers from its log
+    CrashPostgres,
+    /// An item server is stopped, slow or busy, or loses answers
+    ItemServer,
+    /// A node is cut off from one of the others, or from all
+    Partition,
+    /// The same, in one direction
+    OneWayPartition,
+    /// A node and one other server are cut off from their clients
+    ClientPartition,
+    /// Messages are late
+    Delay,
+    /// Messages are lost
+    Loss,
+    /// Messages arrive twice
+    Duplication,
+    /// Messages overtake each other
+    Reordering,
+    /// Writes of a node and of the sled ledger fail with ENOSPC
+    DiskFull,
+    /// Their syncs fail with EIO
+    FsyncError,
+    /// Their syncs hang
+    SlowDisk,
+    /// A node, or all at once, end and lose what was not synced
+    PowerCutNode,
+    /// The sled ledger ends and loses what was not synced
+    PowerCutLedger,
+    /// A bit flips in the log or the snapshot of a node
+    BitFlipNode,
+    /// A bit flips in the sled ledger
+    BitFlipLedger,
+    /// The wall clocks of a node, a worker and a ledger service are set forward or back
+    ClockStep,
+    /// kill -9 of all nodes
+    AllNodesDown,
+    /// The nodes are stopped and started, one after the other
+    RollingRestart,
+    /// A new node takes the place of a member
+    MemberReplacement,
+    /// All nodes are lost, and a new cluster grows from an older backup
+    Restore,
+}
+
+/// Faults of one family follow each other; those of different ones overlap.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Family {
+    Process,
+    Network,
+    Machine,
+    Cluster,
+}
+
+impl Family {
+    pub(crate) const ALL: [Self; 4] = [Self::Process, Self::Network, Self::Machine, Self::Cluster];
+
+    /// The longest rest before a fault, in milliseconds: without rests nothing would be done that could go wrong.
+    pub(super) const fn rest_ms_max(self) -> u64 {
+        match self {
+            Self::Process | Self::Network => 9_000,
+            Self::Machine => 13_000,
+            Self::Cluster => 28_000,
+        }
+    }
+}
+
+impl Kind {
+    pub(crate) const fn family(self) -> Family {
+        match self {
+            Self::KillNode
+            | Self::KillWorker
+            | Self::KillLedger
+            | Self::PauseNode
+            | Self::PauseWorker
+            | Self::PauseLedger
+            | Self::CrashPostgres
+            | Self::ItemServer => Family::Process,
+            Self::Partition
+            | Self::OneWayPartition
+            | Self::ClientPartition
+            | Self::Delay
+            | Self::Loss
+            | Self::Duplication
+            | Self::Reordering => Family::Network,
+            Self::DiskFull
+            | Self::FsyncError
+            | Self::SlowDisk
+            | Self::PowerCutNode
+            | Self::PowerCutLedger
+            | Self::BitFlipNode
+            | Self::BitFlipLedger
+            | Self::ClockStep => Family::Machine,
+            Self::AllNodesDown | Self::RollingRestart | Self::MemberReplacement | Self::Restore => {
+                Family::Cluster
+            }
+        }
+    }
+}
+
+/// As on the command line.
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.to_possible_value().ok_or(fmt::Error)?.get_name())
+    }
+}

@@ -1,0 +1,241 @@
+//! One program over all its lives: started again whenever it ends, as a service manager does, and judged by how it ended.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{Read as _, Seek as _, SeekFrom};
+use std::path::PathBuf;
+use std::process::{Child, Command, ExitStatus};
+use std::sync::Mutex;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::clock::Deadline;
+use crate::nemesis::failure::{Failure, Result};
+use crate::nemesis::pace::{Pace, lock};
+
+/// Before a process that ended by itself is started again.
+const RESTART_AFTER: Duration = Duration::from_millis(700);
+/// What a service says that cannot begin because its database is away.
+const DATABASE_AWAY: [&str; 2] = ["could not connect to the database", "could not be applied"];
+
+/// What an order to the library of `tests/faults` is about. A process has one of each at the most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Subject {
+    /// A disk that fails: a reason to end with an error.
+    BrokenDisk,
+    SlowDisk,
+    LyingDisk,
+    Clock,
+}
+
+#[derive(Debug)]
+pub(crate) struct Process {
+    pub(crate) name: String,
+    /// Where it keeps its data. Its log and its orders lie beside it.
+    pub(crate) directory: PathBuf,
+    /// Whether it is the victim of a fault.
+    pub(crate) taken: AtomicBool,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    command: Command,
+    child: Option<Child>,
+    /// From when on it shall run; `None`: it is not started again.
+    due: Option<Deadline>,
+    /// Where its latest life begins in the log.
+    log_from: u64,
+    /// Whether its disk failed at some time in this life.
+    excused: bool,
+    exit: Option<ExitStatus>,
+    orders: BTreeMap<Subject, String>,
+}
+
+impl Process {
+    /// One that does not run yet.
+    pub(super) fn new(name: &str, directory: PathBuf, mut command: Command) -> Result<Self> {
+        fs::create_dir_all(&directory)?;
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(directory.with_extension("log"))?;
+        command.stdout(log.try_clone()?).stderr(log);
+        command
+            .env("FAULTS_UNDER", &directory)
+            .env("FAULTS_ORDER", directory.with_extension("orders"));
+        command
+            .env("FAULTS_UNSYNCED", "noted")
+            .env("FAULTS_CONFIRM", "yes");
+        Ok(Self {
+            name: name.to_owned(),
+            directory,
+            taken: AtomicBool::new(false),
+            state: Mutex::new(State {
+                command,
+                child: None,
+                due: None,
+                log_from: 0,
+                excused: false,
+                exit: None,
+                orders: BTreeMap::new(),
+            }),
+        })
+    }
+
+    /// Starts it unless it runs, and keeps it running.
+    pub(crate) fn start(&self) -> Result {
+        let mut state = lock(&self.state);
+        state.due = Some(Deadline::after(Duration::ZERO));
+        self.spawn(&mut state)
+    }
+
+    /// Starts it unless it runs. How this life ends is for the caller to judge, by [`Process::exit`].
+    pub(crate) fn start_once(&self) -> Result {
+        let mut state = lock(&self.state);
+        state.due = None;
+        self.spawn(&mut state)
+    }
+
+    /// `kill -9`; it stays down.
+    pub(crate) fn kill(&self) -> Result {
+        let mut state = lock(&self.state);
+        state.due = None;
+        if let Some(mut child) = state.child.take() {
+            child.kill()?;
+            child.wait()?;
+        }
+        Ok(())
+    }
+
+    /// Asks it to stop once it serves, and waits until it has, cleanly.
+    pub(crate) fn stop(&self, pace: &Pace) -> Result {
+        self.wait_until_ready(pace)?;
+        let excused = lock(&self.state).excused;
+        lock(&self.state).due = None;
+        self.signal(Signal::TERM);
+        let exit = self.wait_for_exit(pace)?;
+        if exit.success() || excused {
+            return Ok(());
+        }
+        Err(self.blame(&format!("was asked to stop and ended with {exit}")))
+    }
+
+    /// Whether there was a process to send it to.
+    pub(crate) fn signal(&self, signal: Signal) -> bool {
+        let state = lock(&self.state);
+        state
+            .child
+            .as_ref()
+            .is_some_and(|child| kill_process(Pid::from_child(child), signal).is_ok())
+    }
+
+    /// Gives an order, or takes it back. It outlasts restarts.
+    pub(crate) fn order(&self, subject: Subject, order: Option<&str>) -> Result {
+        let mut state = lock(&self.state);
+        state.orders.remove(&subject);
+        state
+            .orders
+            .extend(order.map(|order| (subject, format!("{order}\n"))));
+        state.excused |= state.orders.contains_key(&Subject::BrokenDisk);
+        let draft = self.directory.with_extension("draft");
+        fs::write(&draft, state.orders.values().cloned().collect::<String>())?;
+        Ok(fs::rename(draft, self.directory.with_extension("orders"))?)
+    }
+
+    /// How its latest life ended, if it did so by itself.
+    pub(crate) fn exit(&self) -> Option<ExitStatus> {
+        lock(&self.state).exit
+    }
+
+    pub(crate) fn wait_for_exit(&self, pace: &Pace) -> Result<ExitStatus> {
+        pace.wait_until(&format!("{} ends", self.name), || self.exit())
+    }
+
+    pub(crate) fn is_ready(&self) -> bool {
+        let runs = lock(&self.state).child.is_some();
+        runs && says_ready(&self.said())
+    }
+
+    pub(crate) fn wait_until_ready(&self, pace: &Pace) -> Result {
+        pace.wait_until(&format!("{} serves", self.name), || self.is_ready().then_some(()))
+    }
+
+    /// What it wrote in its latest life.
+    pub(crate) fn said(&self) -> String {
+        let from = lock(&self.state).log_from;
+        self.said_since(from)
+    }
+
+    /// The end of its log, for [`Process::said_since`].
+    pub(crate) fn mark(&self) -> u64 {
+        fs::metadata(self.directory.with_extension("log")).map_or(0, |log| log.len())
+    }
+
+    pub(crate) fn said_since(&self, mark: u64) -> String {
+        let mut bytes = Vec::new();
+        let read = File::open(self.directory.with_extension("log")).and_then(|mut log| {
+            log.seek(SeekFrom::Start(mark))?;
+            log.read_to_end(&mut bytes)
+        });
+        assert!(read.is_ok(), "harness: the log of {}: {read:?}", self.name);
+        String::from_utf8_lossy(&bytes).into_owned()
+    }
+
+    /// The failure that it is to have done `what`, with its last words.
+    pub(crate) fn blame(&self, what: &str) -> Failure {
+        let said = self.said();
+        let last = said.lines().next_back().unwrap_or_default();
+        let text = format!("{} {what}; its last line: {last}", self.name);
+        if said.contains("harness:") || said.contains("Address already in use") {
+            Failure::Harness(text)
+        } else {
+            Failure::Product(text)
+        }
+    }
+
+    /// Notices its end, and starts it when that is due. An end that no fault explains is a failure.
+    pub(super) fn supervise(&self) -> Result {
+        let mut state = lock(&self.state);
+        if let Some(exit) = state.child.as_mut().map(Child::try_wait).transpose()?.flatten() {
+            (state.child, state.exit) = (None, Some(exit));
+            state.due = state.due.map(|_| Deadline::after(RESTART_AFTER));
+            let said = self.said_since(state.log_from);
+            let has_reason = state.excused
+                || (!says_ready(&said) && DATABASE_AWAY.iter().any(|words| said.contains(words)));
+            if state.due.is_some() && !(has_reason && exit.code() == Some(1)) {
+                drop(state);
+                return Err(self.blame(&format!("ended unasked with {exit}")));
+            }
+        }
+        if state.due.is_some_and(|due| due.left().is_none()) {
+            self.spawn(&mut state)?;
+        }
+        Ok(())
+    }
+
+    fn spawn(&self, state: &mut State) -> Result {
+        if state.child.is_none() {
+            (state.log_from, state.exit) = (self.mark(), None);
+            state.excused = state.orders.contains_key(&Subject::BrokenDisk);
+            let spawned = state.command.spawn();
+            let cannot =
+                |error| Failure::Harness(format!("cannot start {:?}: {error}", state.command.get_program()));
+            state.child = Some(spawned.map_err(cannot)?);
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // If this fails, the end of the process group takes it.
+        let _ = self.kill();
+    }
+}
+
+fn says_ready(said: &str) -> bool {
+    said.lines().any(|line| line.starts_with("ready "))
+}

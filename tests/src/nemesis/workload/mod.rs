@@ -1,0 +1,46 @@
+//! What the workers do, and how the nemesis learns of it.
+
+mod journal;
+mod observer;
+mod worker;
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+pub(super) use journal::{Entry, Exchange, Journal};
+pub use worker::Assignment;
+
+/// Of every lease: a holder outlasts a quick change of leaders, and not a slow one.
+pub(super) const TTL_MS: u64 = 3_000;
+pub(super) const TTL: Duration = Duration::from_millis(TTL_MS);
+/// The item servers never hand out more at once. Some rewards are larger, and become dead letters.
+pub(super) const AMOUNT_MAX: u64 = 138;
+/// Where claims are posted.
+pub(super) const CLAIMS: &str = "/v1/claims";
+
+/// One of the two ledgers of a run. They share the lease store and the workers, and no player.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Store {
+    Sled,
+    Postgres,
+}
+
+impl Store {
+    pub(super) const BOTH: [Self; 2] = [Self::Sled, Self::Postgres];
+
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Sled => "sled",
+            Self::Postgres => "postgres",
+        }
+    }
+
+    /// Few, so that workers meet.
+    pub(super) const fn players(self) -> [u64; 4] {
+        match self {
+            Self::Sled => [1, 2, 3, 4],
+            Self::Postgres => [5, 6, 7, 8],
+        }
+    }
+}
