@@ -64,19 +64,22 @@ impl Fault<'_> {
         service.stop(self.pace)?;
         let (directory, copy) = (&service.directory, service.directory.with_extension("copy"));
         let unreadable = |said| Failure::Product(format!("the undamaged sled ledger cannot be read: {said}"));
-        let before = self.read_ledger(directory)?.map_err(unreadable)?;
+        let before = self.read_ledger(directory, "export")?.map_err(unreadable)?;
         copy_tree(directory, &copy)?;
         let bit = self.choose_bit(directory.join("sled/db"))?;
         bit.iter().try_for_each(Bit::flip)?;
-        match self.read_ledger(directory)? {
-            Ok(after) if after == before => {
+        // Two starts, as under a service manager: the first must not clear the damage away for the second to miss it.
+        let audited = self.read_ledger(directory, "audit")?;
+        let exported = self.read_ledger(directory, "export")?;
+        if exported.as_ref().is_ok_and(|after| rows(after).ne(rows(&before))) {
+            return Err(Failure::Product(
+                "the sled ledger opens with other rows after a bit has flipped".to_owned(),
+            ));
+        }
+        match audited.and(exported) {
+            Ok(_) => {
                 self.note("harmless");
                 fs::remove_dir_all(copy)?;
-            }
-            Ok(_) => {
-                return Err(Failure::Product(
-                    "a flipped bit has changed the sled ledger unnoticed".to_owned(),
-                ));
             }
             Err(said) => {
                 let why = DAMAGE.iter().find(|words| said.contains(*words));
@@ -90,33 +93,13 @@ impl Fault<'_> {
         Ok(bit.is_some())
     }
 
-    /// The rows of its export, after its audit; or why one of the two failed.
-    fn read_ledger(&self, directory: &Path) -> Result<std::result::Result<Vec<String>, String>> {
-        let host = &self.system.host;
-        let run = |verb| {
-            let mut command = Command::new(&host.binaries.ledger);
-            command
-                .arg(verb)
-                .arg(format!("--store=sled:{}", directory.display()));
-            host.run(self.pace, verb, command)
-        };
-        let exported = match (run("audit")?, run("export")?) {
-            (Err(said), Ok(_)) if said.contains("violation") => {
-                return Err(Failure::Product(format!(
-                    "the sled ledger opens, and its audit says: {said}"
-                )));
-            }
-            (audited, exported) => audited.and(exported),
-        };
-        // The first line has the time of the export.
-        let rows = |text: String| {
-            text.lines()
-                .filter(|line| line.contains("\"row\":"))
-                .skip(1)
-                .map(str::to_owned)
-                .collect()
-        };
-        Ok(exported.map(rows))
+    /// What a command on the ledger wrote, as an error if it failed.
+    fn read_ledger(&self, directory: &Path, verb: &str) -> Result<std::result::Result<String, String>> {
+        let mut command = Command::new(&self.system.host.binaries.ledger);
+        command
+            .arg(verb)
+            .arg(format!("--store=sled:{}", directory.display()));
+        self.system.host.run(self.pace, verb, command)
     }
 
     /// In a byte that is not zero, since most zeros are room that was never written.
@@ -138,6 +121,11 @@ impl Fault<'_> {
             mask: 1 << bit,
         }))
     }
+}
+
+/// Of an export, without the first, which has its time.
+fn rows(export: &str) -> impl Iterator<Item = &str> {
+    export.lines().filter(|line| line.contains("\"row\":")).skip(1)
 }
 
 fn copy_tree(from: &Path, to: &Path) -> Result {

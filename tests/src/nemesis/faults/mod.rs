@@ -28,8 +28,9 @@ use crate::history::Micros;
 use crate::proxy::Impairment;
 use crate::random::Random;
 
-/// Rounds in which a kind may fail to take effect before it is left to the coverage gate.
-const ROUNDS_MAX: u32 = 12;
+/// Rounds in which a kind may fail to take effect before it is left to the coverage gate. On an overloaded machine
+/// some miss every other time.
+const ROUNDS_MAX: u32 = 50;
 
 /// A fault that was injected.
 #[derive(Debug, Clone, Serialize)]
