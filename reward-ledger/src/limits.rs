@@ -18,7 +18,7 @@ pub const ORDER_ID_BYTES_MAX: usize = 128;
 pub const REASON_BYTES_MAX: usize = 256;
 
 /// Requests that one group commits behind one barrier at the most. Past this a larger group no longer pays for the
-/// latency of its first member.
+/// latency of its first member. Each claim of a batch counts, and the batch that fills a group is taken whole.
 pub const GROUP_REQUESTS_MAX: usize = 512;
 /// Forgotten answers of refused attempts that one transaction clears at the most, in rows. Above
 /// [`GROUP_REQUESTS_MAX`], so that clearing always keeps up with arrival.
@@ -66,4 +66,4 @@ const _: () = assert!(
     "the longest receipt must fit"
 );
 const _: () = assert!(ATTEMPT_ID_BYTES_MAX <= 255, "keys write its length in one byte");
-const _: () = assert!(PRUNE_ROWS_MAX > GROUP_REQUESTS_MAX);
+const _: () = assert!(PRUNE_ROWS_MAX > GROUP_REQUESTS_MAX + BATCH_CLAIMS_MAX);

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use clap::Args;
 use serde_json::json;
 
-use super::output::say_progress;
-use super::{Common, Ended, Failure, with_ledger};
+use super::output::{progress_every, say_progress};
+use super::{Common, Ended, Failure, of_file, with_ledger, with_ledger_or_new};
 use crate::archive::{self, Exporter};
 
 #[derive(Debug, Args)]
@@ -33,10 +33,12 @@ pub(super) async fn export(args: ExportArgs) -> Result<Ended, Failure> {
     with_ledger(&args.common, async |ledger| {
         let mut exporter = Exporter::new(ledger.clone());
         let mut file = match &args.to {
-            Some(path) => Some(File::create_new(path)?),
+            Some(path) => Some(File::create_new(path).map_err(of_file(path))?),
             None => None,
         };
+        let mut progress = progress_every(PROGRESS_ROWS);
         while let Some(text) = exporter.next().await? {
+            progress(exporter.rows());
             match &mut file {
                 Some(file) => file.write_all(text.as_bytes())?,
                 None => io::stdout().lock().write_all(text.as_bytes())?,
@@ -53,14 +55,17 @@ pub(super) async fn export(args: ExportArgs) -> Result<Ended, Failure> {
 
 pub(super) async fn import(args: ImportArgs) -> Result<Ended, Failure> {
     let format = args.common.format();
-    with_ledger(&args.common, async |ledger| {
-        let progress = |rows: u64| {
-            if rows.is_multiple_of(PROGRESS_ROWS) {
-                say_progress(&format!("{rows} rows"));
-            }
-        };
+    with_ledger_or_new(&args.common, async |ledger| {
+        let progress = progress_every(PROGRESS_ROWS);
         let rows = match &args.from {
-            Some(path) => archive::import(ledger, BufReader::new(File::open(path)?), progress).await?,
+            Some(path) => {
+                archive::import(
+                    ledger,
+                    BufReader::new(File::open(path).map_err(of_file(path))?),
+                    progress,
+                )
+                .await?
+            }
             None => archive::import(ledger, BufReader::new(io::stdin()), progress).await?,
         };
         let words = match rows {

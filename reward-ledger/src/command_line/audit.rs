@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde_json::Value;
 
-use super::output::{Format, say_progress};
-use super::{Common, Ended, Failure, with_ledger};
+use super::output::{Format, progress_every, say_progress};
+use super::{Common, Ended, Failure, of_file, with_ledger};
 use crate::audit::{AuditReport, Violation};
 use crate::json::{self, Books, Fields};
 
@@ -43,13 +43,7 @@ pub(super) async fn audit(args: AuditArgs) -> Result<Ended, Failure> {
     with_ledger(&args.common, async |ledger| {
         let mut findings = Findings::new(format);
         let mut say = |violation: &Violation| findings.say(violation);
-        let mut rows = 0_u64;
-        let progress = |seen: u64| {
-            if seen / PROGRESS_ROWS > rows / PROGRESS_ROWS {
-                say_progress(&format!("{seen} rows"));
-            }
-            rows = seen;
-        };
+        let progress = progress_every(PROGRESS_ROWS);
         let (expected, outside) = (&books.expectations, books.outside.as_ref());
         let mut report = ledger.audit_with(expected, outside, &mut say, progress).await?;
         if let Some(file) = &args.receipts {
@@ -141,7 +135,7 @@ struct Lines<'a> {
 
 impl<'a> Lines<'a> {
     fn open(file: &'a Path) -> Result<Self, Failure> {
-        let opened = File::open(file).map_err(|error| format!("{}: {error}", file.display()))?;
+        let opened = File::open(file).map_err(of_file(file))?;
         Ok(Self {
             file,
             lines: BufReader::new(opened).lines(),

@@ -4,7 +4,7 @@ use clap::Args;
 use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
-use super::{Common, Ended, Failure, with_ledger};
+use super::{Common, Ended, Failure, with_ledger, with_ledger_or_new};
 use crate::core::ClaimOutcome;
 use crate::event_id::RewardEventId;
 use crate::json;
@@ -66,7 +66,7 @@ pub(super) async fn claim(args: ClaimArgs) -> Result<Ended, Failure> {
         .attempt(&args.attempt)
         .build()?;
     let format = args.common.format();
-    with_ledger(&args.common, async |ledger| {
+    with_ledger_or_new(&args.common, async |ledger| {
         let outcome = ledger.claim(claim).await?;
         let (kind, words) = in_words(&outcome);
         format.say(

@@ -16,6 +16,7 @@ mod serve;
 
 use std::error::Error;
 use std::io::IsTerminal as _;
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
@@ -155,8 +156,22 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
     }
 }
 
-/// Opens the ledger, does the work, closes it.
+/// An error of the system, with the file that it is about.
+fn of_file(path: &Path) -> impl Fn(std::io::Error) -> Failure {
+    move |error| format!("{}: {error}", path.display()).into()
+}
+
+/// Opens the ledger, which must be there, does the work, closes it.
 async fn with_ledger(
+    common: &Common,
+    work: impl AsyncFnOnce(&Ledger) -> Result<Ended, Failure>,
+) -> Result<Ended, Failure> {
+    common.store.must_exist().await?;
+    with_ledger_or_new(common, work).await
+}
+
+/// As [`with_ledger`], but makes the ledger if there is none.
+async fn with_ledger_or_new(
     common: &Common,
     work: impl AsyncFnOnce(&Ledger) -> Result<Ended, Failure>,
 ) -> Result<Ended, Failure> {

@@ -56,6 +56,27 @@ impl fmt::Debug for StoreAddress {
 }
 
 impl StoreAddress {
+    /// Fails where opening would make a new ledger: an empty one passes every audit.
+    pub(super) async fn must_exist(&self) -> Result<(), Failure> {
+        #[cfg(feature = "sled")]
+        if let Self::Sled(dir) = self
+            && !SledStore::exists(dir).map_err(super::of_file(dir))?
+        {
+            return Err(format!(
+                "there is no ledger in {}; serve, claim and import make one",
+                dir.display()
+            )
+            .into());
+        }
+        #[cfg(feature = "postgres")]
+        if let Self::Postgres(url) = self
+            && !PostgresStore::exists(url).await?
+        {
+            return Err("there is no ledger in that database; serve, claim and import make one".into());
+        }
+        Ok(())
+    }
+
     pub(super) async fn open(&self) -> Result<LedgerBuilder, Failure> {
         match self {
             #[cfg(feature = "sled")]

@@ -40,3 +40,14 @@ pub(super) fn say_error(error: &dyn Error) {
     }
     say_progress(&text);
 }
+
+/// Is told how many rows are done, in steps of any size, and says so each time that `rows` more are.
+pub(super) fn progress_every(rows: u64) -> impl FnMut(u64) {
+    let mut next = rows;
+    move |done| {
+        if done >= next {
+            say_progress(&format!("{done} rows"));
+            next = done.saturating_add(rows);
+        }
+    }
+}

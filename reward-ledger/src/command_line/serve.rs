@@ -10,7 +10,7 @@ use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::publishing::PublishArgs;
-use super::{Common, Ended, Failure};
+use super::{Common, Ended, Failure, of_file};
 use crate::http::{Access, Service};
 use crate::store::Health;
 
@@ -118,7 +118,7 @@ fn open_tls(args: &ServeArgs) -> Result<Option<lease_tls::Server>, Failure> {
 
 /// The token in a file.
 pub(super) fn read_token(file: &Path) -> Result<String, Failure> {
-    let text = fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
+    let text = fs::read_to_string(file).map_err(of_file(file))?;
     let token = text.trim_end_matches(['\r', '\n']);
     if token.len() < TOKEN_BYTES_MIN {
         return Err(format!("{}: a token has {TOKEN_BYTES_MIN} bytes or more", file.display()).into());

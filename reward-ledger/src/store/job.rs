@@ -5,6 +5,7 @@ use std::any::Any;
 
 use tokio::sync::oneshot;
 
+use super::row_store::Scope;
 use super::transaction::Transaction;
 use crate::error::{StorageFailure, StoreError};
 
@@ -18,6 +19,9 @@ pub(super) trait Job: Send + Sync {
     /// Does it on top of the ones before it; again if need be.
     fn serve(&self, transaction: &mut Transaction<'_>) -> Result<Value, StorageFailure>;
 
+    /// As how many requests it counts in a group.
+    fn weight(&self) -> usize;
+
     /// Whether nobody waits any more.
     fn is_gone(&self) -> bool;
 
@@ -26,16 +30,22 @@ pub(super) trait Job: Send + Sync {
 }
 
 struct Asked<T, F> {
+    weight: usize,
     work: F,
     reply: Reply<T>,
 }
 
 /// `work` as a job, for whoever waits for `reply`.
 pub(super) fn job<T: Send + 'static>(
+    scope: &Scope,
     work: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
     reply: Reply<T>,
 ) -> Box<dyn Job> {
-    Box::new(Asked { work, reply })
+    let weight = match scope {
+        Scope::Claims { count, .. } => (*count).max(1),
+        Scope::Read | Scope::Rest => 1,
+    };
+    Box::new(Asked { weight, work, reply })
 }
 
 impl<T, F> Job for Asked<T, F>
@@ -45,6 +55,10 @@ where
 {
     fn serve(&self, transaction: &mut Transaction<'_>) -> Result<Value, StorageFailure> {
         Ok(Box::new((self.work)(transaction)?))
+    }
+
+    fn weight(&self) -> usize {
+        self.weight
     }
 
     fn is_gone(&self) -> bool {

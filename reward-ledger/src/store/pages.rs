@@ -154,14 +154,14 @@ fn listing(rows: &dyn Rows, id: ClaimId, row: &OutboxRow) -> Result<Listing, Pro
     if open != row.due().is_some() || dead != is_dead {
         return Ok(Listing::Wrong);
     }
-    let is_first = open
-        && rows
-            .scan(&keys::open_of(player), None, 1)?
-            .first()
-            .is_some_and(|(key, _)| *key == keys::open(player, id));
-    let is_found = match row.due() {
-        Some(due) if is_first => rows.get(&keys::head(player, due))?.is_some(),
-        Some(_) | None => true,
+    let Some(due) = row.due() else {
+        return Ok(Listing::Right);
+    };
+    let first = rows.scan(&keys::open_of(player), None, 1)?.pop();
+    let is_found = match first.and_then(|(key, _)| keys::read_number(&key)) {
+        Some(first) if first == id => rows.get(&keys::head(player, due))?.is_some(),
+        Some(first) => first < id,
+        None => false,
     };
     Ok(if is_found { Listing::Right } else { Listing::Wrong })
 }

@@ -86,6 +86,7 @@ pub(crate) fn deliveries(
     };
     let after = after.map(|id| [prefix.as_slice(), &id.get().to_be_bytes()].concat());
     let found = rows.scan(&prefix, after.as_deref(), rows_max)?;
+    found.iter().for_each(|(key, _)| rows.prefetch(key));
     let mut deliveries = Vec::with_capacity(found.len());
     for (key, _) in &found {
         let missing = || corrupt("list of outbox rows", key, "its row is not there");

@@ -31,19 +31,22 @@ pub(crate) enum Scope {
     Claims {
         /// The resource, or the event where there is none.
         key: Vec<u8>,
+        /// How many they are.
+        count: usize,
     },
     /// Anything else.
     Rest,
 }
 
 impl Scope {
-    fn of(claim: Option<&Claim>) -> Self {
-        let key = claim.map(|claim| match claim.resource() {
+    fn of(claims: &[Claim]) -> Self {
+        let key = claims.first().map(|claim| match claim.resource() {
             Some(resource) => resource.as_bytes().to_vec(),
             None => claim.event().as_str().as_bytes().to_vec(),
         });
         Self::Claims {
             key: key.unwrap_or_default(),
+            count: claims.len(),
         }
     }
 }
@@ -97,14 +100,17 @@ pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
 
 impl<S: RowStore> Store for S {
     fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome> {
-        self.serve(Scope::of(Some(&request.claim)), move |transaction| {
-            transaction.forget_refusals(request.forget_before)?;
-            transaction.claim(&request.claim, request.at)
-        })
+        self.serve(
+            Scope::of(std::slice::from_ref(&request.claim)),
+            move |transaction| {
+                transaction.forget_refusals(request.forget_before)?;
+                transaction.claim(&request.claim, request.at)
+            },
+        )
     }
 
     fn claim_each(&self, request: BatchRequest) -> StoreFuture<'_, Vec<ClaimOutcome>> {
-        self.serve(Scope::of(request.claims.first()), move |transaction| {
+        self.serve(Scope::of(&request.claims), move |transaction| {
             transaction.forget_refusals(request.forget_before)?;
             let claims = request.claims.iter();
             claims.map(|claim| transaction.claim(claim, request.at)).collect()
@@ -112,7 +118,7 @@ impl<S: RowStore> Store for S {
     }
 
     fn claim_all(&self, request: BatchRequest) -> StoreFuture<'_, BatchOutcome> {
-        self.serve(Scope::of(request.claims.first()), move |transaction| {
+        self.serve(Scope::of(&request.claims), move |transaction| {
             transaction.forget_refusals(request.forget_before)?;
             transaction.claim_all(&request)
         })

@@ -15,6 +15,15 @@ pub(crate) trait Rows {
 
     /// The first `rows_max` rows whose keys begin with `prefix`; those after the key `after`, where one is given.
     fn scan(&self, prefix: &[u8], after: Option<&[u8]>, rows_max: usize) -> Result<Vec<Row>, StorageFailure>;
+
+    /// Says that the outbox row which `key` lists is about to be read. Rows that come from a server are then asked for together.
+    fn prefetch(&self, _key: &[u8]) {}
+
+    /// Whether something was asked for that a server has still to send. This run then does not count, and is made again: all
+    /// that it can still do is to find out what else is needed, and no more than that.
+    fn has_missed(&self) -> bool {
+        false
+    }
 }
 
 /// Where a scan begins.
@@ -70,15 +79,19 @@ impl Rows for Overlay<'_> {
     }
 
     fn scan(&self, prefix: &[u8], after: Option<&[u8]>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {
-        let written: Vec<_> = self
+        let (mut written, mut removed) = (Vec::new(), 0_usize);
+        for (key, value) in self
             .writes
             .range::<[u8], _>((scan_start(prefix, after), Bound::Unbounded))
-            .take_while(|(key, _)| key.starts_with(prefix))
-            .collect();
-        // Every written row may hide one of the base, so that many more are read.
-        let base = self
-            .base
-            .scan(prefix, after, rows_max.saturating_add(written.len()))?;
+        {
+            if !key.starts_with(prefix) || written.len() - removed == rows_max {
+                break;
+            }
+            removed += usize::from(value.is_none());
+            written.push((key, value));
+        }
+        // Every removed row may hide one of the base, so that many more are read.
+        let base = self.base.scan(prefix, after, rows_max.saturating_add(removed))?;
         if written.is_empty() {
             return Ok(base);
         }
@@ -91,5 +104,16 @@ impl Rows for Overlay<'_> {
             .filter_map(|(key, value)| Some((key, value?)))
             .take(rows_max)
             .collect())
+    }
+
+    fn prefetch(&self, key: &[u8]) {
+        // A row that this transaction has made is with no server.
+        if !self.writes.contains_key(key) {
+            self.base.prefetch(key);
+        }
+    }
+
+    fn has_missed(&self) -> bool {
+        self.base.has_missed()
     }
 }

@@ -204,6 +204,60 @@ async fn a_ledger_moves_from_sled_to_postgresql_through_a_pipe() {
     );
 }
 
+/// More rows than one transaction of an import holds: answers rest on claims that came in an earlier one.
+#[tokio::test]
+async fn a_ledger_of_many_pages_is_imported_into_postgresql() {
+    let dir = tempfile::tempdir().unwrap();
+    let (from, to) = (format!("sled:{}/ledger", dir.path().display()), database().await);
+    let serving = Serving::start(&from);
+    for batch in 0..3 {
+        let claim = |at| {
+            body(102)
+                .replace("rank-3", &format!("rank-{batch}-{at}"))
+                .replace("message-", &format!("try-{batch}-{at}-"))
+        };
+        let claims = Vec::from_iter((0..200).map(claim)).join(",");
+        let (status, told) = serving.post(
+            "/v1/claims/batch",
+            &format!(r#"{{"mode": "all", "claims": [{claims}]}}"#),
+        );
+        assert_eq!(status, 200, "{told}");
+    }
+    assert_eq!(serving.stop(), Some(0));
+    let file = dir.path().join("export").display().to_string();
+    done(&run(&from, &["export", "--to", &file]), "");
+    done(&run(&to, &["import", "--from", &file]), "1201 rows");
+    done(&run(&to, &["audit"]), "600 claims");
+    assert_eq!(
+        rows(&run(&from, &["export"]).stdout),
+        rows(&run(&to, &["export"]).stdout)
+    );
+}
+
+/// A nightly audit or backup of a mistyped store must not pass.
+#[tokio::test]
+async fn a_ledger_that_is_not_there_is_not_made_by_looking_at_it() {
+    let dir = tempfile::tempdir().unwrap();
+    for store in [
+        format!("sled:{}/mistyped", dir.path().display()),
+        database().await,
+    ] {
+        for words in [
+            &["audit"][..],
+            &["export"],
+            &["outbox", "list"],
+            &["get", "42", EVENT],
+        ] {
+            let exit = run(&store, words);
+            assert!(
+                exit.code == Some(1) && exit.stderr.contains("no ledger"),
+                "{exit:#?}"
+            );
+        }
+    }
+    assert!(!dir.path().join("mistyped").exists());
+}
+
 /// Also those that a report has no room for.
 #[test]
 fn an_audit_names_every_violation_in_json_too() {

@@ -67,6 +67,9 @@ async fn whatever_is_spoiled_by_hand_is_found_by_its_check() {
             "UPDATE reward_outbox SET part = (part + 1) % 16 WHERE claim_id = 2",
             &["C8"],
         ),
+        ("DELETE FROM reward_outbox_head WHERE player_id = 1", &["C8"]),
+        ("UPDATE reward_outbox_head SET claim_id = claim_id + 1", &["C8"]),
+        ("UPDATE reward_outbox_head SET due_ms = due_ms + 1", &["C8"]),
         (
             "UPDATE resource_fence SET token = 6 WHERE resource = 'lock:reward:2'",
             &["F1"],

@@ -156,7 +156,8 @@ impl Changes {
         Ok(())
     }
 
-    /// Writes all of it, in one round trip; tables in one order, so that sessions never wait in a circle.
+    /// Writes all of it, in one round trip; tables in one order, so that sessions do not wait in a circle. Only a group that
+    /// both makes and moves outbox rows locks heads twice; where that closes a circle, the server ends one side, which is run again.
     pub(super) async fn write(&self, link: &Link, insert_claims: &'static str) -> Result<(), Trouble> {
         self.forgotten.write(link).await?;
         if let Some(import) = &self.import {

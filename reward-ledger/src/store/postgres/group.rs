@@ -1,7 +1,7 @@
 //! One transaction: a group of jobs, each on top of the ones before it.
 //!
 //! Runs the jobs over what was read so far, reads and locks what they missed, and runs them again until they miss
-//! nothing; then draws numbers, runs them for the last time, writes and commits. Which connection, and what to do when it
+//! nothing; then, if they need numbers, draws those and runs them for the last time; writes and commits. Which connection, and what to do when it
 //! fails, is the lane's business.
 
 use super::changes::Changes;
@@ -17,6 +17,7 @@ use crate::error::StorageFailure;
 use crate::store::hook::Hook;
 use crate::store::job::{Job, Value};
 use crate::store::records::{HeadRow, ImportRow};
+use crate::store::rows::{Rows as _, Writes};
 use crate::store::transaction::Transaction;
 use crate::store::{Standing, keys};
 use crate::types::ClaimId;
@@ -59,6 +60,14 @@ pub(super) struct Session<'a> {
 /// A group that was committed, or that wrote nothing.
 pub(super) type Answers = Vec<Result<Value, StorageFailure>>;
 
+/// One run of a group's jobs; it counts if it missed nothing.
+struct Trial {
+    answers: Answers,
+    /// The last number that the jobs came to.
+    last: u64,
+    writes: Option<Writes>,
+}
+
 impl Session<'_> {
     /// Answers a group of jobs.
     pub(super) async fn run(&self, jobs: &[Box<dyn Job>]) -> Result<Answers, Trouble> {
@@ -68,7 +77,7 @@ impl Session<'_> {
             Purpose::Rest | Purpose::Reads => OpenRows::Matter,
         });
         // Before anything is asked, it is found out what to ask for: that goes out right behind the beginning.
-        self.trial(jobs, &mut rows)?;
+        self.trial(jobs, &rows)?;
         let misses = rows.take_misses();
         let (begun, ()) = tokio::try_join!(
             biased;
@@ -78,16 +87,20 @@ impl Session<'_> {
         let base = begun.last;
         put_head(&mut rows, base)?;
         begun.put_import(&mut rows)?;
-        let mut trial = self.trial(jobs, &mut rows)?;
+        let mut trial = self.trial(jobs, &rows)?;
         for _ in 1..RUNS_MAX {
             let misses = rows.take_misses();
             if misses.are_none() {
                 break;
             }
             fetch::fetch(self.link, &mut rows, misses, self.hold()).await?;
-            trial = self.trial(jobs, &mut rows)?;
+            trial = self.trial(jobs, &rows)?;
         }
         if !rows.take_misses().are_none() {
+            // What each job reads may hang on the one before it, as with the leases of many publishers.
+            if jobs.len() > 1 {
+                return Err(Trouble::OneByOne);
+            }
             return Err(Trouble::Refused(StorageFailure::Database {
                 action: "run a transaction",
                 source: "it never came to an end of its reads".into(),
@@ -97,14 +110,14 @@ impl Session<'_> {
         self.finish(jobs, rows, base, trial).await
     }
 
-    /// Runs the jobs; answers with the last number that they come to.
-    fn trial(&self, jobs: &[Box<dyn Job>], rows: &mut LoadedRows) -> Result<u64, Trouble> {
+    /// Runs the jobs. One that missed something may fail for want of it.
+    fn trial(&self, jobs: &[Box<dyn Job>], rows: &LoadedRows) -> Result<Trial, Trouble> {
         let mut transaction = Transaction::begin(rows, self.protections)?;
-        for job in jobs {
-            // A job that missed something may have failed for want of it. It is run again.
-            let _answer = job.serve(&mut transaction);
-        }
-        Ok(transaction.standing().last.get())
+        Ok(Trial {
+            answers: jobs.iter().map(|job| job.serve(&mut transaction)).collect(),
+            last: transaction.standing().last.get(),
+            writes: transaction.finish()?.map(|(writes, _)| writes),
+        })
     }
 
     async fn finish(
@@ -112,23 +125,27 @@ impl Session<'_> {
         jobs: &[Box<dyn Job>],
         mut rows: LoadedRows,
         base: u64,
-        last: u64,
+        mut trial: Trial,
     ) -> Result<Answers, Trouble> {
-        if last > base {
-            let first = self.draw_numbers(last - base).await?;
-            put_head(&mut rows, first.saturating_sub(1))?;
+        if trial.last > base {
+            let before = self.draw_numbers(trial.last - base).await?.saturating_sub(1);
+            if before != base {
+                put_head(&mut rows, before)?;
+                trial = self.trial(jobs, &rows)?;
+            }
         }
-        let mut answers = Vec::with_capacity(jobs.len());
-        let changes = {
-            let mut transaction = Transaction::begin(&rows, self.protections)?;
-            for job in jobs {
-                answers.push(job.serve(&mut transaction));
-            }
-            match transaction.finish()? {
-                Some((writes, _)) if answers.iter().all(Result::is_ok) => Some(Changes::of(writes, &rows)?),
-                Some(_) if jobs.len() > 1 => return Err(Trouble::OneByOne),
-                Some(_) | None => None,
-            }
+        // A row that another session made meanwhile had one of the numbers of the trials, and was hidden by it.
+        if rows.has_missed() {
+            return Err(Trouble::Overtaken(StorageFailure::Database {
+                action: "run a transaction",
+                source: "it needs other rows under the numbers that it has drawn".into(),
+            }));
+        }
+        let Trial { answers, writes, .. } = trial;
+        let changes = match writes {
+            Some(writes) if answers.iter().all(Result::is_ok) => Some(Changes::of(writes, &rows)?),
+            Some(_) if jobs.len() > 1 => return Err(Trouble::OneByOne),
+            Some(_) | None => None,
         };
         let Some(changes) = changes else {
             self.link.run("end a transaction", sql::ROLLBACK).await?;

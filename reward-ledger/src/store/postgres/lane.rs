@@ -74,17 +74,24 @@ impl Lane {
     pub(super) async fn run(mut self, mut inbox: mpsc::Receiver<Message>) {
         let mut taken = Vec::new();
         while inbox.recv_many(&mut taken, GROUP_REQUESTS_MAX).await > 0 {
-            let mut jobs = Vec::with_capacity(taken.len());
+            let (mut jobs, mut weight) = (Vec::with_capacity(taken.len()), 0);
             for message in taken.drain(..) {
                 match message {
                     // A caller that is gone is not served.
                     Message::Job(job) if job.is_gone() => {}
-                    Message::Job(job) => jobs.push(job),
+                    Message::Job(job) => {
+                        weight += job.weight();
+                        jobs.push(job);
+                    }
                     Message::Standing { reply, .. } if reply.is_closed() => {}
                     Message::Standing { wait, reply } => {
                         // A caller that is gone asks again, or never.
                         let _gone = reply.send(self.standing(wait).await);
                     }
+                }
+                if weight >= GROUP_REQUESTS_MAX {
+                    weight = 0;
+                    self.on_group(std::mem::take(&mut jobs)).await;
                 }
             }
             if !jobs.is_empty() {

@@ -9,7 +9,7 @@ use tokio_postgres::{Client, Row, Statement};
 
 use super::group::Purpose;
 use super::trouble::Trouble;
-use super::{PostgresConfig, fetch, scans, statements as sql};
+use super::{PostgresConfig, fetch, queues, scans, statements as sql};
 use crate::core::Protections;
 use crate::error::StorageFailure;
 
@@ -18,9 +18,10 @@ pub(super) type Params<'a> = &'a [&'a (dyn tokio_postgres::types::ToSql + Sync)]
 
 /// Rows are found by their indexes, whatever the server knows of its tables: a plan that was made while they were empty goes
 /// through the whole of them, and is kept until they are next analysed. What has to be read as a whole still is; its made-up
-/// cost must not start the compiler.
-const PLANNING: &str =
-    "SET enable_seqscan = off; SET enable_hashjoin = off; SET enable_mergejoin = off; SET jit = off";
+/// cost must not start the compiler. A bitmap scan reads all that matches before the first row counts against a limit, and
+/// leaves dead entries for the next scan to meet again.
+const PLANNING: &str = "SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_hashjoin = off; \
+     SET enable_mergejoin = off; SET jit = off";
 
 /// An open connection. Dropping it closes it, and the server rolls back what was not committed.
 #[derive(Debug)]
@@ -87,7 +88,7 @@ impl Link {
 
     /// Prepares what transactions run; statements that are not prepared are planned each time.
     pub(super) async fn prepare(&mut self, purpose: Purpose, config: &PostgresConfig) -> Result<(), Trouble> {
-        let mut texts = [fetch::PREPARED, scans::PREPARED].concat();
+        let mut texts = [fetch::PREPARED, scans::PREPARED, queues::PREPARED].concat();
         if purpose != Purpose::Reads {
             texts.extend_from_slice(sql::PREPARED);
             texts.push(insert_claims(config.protections()));

@@ -39,7 +39,7 @@ impl Mailboxes {
         match scope {
             Scope::Read => Some(self.reads.clone()),
             Scope::Rest => Some(self.rest.clone()),
-            Scope::Claims { key } => {
+            Scope::Claims { key, .. } => {
                 let lanes = u64::try_from(self.claims.len()).ok()?;
                 let lane = usize::try_from(spread(key).checked_rem(lanes)?).ok()?;
                 self.claims.get(lane).cloned()
@@ -70,7 +70,8 @@ impl Lanes {
         scope: Scope,
         work: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
     ) -> Result<T, StoreError> {
-        self.send(&scope, |reply| Message::Job(job(work, reply))).await
+        self.send(&scope, |reply| Message::Job(job(&scope, work, reply)))
+            .await
     }
 
     pub(super) async fn standing(&self, wait: Wait) -> Result<Standing, StoreError> {

@@ -17,11 +17,18 @@ pub(super) struct Migration {
     pub(super) text: &'static str,
 }
 
-pub(super) const MIGRATIONS: &[Migration] = &[Migration {
-    version: 1,
-    name: "claims",
-    text: include_str!("../../../migrations/0001_claims.sql"),
-}];
+pub(super) const MIGRATIONS: &[Migration] = &[
+    Migration {
+        version: 1,
+        name: "claims",
+        text: include_str!("../../../migrations/0001_claims.sql"),
+    },
+    Migration {
+        version: 2,
+        name: "outbox heads",
+        text: include_str!("../../../migrations/0002_outbox_heads.sql"),
+    },
+];
 
 /// Taken for as long as tables are changed.
 const MIGRATION_LOCK: i64 = 0x7265_7761_7264_0003;
@@ -90,7 +97,7 @@ async fn apply_one(link: &Link, migration: &Migration) -> Result<(), Trouble> {
 }
 
 /// The last migration of the database; 0 where there is none.
-async fn last(link: &Link) -> Result<i32, OpenPostgresError> {
+pub(super) async fn last(link: &Link) -> Result<i32, OpenPostgresError> {
     let action = "look for migrations";
     let exists = link.rows(action, EXISTS, &[]).await.map_err(connect)?;
     if !first(&exists, false)? {

@@ -36,6 +36,9 @@ mod migration_tests;
 mod migrations;
 mod open_error;
 mod payments;
+#[cfg(test)]
+mod queue_tests;
+mod queues;
 mod rows;
 mod scans;
 #[cfg(any(test, feature = "test-util"))]
@@ -105,6 +108,14 @@ impl PostgresStore {
     pub async fn open(url: impl Into<String>) -> Result<Self, OpenPostgresError> {
         let config = PostgresConfig::builder(url).build()?;
         Self::open_with(config).await
+    }
+
+    /// Whether a ledger was ever opened in the database at `url`.
+    #[cfg(feature = "server")]
+    pub(crate) async fn exists(url: &str) -> Result<bool, OpenPostgresError> {
+        let config = PostgresConfig::builder(url).build()?;
+        let link = link::Link::open(&config).await.map_err(migrations::connect)?;
+        Ok(migrations::last(&link).await? > 0)
     }
 
     /// As [`PostgresStore::open`], configured otherwise.

@@ -10,10 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::error::StorageFailure;
 use crate::store::keys;
-use crate::store::outbox_records::OutboxRow;
 use crate::store::rows::{Row, Rows};
-use crate::store::transaction::read;
-use crate::types::{AttemptId, PlayerId};
+use crate::types::AttemptId;
 
 /// Something that is read as a whole.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,7 +46,7 @@ impl Misses {
 }
 
 /// Whether a player's open outbox rows matter. They do not to new claims: their place is behind all others, and the list
-/// of players that they would be written into is read out of the table.
+/// of players that they would be written into is kept by the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OpenRows {
     Matter,
@@ -123,16 +121,6 @@ impl LoadedRows {
         (key.to_vec(), self.rows.get(key).cloned().unwrap_or_default())
     }
 
-    /// A player's place among those with open rows: that of its first one.
-    fn head_of(&self, player: PlayerId) -> Result<Option<Vec<u8>>, StorageFailure> {
-        let first = self.scan(&keys::open_of(player), None, 1)?;
-        let Some(id) = first.first().and_then(|(key, _)| keys::read_number(key)) else {
-            return Ok(None);
-        };
-        let row: Option<OutboxRow> = read(self, &keys::outbox(id))?;
-        Ok(row.and_then(|row| row.due()).map(|due| keys::head(player, due)))
-    }
-
     fn miss(&self, unit: Unit) {
         self.misses.borrow_mut().units.insert(unit);
     }
@@ -141,16 +129,26 @@ impl LoadedRows {
 impl Rows for LoadedRows {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFailure> {
         if let Some((_, player)) = keys::read_head(key) {
-            return Ok(self
-                .head_of(player)?
-                .filter(|head| head == key)
-                .map(|_| Vec::new()));
+            // A head comes with its player's open rows.
+            self.scan(&keys::open_of(player), None, 1)?;
         }
+        let value = self.rows.get(key).cloned();
+        // Claims, ledger rows and outbox rows are there only with their whole unit.
+        if value.is_none() || !matches!(key.first(), Some(b'c' | b'l' | b'o')) {
+            self.prefetch(key);
+        }
+        Ok(value)
+    }
+
+    fn prefetch(&self, key: &[u8]) {
         match unit_of(key) {
             Some(unit) if !self.known.contains(&unit) => self.miss(unit),
             Some(_) | None => {}
         }
-        Ok(self.rows.get(key).cloned())
+    }
+
+    fn has_missed(&self) -> bool {
+        !self.misses.borrow().are_none()
     }
 
     fn scan(&self, prefix: &[u8], after: Option<&[u8]>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {

@@ -10,6 +10,7 @@ use tokio_postgres::Row;
 use super::fetch::{column, corrupt, put_answer, put_claim, put_fence, put_ledger, time};
 use super::link::{Link, Params};
 use super::payments::put_payment;
+use super::queues::{self, Wanted};
 use super::rows::{LoadedRows, Span, Unit};
 use super::trouble::Trouble;
 use super::{number, signed};
@@ -24,16 +25,6 @@ const LEDGER: &str = "SELECT player_id, id, reward_event_id, item, amount FROM r
 const OUTBOX: &str = "SELECT claim_id FROM reward_outbox WHERE claim_id > $1 ORDER BY claim_id LIMIT $2";
 const DEAD: &str =
     "SELECT claim_id FROM reward_outbox WHERE state = 'dead' AND claim_id > $1 ORDER BY claim_id LIMIT $2";
-/// Of many players at once.
-const OPEN: &str = "SELECT w.player_id, o.claim_id FROM unnest($1::bigint[], $2::smallint[]) AS w (player_id, part) \
-     CROSS JOIN LATERAL (SELECT claim_id FROM reward_outbox o WHERE o.part = w.part AND o.player_id = w.player_id \
-       AND o.due_ms IS NOT NULL AND o.claim_id > $3 ORDER BY o.claim_id LIMIT $4) o ORDER BY 1, 2";
-/// The players of a partition that have open rows, by when the first of them is due: read out of the rows themselves, so
-/// that nothing has to keep it in step with them.
-const HEADS: &str = "SELECT due_ms, player_id FROM \
-       (SELECT DISTINCT ON (player_id) player_id, due_ms FROM reward_outbox \
-        WHERE part = $1 AND due_ms IS NOT NULL ORDER BY player_id, claim_id) AS heads \
-     ORDER BY due_ms, player_id LIMIT $2";
 const BY_EVENT: &str = "SELECT claim_id FROM reward_claim WHERE reward_event_id = $1 AND claim_id > $2 \
      ORDER BY claim_id LIMIT $3";
 const BY_TOKEN: &str = "SELECT fence_token, claim_id FROM reward_claim \
@@ -61,8 +52,6 @@ pub(super) const PREPARED: &[&str] = &[
     LEDGER,
     OUTBOX,
     DEAD,
-    OPEN,
-    HEADS,
     BY_EVENT,
     BY_TOKEN,
     BY_TIME,
@@ -84,12 +73,11 @@ pub(super) async fn fetch(
         rows,
         further: Vec::new(),
     };
-    let mut open: BTreeMap<PlayerId, usize> = BTreeMap::new();
+    let (mut heads, mut open) = (Vec::new(), Vec::new());
     for (span, rows_max) in spans {
         match keys::read_scan(&span.0) {
-            Some(ScanOf::Open(player)) if span.1.is_none() => {
-                open.insert(player, rows_max);
-            }
+            Some(ScanOf::Heads(of)) => heads.push(Wanted { of, span, rows_max }),
+            Some(ScanOf::Open(of)) => open.push(Wanted { of, span, rows_max }),
             Some(scan) => {
                 let found = reader.keys_of(&scan, span.1.as_deref(), limit(rows_max)).await?;
                 reader.rows.put_span(span, found, rows_max);
@@ -97,9 +85,8 @@ pub(super) async fn fetch(
             None => return Err(corrupt("list", span.0.escape_ascii(), "no table keeps such rows").into()),
         }
     }
-    if !open.is_empty() {
-        reader.open_of_many(open).await?;
-    }
+    queues::heads(link, reader.rows, heads).await?;
+    queues::open(link, reader.rows, open).await?;
     Ok(reader.further)
 }
 
@@ -130,8 +117,7 @@ impl Reader<'_> {
                 let found = self.link.rows(ACTION, REFUSALS, &[&limit]).await?;
                 Ok(found.iter().map(refusal).collect::<Result<_, _>>()?)
             }
-            ScanOf::Heads(partition) => self.heads(*partition, limit).await,
-            ScanOf::Open(player) => self.open_of(*player, after_id, limit).await,
+            ScanOf::Heads(_) | ScanOf::Open(_) => unreachable!("queues are read together"),
             ScanOf::Outbox => {
                 let found = self.link.rows(ACTION, OUTBOX, &[&after_id, &limit]).await?;
                 self.listed(&found, 0, |_| Ok(keys::OUTBOX.to_vec()))
@@ -219,45 +205,6 @@ impl Reader<'_> {
         Ok(keys)
     }
 
-    async fn heads(&mut self, partition: u16, limit: i64) -> Keys {
-        let part = i16::try_from(partition).unwrap_or(i16::MAX);
-        let found = self.link.rows(ACTION, HEADS, &[&part, &limit]).await?;
-        let head = |row: &Row| -> Result<Vec<u8>, StorageFailure> {
-            let due = time("outbox", column(row, 0)?)?;
-            Ok(keys::head(PlayerId::new(column(row, 1)?), due))
-        };
-        Ok(found.iter().map(head).collect::<Result<_, _>>()?)
-    }
-
-    async fn open_of(&mut self, player: PlayerId, after: i64, limit: i64) -> Keys {
-        let (players, parts) = ([player.get()], [super::part_of(player)]);
-        let params: Params<'_> = &[&&players[..], &&parts[..], &after, &limit];
-        let found = self.link.rows(ACTION, OPEN, params).await?;
-        self.listed(&found, 1, |_| Ok(keys::open_of(player)))
-    }
-
-    async fn open_of_many(&mut self, wanted: BTreeMap<PlayerId, usize>) -> Result<(), Trouble> {
-        let players: Vec<i64> = wanted.keys().map(|player| player.get()).collect();
-        let parts: Vec<i16> = wanted.keys().map(|player| super::part_of(*player)).collect();
-        let rows_max = wanted.values().copied().max().unwrap_or(0);
-        let params: Params<'_> = &[&players, &parts, &0_i64, &limit(rows_max)];
-        let found = self.link.rows(ACTION, OPEN, params).await?;
-        let keys = self.listed(&found, 1, |row| Ok(keys::open_of(PlayerId::new(column(row, 0)?))))?;
-        let mut of: BTreeMap<Vec<u8>, Vec<Vec<u8>>> = BTreeMap::new();
-        for key in keys {
-            let prefix = key.get(..key.len().saturating_sub(size_of::<u64>()));
-            of.entry(prefix.unwrap_or_default().to_vec())
-                .or_default()
-                .push(key);
-        }
-        for player in wanted.into_keys() {
-            let prefix = keys::open_of(player);
-            let of_player = of.remove(&prefix).unwrap_or_default();
-            self.rows.put_span((prefix, None), of_player, rows_max);
-        }
-        Ok(())
-    }
-
     async fn by_token(
         &mut self,
         resource: &LeaseName,
@@ -322,6 +269,6 @@ fn payment_of(order: &OrderId, row: &Row) -> Result<Vec<u8>, StorageFailure> {
     Ok(keys::payment_of(order, &attempt))
 }
 
-fn limit(rows_max: usize) -> i64 {
+pub(super) fn limit(rows_max: usize) -> i64 {
     i64::try_from(rows_max).unwrap_or(i64::MAX)
 }

@@ -27,8 +27,8 @@ pub(super) const WAIT_FOR_WRITERS: &str = "SELECT pg_advisory_xact_lock($1)::tex
 pub(super) const LAST_NUMBER: &str = "SELECT CASE WHEN is_called THEN last_value ELSE 0 END, exported_ms, is_finished \
      FROM reward_claim_number LEFT JOIN reward_import ON true";
 
-pub(super) const COUNT_OUTBOX: &str = "SELECT count(*) FILTER (WHERE due_ms IS NOT NULL), \
-     count(*) FILTER (WHERE state = 'dead') FROM reward_outbox WHERE due_ms IS NOT NULL OR state = 'dead'";
+pub(super) const COUNT_OUTBOX: &str = "SELECT (SELECT count(*) FROM reward_outbox WHERE due_ms IS NOT NULL), \
+     (SELECT count(*) FROM reward_outbox WHERE state = 'dead')";
 
 pub(super) const DRAW_NUMBERS: &str = "SELECT reward_claim_draw($1, $2)";
 

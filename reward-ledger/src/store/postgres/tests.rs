@@ -29,7 +29,7 @@ fn applied(outcome: ClaimOutcome) -> Receipt {
     outcome.receipt().unwrap().clone()
 }
 
-async fn ledger(url: &str) -> Ledger {
+pub(super) async fn ledger(url: &str) -> Ledger {
     Ledger::open(PostgresStore::open(url).await.unwrap())
 }
 

@@ -18,7 +18,8 @@ pub(super) enum Trouble {
         /// What the answers are if it was.
         answers: Answers,
     },
-    /// A job of the group failed on a row that does not read back; each is to be done for itself. Nothing was applied.
+    /// A job of the group failed on a row that does not read back, or together they take too many runs; each is to be done for
+    /// itself. Nothing was applied.
     OneByOne,
     /// Trying again does not help. Nothing was applied.
     Refused(StorageFailure),

@@ -10,9 +10,11 @@ use crate::store::hook::Hook;
 /// Bytes of one segment of sled's log, and of its write buffer. sled moves a page of more than a quarter of this to a
 /// file of its own, and syncs neither that file nor its removal; at this size the largest page fits.
 pub(super) const SEGMENT_BYTES: usize = 2 * 1_024 * 1_024;
-/// Bytes of pages that sled keeps in memory, unless said: all pages of some 200,000 claims. Measured: where half of the
+/// Bytes of pages that sled keeps in memory, unless said: all pages of some 100,000 claims. Measured: where half of the
 /// pages must be read back, a group takes twice as long.
 const CACHE_BYTES: u64 = 256 * 1_024 * 1_024;
+/// sled counts a page by its size in the log. Decoded, with an allocation for each long key and value, it takes about twice that.
+const MEMORY_PER_LOG_BYTE: u64 = 2;
 const CACHE_BYTES_MIN: u64 = 1_024 * 1_024;
 /// How long one step of the writer may take, unless said. A barrier takes a millisecond or so; a second is a sick disk.
 const STUCK_AFTER: Duration = Duration::from_secs(5);
@@ -66,8 +68,9 @@ impl SledConfig {
         self.segment_bytes
     }
 
-    pub(super) const fn cache_bytes(&self) -> u64 {
-        self.cache_bytes
+    /// The size of the cache as sled counts it.
+    pub(super) const fn cache_log_bytes(&self) -> u64 {
+        self.cache_bytes / MEMORY_PER_LOG_BYTE
     }
 
     pub(super) const fn stuck_after(&self) -> Duration {
@@ -91,7 +94,8 @@ pub struct SledConfigBuilder {
 }
 
 impl SledConfigBuilder {
-    /// Bytes of database pages kept in memory; 256 MiB unless said, 1 MiB at the least.
+    /// Bytes of database pages kept in memory; 256 MiB unless said, 1 MiB at the least. Beside them sled keeps where each page
+    /// lies: some 400 bytes a claim.
     ///
     /// Too small: old events are read from the disk. Too large: memory is missing elsewhere.
     pub const fn cache_bytes(mut self, bytes: u64) -> Self {

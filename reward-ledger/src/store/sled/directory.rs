@@ -17,6 +17,8 @@ use crate::store::keys;
 use crate::store::rows::Rows;
 use crate::store::transaction::read_head;
 
+/// The folder of the database, within that of the ledger.
+pub(super) const DATABASE: &str = "sled";
 /// The format of the rows: their keys and which there are. Each record has a version of its own besides.
 const FORMAT: u32 = 2;
 /// sled's own threads may hold its file for a moment after the ledger that used it is closed.
@@ -34,7 +36,7 @@ pub(super) struct Opened {
 
 pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
     let dir = config.dir();
-    let database = dir.join("sled");
+    let database = dir.join(DATABASE);
     fs::create_dir_all(&database).map_err(files(dir, "make the directory"))?;
     let lock = lock(dir)?;
     Barrier::settle(&database).map_err(files(dir, "sync the database"))?;
@@ -95,7 +97,7 @@ fn try_open_sled(config: &SledConfig, database: &Path) -> thread::Result<::sled:
     let sled = ::sled::Config::new()
         .path(database)
         .segment_size(config.segment_bytes())
-        .cache_capacity(config.cache_bytes())
+        .cache_capacity(config.cache_log_bytes())
         // The writer flushes. A flusher of sled's own would log failed syncs and carry on.
         .flush_every_ms(None)
         .use_compression(false)

@@ -16,14 +16,23 @@
 //!   every header names a place before it, which is where the last barrier was.
 //! - *The inside*: a guard of the epochs that sled frees memory by. sled takes a header's word only when no thread is left
 //!   inside that was inside when the header was written, so a header counts once a barrier has made it durable.
+//!
+//! The inside has a price. Epochs collect a little garbage whenever a thread has entered them some hundred times, and the writer
+//! enters once a group, in which it leaves thousands of old pages behind. So it collects them itself when it leaves. Else they
+//! pile up for ever, and with them the headers whose word would free segments.
 
 use std::mem;
+use std::sync::Arc;
 
 use crate::core::{Protection, Protections};
 use crate::error::StorageFailure;
 
 /// The page number that sled gives to messages that belong to no page.
 const NO_PAGE: ::sled::PageId = ::sled::PageId::MAX - 666;
+
+/// Steps of one collection at the most, of some 500 pages each: many times what a group leaves. They are all taken only where
+/// another thread stays inside, as the writer of a second ledger may; then they are empty, and a later collection catches up.
+const COLLECTION_STEPS_MAX: usize = 1_024;
 
 /// sled does not name the type of a claimed place.
 trait Claimed {}
@@ -93,6 +102,7 @@ impl<'a> LogHold<'a> {
     /// Lets sled free memory, and segments on the word of what barriers have made durable. The peg stays.
     pub(super) fn leave(&mut self) {
         self.inside = None;
+        collect_garbage();
     }
 }
 
@@ -100,6 +110,19 @@ impl Drop for LogHold<'_> {
     /// After a storage error or a panic nothing is written any more; letting go of the peg would.
     fn drop(&mut self) {
         mem::forget(self.peg.take());
+    }
+}
+
+/// Runs what was put off in sled's epochs until now. They run it in order, so a marker behind it tells when that is done.
+fn collect_garbage() {
+    let marker = Arc::new(());
+    let waiting = Arc::downgrade(&marker);
+    ::sled::pin().defer(move || drop(marker));
+    for _ in 0..COLLECTION_STEPS_MAX {
+        if waiting.strong_count() == 0 {
+            break;
+        }
+        ::sled::pin().flush();
     }
 }
 

@@ -9,6 +9,7 @@ use crate::error::{Certainty, StorageFailure, StoreError};
 use crate::limits::GROUP_REQUESTS_MAX;
 use crate::store::Health;
 use crate::store::job::{Job, Reply, job};
+use crate::store::row_store::Scope;
 use crate::store::transaction::Transaction;
 
 /// Requests that wait at the most: two full groups, one to fill while the other is written. Past that, callers wait.
@@ -39,9 +40,10 @@ impl WriterHandle {
     /// Has `work` done in a transaction; its answer is durable.
     pub(super) async fn ask<T: Send + 'static>(
         &self,
+        scope: Scope,
         work: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
     ) -> Result<T, StoreError> {
-        self.send(|reply| Message::Job(job(work, reply))).await
+        self.send(|reply| Message::Job(job(&scope, work, reply))).await
     }
 
     pub(super) async fn send<T>(&self, message: impl FnOnce(Reply<T>) -> Message) -> Result<T, StoreError> {

@@ -16,6 +16,9 @@ pub(crate) mod corrupt_tests;
 mod crash_tests;
 mod directory;
 mod group;
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod growth_tests;
 mod hold;
 mod mailbox;
 mod past;
@@ -68,6 +71,12 @@ impl SledStore {
         Self::open_with(SledConfig::of(dir.into()))
     }
 
+    /// Whether a ledger was ever opened in `dir`.
+    #[cfg(feature = "server")]
+    pub(crate) fn exists(dir: &std::path::Path) -> std::io::Result<bool> {
+        dir.join(directory::DATABASE).try_exists()
+    }
+
     /// As [`SledStore::open`], configured otherwise.
     ///
     /// # Errors
@@ -103,10 +112,10 @@ impl Sealed for SledStore {}
 impl RowStore for SledStore {
     fn run<T: Send + 'static>(
         &self,
-        _scope: Scope,
+        scope: Scope,
         job: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
     ) -> StoreFuture<'_, T> {
-        Box::pin(self.writer.ask(job))
+        Box::pin(self.writer.ask(scope, job))
     }
 
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {

@@ -181,7 +181,6 @@ impl Writer {
             }
             hold.passed();
         }
-        hold.leave();
         if let Some(commit) = commit {
             enter(Stage::Answering)?;
             opened
@@ -195,6 +194,7 @@ impl Writer {
         for (job, answer) in jobs.into_iter().zip(decided.answers) {
             job.answer(answer.map_err(StoreError::of_one_request));
         }
+        hold.leave();
         progress.enter(Stage::Idle);
         Ok(())
     }
@@ -293,15 +293,19 @@ impl Group {
 /// Waits for a first request and takes what else is there.
 fn collect(inbox: &mut mpsc::Receiver<Message>) -> (Group, Close) {
     let mut group = Group::default();
+    let mut weight = 0;
     let mut next = inbox.blocking_recv();
     loop {
         match next {
             None => return (group, Close::Abandoned),
             Some(Message::Close { reply }) => return (group, Close::Asked(reply)),
-            Some(Message::Job(job)) => group.jobs.push(job),
+            Some(Message::Job(job)) => {
+                weight += job.weight();
+                group.jobs.push(job);
+            }
             Some(Message::Export(asked)) => group.exports.push(asked),
         }
-        if group.jobs.len() == GROUP_REQUESTS_MAX {
+        if weight >= GROUP_REQUESTS_MAX {
             return (group, Close::No);
         }
         next = match inbox.try_recv() {

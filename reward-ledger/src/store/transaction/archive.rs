@@ -124,7 +124,10 @@ impl Transaction<'_> {
                     Archived::Payment(payment) => inner.restore_payment(payment)?,
                     Archived::Fence(resource, state) => inner.restore_fence(resource, state)?,
                 };
-                if let Err(problem) = problem {
+                // What it rests on may only not be read yet. To stop at each such row would take a run for each.
+                if let Err(problem) = problem
+                    && !inner.rows.has_missed()
+                {
                     return Ok(Err(Restored::Refused { index, problem }));
                 }
             }

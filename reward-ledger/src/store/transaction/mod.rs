@@ -5,6 +5,7 @@
 mod archive;
 mod claims;
 mod import;
+mod leasing;
 mod outbox;
 mod payments;
 mod read;

@@ -4,131 +4,16 @@
 //! So one player whose row is refused again and again never hides another.
 
 use super::Transaction;
-use super::read::{corrupt, join_delivery, read, read_fence};
+use super::read::{corrupt, join_delivery, read};
 use crate::core::delivery;
 use crate::error::StorageFailure;
-use crate::limits::{LEASED_ROWS_MAX, LEASED_ROWS_OF_PLAYER_MAX};
 use crate::store::codec::Record;
 use crate::store::outbox_records::{OutboxRow, StateRow};
 use crate::store::rows::Rows;
-use crate::store::{AmendRequest, Amended, Amendment, LeaseRequest, LeasedRows, SettleRequest, Share, keys};
-use crate::types::{ClaimId, Delivery, PlayerId, Settled, UnixMillis};
-
-/// Who suffers from a row that does not read back.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Care {
-    /// Whoever asks, for all that is asked.
-    All,
-    /// Its player alone.
-    EachPlayer,
-}
+use crate::store::{AmendRequest, Amended, Amendment, SettleRequest, keys};
+use crate::types::{ClaimId, PlayerId, Settled, UnixMillis};
 
 impl Transaction<'_> {
-    /// Leases due rows. A player of whom a row does not read back is passed over, and the others go on.
-    pub(crate) fn lease_outbox(&mut self, request: &LeaseRequest) -> Result<LeasedRows, StorageFailure> {
-        match self.apart(|inner| inner.lease_shares(request, Care::All))? {
-            Ok(leased) => Ok(leased),
-            // Seldom: keeping the players apart costs all of them.
-            Err(_) => self.lease_shares(request, Care::EachPlayer),
-        }
-    }
-
-    /// To each partition its part of the batch, then what is left to whoever has more.
-    fn lease_shares(&mut self, request: &LeaseRequest, care: Care) -> Result<LeasedRows, StorageFailure> {
-        let mut leased = LeasedRows::default();
-        let mut shares = Vec::with_capacity(request.shares.len());
-        for share in &request.shares {
-            if self.pass_guard(share)? {
-                shares.push(share);
-            } else {
-                leased.lost.push(share.partition);
-            }
-        }
-        let part = request.rows_max.div_ceil(shares.len().max(1));
-        for rows_max in [part, request.rows_max] {
-            for share in &shares {
-                let left = request.rows_max.saturating_sub(leased.deliveries.len());
-                self.lease_share(share, request, rows_max.min(left), (care, &mut leased))?;
-            }
-        }
-        leased.deliveries.sort_by_key(|delivery| delivery.id);
-        Ok(leased)
-    }
-
-    /// Whether the publisher's lease on the partition is the newest that the ledger knows.
-    fn pass_guard(&mut self, share: &Share) -> Result<bool, StorageFailure> {
-        let Some(guard) = &share.guard else {
-            return Ok(true);
-        };
-        let seen = read_fence(&self.rows, &guard.resource)?.map_or(0, |row| row.token);
-        if guard.token.get() < seen {
-            return Ok(false);
-        }
-        if guard.token.get() > seen {
-            self.raise_fence(guard)?;
-        }
-        Ok(true)
-    }
-
-    fn lease_share(
-        &mut self,
-        share: &Share,
-        request: &LeaseRequest,
-        rows_max: usize,
-        (care, leased): (Care, &mut LeasedRows),
-    ) -> Result<(), StorageFailure> {
-        let enough = leased.deliveries.len().saturating_add(rows_max);
-        // Those that are passed over stay in front of the others.
-        let heads_max = match care {
-            Care::All => rows_max,
-            Care::EachPlayer => rows_max.max(LEASED_ROWS_MAX),
-        };
-        for (key, _) in self
-            .rows
-            .scan(&keys::heads_of(share.partition), None, heads_max)?
-        {
-            let (due, player) = keys::read_head(&key)
-                .ok_or_else(|| corrupt("head of a player", &key, "its key is not that of a head"))?;
-            if due > request.at || leased.deliveries.len() >= enough {
-                break;
-            }
-            let left = enough.saturating_sub(leased.deliveries.len());
-            match care {
-                Care::All => self.lease_player(player, request, left, &mut leased.deliveries)?,
-                Care::EachPlayer => {
-                    let mut rows = Vec::new();
-                    match self.apart(|inner| inner.lease_player(player, request, left, &mut rows))? {
-                        Ok(()) => leased.deliveries.extend(rows),
-                        Err(failure) => leased.unreadable.push(failure.to_string()),
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn lease_player(
-        &mut self,
-        player: PlayerId,
-        request: &LeaseRequest,
-        rows_max: usize,
-        leased: &mut Vec<Delivery>,
-    ) -> Result<(), StorageFailure> {
-        let rows_max = rows_max.min(LEASED_ROWS_OF_PLAYER_MAX);
-        for (key, _) in self.rows.scan(&keys::open_of(player), None, rows_max)? {
-            let id = listed(&key)?;
-            let row = self.outbox_row(id)?;
-            let Some(progress) = delivery::lease(&row.progress(), &request.owner, request.at, request.until)
-            else {
-                break;
-            };
-            let next = row.with(&progress);
-            leased.push(join_delivery(&self.rows, id, &next)?);
-            self.change_outbox(id, &row, &next)?;
-        }
-        Ok(())
-    }
-
     /// Writes verdicts, each if its epoch is still that of the row.
     pub(crate) fn settle_outbox(&mut self, request: &SettleRequest) -> Result<Vec<Settled>, StorageFailure> {
         let mut answers = Vec::with_capacity(request.settlements.len());
@@ -194,7 +79,7 @@ impl Transaction<'_> {
     }
 
     /// A row that moves on.
-    fn change_outbox(
+    pub(super) fn change_outbox(
         &mut self,
         id: ClaimId,
         before: &OutboxRow,
@@ -227,10 +112,14 @@ impl Transaction<'_> {
 
     /// When the first open row of a player is due.
     fn first_due(&self, player: PlayerId) -> Result<Option<UnixMillis>, StorageFailure> {
-        match self.rows.scan(&keys::open_of(player), None, 1)?.first() {
-            Some((key, _)) => Ok(self.outbox_row(listed(key)?)?.due()),
-            None => Ok(None),
+        let Some((key, _)) = self.rows.scan(&keys::open_of(player), None, 1)?.pop() else {
+            return Ok(None);
+        };
+        self.rows.prefetch(&key);
+        if self.rows.has_missed() {
+            return Ok(None);
         }
+        Ok(self.outbox_row(listed(&key)?)?.due())
     }
 
     fn put_outbox(
@@ -265,13 +154,13 @@ impl Transaction<'_> {
         self.put(keys::outbox(id), row)
     }
 
-    fn outbox_row(&self, id: ClaimId) -> Result<OutboxRow, StorageFailure> {
+    pub(super) fn outbox_row(&self, id: ClaimId) -> Result<OutboxRow, StorageFailure> {
         let key = keys::outbox(id);
         read(&self.rows, &key)?.ok_or_else(|| corrupt(OutboxRow::NAME, &key, "it is listed and not there"))
     }
 }
 
-fn listed(key: &[u8]) -> Result<ClaimId, StorageFailure> {
+pub(super) fn listed(key: &[u8]) -> Result<ClaimId, StorageFailure> {
     keys::read_number(key)
         .ok_or_else(|| corrupt("list of open rows", key, "its key does not end with a number"))
 }

@@ -1,0 +1,71 @@
+//! What a ledger takes of memory and of the disk while it grows, and while it is read. In a process of its own, whose memory is
+//! then its own too.
+
+use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+
+use super::tests::claim;
+use super::{SledConfig, SledStore, Stage};
+use crate::killed;
+use crate::ledger::Ledger;
+use crate::limits::{BATCH_CLAIMS_MAX, GROUP_REQUESTS_MAX};
+
+const CHILD: &str = "REWARD_LEDGER_GROWS";
+const BATCHES: usize = 80;
+const MIB: u64 = 1_024 * 1_024;
+
+fn resident_mib_at_most() -> u64 {
+    let status = fs::read_to_string("/proc/self/status").unwrap();
+    let mut words = status.split_whitespace().skip_while(|word| *word != "VmHWM:");
+    words.nth(1).unwrap().parse::<u64>().unwrap() / 1_024
+}
+
+/// Not a test of its own: what the child runs. Without its environment it does nothing.
+#[tokio::test]
+async fn child() {
+    if std::env::var_os(CHILD).is_none() {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let commits = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&commits);
+    let config = SledConfig::builder(dir.path())
+        .cache_bytes(4 * MIB)
+        .stuck_after(Duration::from_secs(600))
+        .on_stage(move |stage| {
+            counted.fetch_add(usize::from(stage == Stage::Applying), Ordering::SeqCst);
+            Ok(())
+        });
+    let ledger = Ledger::open(SledStore::open_with(config.build().unwrap()).unwrap());
+    let before = resident_mib_at_most();
+    let mut callers = JoinSet::new();
+    for batch in 0..BATCHES {
+        let ledger = ledger.clone();
+        let claims = (0..BATCH_CLAIMS_MAX)
+            .map(|at| claim(&format!("week-{batch}-{at}")))
+            .collect();
+        callers.spawn(async move { ledger.claim_each(claims).await.unwrap().len() });
+    }
+    let claims: usize = callers.join_all().await.into_iter().sum();
+    assert!(ledger.audit().await.unwrap().is_clean());
+    let memory = resident_mib_at_most() - before;
+    let disk = fs::metadata(dir.path().join("sled/db")).unwrap().len() / MIB;
+    let commits = commits.load(Ordering::SeqCst);
+    killed::say(&format!(
+        "{claims} claims in {commits} commits: {memory} MiB of memory, {disk} MiB on disk"
+    ));
+    assert!(commits >= claims / GROUP_REQUESTS_MAX && memory < 200 && disk < 70);
+}
+
+#[test]
+fn a_flood_of_batches_leaves_no_garbage_in_memory_or_on_disk() {
+    let mut child = killed::child("store::sled::growth_tests::child", None);
+    let ended = child.env(CHILD, "yes").output().unwrap();
+    let said = String::from_utf8_lossy(&ended.stdout);
+    println!("{said}");
+    assert!(ended.status.success() && said.contains("MiB of memory"));
+}

@@ -1,0 +1,179 @@
+//! Which outbox rows a publisher is leased: the first ones of the players that have been due for longest, in each partition.
+//!
+//! The work is bounded by the rows that are asked for, whatever waits behind them.
+
+use super::Transaction;
+use super::outbox::listed;
+use super::read::{corrupt, join_delivery, read_fence};
+use crate::core::delivery;
+use crate::error::StorageFailure;
+use crate::limits::{LEASED_ROWS_MAX, LEASED_ROWS_OF_PLAYER_MAX};
+use crate::store::rows::{Row, Rows};
+use crate::store::{LeaseRequest, LeasedRows, Share, keys};
+use crate::types::{Delivery, PlayerId};
+
+/// Who suffers from a row that does not read back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Care {
+    /// Whoever asks, for all that is asked.
+    All,
+    /// Its player alone.
+    EachPlayer,
+}
+
+/// A lease in the making.
+struct Batch<'a> {
+    request: &'a LeaseRequest,
+    care: Care,
+    leased: LeasedRows,
+    /// Rows that are still to be read, and are counted as leased so that no more are read than will be needed. `None` once a
+    /// player has given fewer rows than it lists: counting on would then take a run for each such player.
+    expected: Option<usize>,
+}
+
+impl Batch<'_> {
+    fn len(&self) -> usize {
+        self.leased
+            .deliveries
+            .len()
+            .saturating_add(self.expected.unwrap_or(0))
+    }
+}
+
+impl Transaction<'_> {
+    /// Leases due rows. A player of whom a row does not read back is passed over, and the others go on.
+    pub(crate) fn lease_outbox(&mut self, request: &LeaseRequest) -> Result<LeasedRows, StorageFailure> {
+        match self.apart(|inner| inner.lease_shares(request, Care::All))? {
+            Ok(leased) => Ok(leased),
+            // Seldom: keeping the players apart costs all of them.
+            Err(_) => self.lease_shares(request, Care::EachPlayer),
+        }
+    }
+
+    /// To each partition its part of the batch, then what is left to whoever has more.
+    fn lease_shares(&mut self, request: &LeaseRequest, care: Care) -> Result<LeasedRows, StorageFailure> {
+        let mut batch = Batch {
+            request,
+            care,
+            leased: LeasedRows::default(),
+            expected: Some(0),
+        };
+        let mut shares = Vec::with_capacity(request.shares.len());
+        for share in &request.shares {
+            if self.pass_guard(share)? {
+                shares.push(share);
+            } else {
+                batch.leased.lost.push(share.partition);
+            }
+        }
+        let part = request.rows_max.div_ceil(shares.len().max(1));
+        for rows_max in [part, request.rows_max] {
+            let mut with_more = Vec::with_capacity(shares.len());
+            for share in shares {
+                let enough = request.rows_max.min(batch.len().saturating_add(rows_max));
+                if self.lease_share(share, enough, &mut batch)? {
+                    with_more.push(share);
+                }
+            }
+            // What is left is not known yet.
+            if self.rows.has_missed() {
+                break;
+            }
+            shares = with_more;
+        }
+        batch.leased.deliveries.sort_by_key(|delivery| delivery.id);
+        Ok(batch.leased)
+    }
+
+    /// Whether the publisher's lease on the partition is the newest that the ledger knows.
+    fn pass_guard(&mut self, share: &Share) -> Result<bool, StorageFailure> {
+        let Some(guard) = &share.guard else {
+            return Ok(true);
+        };
+        let seen = read_fence(&self.rows, &guard.resource)?.map_or(0, |row| row.token);
+        if guard.token.get() < seen {
+            return Ok(false);
+        }
+        if guard.token.get() > seen {
+            self.raise_fence(guard)?;
+        }
+        Ok(true)
+    }
+
+    /// Leases until the batch has `enough` rows; answers whether the partition may have more that are due.
+    fn lease_share(
+        &mut self,
+        share: &Share,
+        enough: usize,
+        batch: &mut Batch<'_>,
+    ) -> Result<bool, StorageFailure> {
+        let heads_max = match (enough.saturating_sub(batch.len()), batch.care) {
+            (0, _) => return Ok(true),
+            (rows_max, Care::All) => rows_max,
+            // Those that are passed over stay in front of the others.
+            (rows_max, Care::EachPlayer) => rows_max.max(LEASED_ROWS_MAX),
+        };
+        for (key, _) in self
+            .rows
+            .scan(&keys::heads_of(share.partition), None, heads_max)?
+        {
+            let (due, player) = keys::read_head(&key)
+                .ok_or_else(|| corrupt("head of a player", &key, "its key is not that of a head"))?;
+            if due > batch.request.at {
+                return Ok(false);
+            }
+            match enough.saturating_sub(batch.len()) {
+                0 => break,
+                left => self.lease_player(player, left, batch)?,
+            }
+        }
+        Ok(true)
+    }
+
+    fn lease_player(
+        &mut self,
+        player: PlayerId,
+        rows_max: usize,
+        batch: &mut Batch<'_>,
+    ) -> Result<(), StorageFailure> {
+        let rows_max = rows_max.min(LEASED_ROWS_OF_PLAYER_MAX);
+        let open = self.rows.scan(&keys::open_of(player), None, rows_max)?;
+        open.iter().for_each(|(key, _)| self.rows.prefetch(key));
+        if self.rows.has_missed() {
+            batch.expected = batch.expected.map(|rows| rows.saturating_add(open.len()));
+            return Ok(());
+        }
+        let request = batch.request;
+        let leased = match batch.care {
+            Care::All => self.lease_rows(&open, request)?,
+            Care::EachPlayer => self
+                .apart(|inner| inner.lease_rows(&open, request))?
+                .unwrap_or_else(|failure| {
+                    batch.leased.unreadable.push(failure.to_string());
+                    Vec::new()
+                }),
+        };
+        if leased.len() < open.len() {
+            batch.expected = None;
+        }
+        batch.leased.deliveries.extend(leased);
+        Ok(())
+    }
+
+    /// Leases open rows of one player, up to the first that is not due.
+    fn lease_rows(&mut self, open: &[Row], request: &LeaseRequest) -> Result<Vec<Delivery>, StorageFailure> {
+        let mut leased = Vec::with_capacity(open.len());
+        for (key, _) in open {
+            let id = listed(key)?;
+            let row = self.outbox_row(id)?;
+            let Some(progress) = delivery::lease(&row.progress(), &request.owner, request.at, request.until)
+            else {
+                break;
+            };
+            let next = row.with(&progress);
+            leased.push(join_delivery(&self.rows, id, &next)?);
+            self.change_outbox(id, &row, &next)?;
+        }
+        Ok(leased)
+    }
+}
