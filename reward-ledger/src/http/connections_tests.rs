@@ -24,7 +24,7 @@ const LASTING: Patience = Patience {
     end_within: LONG,
 };
 
-const HEALTH: &[u8] = b"GET /healthz HTTP/1.1\r\nhost: ledger\r\n\r\n";
+const HEALTH: &[u8] = b"GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n";
 
 struct Running {
     address: SocketAddr,
@@ -126,7 +126,7 @@ async fn a_peer_that_reads_nothing_is_sent_away() {
     let mut deaf = TcpStream::connect(running.address).await.unwrap();
     // Answers of some 70 KB each, of which nothing is read: the buffers on the way fill, and the writes of the requests
     // stand still until the service has had enough.
-    let request = b"GET /openapi.json HTTP/1.1\r\nhost: ledger\r\n\r\n";
+    let request = b"GET /openapi.json HTTP/1.1\r\nhost: localhost\r\n\r\n";
     while deaf.write_all(request).await.is_ok() {}
 }
 
@@ -137,7 +137,7 @@ async fn a_stop_closes_what_is_idle_and_lets_what_has_begun_end() {
     let mut busy = connected(running.address).await;
     let body = "{}";
     let head = format!(
-        "POST /v1/claims HTTP/1.1\r\nhost: ledger\r\ncontent-type: application/json\r\nexpect: 100-continue\r\n\
+        "POST /v1/claims HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\nexpect: 100-continue\r\n\
          content-length: {}\r\n\r\n",
         body.len()
     );

@@ -4,6 +4,7 @@
 //! has given it, so not before the barrier or the commit.
 
 mod access;
+mod audits;
 #[cfg(test)]
 mod bent_tests;
 mod claims;
@@ -180,9 +181,9 @@ fn routes(state: State) -> Router {
         )
         .layer(from_fn(request::in_time));
     let slow = Router::new()
-        .route("/v1/audit", get(whole::audit).post(whole::audit_against))
+        .route("/v1/audit", get(audits::audit).post(audits::audit_against))
         .route("/v1/export", get(whole::export))
-        .layer(DefaultBodyLimit::max(whole::BOOKS_BYTES_MAX));
+        .layer(DefaultBodyLimit::max(audits::BOOKS_BYTES_MAX));
     let guarded = quick
         .merge(slow)
         .layer(from_fn_with_state(state.clone(), request::admit))

@@ -46,28 +46,30 @@ impl Problem {
         )
     }
 
-    pub(super) fn unauthorized() -> Self {
-        Self::new(
-            StatusCode::UNAUTHORIZED,
-            "unauthorized",
-            "a bearer token is needed",
-        )
+    pub(super) fn unauthorized(detail: &str) -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, "unauthorized", detail)
     }
-}
 
-impl IntoResponse for Problem {
-    fn into_response(self) -> Response {
+    /// The problem details object.
+    pub(super) fn into_json(self) -> Value {
         let mut fields = self.more;
         let mut put = |field: &str, value: Value| fields.insert(field.to_owned(), value);
         put("type", format!("{TYPE}{}", self.kind).into());
         put("title", self.kind.replace('-', " ").into());
         put("status", self.status.as_u16().into());
         put("detail", self.detail.into());
-        let mut response = (self.status, Json(Value::Object(fields))).into_response();
+        Value::Object(fields)
+    }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let status = self.status;
+        let mut response = (status, Json(self.into_json())).into_response();
         let headers = response.headers_mut();
         let json = HeaderValue::from_static("application/problem+json");
         headers.insert(header::CONTENT_TYPE, json);
-        match self.status {
+        match status {
             StatusCode::UNAUTHORIZED => {
                 headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
             }

@@ -158,3 +158,68 @@ async fn payments_are_held_against_the_gateways_books() {
         assert!(found.iter().all(|found| found["check"] == "payment"));
     }
 }
+
+#[tokio::test]
+async fn a_streamed_audit_shows_progress_names_every_violation_and_says_how_it_ended() {
+    let (_, service) = service().await;
+    for batch in 0..10 {
+        let claims = (0..250).map(|at| {
+            let mut claim = claim("7", &format!("try-{batch}-{at}"));
+            claim["reward_event_id"] = json!(format!("week-{batch}-{at}"));
+            claim
+        });
+        let batch = json!({ "mode": "all", "claims": Vec::from_iter(claims) });
+        assert_eq!(service.post("/v1/claims/batch", &batch).await.0, 200);
+    }
+    let strange = (0..1_500).map(|player| json!({ "idempotency_key": format!("grant/{player}/never") }));
+    let books = json!({ "books": Vec::from_iter(strange) }).to_string();
+    let request = service.client.post(format!("{}/v1/audit", service.url));
+    let request = request
+        .header("accept", "application/jsonl")
+        .header("content-type", "application/json");
+    let text = request
+        .body(books.clone())
+        .send()
+        .await
+        .unwrap()
+        .text()
+        .await
+        .unwrap();
+    let lines: Vec<serde_json::Value> = text
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect();
+    assert_eq!(lines[0], json!({ "progress": { "rows": "10000" } }));
+    assert_eq!(
+        lines
+            .iter()
+            .filter(|line| line["violation"]["check"] == "C6")
+            .count(),
+        1_500
+    );
+    let report = &lines.last().unwrap()["report"];
+    assert_eq!(
+        (&report["clean"], &report["claims"]),
+        (&json!(false), &json!("2501"))
+    );
+}
+
+/// A page can post without a body unasked, and do anything once its own name resolves to this machine.
+#[tokio::test]
+async fn without_a_token_no_page_in_a_browser_is_served() {
+    let (_, service) = service().await;
+    for (header, value, status) in [
+        ("origin", "https://evil.example", 401),
+        ("host", "evil.example:7430", 401),
+        ("host", "127.0.0.1.evil.example", 401),
+        ("host", "localhost:7430", 404),
+        ("host", "[::1]:7430", 404),
+    ] {
+        let request = service.client.post(format!("{}/v1/outbox/9/retry", service.url));
+        assert_eq!(
+            request.header(header, value).send().await.unwrap().status(),
+            status,
+            "{value}"
+        );
+    }
+}

@@ -121,7 +121,7 @@ async fn it_speaks_https_with_a_certificate_and_no_plain_text_off_loopback_witho
     let client = Client::open(&Roots::File(authority)).unwrap();
     let socket = tokio::net::TcpStream::connect(&serving.address).await.unwrap();
     let mut socket = client.connect("127.0.0.1", socket).await.unwrap();
-    let request = b"GET /v1/outbox HTTP/1.1\r\nhost: ledger\r\nconnection: close\r\n\r\n";
+    let request = b"GET /v1/outbox HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
     socket.write_all(request).await.unwrap();
     let mut answer = String::new();
     socket.read_to_string(&mut answer).await.unwrap();
@@ -158,7 +158,7 @@ fn a_request_under_way_is_answered_before_the_service_ends(store: &str) {
     let mut busy = serving.connect();
     let body = body(102);
     let head = format!(
-        "POST /v1/claims HTTP/1.1\r\nhost: ledger\r\ncontent-type: application/json\r\nexpect: 100-continue\r\n\
+        "POST /v1/claims HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\nexpect: 100-continue\r\n\
          content-length: {}\r\n\r\n",
         body.len()
     );

@@ -1,0 +1,115 @@
+//! Audits: one report at the end, or lines as it goes for whoever accepts `application/jsonl`.
+
+use std::convert::Infallible;
+use std::mem;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
+
+use axum::Json as Answer;
+use axum::body::Body;
+use axum::extract::{FromRequest as _, Request, State as Shared};
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse, Response};
+use serde_json::{Value, json};
+
+use super::State;
+use super::problem::Problem;
+use super::request::{Json, read_body};
+use super::whole::JSON_LINES;
+use crate::audit::{AuditReport, Violation};
+use crate::error::StoreError;
+use crate::json::{self, Books, Fields};
+use crate::ledger::Ledger;
+
+/// Bytes of the books that an audit is sent at the most: some 50,000 receipts. The command line takes files of any size.
+pub(super) const BOOKS_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// Rows between two lines of progress: several a second, so that no proxy takes the answer for dead.
+const PROGRESS_ROWS: u64 = 10_000;
+
+pub(super) async fn audit(Shared(state): Shared<State>, headers: HeaderMap) -> Result<Response, Problem> {
+    answer(state, &headers, Books::default()).await
+}
+
+/// As [`audit`], also held against what others have written down.
+pub(super) async fn audit_against(
+    Shared(state): Shared<State>,
+    headers: HeaderMap,
+    request: Request,
+) -> Result<Response, Problem> {
+    let (parts, body) = request.into_parts();
+    let body = read_body(body, BOOKS_BYTES_MAX).await?;
+    let Json(mut fields) = Json::from_request(Request::from_parts(parts, body.into()), &state).await?;
+    let mut books = Books::default();
+    for (index, book) in fields.list("books")?.into_iter().enumerate() {
+        let taken = Fields::of(book).and_then(|fields| books.take(fields));
+        taken.map_err(|bad| bad.within(&format!("books[{index}]")))?;
+    }
+    fields.end()?;
+    answer(state, &headers, books).await
+}
+
+async fn answer(state: State, headers: &HeaderMap, books: Books) -> Result<Response, Problem> {
+    let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
+    let mut kinds = accepted.unwrap_or_default().split([',', ';']);
+    if kinds.any(|kind| kind.trim().eq_ignore_ascii_case(JSON_LINES)) {
+        return Ok(([(header::CONTENT_TYPE, JSON_LINES)], streamed(state, books)).into_response());
+    }
+    let report = run(&state.ledger, books, |_| {}, |_| {}).await?;
+    Ok(Answer(json::audit_report(&report)).into_response())
+}
+
+async fn run(
+    ledger: &Ledger,
+    books: Books,
+    found: impl Fn(&Violation),
+    progress: impl FnMut(u64),
+) -> Result<AuditReport, StoreError> {
+    let (expectations, outside) = (&books.expectations, books.outside.as_ref());
+    let mut report = ledger.audit_with(expectations, outside, &found, progress).await?;
+    ledger.audit_receipts(books.receipts, &mut report, found).await?;
+    Ok(report)
+}
+
+/// Lines that are not sent yet.
+#[derive(Clone, Default)]
+struct Unsent(Arc<Mutex<String>>);
+
+impl Unsent {
+    fn text(&self) -> MutexGuard<'_, String> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn push(&self, line: &Value) {
+        self.text().extend([line.to_string().as_str(), "\n"]);
+    }
+}
+
+/// The audit goes on only while the client takes its lines, and ends with the connection.
+fn streamed(state: State, books: Books) -> Body {
+    let unsent = Unsent::default();
+    let lines = unsent.clone();
+    let mut running = Some(Box::pin(async move {
+        // It is worked on although its head was answered.
+        let _room = state.metrics.room.acquire().await;
+        let found = |violation: &Violation| lines.push(&json!({ "violation": json::violation(violation) }));
+        let progress = |rows: u64| {
+            if rows.is_multiple_of(PROGRESS_ROWS) {
+                lines.push(&json!({ "progress": { "rows": rows.to_string() } }));
+            }
+        };
+        let last = match run(&state.ledger, books, found, progress).await {
+            Ok(report) => json!({ "report": json::audit_counts(&report) }),
+            Err(error) => json!({ "problem": Problem::from(error).into_json() }),
+        };
+        lines.push(&last);
+    }));
+    Body::from_stream(futures_util::stream::poll_fn(move |context| {
+        running.take_if(|audit| audit.as_mut().poll(context).is_ready());
+        let text = mem::take(&mut *unsent.text());
+        match (text.is_empty(), &running) {
+            (false, _) => Poll::Ready(Some(Ok::<_, Infallible>(text))),
+            (true, Some(_)) => Poll::Pending,
+            (true, None) => Poll::Ready(None),
+        }
+    }))
+}
