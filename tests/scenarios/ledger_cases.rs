@@ -3,14 +3,17 @@
 use std::sync::Arc;
 use std::sync::mpsc;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use lease_core::FenceToken;
 use reward_ledger::testing::Protection;
-use reward_ledger::{Claim, ClaimField, ClaimOutcome, ConflictSubject, Reason, ReversalOutcome};
+use reward_ledger::{
+    Claim, ClaimField, ClaimOutcome, ConflictSubject, Reason, ReversalOutcome, RewardEventId,
+};
 use tokio::sync::{Barrier, oneshot};
 
 use crate::books::{applied, broken, granted_twice, hold_exactly, replayed, stale};
-use crate::desk::{Desk, Opening, Place, Point};
+use crate::desk::{Desk, Opening, Place, Point, Wall};
 use crate::stage::{GOLD, LOCK, PLAYER, claim, fence, gold, in_background, name, quest_9, rank_3};
 
 /// L01: sixty-four requests with one key arrive together, at two workers.
@@ -66,8 +69,41 @@ async fn l02_a_key_used_again_for_another_amount_is_a_conflict_that_names_it() {
     }
 }
 
+/// L05: a client that hears nothing tries again and again, each time as a new attempt under a new lease.
+#[tokio::test]
+async fn l05_retries_that_are_new_attempts_each_are_one_grant_and_a_fresh_key_is_refused() {
+    for place in Place::ALL {
+        let ledger = place.ledger().await;
+        let first = applied(claim(&ledger, gold(fence(101), rank_3()).attempt("try-101")).await);
+        for token in 102..110 {
+            let retry = gold(fence(token), rank_3()).attempt(format!("try-{token}"));
+            assert_eq!(replayed(claim(&ledger, retry).await), first, "{place:?}");
+        }
+        hold_exactly(&ledger, &[(PLAYER, rank_3(), GOLD)]).await;
+    }
+    assert!(RewardEventId::parse("intent-3f2b8c1e-9a4d-4e7b-b1c6-5d8e2f7a9c03").is_err());
+}
+
+/// L08: the client comes again when everything that is kept only for a time has been cleared.
+#[tokio::test]
+async fn l08_a_retry_after_a_year_gets_the_first_receipt() {
+    for place in Place::ALL {
+        let wall = Wall::default();
+        let ledger = place.open(Opening::usual().by(&wall)).await;
+        let request = || gold(fence(101), rank_3()).attempt("message-7");
+        let first = applied(claim(&ledger, request()).await);
+        wall.pass(Duration::from_secs(366 * 24 * 3_600));
+        // Claims are what clears.
+        applied(claim(&ledger, gold(fence(102), quest_9())).await);
+        for retry in [request(), gold(fence(102), rank_3())] {
+            assert_eq!(replayed(claim(&ledger, retry).await), first, "{place:?}");
+        }
+        hold_exactly(&ledger, &[(PLAYER, rank_3(), GOLD), (PLAYER, quest_9(), GOLD)]).await;
+    }
+}
+
 /// Holds the first transaction up that comes to `point`; whoever is told of it, and whoever lets it go on.
-fn held_at(point: Point) -> (Opening, oneshot::Receiver<()>, mpsc::SyncSender<()>) {
+pub(crate) fn held_at(point: Point) -> (Opening, oneshot::Receiver<()>, mpsc::SyncSender<()>) {
     let (reached, there) = oneshot::channel();
     let (go_on, held) = mpsc::sync_channel::<()>(1);
     let (reached, held) = (Mutex::new(Some(reached)), Mutex::new(held));
@@ -78,7 +114,9 @@ fn held_at(point: Point) -> (Opening, oneshot::Receiver<()>, mpsc::SyncSender<()
             .take_if(|_| at == point);
         if let Some(reached) = first {
             let _ = reached.send(());
-            let _ = held.lock().unwrap_or_else(PoisonError::into_inner).recv();
+            // The other tasks of this thread go on elsewhere.
+            let _ =
+                tokio::task::block_in_place(|| held.lock().unwrap_or_else(PoisonError::into_inner).recv());
         }
         Ok(())
     });

@@ -17,6 +17,7 @@ mod ledger_cases;
 mod lost_answer;
 mod many_messages;
 mod network_cut;
+mod outbox_cases;
 mod outside;
 mod outside_server;
 mod past_the_lock;

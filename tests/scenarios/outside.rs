@@ -32,7 +32,7 @@ fn publisher(ledger: &Desk, items: &OutsideServer) -> Publisher {
     ledger.publish(items.target(), policy, Territory::everything())
 }
 
-async fn until(publisher: &Publisher, enough: impl FnMut(&Published) -> bool) -> Published {
+pub(crate) async fn until(publisher: &Publisher, enough: impl FnMut(&Published) -> bool) -> Published {
     let waited = tokio::time::timeout(SOON, publisher.published_until(enough)).await;
     waited
         .unwrap_or_else(|_| panic!("{:?}", publisher.published()))
@@ -50,7 +50,7 @@ fn key() -> String {
 }
 
 /// The ledger is whole, and the outside's books say the same as it does.
-async fn both_agree(ledger: &Desk, items: &OutsideServer) {
+pub(crate) async fn both_agree(ledger: &Desk, items: &OutsideServer) {
     hold_exactly(ledger, &[(PLAYER, rank_3(), GOLD)]).await;
     let report = ledger.audit_with(items.books()).await;
     assert!(report.is_clean(), "{:?}", report.violations);

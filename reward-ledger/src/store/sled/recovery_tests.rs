@@ -103,7 +103,7 @@ async fn an_old_copy_beside_a_newer_witness_is_refused() {
 
 /// Wherever a byte of the files changes or they are cut: opening says so, or reading says so, or nothing is missing.
 #[tokio::test]
-async fn damage_is_noticed_or_harmless() {
+async fn l17_damage_is_noticed_or_harmless() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = open(dir.path());
     let mut receipts = Vec::new();

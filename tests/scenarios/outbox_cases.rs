@@ -1,0 +1,140 @@
+//! Cases of the outbox on every store, towards a real outside server: several workers claim and publish at once.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use examples::outside::Switches;
+use reward_ledger::{Claim, PublishPolicy, Publisher, RewardEventId, Territory};
+
+use crate::books::applied;
+use crate::desk::{Desk, Home, Opening, Place, Point};
+use crate::ledger_cases::held_at;
+use crate::outside::{both_agree, until};
+use crate::outside_server::OutsideServer;
+use crate::stage::{GOLD, claim, fence, gold, in_background, rank_3};
+
+const PLAYERS: i64 = 12;
+
+/// Quick to try again, and so patient that no request is given up on a busy machine.
+fn publisher(ledger: &Desk, items: &OutsideServer) -> Publisher {
+    let policy = PublishPolicy::builder(Duration::from_secs(3_600))
+        .backoff(Duration::from_millis(5), Duration::from_millis(50))
+        .poll_every(Duration::from_millis(10));
+    ledger.publish(items.target(), policy.build().unwrap(), Territory::everything())
+}
+
+/// A reward for each player and week, those of a week in one commit.
+async fn grant(ledger: &Desk, weeks: Range<u64>) {
+    for week in weeks {
+        let event = RewardEventId::parse(format!("week-{week}")).unwrap();
+        let claim = |player| {
+            Claim::builder(fence(101), player, event.clone(), GOLD)
+                .build()
+                .unwrap()
+        };
+        let claims = (0..PLAYERS).map(claim).collect();
+        ledger
+            .ask(async move |ledger| ledger.claim_each(claims).await.unwrap())
+            .await;
+    }
+}
+
+/// Waits until nothing is open; then the outside has done each week of each player once, and in order.
+async fn all_arrive_in_order(ledger: &Desk, publisher: &Publisher, items: &OutsideServer, weeks: u64) {
+    let drained = async {
+        while ledger
+            .ask(async |ledger| ledger.standing().await.unwrap())
+            .await
+            .outbox_open
+            > 0
+        {
+            let before = publisher.published();
+            until(publisher, |published| *published != before).await;
+        }
+    };
+    tokio::time::timeout(tests::clock::SOON * 4, drained)
+        .await
+        .unwrap();
+    for player in 0..PLAYERS {
+        let prefix = format!("grant/{player}/");
+        let mut done = items.effects();
+        done.retain(|key| key.starts_with(&prefix));
+        assert_eq!(
+            done,
+            Vec::from_iter((0..weeks).map(|week| format!("{prefix}week-{week}")))
+        );
+    }
+    let report = ledger.audit_with(items.books()).await;
+    assert!(report.is_clean(), "{:?}", report.violations);
+    assert_eq!(report.delivered, weeks * PLAYERS.unsigned_abs());
+}
+
+/// L10: the outbox is judged empty while a row is on its way into it.
+#[tokio::test]
+async fn l10_a_row_that_is_written_while_the_outbox_looks_empty_is_delivered_after_its_commit() {
+    for place in Place::DURABLE {
+        let (opening, there, go_on) = held_at(Point::Written);
+        let (ledger, items) = (place.open(opening).await, OutsideServer::of_items().await);
+        let other = ledger.of_another_worker(Opening::usual()).await;
+        let publisher = publisher(&other, &items);
+        until(&publisher, |published| published.idle_rounds > 0).await;
+        let worker = ledger.clone();
+        let told = in_background(async move { claim(&worker, gold(fence(101), rank_3())).await });
+        there.await.unwrap();
+        // On sled nobody looks while a group is written.
+        if place == Place::Postgres {
+            let before = publisher.published().idle_rounds;
+            until(&publisher, |published| published.idle_rounds > before + 1).await;
+        }
+        assert_eq!(items.effects(), [""; 0], "{place:?}");
+        go_on.send(()).unwrap();
+        applied(told.await.unwrap());
+        until(&publisher, |published| published.delivered == 1).await;
+        both_agree(&ledger, &items).await;
+    }
+}
+
+/// L11: three workers drain the same rows while more come, and answers are lost.
+#[tokio::test]
+async fn l11_parallel_drains_and_retries_deliver_once_and_in_each_players_order() {
+    for place in Place::ALL {
+        let (ledger, items) = (place.ledger().await, OutsideServer::of_items().await);
+        items.switch(Switches {
+            lose_answers: 10,
+            no_status: true,
+            ..Switches::default()
+        });
+        grant(&ledger, 0..10).await;
+        let mut publishers = Vec::new();
+        for _ in 0..3 {
+            let worker = ledger.of_another_worker(Opening::usual()).await;
+            publishers.push((publisher(&worker, &items), worker));
+        }
+        grant(&ledger, 10..30).await;
+        let (first, _) = publishers.first().unwrap();
+        all_arrive_in_order(&ledger, first, &items, 30).await;
+    }
+}
+
+/// L13: many rows share a commit, and whoever goes on has nothing but the database to tell where the last one stopped.
+#[tokio::test]
+async fn l13_a_new_publisher_goes_on_from_the_rows_alone_and_the_counts_match() {
+    for place in Place::DURABLE {
+        let (home, items) = (Home::new(place).await, OutsideServer::of_items().await);
+        // It would do again whatever it was sent again.
+        items.switch(Switches {
+            forget_keys: true,
+            ..Switches::default()
+        });
+        let ledger = home.open(Opening::usual()).await;
+        grant(&ledger, 0..3).await;
+        let first = publisher(&ledger, &items);
+        until(&first, |published| published.delivered > 0).await;
+        first.stop().await;
+        grant(&ledger, 3..6).await;
+        ledger.close().await;
+
+        let ledger = home.open(Opening::usual()).await;
+        all_arrive_in_order(&ledger, &publisher(&ledger, &items), &items, 6).await;
+    }
+}
