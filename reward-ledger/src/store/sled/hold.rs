@@ -148,6 +148,7 @@ mod tests {
     const SEGMENT_BYTES: usize = 16 * 1_024;
     const SEGMENT: ::sled::Lsn = 16 * 1_024;
     const ROUNDS: u8 = 20;
+    const ALONE: &str = "REWARD_LEDGER_HOLDS_ALONE";
     /// In each round, all rows anew so many times: several segments.
     const BATCHES: u8 = 10;
     const ROWS: u8 = 64;
@@ -170,6 +171,19 @@ mod tests {
 
     #[test]
     fn while_it_is_held_nothing_counts_as_stable_and_nothing_is_freed_that_recovery_begins_with() {
+        // Epochs are those of the whole process: while the writer of another test is inside, nothing is freed, held or not.
+        if std::env::var_os(ALONE).is_none() {
+            let this = "store::sled::hold::tests::\
+                while_it_is_held_nothing_counts_as_stable_and_nothing_is_freed_that_recovery_begins_with";
+            let mut child = crate::killed::child(this, None);
+            child.env(ALONE, "yes").stderr(std::process::Stdio::piped());
+            let ended = child.output().unwrap();
+            assert!(
+                String::from_utf8_lossy(&ended.stdout).contains("ok. 1 passed"),
+                "{ended:?}"
+            );
+            return;
+        }
         let dir = tempfile::tempdir().unwrap();
         let db = ::sled::Config::new()
             .path(dir.path())
