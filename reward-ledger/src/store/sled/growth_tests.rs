@@ -58,7 +58,8 @@ async fn child() {
     killed::say(&format!(
         "{claims} claims in {commits} commits: {memory} MiB of memory, {disk} MiB on disk"
     ));
-    assert!(commits >= claims / GROUP_REQUESTS_MAX && memory < 200 && disk < 70);
+    // Some 50 MiB of memory; 120 if the writer collects no garbage, 800 if all batches are one group.
+    assert!(commits >= claims / GROUP_REQUESTS_MAX && memory < 90 && disk < 70);
 }
 
 #[test]
