@@ -27,6 +27,8 @@ use crate::token_floor::{FloorError, Opened, TokenFloor};
 
 /// How long until a role that could not be taken up is tried again.
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
+/// How often a new node looks whether its addition is committed.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// Whether the machine knows of this life of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,6 +65,11 @@ impl<R: Rt> Leadership<R> {
         let mut known = Known::No;
         while let Some(role) = watched.changed().await {
             while watched.role() == role {
+                let follows = matches!(role, RaftRole::Following { leader: Some(_) });
+                if follows && known == Known::No && !self.is_admitted() {
+                    R::sleep(LOOK_EVERY).await;
+                    continue;
+                }
                 match self.take_up(role, known).await {
                     Ok(taken) => {
                         known = known.or_by(&taken);
@@ -104,6 +111,14 @@ impl<R: Rt> Leadership<R> {
             Some(Err(error)) => Err(OpenError::Forward(error)),
             None => Err(OpenError::Forward(StoreError::Unknown)),
         }
+    }
+
+    /// Whether this node's addition is committed. Before that it may be lost with its leader, and the machine must not hear
+    /// of the node: a life without a member is that of one who has left, whose id is closed for ever.
+    fn is_admitted(&self) -> bool {
+        let status = self.node.status();
+        let own = status.members.iter().find(|member| member.node == self.id);
+        own.is_some_and(|own| own.standing != Standing::Learner || !status.change_under_way)
     }
 
     /// How many nodes count for the quorum.

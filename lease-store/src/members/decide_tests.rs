@@ -101,6 +101,15 @@ fn a_new_node_follows_first_and_is_added_once() {
 }
 
 #[test]
+fn a_change_that_is_not_committed_is_not_called_done() {
+    let mut status = led(vec![voter(1), voter(2), member(4, Standing::Learner, 50, 0)]);
+    status.change_under_way = true;
+    for change in [add(4), MemberChange::Remove { node: 3 }] {
+        assert_eq!(decided(&change, &status), Ok(MembershipStep::Finish));
+    }
+}
+
+#[test]
 fn an_id_is_never_used_again_and_a_free_one_is_named() {
     let status = led(vec![voter(1), voter(2)]);
     let used = refused(&add(3), &status);
