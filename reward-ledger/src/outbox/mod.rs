@@ -21,6 +21,8 @@ mod memory_target;
 mod policy;
 mod publisher;
 mod run;
+#[cfg(any(test, feature = "test-util"))]
+mod stepped;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -36,3 +38,5 @@ pub use policy::{PublishPolicy, PublishPolicyBuilder};
 pub(crate) use publisher::spawn;
 pub use publisher::{Published, Publisher, Territory};
 pub use target::{Target, TargetFuture};
+#[cfg(any(test, feature = "test-util"))]
+pub use {run::Runtime, stepped::SteppedPublisher};

@@ -14,7 +14,7 @@ use tokio::task::{self, JoinError, JoinSet};
 use tracing::Instrument as _;
 
 use super::policy::PublishPolicy;
-use super::run::{Courier, random};
+use super::run::{Courier, Tokio, random};
 use super::target::Target;
 use crate::error::StoreError;
 use crate::ledger::Ledger;
@@ -42,7 +42,7 @@ impl Territory {
         Self::Fixed(Partition::all().collect())
     }
 
-    fn shares(&self) -> Vec<Share> {
+    pub(super) fn shares(&self) -> Vec<Share> {
         match self {
             Self::Fixed(partitions) => partitions
                 .iter()
@@ -112,6 +112,7 @@ impl Publisher {
         let task = Task {
             id: id.clone(),
             courier: Courier {
+                runtime: Tokio,
                 ledger,
                 target: Arc::new(target),
                 policy,

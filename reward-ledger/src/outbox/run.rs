@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use super::decide::{
     Answer, Moment, Plan, Status, judge_answer, judge_question, judge_status, lease_lasts, plan,
@@ -12,17 +13,45 @@ use super::target::Target;
 use crate::ledger::Ledger;
 use crate::types::{Delivery, Settlement, UnixMillis, Verdict};
 
+/// Timeouts and chance: all that delivering takes from its runtime, so that a simulation can be that.
+pub trait Runtime: Clone + Send + Sync {
+    /// What `work` gives, or `None` if it takes longer.
+    fn timeout<F: Future + Send>(
+        &self,
+        within: Duration,
+        work: F,
+    ) -> impl Future<Output = Option<F::Output>> + Send;
+
+    /// For jitter.
+    fn random(&self) -> u64;
+}
+
+/// The runtime of every real publisher.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Tokio;
+
+impl Runtime for Tokio {
+    async fn timeout<F: Future + Send>(&self, within: Duration, work: F) -> Option<F::Output> {
+        tokio::time::timeout(within, work).await.ok()
+    }
+
+    fn random(&self) -> u64 {
+        random()
+    }
+}
+
 /// What delivering needs.
 #[derive(Debug, Clone)]
-pub(super) struct Courier {
+pub(super) struct Courier<R = Tokio> {
+    pub(super) runtime: R,
     pub(super) ledger: Ledger,
     pub(super) target: Arc<dyn Target>,
     pub(super) policy: PublishPolicy,
 }
 
-impl Courier {
-    /// Delivers a player's rows in their order. Behind a row that is to be tried again nothing is sent; a dead one holds up
-    /// nobody.
+impl<R: Runtime> Courier<R> {
+    /// Delivers a player's rows in their order. Behind a row that is not delivered nothing is sent, behind a dead one neither:
+    /// until that verdict is written it can be lost, and the row would be sent again after those that follow it.
     pub(super) async fn deliver_all(self, deliveries: Vec<Delivery>) -> Vec<Settlement> {
         let mut settlements = Vec::with_capacity(deliveries.len());
         let mut held_up = false;
@@ -33,8 +62,11 @@ impl Courier {
                 self.deliver(delivery).await
             };
             held_up = match verdict {
-                Verdict::Again { .. } | Verdict::Unheard { .. } | Verdict::Released => true,
-                Verdict::Delivered | Verdict::Dead { .. } => false,
+                Verdict::Again { .. }
+                | Verdict::Unheard { .. }
+                | Verdict::Released
+                | Verdict::Dead { .. } => true,
+                Verdict::Delivered => false,
             };
             settlements.push(Settlement::new(delivery, verdict));
         }
@@ -75,24 +107,20 @@ impl Courier {
             true => Poll::Ready(late()),
             false => sent.as_mut().poll(context),
         });
-        match tokio::time::timeout(self.policy.request_timeout, in_time).await {
-            Ok(answer) => answer,
-            Err(_) => late(),
-        }
+        let answer = self.runtime.timeout(self.policy.request_timeout, in_time).await;
+        answer.unwrap_or_else(late)
     }
 
     async fn ask(&self, delivery: &Delivery) -> Status {
         let asked = self.target.status(delivery);
-        match tokio::time::timeout(self.policy.request_timeout, asked).await {
-            Ok(status) => status,
-            Err(_) => Status::Unknown("no answer in time".into()),
-        }
+        let status = self.runtime.timeout(self.policy.request_timeout, asked).await;
+        status.unwrap_or_else(|| Status::Unknown("no answer in time".into()))
     }
 
     fn moment(&self) -> Moment {
         Moment {
             now: self.now(),
-            random: random(),
+            random: self.runtime.random(),
         }
     }
 

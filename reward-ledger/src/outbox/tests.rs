@@ -11,15 +11,16 @@ use std::time::Duration;
 use lease_core::{Fence, FenceToken, LeaseName};
 use tokio::time::Instant;
 
+use super::run::Tokio;
 use super::{
-    Answer, MemoryTarget, Mood, PublishPolicy, PublishPolicyBuilder, Published, Publisher, Status, Target,
-    TargetFuture, Territory,
+    Answer, MemoryTarget, Mood, PublishPolicy, PublishPolicyBuilder, Published, Publisher, Status,
+    SteppedPublisher, Target, TargetFuture, Territory,
 };
 use crate::clock::Clock;
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::store::{ArchiveTable, MemoryStore, OutboxQuery};
-use crate::types::{Claim, Delivery, Doubt, Partition, Reason, UnixMillis};
+use crate::types::{Claim, Delivery, Doubt, Partition, PublisherId, Reason, UnixMillis};
 
 const WINDOW: Duration = Duration::from_secs(3_600);
 
@@ -206,6 +207,24 @@ async fn what_the_outside_refuses_for_good_is_dead_at_once() {
         (row.progress.tries(), row.progress.note().as_str()),
         (1, "no such item")
     );
+}
+
+/// A publisher may die before it settles, and the outside may take the row from the next one.
+#[tokio::test(start_paused = true)]
+async fn nothing_overtakes_a_refused_row_before_it_is_written_down_as_dead() {
+    let (ledger, target) = (ledger(), Arc::new(MemoryTarget::new()));
+    target.be(Mood::Refuses);
+    claim(&ledger, 42, "a").await;
+    claim(&ledger, 42, "b").await;
+    let (id, policy) = (PublisherId::new("one"), policy().build().unwrap());
+    let publisher = SteppedPublisher::new(id, ledger, Shared(Arc::clone(&target)), policy, Tokio);
+    let verdicts = publisher.deliver(publisher.lease().await.unwrap()).await;
+    assert_eq!(target.requests(), 1, "{verdicts:?}");
+
+    publisher.settle(verdicts).await.unwrap();
+    target.be(Mood::Well);
+    publisher.deliver(publisher.lease().await.unwrap()).await;
+    assert_eq!(target.done(), ["grant/42/b"]);
 }
 
 /// Past the horizon nothing is sent any more: the key may be forgotten. Past the window its "not done" says nothing either,

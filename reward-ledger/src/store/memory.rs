@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
 use super::row_store::{RowStore, Scope};
-use super::rows::{Row, Rows, scan_start};
+use super::rows::{Row, Rows, Writes, scan_start};
 use super::transaction::{Transaction, archive};
 use super::{ArchivePage, ArchiveTable, Cursor, Health, Sealed, Snapshot, StoreFuture};
 use crate::core::Protections;
@@ -81,12 +81,7 @@ impl MemoryStore {
                 rows_max: self.rows_max,
             });
         }
-        for (key, value) in writes {
-            match value {
-                Some(value) => rows.0.insert(key, value),
-                None => rows.0.remove(&key),
-            };
-        }
+        rows.apply(writes);
         Ok(answer)
     }
 
@@ -124,7 +119,7 @@ impl RowStore for MemoryStore {
 
     /// A copy: it takes as much memory again.
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {
-        let copied = self.open_rows().map(|rows| MemoryRows(rows.0.clone()));
+        let copied = self.open_rows().map(|rows| rows.clone());
         ready(copied.map(|rows| Box::new(rows) as Box<dyn Snapshot>))
     }
 
@@ -154,8 +149,19 @@ impl Snapshot for MemoryRows {
     }
 }
 
-#[derive(Debug, Default)]
-struct MemoryRows(BTreeMap<Vec<u8>, Vec<u8>>);
+#[derive(Debug, Clone, Default)]
+pub(super) struct MemoryRows(BTreeMap<Vec<u8>, Vec<u8>>);
+
+impl MemoryRows {
+    pub(super) fn apply(&mut self, writes: Writes) {
+        for (key, value) in writes {
+            match value {
+                Some(value) => self.0.insert(key, value),
+                None => self.0.remove(&key),
+            };
+        }
+    }
+}
 
 impl Rows for MemoryRows {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFailure> {

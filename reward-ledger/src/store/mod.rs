@@ -30,6 +30,8 @@ pub(crate) mod records;
 mod requests;
 mod row_store;
 mod rows;
+#[cfg(all(feature = "sled", any(test, feature = "test-util")))]
+mod simulated;
 #[cfg(feature = "sled")]
 mod sled;
 #[cfg(test)]
@@ -56,6 +58,8 @@ pub use self::requests::{
     Amended, ArchivePage, ArchiveTable, Archived, ClaimRecord, Deliveries, ImportStart, OutboxQuery, Query,
     Records, Standing,
 };
+#[cfg(all(feature = "sled", any(test, feature = "test-util")))]
+pub use self::simulated::SimulatedStore;
 #[cfg(all(feature = "sled", any(test, feature = "test-util")))]
 pub use self::sled::Stage;
 #[cfg(all(test, feature = "sled"))]

@@ -251,6 +251,12 @@ impl Settlement {
             verdict,
         }
     }
+
+    /// What the work on the row came to.
+    #[must_use]
+    pub const fn verdict(&self) -> &Verdict {
+        &self.verdict
+    }
 }
 
 /// What became of a settlement.

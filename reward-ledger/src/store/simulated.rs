@@ -1,0 +1,149 @@
+//! The store of a simulation: the real transactions on a disk that syncs, and loses its power, when it is told to.
+//!
+//! As in sled, a commit is visible before it is durable, and every answer waits for the barrier behind all that it saw.
+
+use std::future::{Future, pending, ready};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::{Notify, oneshot};
+
+use super::memory::MemoryRows;
+use super::row_store::{RowStore, Scope};
+use super::rows::Writes;
+use super::transaction::Transaction;
+use super::{Health, Sealed, Snapshot, StoreFuture};
+use crate::core::{Protection, Protections};
+use crate::error::{Certainty, StorageFailure, StoreError};
+
+/// A store without a thread or a clock, which is never closed. Clones share it.
+#[derive(Debug, Clone)]
+pub struct SimulatedStore {
+    disk: Arc<Mutex<Disk>>,
+    written: Arc<Notify>,
+    protections: Protections,
+}
+
+#[derive(Debug, Default)]
+struct Disk {
+    visible: MemoryRows,
+    durable: MemoryRows,
+    /// The commits between the two, oldest first.
+    unsynced: Vec<Writes>,
+    at_barrier: Vec<oneshot::Sender<()>>,
+}
+
+impl SimulatedStore {
+    /// An empty one.
+    #[must_use]
+    pub fn new(protections: Protections) -> Self {
+        Self {
+            disk: Arc::default(),
+            written: Arc::default(),
+            protections,
+        }
+    }
+
+    /// Commits that are not durable yet.
+    #[must_use]
+    pub fn unsynced(&self) -> usize {
+        self.disk().unsynced.len()
+    }
+
+    /// Waits until there are some; for one caller at a time.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn written(&self) {
+        while self.unsynced() == 0 {
+            self.written.notified().await;
+        }
+    }
+
+    /// The barrier: all commits are durable, and their answers leave.
+    pub fn sync(&self) {
+        let mut disk = self.disk();
+        disk.keep(usize::MAX);
+        for waiting in disk.at_barrier.drain(..) {
+            let _gone = waiting.send(());
+        }
+    }
+
+    /// The power fails: the first `kept` unsynced commits stay. Whoever waits is told that the outcome is unknown.
+    pub fn lose_unsynced(&self, kept: usize) {
+        let mut disk = self.disk();
+        disk.keep(kept);
+        disk.visible = disk.durable.clone();
+        disk.at_barrier.clear();
+    }
+
+    /// The answer of a transaction, and the barrier that it waits for.
+    fn commit<T>(
+        &self,
+        job: impl FnOnce(&mut Transaction<'_>) -> Result<T, StorageFailure>,
+    ) -> Result<(T, oneshot::Receiver<()>), StorageFailure> {
+        let mut disk = self.disk();
+        let mut transaction = Transaction::begin(&disk.visible, self.protections)?;
+        let answer = job(&mut transaction)?;
+        if let Some((writes, _)) = transaction.finish()? {
+            disk.visible.apply(writes.clone());
+            disk.unsynced.push(writes);
+            self.written.notify_one();
+        }
+        let (pass, barrier) = oneshot::channel();
+        if self.protections.are_with(Protection::DurabilityBarrier) && !disk.unsynced.is_empty() {
+            disk.at_barrier.push(pass);
+        } else {
+            let _passed = pass.send(());
+        }
+        Ok((answer, barrier))
+    }
+
+    fn disk(&self) -> MutexGuard<'_, Disk> {
+        // Rows are changed only after everything that can panic.
+        self.disk.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Disk {
+    fn keep(&mut self, commits: usize) {
+        for writes in self.unsynced.drain(..).take(commits) {
+            self.durable.apply(writes);
+        }
+    }
+}
+
+impl Sealed for SimulatedStore {}
+
+impl RowStore for SimulatedStore {
+    fn run<T: Send + 'static>(
+        &self,
+        _scope: Scope,
+        job: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
+    ) -> StoreFuture<'_, T> {
+        Box::pin(async move {
+            let (answer, barrier) = self.commit(job).map_err(StoreError::of_one_request)?;
+            let certainty = Certainty::Unknown;
+            barrier.await.map_err(|_| StoreError::Stalled { certainty })?;
+            Ok(answer)
+        })
+    }
+
+    fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {
+        let rows: Box<dyn Snapshot> = Box::new(self.disk().durable.clone());
+        Box::pin(ready(Ok(rows)))
+    }
+
+    fn health(&self) -> Health {
+        Health::Serving
+    }
+
+    fn ended(&self) -> Pin<Box<dyn Future<Output = Health> + Send + '_>> {
+        Box::pin(pending())
+    }
+
+    fn close(&self) -> StoreFuture<'_, ()> {
+        self.sync();
+        Box::pin(ready(Ok(())))
+    }
+}
