@@ -106,6 +106,8 @@ impl Applier for LeaseApplier {
                 })?;
         self.publish_schedule(&machine);
         drop(machine);
+        #[cfg(any(test, feature = "test-util"))]
+        crate::simulation::witness(&applied);
         self.events.record(&applied.effects);
         self.waiters.wake(&applied.effects);
         Ok(applied.outcomes)

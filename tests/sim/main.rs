@@ -1,19 +1,20 @@
-//! The simulation of the cluster on a few seeds. Thousands: `cargo run --release -p tests --bin sim -- --seeds 0..2000`.
+//! The simulation of the whole system on a few seeds. Thousands: `cargo run --release -p tests --bin sim -- --seeds 0..2000`.
 
 mod model;
 
 use std::ops::Range;
 use std::time::Duration;
 
-use tests::sim::{Coverage, Plan, Run, Scene, Trouble, play, run, run_recorded};
+use tests::sim::{Coverage, Fault, Length, Plan, Run, Safeguard, Scene, missing, play, run, run_recorded};
 
-/// Each seed takes about a second and a half of an unoptimised build. `LEASE_SIM_SEEDS=A..B` runs others.
+/// Each seed takes some seconds of an unoptimised build. `LEASE_SIM_SEEDS=A..B` runs others.
 const SEEDS: Range<u64> = 0..8;
 /// Each scene is played with so many timings.
 const TIMINGS: Range<u64> = 0..3;
 /// Seeds that found a fault. 80: the word that a snapshot is installed got lost, and its sender waited 45 s for it.
 /// 1,315: a disk that failed during the start was told as an interruption.
-const FOUND: [u64; 2] = [80, 1_315];
+/// 515: a reversal overtook its grant, whose refusal was lost in a crash.
+const FOUND: [u64; 3] = [80, 515, 1_315];
 
 fn told(ended: &Run) -> String {
     format!(
@@ -73,6 +74,11 @@ fn a_leader_that_is_cut_off_answers_no_read_from_what_it_knows() {
 }
 
 #[test]
+fn an_addition_that_is_lost_with_its_leader_is_not_called_done_and_can_be_made_again() {
+    expect_played(Scene::CutOffChange);
+}
+
+#[test]
 fn seeds_with_every_kind_of_fault_break_no_rule_and_get_going_again() {
     let (mut attempts, mut met) = (0, Coverage::default());
     for seed in seeds().chain(FOUND) {
@@ -85,15 +91,35 @@ fn seeds_with_every_kind_of_fault_break_no_rule_and_get_going_again() {
         return;
     }
     assert!(attempts > 1_000, "only {attempts} attempts were made");
-    for judged in ["ends judged", "times judged", "long fault"] {
+    for judged in [
+        "ends judged",
+        "times judged",
+        "long fault",
+        "list shown",
+        "claim stale",
+        "outside effect",
+    ] {
         assert!(met.count(judged) > 0, "{judged}: none");
     }
 }
 
 #[test]
+fn the_seed_that_closed_the_id_of_a_new_member_breaks_no_rule() {
+    use Fault::{Crash, CutOneWay, Isolate, LoseMember, ReplaceMember, Restore};
+    let plan = Plan {
+        clients: 2,
+        faults: vec![ReplaceMember, LoseMember, Isolate, Crash, CutOneWay, Restore],
+        ..Plan::default()
+    };
+    let ended = run(85, &plan);
+    assert!(ended.wrong.is_empty(), "{:#?}", ended.wrong);
+    assert!(ended.coverage.count("member removed") > 0);
+}
+
+#[test]
 fn the_same_seed_twice_takes_the_same_steps() {
     let plan = Plan {
-        safety: Duration::from_secs(6),
+        safety: Length::Time(Duration::from_secs(10)),
         ..Plan::default()
     };
     // One of them has faults that last long.
@@ -108,11 +134,71 @@ fn the_same_seed_twice_takes_the_same_steps() {
 #[test]
 fn clocks_that_differ_by_more_than_clients_assume_are_caught() {
     let plan = Plan {
-        trouble: Trouble::None,
+        faults: Vec::new(),
         skew_ppm: 200_000,
-        safety: Duration::from_secs(10),
+        safety: Length::Time(Duration::from_secs(10)),
         ..Plan::default()
     };
     let caught = (0..5).any(|seed| !run(seed, &plan).wrong.is_empty());
     assert!(caught, "nothing was seen of clocks that go wrong by a fifth");
+}
+
+#[track_caller]
+fn expect_broken(without: Safeguard, rule: &str) {
+    let plan = Plan {
+        without: Some(without),
+        faults: vec![Fault::CrashLedger, Fault::SlowLedger],
+        ..Plan::default()
+    };
+    let breaks = |seed| run(seed, &plan).wrong.iter().any(|wrong| wrong.starts_with(rule));
+    assert!((0..30).any(breaks), "without {without:?} no seed breaks {rule}");
+}
+
+#[test]
+fn a_ledger_without_fencing_is_seen_to_accept_falling_tokens() {
+    expect_broken(Safeguard::Fencing, "F1");
+}
+
+#[test]
+fn a_ledger_without_the_unique_key_is_seen_to_pay_twice() {
+    expect_broken(Safeguard::UniqueKey, "C1");
+}
+
+#[test]
+fn a_ledger_without_the_barrier_is_seen_to_lose_receipts() {
+    expect_broken(Safeguard::Barrier, "C2");
+}
+
+#[test]
+fn fewer_steps_are_the_beginning_of_the_same_run() {
+    let [short, long] = [40, 80].map(|steps| {
+        let plan = Plan {
+            safety: Length::Steps(steps),
+            ..Plan::default()
+        };
+        let trace = run(2, &plan).trace.into_iter();
+        trace
+            .take_while(|line| !line.contains("phase Liveness"))
+            .collect::<Vec<_>>()
+    });
+    assert!(short.len() < long.len() && long.starts_with(&short));
+}
+
+#[test]
+fn only_the_chosen_faults_happen_and_the_gate_misses_the_others() {
+    let plan = Plan {
+        faults: vec![Fault::Restore],
+        ..Plan::default()
+    };
+    let ended = run(0, &plan);
+    assert!(ended.wrong.is_empty(), "{:#?}", ended.wrong);
+    let missed = missing(&ended.coverage);
+    for fault in Fault::all() {
+        assert_eq!(
+            missed.contains(&fault.counted_as()),
+            fault != Fault::Restore,
+            "{fault}"
+        );
+    }
+    assert!(ended.coverage.count("Refusal::HeldOff") > 0);
 }

@@ -241,6 +241,21 @@ async fn c10_the_loss_comes_at_the_deadline_although_every_answer_is_awaited() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn c11_a_renewal_counts_from_the_send_of_its_request() {
+    let store = MachineStore::start();
+    let a = Side::with(&store, Duration::ZERO, |builder| {
+        builder.request_timeout(ms(10_000)).operation_timeout(ms(10_000))
+    });
+    let lease = a.client.lease("l").ttl(ms(30_000)).acquire().await.unwrap();
+    // Sent after 10 s, answered after 13 s, and looked at after 14 s: the store has 26 s left.
+    a.kit.delay_next_answer(LeaseVerb::RenewMany, ms(3_000));
+    tokio::time::sleep(ms(14_000)).await;
+    assert_eq!(a.renewals_sent(), 1);
+    let remaining = lease.remaining();
+    assert!(ms(24_000) < remaining && remaining < ms(26_000), "{remaining:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn c13_a_lease_that_is_not_fed_is_lost_and_one_that_is_fed_is_not() {
     let store = MachineStore::start();
     let a = Side::new(&store);

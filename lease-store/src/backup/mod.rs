@@ -5,11 +5,13 @@
 
 mod head;
 mod restore;
+#[cfg(any(test, feature = "test-util"))]
+mod simulated;
 #[cfg(test)]
 mod tests;
 
 use std::fs::File;
-use std::io::{self, BufReader, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -127,12 +129,16 @@ fn read(path: &Path) -> Result<(BackupSummary, LeaseMachine), BackupError> {
         path: path.to_owned(),
         source,
     })?;
+    decode(BufReader::new(file), path)
+}
+
+/// `path` is what errors call it.
+fn decode(from: impl Read, path: &Path) -> Result<(BackupSummary, LeaseMachine), BackupError> {
     let damaged = |reason: String| BackupError::Damaged {
         path: path.to_owned(),
         reason,
     };
-    let (head, mut reader) =
-        BlockReader::begin(BufReader::new(file), MAGIC).map_err(|error| damaged(error.to_string()))?;
+    let (head, mut reader) = BlockReader::begin(from, MAGIC).map_err(|error| damaged(error.to_string()))?;
     let head = Head::from_bytes(&head).ok_or_else(|| damaged("its head makes no sense".to_owned()))?;
     let machine = match LeaseMachine::decode(&mut reader) {
         Ok(machine) => machine,

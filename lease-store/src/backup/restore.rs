@@ -16,9 +16,9 @@ use super::{BackupError, BackupSummary, read};
 use crate::config::StoreConfig;
 use crate::error::StoreError;
 use crate::orphans::IfUndelivered;
-use crate::runtime::{Rt as _, Tokio};
+use crate::runtime::{Rt, Tokio};
 use crate::start::StartError;
-use crate::store::LeaseStore;
+use crate::store::{LeaseStore, Store};
 use crate::token_floor::TokenFloor;
 
 /// The folder in which the new store is made.
@@ -151,7 +151,7 @@ pub async fn restore(backup: &Path, config: RestoreConfig) -> Result<Restored, R
     })
 }
 
-async fn write_all(store: &LeaseStore, commands: &[Command]) -> Result<(), RestoreError> {
+pub(super) async fn write_all<R: Rt>(store: &Store<R>, commands: &[Command]) -> Result<(), RestoreError> {
     for command in commands {
         if let Outcome::Refused(refusal) = store.submit(command, IfUndelivered::Keep).await? {
             return Err(refusal.into());

@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
+use super::identity::PeerIdentity;
 use super::transport::{Kind, Lane, NotSent, PeerError, PeerHandler, PeerTransport, Refusal};
 use crate::runtime::{Instant, Rt};
 
@@ -74,6 +75,7 @@ pub struct MemoryNet<R: Rt> {
 
 struct Shared<I> {
     nodes: BTreeMap<u64, Arc<dyn AnyHandler>>,
+    identities: BTreeMap<u64, PeerIdentity>,
     links: BTreeMap<(u64, u64), Link>,
     every_link: Link,
     /// When the last message of a way arrives: the next one does not overtake it.
@@ -105,6 +107,7 @@ impl<R: Rt> MemoryNet<R> {
     pub fn new() -> Self {
         let shared = Shared {
             nodes: BTreeMap::new(),
+            identities: BTreeMap::new(),
             links: BTreeMap::new(),
             every_link: Link::default(),
             ways: BTreeMap::new(),
@@ -127,6 +130,11 @@ impl<R: Rt> MemoryNet<R> {
     /// Has `handler` serve the calls to `node` from now on.
     pub fn attach<H: PeerHandler>(&self, node: u64, handler: Arc<H>) {
         self.lock().nodes.insert(node, handler);
+    }
+
+    /// Says who a node is. One that waits to be added learns its cluster from its first caller, as in a handshake.
+    pub fn introduce(&self, identity: PeerIdentity) {
+        self.lock().identities.insert(identity.node(), identity);
     }
 
     /// Takes `node` away: calls to it are refused, as by a machine whose process is gone. Its connections are gone too.
@@ -211,7 +219,7 @@ impl<R: Rt> MemoryNet<R> {
         (kind, body): (Kind, Bytes),
     ) -> Option<Result<Bytes, PeerError>> {
         self.pass((from, to, lane, Leg::Call)).await?;
-        let handler = self.lock().nodes.get(&to).cloned();
+        let handler = self.lock().connect(from, to);
         let Some(handler) = handler else {
             self.pass((to, from, lane, Leg::Answer)).await?;
             let reason = "connection refused".to_owned();
@@ -244,6 +252,14 @@ impl<R: Rt> MemoryNet<R> {
 }
 
 impl<I: Instant> Shared<I> {
+    fn connect(&self, from: u64, to: u64) -> Option<Arc<dyn AnyHandler>> {
+        let cluster = self.identities.get(&from).and_then(PeerIdentity::cluster);
+        if let Some((called, cluster)) = self.identities.get(&to).zip(cluster) {
+            called.called_from(cluster);
+        }
+        self.nodes.get(&to).cloned()
+    }
+
     fn link(&self, from: u64, to: u64) -> Link {
         self.links.get(&(from, to)).copied().unwrap_or(self.every_link)
     }

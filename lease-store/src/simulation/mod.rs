@@ -16,5 +16,6 @@ mod tests;
 pub use chaos::{Chaos, panics, set_chaos};
 pub use clock::{ClockRate, NodeInstant, true_time};
 pub use group::{Steps, begin, crash, lives, pause, resume};
-pub use probe::Fingerprint;
+pub(crate) use probe::witness;
+pub use probe::{Fingerprint, set_witness};
 pub use runtime::{NodeJoinError, NodeJoinHandle, NodeRt};

@@ -1,12 +1,27 @@
 //! What a simulation looks at, and sets off, in a running store.
 
+use std::cell::Cell;
 use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash as _, Hasher as _};
 
-use lease_core::machine::LeaseMachine;
+use lease_core::Database;
+use lease_core::machine::{Applied, LeaseMachine};
 
 use crate::runtime::Rt;
 use crate::store::Store;
+
+thread_local! {
+    static WITNESS: Cell<fn(&Applied)> = const { Cell::new(|_| {}) };
+}
+
+/// Has `witness` see what every entry gives, at every node that applies it on this thread.
+pub fn set_witness(witness: fn(&Applied)) {
+    WITNESS.set(witness);
+}
+
+pub(crate) fn witness(applied: &Applied) {
+    WITNESS.get()(applied);
+}
 
 /// The state of one node's machine, boiled down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +53,12 @@ impl<R: Rt> Store<R> {
             applied_next: self.applied_next(),
             state: hasher.finish(),
         }
+    }
+
+    /// How many names of a database are held, by this node's machine.
+    #[must_use]
+    pub fn held_in(&self, database: Database) -> u64 {
+        self.glance(|machine| machine.held_in(database))
     }
 
     /// Asks the cluster to make `to` its leader; whether it was asked for.

@@ -36,9 +36,10 @@ impl<R: Rt> Store<R> {
         let node = config.node;
         let data_dir = DataDir::simulated(disk, node, R::random_u64())?;
         let introduction = Introduction::new(&cluster, &data_dir)?;
+        net.introduce(introduction.identity.clone());
         net.attach(node, Arc::clone(&introduction.handler));
         let here = Here {
-            config,
+            config: config.cluster(cluster.clone()),
             raft: RaftSize {
                 entries_kept: Some(ENTRIES_KEPT),
                 snapshot_after_bytes: Some(SNAPSHOT_AFTER_BYTES),

@@ -8,24 +8,29 @@
 use std::fmt;
 use std::fs;
 use std::path::PathBuf;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 use std::time::Duration;
 
-use clap::Parser;
+use clap::{Parser, ValueEnum as _};
 use serde_json::json;
 use tests::clock::now;
-use tests::sim::{Coverage, Plan, Run, Trouble, missing, run, run_recorded};
+use tests::sim::{Coverage, Fault, Length, Plan, Run, Safeguard, missing, run, run_recorded};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 
-/// Seeds after which what was never met counts as a fault of the simulation.
-const COVERED_AFTER: u64 = 100;
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Seeds of the usual plan after which what was never met counts as a fault of the simulation.
+const COVERED_AFTER: u64 = 500;
 /// Failing seeds after which a run ends.
 const FAILED_MAX: usize = 10;
 
 #[derive(Parser)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
-#[command(about = "Three nodes, clients, faults and a judge in virtual time, from a seed")]
+#[command(
+    about = "A cluster, workers, the ledger, publishers, faults and a judge in virtual time, from a seed"
+)]
 struct Arguments {
     /// The seeds to run: A..B, without B, or one seed.
     #[arg(long, default_value = "0..100", value_parser = read_seeds)]
@@ -33,11 +38,21 @@ struct Arguments {
     /// Virtual seconds in which faults are on.
     #[arg(long, default_value_t = 20)]
     seconds: u64,
+    /// Faults are on until the clients have begun N operations, in place of --seconds. Fewer steps of a seed are the
+    /// beginning of the same run, so a failure can be narrowed down.
+    #[arg(long, value_name = "N", conflicts_with = "seconds")]
+    steps: Option<u64>,
+    /// Only these kinds of fault; all unless said.
+    #[arg(long, value_name = "KIND,..", value_delimiter = ',', conflicts_with = "calm")]
+    fault: Vec<Fault>,
+    /// A negative control: the ledger runs without this, and seeds must fail.
+    #[arg(long)]
+    without: Option<Safeguard>,
     /// Clients.
-    #[arg(long, default_value_t = 8)]
+    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=32))]
     clients: u32,
     /// Lease names that clients contend for.
-    #[arg(long, default_value_t = 4)]
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..))]
     names: u32,
     /// How far each clock's rate may be off, in parts per million. Above 500 the assumption of the client is broken.
     #[arg(long, default_value_t = 500)]
@@ -60,14 +75,53 @@ struct Arguments {
     /// What the nodes log goes to the standard error, with virtual time: a filter such as `openraft=info,lease_store=debug`.
     #[arg(long, value_name = "FILTER")]
     log: Option<String>,
-    /// Goes on after this many failing seeds.
+    /// Stops after this many failing seeds.
     #[arg(long, default_value_t = FAILED_MAX)]
     failures: usize,
+}
+
+impl Arguments {
+    fn plan(&self) -> Plan {
+        let time = Length::Time(Duration::from_secs(self.seconds));
+        let is_chosen = self.calm || !self.fault.is_empty();
+        Plan {
+            safety: self.steps.map_or(time, Length::Steps),
+            clients: self.clients,
+            names: self.names,
+            skew_ppm: self.skew_ppm,
+            faults: if is_chosen {
+                self.fault.clone()
+            } else {
+                Fault::all()
+            },
+            without: self.without,
+        }
+    }
+
+    /// The flags that give the same plan.
+    fn plan_flags(&self) -> String {
+        let mut flags = vec![
+            match self.steps {
+                Some(steps) => format!("--steps {steps}"),
+                None => format!("--seconds {}", self.seconds),
+            },
+            format!(
+                "--clients {} --names {} --skew-ppm {}",
+                self.clients, self.names, self.skew_ppm
+            ),
+        ];
+        flags.extend(self.fault.iter().map(|fault| format!("--fault {fault}")));
+        flags.extend(self.calm.then(|| "--calm".to_owned()));
+        let without = self.without.and_then(|without| without.to_possible_value());
+        flags.extend(without.map(|without| format!("--without {}", without.get_name())));
+        flags.join(" ")
+    }
 }
 
 fn read_seeds(text: &str) -> Result<(u64, u64), String> {
     let number = |text: &str| text.parse::<u64>().map_err(|error| format!("{text:?}: {error}"));
     match text.split_once("..") {
+        Some((from, to)) if number(from)? >= number(to)? => Err("the range is empty".to_owned()),
         Some((from, to)) => Ok((number(from)?, number(to)?)),
         None => number(text).map(|seed| (seed, seed + 1)),
     }
@@ -98,17 +152,7 @@ fn main() -> ExitCode {
     if let Some(filter) = &arguments.log {
         log_to_standard_error(filter);
     }
-    let plan = Plan {
-        safety: Duration::from_secs(arguments.seconds),
-        clients: arguments.clients,
-        names: arguments.names,
-        skew_ppm: arguments.skew_ppm,
-        trouble: if arguments.calm {
-            Trouble::None
-        } else {
-            Trouble::Faults
-        },
-    };
+    let plan = arguments.plan();
     let (from, to) = arguments.seeds;
     let began = now();
     let (mut coverage, mut attempts, mut failed) = (Coverage::default(), 0, Vec::new());
@@ -129,7 +173,7 @@ fn main() -> ExitCode {
                 break;
             }
         }
-        if !arguments.json && ran.is_multiple_of(20) {
+        if !arguments.json && ran.is_multiple_of(50) {
             let rate = f64::from(ran) / began.elapsed().as_secs_f64();
             eprintln!(
                 "{ran} seeds, {rate:.1}/s, {attempts} attempts, {} failed",
@@ -137,7 +181,7 @@ fn main() -> ExitCode {
             );
         }
     }
-    let unmet = if u64::from(ran) >= COVERED_AFTER && !arguments.calm {
+    let unmet = if u64::from(ran) >= COVERED_AFTER && plan == Plan::default() {
         missing(&coverage)
     } else {
         Vec::new()
@@ -147,6 +191,7 @@ fn main() -> ExitCode {
         &arguments,
         &coverage,
         &json!({
+            "range": format!("{from}..{to}"),
             "seeds": ran,
             "seconds": seconds,
             "seeds_per_second": f64::from(ran) / seconds,
@@ -191,14 +236,26 @@ fn tell_failed(ended: &Run, arguments: &Arguments) {
         println!("  {wrong}");
     }
     println!("  trace: {path}");
+    println!("  commit: {}", commit().as_deref().unwrap_or("unknown"));
     println!(
-        "  again: cargo run --release -p tests --bin sim -- --seeds {seed} --seconds {} --clients {} --names {} --skew-ppm {}{}",
-        arguments.seconds,
-        arguments.clients,
-        arguments.names,
-        arguments.skew_ppm,
-        if arguments.calm { " --calm" } else { "" }
+        "  again: cargo run --release -p tests --bin sim -- --seeds {seed} {}",
+        arguments.plan_flags()
     );
+}
+
+/// That of the sources from which it was built, as they stand now: a seed is another run in another build.
+fn commit() -> Option<String> {
+    let describe = [
+        "-C",
+        env!("CARGO_MANIFEST_DIR"),
+        "describe",
+        "--always",
+        "--dirty",
+    ];
+    let said = Command::new("git").args(describe).output().ok()?;
+    said.status
+        .success()
+        .then(|| String::from_utf8_lossy(&said.stdout).trim().to_owned())
 }
 
 fn write_trace(ended: &Run, arguments: &Arguments) -> String {

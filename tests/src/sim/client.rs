@@ -1,29 +1,28 @@
-//! A client: it takes leases and works under them, reads, forces, comes too late, and loses its patience.
+//! A client: it takes leases and claims rewards under them, runs scripts, reads, forces, comes too late, and loses its patience.
 //!
 //! It is a process of its own, with a clock of its own, and may stand still at any time.
 
 use std::time::Duration;
 
 use lease_core::machine::{LeaseKey, Set, SetCondition, SetExpiry};
-use lease_core::wire::{
-    AcquireCommand, AcquireReply, CancelReply, ForceReply, ReleaseReply, RenewCommand, RenewReply,
-};
+use lease_core::wire::{AcquireCommand, AcquireReply, CancelReply, ForceReply};
 use lease_core::{Database, FenceToken, LeaseName, Metadata, OwnerId, RequestId, Ttl};
 use lease_store::Stored;
 use lease_store::runtime::{AsyncRuntime as _, Instant as _};
 use lease_store::simulation::{NodeInstant, NodeRt};
 
+use super::coverage::STEPS;
 use super::note::now;
-use super::stage::{NODES, Phase, Stage};
+use super::stage::{Phase, Stage};
 use super::wire::{self, Answer, Ask, NoAnswer};
 use crate::history::{Micros, Op, Outcome, Record};
 use crate::random::Random;
 
 /// How often a client asks once more when it does not know.
-const ATTEMPTS_MAX: u32 = 6;
+pub(super) const ATTEMPTS_MAX: u32 = 6;
 
-/// How long a client that comes too late waits for its answer.
-const LATE_RENEWAL_WITHIN: Duration = Duration::from_millis(800);
+/// The longest time to live that a client asks for.
+pub(super) const TTL_MS_MAX: u64 = 3_000;
 
 /// A client.
 pub(super) struct Client {
@@ -49,6 +48,8 @@ pub(super) struct Granted {
     pub(super) sent: Duration,
     pub(super) waited: Duration,
     pub(super) remaining: Duration,
+    /// What SET stored, if it was taken so.
+    pub(super) value: Option<OwnerId>,
 }
 
 /// The only name on which force is used.
@@ -57,13 +58,16 @@ pub(super) const FORCED: &str = "forced";
 impl Client {
     pub(super) async fn run(mut self) {
         while self.stage.phase() == Phase::Safety {
-            match self.random.below(100) {
+            self.stage.notes().count(STEPS);
+            match self.random.below(140) {
                 0..62 => self.acquire_and_work().await,
                 62..72 => self.set_and_work().await,
                 72..86 => self.read().await,
                 86..91 => self.force().await,
                 91..97 => self.come_too_late().await,
-                _ => {}
+                97..122 => self.use_list().await,
+                122..136 => self.use_keys().await,
+                _ => self.provoke().await,
             }
             let pause = self.random.below(150);
             NodeRt::sleep(Duration::from_millis(pause)).await;
@@ -77,7 +81,7 @@ impl Client {
     }
 
     pub(super) fn node(&mut self) -> u64 {
-        *self.random.choose(&NODES)
+        self.stage.some_node(&mut self.random)
     }
 
     fn some_name(&mut self) -> String {
@@ -127,7 +131,7 @@ impl Client {
 
     async fn acquire_and_work(&mut self) {
         let name = self.some_name();
-        let ttl = Duration::from_millis(*self.random.choose(&[300, 700, 1_500, 3_000]));
+        let ttl = Duration::from_millis(*self.random.choose(&[300, 700, 1_500, TTL_MS_MAX]));
         let granted = self.acquire(&name, ttl).await;
         if let Some(granted) = granted {
             self.work_under(granted).await;
@@ -216,6 +220,7 @@ impl Client {
                     sent,
                     waited: Duration::from_millis(waited_ms),
                     remaining: Duration::from_millis(remaining_ms),
+                    value: None,
                 };
                 self.stage.notes().record(Record {
                     token: Some(token.get()),
@@ -301,6 +306,7 @@ impl Client {
                     sent,
                     waited: Duration::ZERO,
                     remaining: ttl,
+                    value: Some(owner_id(&owner)),
                 };
                 self.work_under(granted).await;
             }
@@ -358,117 +364,6 @@ impl Client {
             Err(NoAnswer::NotApplied) => {}
         }
     }
-
-    /// Renews a lease that it gave up, released or lost long ago.
-    async fn come_too_late(&mut self) {
-        if self.old.is_empty() {
-            return;
-        }
-        let (name, token, ttl) = self.random.choose(&self.old).clone();
-        self.stage.notes().count("zombie renewal");
-        self.renew((&name, token, ttl), LATE_RENEWAL_WITHIN).await;
-    }
-
-    /// One renewal; what remains of the lease then, or why there is none.
-    pub(super) async fn renew(
-        &mut self,
-        (name, token, ttl): (&str, FenceToken, Duration),
-        within: Duration,
-    ) -> Renewed {
-        let call = now();
-        let many = self.random.percent(50);
-        let asked = if many {
-            Ask::RenewMany(lease_core::wire::RenewManyCommand {
-                leases: vec![(lease_name(name), token)],
-            })
-        } else {
-            Ask::Renew(RenewCommand {
-                name: lease_name(name),
-                token,
-                ttl: None,
-            })
-        };
-        let reply = match self.ask(asked, within).await {
-            Ok(Answer::Renew(reply)) => reply,
-            Ok(Answer::RenewMany(many)) if many.answers.len() == 1 => {
-                many.answers.into_iter().next().unwrap_or(RenewReply::Lost {
-                    reason: lease_core::wire::LossReason::Unknown,
-                })
-            }
-            Ok(other) => {
-                self.stage
-                    .notes()
-                    .wrong(format!("a renewal was answered {other:?}"));
-                return Renewed::Unknown;
-            }
-            Err(NoAnswer::Unknown) => {
-                let record = Record {
-                    token: Some(token.get()),
-                    ttl_ms: Some(millis(ttl)),
-                    ..self.record(Op::Renew, name, call)
-                };
-                self.stage.notes().record(Self::unknown(record));
-                return Renewed::Unknown;
-            }
-            Err(NoAnswer::NotApplied) => return Renewed::Unknown,
-        };
-        let record = Record {
-            token: Some(token.get()),
-            ..self.record(Op::Renew, name, call)
-        };
-        match reply {
-            RenewReply::Renewed { remaining_ms } => {
-                self.stage.notes().record(Record {
-                    ttl_ms: remaining_ms,
-                    ..record
-                });
-                Renewed::Yes(Duration::from_millis(remaining_ms.unwrap_or_default()))
-            }
-            RenewReply::Lost { .. } => {
-                self.stage.notes().record(Record {
-                    outcome: Outcome::Fail,
-                    ..record
-                });
-                Renewed::Lost
-            }
-        }
-    }
-
-    /// Releases a lease, and asks again until there is an answer or no patience left.
-    pub(super) async fn release(&mut self, name: &str, token: FenceToken) {
-        for _ in 0..ATTEMPTS_MAX {
-            let within = self.patience();
-            let call = now();
-            let answer = self.ask(Ask::Release(lease_name(name), token), within).await;
-            let record = Record {
-                token: Some(token.get()),
-                ..self.record(Op::Release, name, call)
-            };
-            match answer {
-                Ok(Answer::Release(ReleaseReply::Released)) => return self.stage.notes().record(record),
-                Ok(Answer::Release(ReleaseReply::Lost { .. })) => {
-                    return self.stage.notes().record(Record {
-                        outcome: Outcome::Fail,
-                        ..record
-                    });
-                }
-                Ok(other) => self
-                    .stage
-                    .notes()
-                    .wrong(format!("a release was answered {other:?}")),
-                Err(NoAnswer::Unknown) => self.stage.notes().record(Self::unknown(record)),
-                Err(NoAnswer::NotApplied) => {}
-            }
-        }
-    }
-}
-
-/// What came of a renewal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Renewed {
-    Yes(Duration),
-    Lost,
-    Unknown,
 }
 
 pub(super) fn lease_name(name: &str) -> LeaseName {
@@ -479,7 +374,7 @@ pub(super) fn owner_id(owner: &str) -> OwnerId {
     OwnerId::new(owner).unwrap_or_else(|error| panic!("harness: {error}"))
 }
 
-fn request_id(request: &str) -> RequestId {
+pub(super) fn request_id(request: &str) -> RequestId {
     RequestId::new(request).unwrap_or_else(|error| panic!("harness: {error}"))
 }
 

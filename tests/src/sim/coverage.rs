@@ -2,14 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use super::branches;
+use super::faults::Fault;
+
 /// Counts by kind.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Coverage {
     counts: BTreeMap<String, u64>,
 }
 
-/// What many seeds together must have met.
-const MUST_BE_MET: [&str; 44] = [
+/// Operations that clients began.
+pub(super) const STEPS: &str = "steps";
+
+/// What many seeds together must have met, beside every kind of fault and every branch.
+const MUST_BE_MET: &[&str] = &[
     "acquire ok",
     "acquire fail",
     "acquire ended",
@@ -31,19 +37,7 @@ const MUST_BE_MET: [&str; 44] = [
     "zombie renewal",
     "request lost",
     "answer lost",
-    "node crash",
     "crash while starting",
-    "all nodes down",
-    "node pause",
-    "client pause",
-    "isolated",
-    "cut one way",
-    "cut both ways",
-    "slow links",
-    "lossy links",
-    "slow disk",
-    "stalled disk",
-    "failed disk",
     "node stopped by its disk",
     "records lost at a crash",
     "snapshot installed",
@@ -51,6 +45,24 @@ const MUST_BE_MET: [&str; 44] = [
     "leader changed",
     "machines compared",
     "long fault",
+    "request forwarded",
+    "member added",
+    "member removed",
+    "backup restored",
+    "list shown",
+    "claim applied",
+    "claim replayed",
+    "claim stale",
+    "claim conflict",
+    "claim unknown",
+    "claim reversed",
+    "ledger commits lost at a crash",
+    "dead letter retried",
+    "dead letter discarded",
+    "verdict superseded",
+    "outside effect",
+    "outside duplicate",
+    "outside asked",
     // What the judge could hold against the rules about time, and names that have an order.
     "ends judged",
     "times judged",
@@ -86,9 +98,12 @@ impl Coverage {
 
 /// What should have been met and was not.
 #[must_use]
-pub fn missing(coverage: &Coverage) -> Vec<&'static str> {
-    MUST_BE_MET
-        .into_iter()
+pub fn missing(coverage: &Coverage) -> Vec<String> {
+    let named = MUST_BE_MET.iter().copied().chain(branches::demanded());
+    let faults = Fault::all().into_iter().map(Fault::counted_as);
+    named
+        .map(str::to_owned)
+        .chain(faults)
         .filter(|kind| coverage.count(kind) == 0)
         .collect()
 }

@@ -9,11 +9,13 @@ use lease_store::runtime::AsyncRuntime as _;
 use lease_store::simulation::NodeRt;
 
 use super::client::{lease_name, millis, owner_id, ttl_of};
-use super::note::now;
-use super::stage::{NODES, Stage, Standing};
+use super::note::{now, wait_until};
+use super::stage::{Stage, Standing};
 use super::wire::at_node;
 use crate::history::{Op, Outcome, Record};
 
+/// Within this the operator is done: at the worst a restore and two new members, after the nodes serve.
+const CHANGED_WITHIN: Duration = Duration::from_secs(30);
 /// Within this all nodes serve: the longest pause before a node is started again, a replay, and an election that is
 /// split a few times.
 const SERVE_WITHIN: Duration = Duration::from_secs(15);
@@ -28,8 +30,16 @@ const PROCESS: u32 = 9_999;
 
 /// Goes through it, and notes what does not get going.
 pub(super) async fn run(stage: &Stage, names: &[String]) {
+    if !wait_until(CHANGED_WITHIN, || stage.operator().is_some()).await {
+        for (_, store) in stage.stores() {
+            stage.notes().say(&format!("{:?}", store.status()));
+        }
+        return stage.notes().wrong(format!(
+            "a change of the members does not end within {CHANGED_WITHIN:?} after the last fault"
+        ));
+    }
     if !wait_until(SERVE_WITHIN, || all_up(stage)).await {
-        for node in NODES {
+        for node in stage.ids() {
             let standing = stage.standing(node);
             stage.notes().say(&format!("node {node} is {standing:?}"));
         }
@@ -38,7 +48,7 @@ pub(super) async fn run(stage: &Stage, names: &[String]) {
         ));
         return;
     }
-    for (name, node) in names.iter().zip(NODES.into_iter().cycle()) {
+    for (name, node) in names.iter().zip(stage.ids().into_iter().cycle()) {
         if !every_lease_can_be_had(stage, node, name).await {
             stage.notes().wrong(format!(
                 "{name} cannot be had at node {node} within {GRANT_WITHIN:?}"
@@ -54,8 +64,11 @@ pub(super) async fn run(stage: &Stage, names: &[String]) {
 }
 
 fn all_up(stage: &Stage) -> bool {
-    let up = NODES.into_iter().all(|node| stage.standing(node) == Standing::Up);
-    up && !stage.notes().may_be_back()
+    let up = stage
+        .ids()
+        .into_iter()
+        .all(|node| stage.standing(node) == Standing::Up);
+    up && stage.notes().is_back()
 }
 
 async fn every_lease_can_be_had(stage: &Stage, node: u64, name: &str) -> bool {
@@ -110,7 +123,7 @@ fn at_rest(stage: &Stage) -> Option<String> {
     let mut prints = Vec::new();
     for (node, store) in &stores {
         let (stats, parked) = (store.stats(), store.parked_callers());
-        if stats.leases + stats.waiters > 0 || parked > 0 {
+        if store.held_in(Database::ZERO) + stats.waiters > 0 || parked > 0 {
             return Some(format!("node {node} has {stats:?} and {parked} parked callers"));
         }
         prints.push(store.fingerprint());
@@ -118,15 +131,4 @@ fn at_rest(stage: &Stage) -> Option<String> {
     let first = prints.first()?;
     let equal = prints.iter().all(|print| print == first);
     (!equal).then(|| format!("the machines stand at {prints:?}"))
-}
-
-async fn wait_until(within: Duration, holds: impl Fn() -> bool) -> bool {
-    let began = now();
-    while now().saturating_sub(began) < 1_000 * millis(within) {
-        if holds() {
-            return true;
-        }
-        NodeRt::sleep(LOOK_EVERY).await;
-    }
-    false
 }

@@ -1,8 +1,12 @@
 //! Everything that is wrong with a run.
 
 use super::belief::overlaps;
+use super::branches::FORBIDDEN;
+use super::client::TTL_MS_MAX;
+use super::lists::anomalies;
 use super::note::Noted;
-use crate::history::{Micros, Promise, check, check_times};
+use crate::books;
+use crate::history::{Micros, Op, Outcome, Promise, Record, check, check_times};
 
 /// What is promised when nothing is wrong: a few steps that may be late, two disks and two ways.
 const PROMISE: Promise = Promise {
@@ -15,12 +19,37 @@ const TOLD_MAX: usize = 20;
 /// What the run noted itself, and what its history shows. `remembered`: how long requests are, after their end.
 pub(super) fn judge(noted: &mut Noted, remembered: Micros) -> Vec<String> {
     let mut wrong = std::mem::take(&mut noted.wrong);
+    for lost_at in &noted.losses {
+        noted.records.retain_mut(|record| is_judged(record, *lost_at));
+    }
     wrong.extend(check(&noted.records, remembered).iter().map(ToString::to_string));
     let (late, judged) = check_times(&noted.records, &noted.outages, PROMISE);
     wrong.extend(late.iter().map(ToString::to_string));
     noted.coverage.add("ends judged", judged.ends);
     noted.coverage.add("times judged", judged.told);
     wrong.extend(overlaps(&noted.beliefs));
+    wrong.extend(anomalies(&noted.lists));
+    noted.books.issued = books::issued(&noted.records);
+    wrong.extend(books::check(&noted.books).iter().map(ToString::to_string));
+    if noted.coverage.count(FORBIDDEN) > 0 {
+        wrong.push(format!("a machine answered {FORBIDDEN}"));
+    }
     wrong.truncate(TOLD_MAX);
     wrong
+}
+
+/// A restored store knows no lease from before, and says so while their holders are still certain of them. That word alone
+/// is left out, for one time to live. Every grant is judged: nobody else may be let in during that time.
+fn is_judged(record: &mut Record, lost_at: Micros) -> bool {
+    if record.call < lost_at || record.call > lost_at + 1_000 * TTL_MS_MAX {
+        return true;
+    }
+    match (record.op, record.outcome, record.token) {
+        (Op::Renew | Op::Force, Outcome::Fail, _) | (Op::Read, Outcome::Ok, None) => false,
+        (Op::Release, Outcome::Fail, _) => {
+            (record.outcome, record.returned) = (Outcome::Unknown, None);
+            true
+        }
+        _ => true,
+    }
 }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use lease_core::machine::Limits;
 
-use crate::history::{Micros, REQUESTS_REMEMBERED};
+use super::keys::QUEUE_MAX;
+use crate::history::Micros;
 
 /// How long the faults of a run last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,18 +37,21 @@ impl Lasting {
         }
     }
 
-    /// The store's bounds, if they are not its own.
-    pub(super) fn limits(self) -> Option<Limits> {
-        let limits = Limits {
-            request_memory_ms: REQUEST_MEMORY_MS,
-            ..Limits::default()
-        };
-        (self == Self::Long).then_some(limits)
+    /// The store's bounds.
+    pub(super) fn limits(self) -> Limits {
+        let usual = Limits::default();
+        Limits {
+            request_memory_ms: match self {
+                Self::Briefly => usual.request_memory_ms,
+                Self::Long => REQUEST_MEMORY_MS,
+            },
+            waiters_per_name_max: QUEUE_MAX,
+            ..usual
+        }
     }
 
     /// How long a request is remembered after its end.
     pub(super) fn requests_remembered(self) -> Micros {
-        self.limits()
-            .map_or(REQUESTS_REMEMBERED, |limits| 1_000 * limits.request_memory_ms)
+        1_000 * self.limits().request_memory_ms
     }
 }

@@ -8,8 +8,10 @@ use lease_store::runtime::AsyncRuntime as _;
 use lease_store::simulation::NodeRt;
 
 use super::belief::Belief;
-use super::client::{Client, FORCED, Granted, Renewed, millis};
+use super::client::{Client, FORCED, Granted, millis};
 use super::note::now;
+use super::rewards;
+use super::upkeep::Renewed;
 use crate::history::{Micros, Op, Record};
 
 /// The only lease of a schedule.
@@ -41,7 +43,7 @@ impl Client {
         if window.deadline() <= self.local() {
             // An answer that came too late: the lease is given back, and never used.
             self.stage.notes().count("grant came too late");
-            return self.release(&name, token).await;
+            return self.release(&granted).await;
         }
         let mut schedule = Schedule::default();
         schedule.insert(LEASE, ttl, window, None);
@@ -49,6 +51,7 @@ impl Client {
         NodeRt::sleep(A_STEP).await;
         let works_for = self.random.below(millis(ttl) * 3);
         let works_until = self.local() + Duration::from_millis(works_for);
+        rewards::claim_meanwhile(&self.stage, &mut self.random, &granted, works_for);
         let plan = match self.random.percent(85) {
             true => Plan::Release,
             false => Plan::Die,
@@ -91,7 +94,7 @@ impl Client {
         }
         self.old.push((name.clone(), token, ttl));
         if releases {
-            self.release(&name, token).await;
+            self.release(&granted).await;
         }
     }
 

@@ -1,31 +1,42 @@
-//! The three-node cluster in a deterministic simulation: the real machine, actors, Raft and formation, clients with the
-//! real client's decisions, faults, and the judge. A seed is a run: the same seed twice gives the same bytes.
+//! The whole system in a deterministic simulation: the real machine, actors, Raft and formation, clients with the real
+//! client's decisions, the real ledger and deliveries, faults, and the judge. A seed is a run: the same seed twice gives
+//! the same bytes. `docs/simulation.md` tells more.
 //!
 //! ```text
 //! run ─► stage (processes, disks, wires) ◄─ faults (by seed)
 //!            ▲                     ▲
 //!   clients ─┘ requests            └─ watch (equal machines, stopped nodes, outages)
-//!      └────► history ─► judge ◄── the end: healed, everything must get going and come to rest
+//!      ├────► rewards (ledger ─► publishers ─► outside) ─► books
+//!      └────► history, lists, books ─► judge ◄── the end: healed, everything must get going and come to rest
 //! ```
 //! What it leaves out: TCP and its handshake, RESP, real files. Messages keep their order on a lane and connections
 //! break; clients call the store as the server's connections do.
 
 mod belief;
+mod branches;
 mod client;
 mod coverage;
 mod faults;
 mod final_phase;
 mod judge;
+mod keys;
 mod lasting;
 mod lease_work;
+mod lists;
 mod note;
 mod orders;
+mod plan;
+mod rewards;
 mod run;
 mod scenes;
+mod scripts;
 mod stage;
+mod upkeep;
 mod watch;
 mod wire;
 
 pub use coverage::{Coverage, missing};
-pub use run::{Plan, Run, Trouble, play, run, run_recorded};
+pub use faults::Fault;
+pub use plan::{Length, Plan, Safeguard};
+pub use run::{Run, play, run, run_recorded};
 pub use scenes::Scene;

@@ -3,13 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use lease_store::simulation::true_time;
+use lease_store::runtime::AsyncRuntime as _;
+use lease_store::simulation::{NodeRt, true_time};
 
 use super::belief::Belief;
 use super::coverage::Coverage;
+use super::lists::{ListAnswer, ListCall};
+use crate::books::Books;
 use crate::history::{Micros, Outage, Record};
 
+/// How often a condition is looked at.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Lines of a trace that are kept; a run has some ten thousand.
 const TRACE_LINES_MAX: usize = 400_000;
 
@@ -23,6 +29,9 @@ pub(super) struct Notes {
 struct Inside {
     records: Vec<Record>,
     beliefs: Vec<Belief>,
+    lists: Vec<ListCall>,
+    losses: Vec<Micros>,
+    books: Books,
     trace: Vec<String>,
     coverage: Coverage,
     wrong: Vec<String>,
@@ -41,6 +50,10 @@ struct Inside {
 pub(super) struct Noted {
     pub(super) records: Vec<Record>,
     pub(super) beliefs: Vec<Belief>,
+    pub(super) lists: Vec<ListCall>,
+    /// When a whole cluster was lost, to be restored from a backup.
+    pub(super) losses: Vec<Micros>,
+    pub(super) books: Books,
     pub(super) trace: Vec<String>,
     pub(super) coverage: Coverage,
     pub(super) wrong: Vec<String>,
@@ -73,6 +86,40 @@ impl Notes {
 
     pub(super) fn belief(&self, belief: Belief) {
         self.lock().beliefs.push(belief);
+    }
+
+    pub(super) fn list_call(&self, call: ListCall) {
+        self.say(&format!("{call:?}"));
+        if matches!(call.answer, ListAnswer::Shows(_)) {
+            self.count("list shown");
+        }
+        self.lock().lists.push(call);
+    }
+
+    /// Writes into the books of the ledger; `write` notes nothing else.
+    pub(super) fn books<T>(&self, write: impl FnOnce(&mut Books) -> T) -> T {
+        write(&mut self.lock().books)
+    }
+
+    /// All nodes are gone for good: the next ones have another log.
+    pub(super) fn cluster_lost(&self) {
+        let mut inside = self.lock();
+        inside.losses.push(now());
+        inside.fingerprints.clear();
+    }
+
+    /// How often that has happened.
+    pub(super) fn restores(&self) -> usize {
+        self.lock().losses.len()
+    }
+
+    pub(super) fn counted(&self, kind: &str) -> u64 {
+        self.lock().coverage.count(kind)
+    }
+
+    /// Whether all faults are over, and the cluster was seen to serve since.
+    pub(super) fn is_back(&self) -> bool {
+        self.lock().disturbed_since.is_none()
     }
 
     pub(super) fn say(&self, what: &str) {
@@ -166,6 +213,9 @@ impl Notes {
         Noted {
             records: inside.records,
             beliefs: inside.beliefs,
+            lists: inside.lists,
+            losses: inside.losses,
+            books: inside.books,
             trace: inside.trace,
             coverage: inside.coverage,
             wrong: inside.wrong,
@@ -176,4 +226,16 @@ impl Notes {
     fn lock(&self) -> MutexGuard<'_, Inside> {
         self.inside.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Waits for a condition, at most for `within` of true time; whether it came.
+pub(super) async fn wait_until(within: Duration, holds: impl Fn() -> bool) -> bool {
+    let began = true_time();
+    while true_time().saturating_sub(began) < within {
+        if holds() {
+            return true;
+        }
+        NodeRt::sleep(LOOK_EVERY).await;
+    }
+    false
 }

@@ -6,60 +6,25 @@ use std::hash::{Hash as _, Hasher as _};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use lease_core::machine::Limits;
 use lease_store::runtime::{AsyncRuntime as _, Instant as _, Rt as _};
 use lease_store::simulation::{self, Chaos, ClockRate, NodeInstant, NodeRt, Steps};
 
 use super::client::Client;
-use super::coverage::Coverage;
+use super::coverage::{Coverage, STEPS};
 use super::faults::{self, USUAL_LINK};
 use super::judge::judge;
 use super::lasting::Lasting;
-use super::note::Noted;
+use super::note::{Noted, wait_until};
 use super::orders::without_order;
+use super::plan::{Length, Plan};
 use super::scenes::{Scene, act};
 use super::stage::{NODES, Phase, Stage, skew};
-use super::{final_phase, watch};
+use super::{branches, final_phase, rewards, watch};
 use crate::random::Random;
 
-/// The number of the first client's process; nodes are below.
-pub(super) const CLIENTS_FROM: u64 = 100;
-
-/// What a run is made of.
-#[derive(Debug, Clone)]
-pub struct Plan {
-    /// How long faults are on, in virtual time; twice that in the runs in which some of them last long.
-    pub safety: Duration,
-    /// How many clients there are.
-    pub clients: u32,
-    /// How many names they take.
-    pub names: u32,
-    /// How much faster or slower than true time any clock may go, in parts per million. Two differ by twice that.
-    pub skew_ppm: u32,
-    /// Whether anything goes wrong.
-    pub trouble: Trouble,
-}
-
-/// Whether anything goes wrong in a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Trouble {
-    /// Faults by the seed.
-    Faults,
-    /// None.
-    None,
-}
-
-impl Default for Plan {
-    /// The assumed clock-rate error of one in a thousand lies between any two clocks.
-    fn default() -> Self {
-        Self {
-            safety: Duration::from_secs(20),
-            clients: 8,
-            names: 4,
-            skew_ppm: 500,
-            trouble: Trouble::Faults,
-        }
-    }
-}
+/// The number of the first client's process; nodes, ledger and publishers are below.
+pub(super) const CLIENTS_FROM: u64 = 2_000_000;
 
 /// What came of a run.
 #[derive(Debug)]
@@ -72,7 +37,7 @@ pub struct Run {
     pub coverage: Coverage,
     /// What happened, a line for each event.
     pub trace: Vec<String>,
-    /// A hash of the trace, the history and, if it was recorded, every step of the executor.
+    /// A hash of the trace, the history, the books and, if it was recorded, every step of the executor.
     pub hash: u64,
     /// Attempts of clients.
     pub attempts: usize,
@@ -103,10 +68,10 @@ pub fn run_recorded(seed: u64, plan: &Plan) -> Run {
 #[must_use]
 pub fn play(seed: u64, scene: Scene) -> Run {
     let mut random = Random::new(seed);
-    let chaos = chaos(Trouble::Faults, &mut random);
+    let chaos = chaos(&Plan::default(), &mut random);
     let simulation = NodeRt::with_seed(random.bits(), chaos);
     simulate(seed, Lasting::Briefly, simulation, async {
-        let stage = raise(seed, &Plan::default(), Lasting::Briefly, &mut random);
+        let stage = raise(seed, &Plan::default(), Limits::default(), &mut random);
         act(scene, &stage).await;
         end(&stage)
     })
@@ -114,14 +79,14 @@ pub fn play(seed: u64, scene: Scene) -> Run {
 
 fn run_with(seed: u64, plan: &Plan, steps: Recording) -> Run {
     let mut random = Random::new(seed);
-    let chaos = chaos(plan.trouble, &mut random);
+    let chaos = chaos(plan, &mut random);
     let mut simulation = NodeRt::with_seed(random.bits(), chaos);
     if steps == Recording::Recorded {
         simulation.record_trace();
     }
-    let lasting = match plan.trouble {
-        Trouble::Faults => Lasting::of(seed),
-        Trouble::None => Lasting::Briefly,
+    let lasting = match plan.faults.is_empty() {
+        false => Lasting::of(seed),
+        true => Lasting::Briefly,
     };
     simulate(
         seed,
@@ -131,25 +96,27 @@ fn run_with(seed: u64, plan: &Plan, steps: Recording) -> Run {
     )
 }
 
-fn chaos(trouble: Trouble, random: &mut Random) -> Chaos {
-    match trouble {
-        Trouble::None => Chaos::NONE,
-        Trouble::Faults => Chaos {
-            again_per_mille: u16::try_from(random.below(120)).unwrap_or_default(),
-            late_per_mille: u16::try_from(random.below(12)).unwrap_or_default(),
-            late_max: Duration::from_micros(100 + random.below(4_000)),
-        },
+fn chaos(plan: &Plan, random: &mut Random) -> Chaos {
+    if plan.faults.is_empty() {
+        return Chaos::NONE;
+    }
+    Chaos {
+        again_per_mille: u16::try_from(random.below(120)).unwrap_or_default(),
+        late_per_mille: u16::try_from(random.below(12)).unwrap_or_default(),
+        late_max: Duration::from_micros(100 + random.below(4_000)),
     }
 }
 
 fn simulate(seed: u64, lasting: Lasting, mut simulation: NodeRt, what: impl Future<Output = Noted>) -> Run {
-    let ended = catch_unwind(AssertUnwindSafe(|| simulation.block_on(what)));
+    let (ended, met) = branches::counted(|| catch_unwind(AssertUnwindSafe(|| simulation.block_on(what))));
     let mut noted = ended.unwrap_or_else(|panic| Noted {
         wrong: vec![format!("the simulation cannot go on: {}", text_of(&*panic))],
         ..Noted::default()
     });
+    noted.coverage.merge(&met);
     let mut hasher = DefaultHasher::new();
     noted.trace.hash(&mut hasher);
+    noted.books.hash(&mut hasher);
     for step in simulation.take_trace() {
         step.hash(&mut hasher);
     }
@@ -161,13 +128,13 @@ fn simulate(seed: u64, lasting: Lasting, mut simulation: NodeRt, what: impl Futu
         coverage: noted.coverage,
         trace: noted.trace,
         hash: hasher.finish(),
-        attempts: noted.records.len(),
+        attempts: noted.records.len() + noted.lists.len() + noted.books.attempts.len(),
     }
 }
 
 /// Starts the nodes, one a little after the other, and looks at them from now on.
-fn raise(seed: u64, plan: &Plan, lasting: Lasting, random: &mut Random) -> Stage {
-    let stage = Stage::new(seed, plan.skew_ppm, lasting);
+fn raise(seed: u64, plan: &Plan, limits: Limits, random: &mut Random) -> Stage {
+    let stage = Stage::new(seed, plan, limits);
     stage.net().set_every_link(USUAL_LINK);
     for node in NODES {
         let late = random.below(400);
@@ -184,14 +151,16 @@ fn raise(seed: u64, plan: &Plan, lasting: Lasting, random: &mut Random) -> Stage
 }
 
 async fn scenario(seed: u64, plan: &Plan, lasting: Lasting, random: &mut Random) -> Noted {
-    let stage = raise(seed, plan, lasting, random);
+    let stage = raise(seed, plan, lasting.limits(), random);
     drop(NodeRt::spawn(watch::outages(stage.clone())));
     let clients = start_clients(&stage, plan, random);
-    if plan.trouble == Trouble::Faults {
-        let faults = faults::run(stage.clone(), Random::new(random.bits()), plan.clients, lasting);
-        drop(NodeRt::spawn(faults));
-    }
-    NodeRt::sleep(lasting.safety(plan.safety)).await;
+    rewards::start(&stage);
+    faults::start(&stage, plan, lasting, random);
+    let is_over = || match plan.safety {
+        Length::Time(time) => simulation::true_time() >= lasting.safety(time),
+        Length::Steps(steps) => stage.notes().counted(STEPS) >= steps || simulation::panics() > 0,
+    };
+    wait_until(Duration::MAX, is_over).await;
     stage.set_phase(Phase::Liveness);
     simulation::set_chaos(Chaos::NONE);
     // Faults that are on undo themselves, unless it is done here before.
@@ -203,12 +172,8 @@ async fn scenario(seed: u64, plan: &Plan, lasting: Lasting, random: &mut Random)
     faults::heal(&stage, plan.clients);
     let names: Vec<String> = (0..plan.names).map(|name| format!("lease-{name}")).collect();
     final_phase::run(&stage, &names).await;
-    for (node, store) in stage.stores() {
-        let kind = lease_store::peers::Kind::SnapshotEnd;
-        let installed = stage.net().served(node, kind);
-        stage.notes().add("snapshot installed", installed);
-        drop(store);
-    }
+    stage.clear();
+    rewards::close(&stage).await;
     end(&stage)
 }
 

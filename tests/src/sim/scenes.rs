@@ -6,17 +6,18 @@ use std::time::Duration;
 use lease_core::Database;
 use lease_core::wire::{AcquireCommand, AcquireReply};
 use lease_store::peers::Kind;
+use lease_store::raft::simulated::SimulatedDisk;
 use lease_store::runtime::{AsyncRuntime as _, Rt as _};
 use lease_store::simulation::{self, NodeJoinHandle, NodeRt};
+use lease_store::{ClusterConfig, MemberChange};
 
 use super::client::{lease_name, millis, owner_id, ttl_of};
-use super::note::now;
-use super::stage::{NODES, SimStore, Stage};
+use super::note::{now, wait_until};
+use super::stage::{NODES, SimStore, Stage, address};
+use crate::random::Random;
 
 /// Long enough for an election that is split a few times.
 const LED_WITHIN: Duration = Duration::from_secs(20);
-/// How often it is looked.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Longer than any scene.
 const LONG: Duration = Duration::from_secs(600);
 /// The lease that is waited for.
@@ -39,6 +40,8 @@ pub enum Scene {
     NextLife,
     /// A leader that is cut off is read, while another one leads.
     CutOffReads,
+    /// A leader that has just been cut off is asked to add a member, and is asked again when it leads once more.
+    CutOffChange,
 }
 
 pub(super) async fn act(scene: Scene, stage: &Stage) {
@@ -48,6 +51,7 @@ pub(super) async fn act(scene: Scene, stage: &Stage) {
         Scene::DeadNode => ghosts(stage, None, Duration::from_secs(8)).await,
         Scene::NextLife => ghosts(stage, Some(Duration::from_millis(300)), Duration::from_secs(4)).await,
         Scene::CutOffReads => cut_off_reads(stage).await,
+        Scene::CutOffChange => cut_off_change(stage).await,
     }
 }
 
@@ -204,6 +208,52 @@ async fn cut_off_reads(stage: &Stage) {
     }
 }
 
+async fn cut_off_change(stage: &Stage) {
+    let Some((leader, others)) = leader_and_others(stage).await else {
+        return;
+    };
+    for other in others {
+        stage.net().cut(leader, other);
+        stage.net().cut(other, leader);
+    }
+    let node = stage.fresh_id();
+    stage.install(
+        node,
+        ClusterConfig::joining(address(node)),
+        SimulatedDisk::new(),
+        &mut Random::new(node),
+    );
+    stage.start(node);
+    let ask = |change| {
+        let store = stage.store(leader);
+        NodeRt::spawn_on(leader, async move { Some(store?.change_members(change).await) })
+    };
+    let add = MemberChange::Add {
+        node,
+        address: address(node).to_string(),
+    };
+    if !matches!(ask(add.clone()).await, Ok(Some(Err(_)))) {
+        return stage
+            .notes()
+            .wrong("a leader without a quorum says that a member was added".to_owned());
+    }
+    for other in others {
+        stage.net().mend(leader, other);
+        stage.net().mend(other, leader);
+    }
+    // The addition is undone, and the only leader that the new node knows of leads again.
+    for change in [MemberChange::Transfer { to: leader }, add] {
+        NodeRt::sleep(5 * TURN).await;
+        let answer = ask(change.clone()).await;
+        if !matches!(answer, Ok(Some(Ok(())))) {
+            return stage.notes().wrong(format!("{change:?} is answered {answer:?}"));
+        }
+    }
+    if !wait_until(LED_WITHIN, || stage.store(node).is_some()).await {
+        stage.notes().wrong("the new node does not serve".to_owned());
+    }
+}
+
 /// Who holds a lease, as a node shows it; `None` if it does not answer.
 type Shown = Option<Option<u64>>;
 
@@ -307,15 +357,4 @@ fn all_alike(stage: &Stage) -> bool {
         .map(|(_, store)| store.fingerprint())
         .collect();
     prints.len() == NODES.len() && prints.iter().all(|print| Some(print) == prints.first())
-}
-
-async fn wait_until(within: Duration, holds: impl Fn() -> bool) -> bool {
-    let began = now();
-    while now().saturating_sub(began) < 1_000 * millis(within) {
-        if holds() {
-            return true;
-        }
-        NodeRt::sleep(LOOK_EVERY).await;
-    }
-    false
 }

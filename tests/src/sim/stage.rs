@@ -1,20 +1,27 @@
 //! The nodes of a simulated cluster as processes with disks: they start, crash, fail, and start again.
 
 use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use lease_core::machine::Limits;
+use lease_store::peers::Kind;
 use lease_store::peers::memory::MemoryNet;
 use lease_store::raft::simulated::SimulatedDisk;
 use lease_store::runtime::{AsyncRuntime as _, Rt as _};
 use lease_store::simulation::{self, ClockRate, NodeRt, Steps};
 use lease_store::{ClusterConfig, Store, StoreConfig};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::lasting::Lasting;
+use super::keys::quota;
 use super::note::Notes;
+use super::plan::Plan;
+use super::rewards::Rewards;
 use crate::random::Random;
 
-/// The nodes.
+/// The nodes with which a cluster begins.
 pub(super) const NODES: [u64; 3] = [1, 2, 3];
 
 /// A store of the simulation.
@@ -29,9 +36,13 @@ pub(super) struct Stage {
 struct Shared {
     net: MemoryNet<NodeRt>,
     notes: Notes,
+    rewards: Rewards,
+    last_id: AtomicU64,
+    operator: Semaphore,
+    skew_ppm: u32,
     nodes: Mutex<BTreeMap<u64, Node>>,
     phase: Mutex<Phase>,
-    lasting: Lasting,
+    limits: Limits,
 }
 
 /// How far a run has come.
@@ -45,12 +56,13 @@ pub(super) enum Phase {
 
 struct Node {
     disk: SimulatedDisk,
+    cluster: ClusterConfig,
     standing: Standing,
     store: Option<SimStore>,
     life: u64,
     ppm: i32,
     random: Random,
-    /// Snapshots that its machine was replaced by, as last seen.
+    /// The term and the leader that it last named.
     term: u64,
     leader: Option<u64>,
 }
@@ -64,35 +76,86 @@ pub(super) enum Standing {
 }
 
 impl Stage {
-    pub(super) fn new(seed: u64, skew_ppm: u32, lasting: Lasting) -> Self {
-        let mut random = Random::new(seed ^ 0x5747);
-        let nodes = NODES.map(|id| {
-            let node = Node {
-                disk: SimulatedDisk::new(),
-                standing: Standing::Down,
-                store: None,
-                life: 0,
-                ppm: skew(&mut random, skew_ppm),
-                random: Random::new(random.bits()),
-                term: 0,
-                leader: None,
-            };
-            (id, node)
-        });
+    pub(super) fn new(seed: u64, plan: &Plan, limits: Limits) -> Self {
         simulation::begin(
             lease_store::peers::memory::WIRES,
             ClockRate::default(),
             Steps::Prompt,
         );
-        Self {
+        let stage = Self {
             shared: Arc::new(Shared {
                 net: MemoryNet::new(),
                 notes: Notes::default(),
-                nodes: Mutex::new(nodes.into()),
+                rewards: Rewards::new(plan.without),
+                nodes: Mutex::default(),
+                last_id: AtomicU64::new(0),
+                operator: Semaphore::new(1),
                 phase: Mutex::new(Phase::Safety),
-                lasting,
+                skew_ppm: plan.skew_ppm,
+                limits,
             }),
+        };
+        let mut random = Random::new(seed ^ 0x5747);
+        for _ in NODES {
+            let id = stage.fresh_id();
+            let members = NODES.map(|node| (node, address(node).to_string()));
+            let cluster =
+                ClusterConfig::new(members, address(id)).unwrap_or_else(|error| panic!("harness: {error}"));
+            stage.install(id, cluster, SimulatedDisk::new(), &mut random);
         }
+        stage
+    }
+
+    /// An id that no node has had.
+    pub(super) fn fresh_id(&self) -> u64 {
+        self.shared.last_id.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// Sets up the machine of a node, which is down as yet.
+    pub(super) fn install(&self, id: u64, cluster: ClusterConfig, disk: SimulatedDisk, random: &mut Random) {
+        let node = Node {
+            disk,
+            cluster,
+            standing: Standing::Down,
+            store: None,
+            life: 0,
+            ppm: skew(random, self.shared.skew_ppm),
+            random: Random::new(random.bits()),
+            term: 0,
+            leader: None,
+        };
+        self.nodes().insert(id, node);
+    }
+
+    /// Ends a node for good, with its disk.
+    pub(super) fn retire(&self, id: u64) {
+        self.crash(id);
+        self.nodes().remove(&id);
+        self.notes().say(&format!("node {id} is gone for good"));
+        self.notes()
+            .add("snapshot installed", self.net().served(id, Kind::SnapshotEnd));
+        self.notes()
+            .add("request forwarded", self.net().served(id, Kind::Request));
+    }
+
+    /// The nodes that there are now, up or down.
+    pub(super) fn ids(&self) -> Vec<u64> {
+        self.nodes().keys().copied().collect()
+    }
+
+    /// One of them; while there is none, one that is gone.
+    pub(super) fn some_node(&self, random: &mut Random) -> u64 {
+        let ids = self.ids();
+        *random.choose(if ids.is_empty() { &NODES } else { &ids })
+    }
+
+    /// The one operator, who changes the members; `None` while that one is at work.
+    pub(super) fn operator(&self) -> Option<SemaphorePermit<'_>> {
+        self.shared.operator.try_acquire().ok()
+    }
+
+    pub(super) fn rewards(&self) -> &Rewards {
+        &self.shared.rewards
     }
 
     pub(super) fn notes(&self) -> &Notes {
@@ -137,19 +200,15 @@ impl Stage {
 
     /// Starts a node that is down.
     pub(super) fn start(&self, id: u64) {
-        let Some((disk, life, rate)) = self.begin_life(id) else {
+        let Some((disk, cluster, life, rate)) = self.begin_life(id) else {
             return;
         };
         simulation::begin(id, rate, Steps::Disturbed);
         self.notes().say(&format!("node {id} starts, life {life}"));
-        let (net, limits) = (self.net().clone(), self.shared.lasting.limits());
+        let (net, limits) = (self.net().clone(), self.shared.limits);
         let started = NodeRt::spawn_on(id, async move {
-            let members = NODES.map(|node| (node, format!("node-{node}:7422")));
-            let nowhere = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
-            let cluster =
-                ClusterConfig::new(members, nowhere).unwrap_or_else(|error| panic!("harness: {error}"));
             let usual = StoreConfig::in_directory("simulated").node(id);
-            let config = limits.into_iter().fold(usual, StoreConfig::limits);
+            let config = usual.limits(limits).quotas(vec![quota()]);
             Store::start_simulated(config, cluster, &disk, &net).await
         });
         let stage = self.clone();
@@ -163,7 +222,7 @@ impl Stage {
         }));
     }
 
-    fn begin_life(&self, id: u64) -> Option<(SimulatedDisk, u64, ClockRate)> {
+    fn begin_life(&self, id: u64) -> Option<(SimulatedDisk, ClusterConfig, u64, ClockRate)> {
         let mut nodes = self.nodes();
         let node = nodes
             .get_mut(&id)
@@ -172,7 +231,7 @@ impl Stage {
         node.life += 1;
         let ahead = Duration::from_millis(node.random.below(1_000_000_000));
         let rate = ClockRate { ppm: node.ppm, ahead };
-        Some((node.disk.clone(), node.life, rate))
+        Some((node.disk.clone(), node.cluster.clone(), node.life, rate))
     }
 
     fn is_up(&self, id: u64, life: u64, store: SimStore) {
@@ -246,14 +305,20 @@ impl Stage {
 
     /// Ends everything, so that nothing outlives the run.
     pub(super) fn clear(&self) {
-        for id in NODES {
-            self.crash(id);
+        for id in self.ids() {
+            self.retire(id);
         }
     }
 
     fn nodes(&self) -> MutexGuard<'_, BTreeMap<u64, Node>> {
         self.shared.nodes.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Where a node says that it listens; the network goes by ids.
+pub(super) fn address(id: u64) -> SocketAddr {
+    let host = Ipv4Addr::from_bits((10 << 24) + u32::try_from(id).unwrap_or_default());
+    SocketAddr::from((host, 7422))
 }
 
 /// A clock's error within these bounds, often at one of them.

@@ -70,7 +70,7 @@ pub(super) async fn outages(stage: Stage) {
             continue;
         }
         let stores = stage.stores();
-        let missing = match stores.len() == super::stage::NODES.len() {
+        let missing = match stores.len() == stage.ids().len() {
             true => who_does_not_serve(&stores, probe).await,
             false => Some("not all nodes run".to_owned()),
         };

@@ -1,4 +1,4 @@
-//! The way of a request from a client to a node and back: it takes time, and either way can lose it.
+//! The way of a request from a client to a node, or to the ledger, and back: it takes time, and either way can lose it.
 //!
 //! A client that gives up hangs up, and its node learns of it as a server does of a broken connection: the call is
 //! dropped there.
@@ -19,6 +19,7 @@ use lease_store::simulation::NodeRt;
 use lease_store::{CallError, Stored};
 use tokio::sync::oneshot;
 
+use super::scripts;
 use super::stage::{SimStore, Stage};
 use crate::random::Random;
 
@@ -30,6 +31,8 @@ pub(super) enum Ask {
     Renew(RenewCommand),
     RenewMany(RenewManyCommand),
     Release(LeaseName, FenceToken),
+    /// By the script of the lock libraries.
+    DeleteOwn(LeaseName, OwnerId),
     Cancel(LeaseName, OwnerId, RequestId),
     Force(LeaseName),
     Get(LeaseName),
@@ -116,11 +119,43 @@ pub(super) async fn ask(
     asked: Ask,
     within: Duration,
 ) -> Result<Answer, NoAnswer> {
+    call_node(stage, random, node, within, |store| async move {
+        serve(&store, asked).await
+    })
+    .await
+}
+
+/// As [`ask`], for any call of a node's store.
+pub(super) async fn call_node<
+    T: Send + 'static,
+    F: Future<Output = Result<T, CallError>> + Send + 'static,
+>(
+    stage: &Stage,
+    random: &mut Random,
+    node: u64,
+    within: Duration,
+    serve: impl FnOnce(SimStore) -> F + Send + 'static,
+) -> Result<T, NoAnswer> {
+    let connect = move |stage: &Stage| {
+        let (served, stage) = (serve(stage.store(node)?), stage.clone());
+        Some(async move { served.await.map_err(|error| told(&stage, &error)) })
+    };
+    call(stage, random, node, within, connect).await
+}
+
+/// As [`ask`], of any process. When the request arrives, `connect` gives what that does for it, unless it is down.
+pub(super) async fn call<T: Send + 'static, F: Future<Output = Result<T, NoAnswer>> + Send + 'static>(
+    stage: &Stage,
+    random: &mut Random,
+    process: u64,
+    within: Duration,
+    connect: impl FnOnce(&Stage) -> Option<F> + Send + 'static,
+) -> Result<T, NoAnswer> {
     let fate = Fate::draw(random);
     let (tell, told) = oneshot::channel();
     drop(NodeRt::spawn_on(
         WIRES,
-        carry(stage.clone(), fate, node, asked, tell),
+        carry(stage.clone(), fate, process, connect, tell),
     ));
     match NodeRt::timeout(within, told).await {
         Ok(Ok(answer)) => answer,
@@ -129,25 +164,25 @@ pub(super) async fn ask(
     }
 }
 
-async fn carry(
+async fn carry<T: Send + 'static, F: Future<Output = Result<T, NoAnswer>> + Send + 'static>(
     stage: Stage,
     fate: Fate,
-    node: u64,
-    asked: Ask,
-    mut tell: oneshot::Sender<Result<Answer, NoAnswer>>,
+    process: u64,
+    connect: impl FnOnce(&Stage) -> Option<F>,
+    mut tell: oneshot::Sender<Result<T, NoAnswer>>,
 ) {
     NodeRt::sleep(fate.there).await;
     if fate.loss == Loss::Request {
         stage.notes().count("request lost");
         return tell.closed().await;
     }
-    let Some(store) = stage.store(node) else {
+    let Some(served) = connect(&stage) else {
         stage.notes().count("connection refused");
         NodeRt::sleep(fate.back).await;
         drop(tell.send(Err(NoAnswer::NotApplied)));
         return;
     };
-    let mut answered = pin!(at_node(node, async move { serve(&store, asked).await }));
+    let mut answered = pin!(at_node(process, served));
     let answer = match NodeRt::select2(answered.as_mut(), tell.closed()).await {
         Select2::First(answer) => answer,
         Select2::Second(()) => {
@@ -186,14 +221,17 @@ pub(super) async fn at_node<T: Send + 'static>(
     answered.await.ok()
 }
 
-async fn serve(store: &SimStore, asked: Ask) -> Result<Answer, NoAnswer> {
+async fn serve(store: &SimStore, asked: Ask) -> Result<Answer, CallError> {
     let zero = Database::ZERO;
-    let answer = match asked {
+    match asked {
         Ask::Acquire(command) => store.acquire(zero, command).await.map(Answer::Acquire),
         Ask::Set(set) => store.set(set).await.map(Answer::Set),
         Ask::Renew(command) => store.renew(zero, command).await.map(Answer::Renew),
         Ask::RenewMany(command) => store.renew_many(zero, command).await.map(Answer::RenewMany),
         Ask::Release(name, token) => store.release(zero, name, token).await.map(Answer::Release),
+        Ask::DeleteOwn(name, owner) => scripts::delete_own(store, &name, &owner)
+            .await
+            .map(Answer::Release),
         Ask::Cancel(name, owner, request) => {
             store.cancel(zero, name, owner, request).await.map(Answer::Cancel)
         }
@@ -202,11 +240,16 @@ async fn serve(store: &SimStore, asked: Ask) -> Result<Answer, NoAnswer> {
             .await
             .map(Answer::Force),
         Ask::Get(name) => store.get(zero, name).await.map(Answer::Get),
-    };
-    answer.map_err(|error| told(&error))
+    }
 }
 
-fn told(error: &CallError) -> NoAnswer {
+fn told(stage: &Stage, error: &CallError) -> NoAnswer {
+    if matches!(
+        error,
+        CallError::Unexpected { .. } | CallError::Script(_) | CallError::Invalid(_)
+    ) {
+        stage.notes().wrong(format!("a client was told: {error}"));
+    }
     if error.may_have_applied() {
         NoAnswer::Unknown
     } else {

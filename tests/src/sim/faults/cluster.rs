@@ -1,0 +1,219 @@
+//! Faults of processes, links and disks.
+
+use std::time::Duration;
+
+use lease_store::peers::memory::Link;
+use lease_store::raft::simulated::{DiskBehaviour, Syncs};
+use lease_store::runtime::AsyncRuntime as _;
+use lease_store::simulation::{self, NodeRt};
+
+use super::{One, USUAL_LINK};
+use crate::sim::run::CLIENTS_FROM;
+use crate::sim::stage::Standing;
+use crate::sim::wire::at_node;
+
+impl One {
+    pub(super) async fn restart(&mut self) {
+        let node = self.node();
+        let Some(store) = self.stage.store(node) else {
+            return;
+        };
+        // Its disk may fail meanwhile, or it may be killed.
+        drop(at_node(node, async move { store.shutdown().await }).await);
+        self.stage.crash(node);
+        self.last(5, 1_000).await;
+        self.stage.start(node);
+    }
+
+    pub(super) async fn crash(&mut self) {
+        let node = self.node();
+        self.stage.crash(node);
+        self.last(5, 2_500).await;
+        self.stage.start(node);
+        if self.random.percent(20) {
+            let early = self.span(1, 400);
+            NodeRt::sleep(early).await;
+            if self.stage.standing(node) == Standing::Starting {
+                self.stage.crash(node);
+                let again = self.span(5, 500);
+                NodeRt::sleep(again).await;
+                self.stage.start(node);
+            }
+        }
+    }
+
+    pub(super) async fn all_down(&mut self) {
+        for node in self.stage.ids() {
+            self.stage.crash(node);
+            let between = self.span(0, 20);
+            NodeRt::sleep(between).await;
+        }
+        for node in self.stage.ids() {
+            self.last(5, 800).await;
+            self.stage.start(node);
+        }
+    }
+
+    pub(super) async fn pause_node(&mut self) {
+        let node = self.node();
+        simulation::pause(node);
+        self.last(100, 3_500).await;
+        simulation::resume(node);
+    }
+
+    pub(super) async fn pause_client(&mut self) {
+        let client = CLIENTS_FROM + self.random.below(u64::from(self.clients));
+        simulation::pause(client);
+        self.last(50, 4_000).await;
+        simulation::resume(client);
+    }
+
+    pub(super) async fn isolate(&mut self) {
+        let node = self.node();
+        let others: Vec<u64> = self
+            .stage
+            .ids()
+            .into_iter()
+            .filter(|other| *other != node)
+            .collect();
+        for other in &others {
+            self.stage.net().cut(node, *other);
+            self.stage.net().cut(*other, node);
+        }
+        self.last(200, 3_500).await;
+        for other in others {
+            self.stage.net().mend(node, other);
+            self.stage.net().mend(other, node);
+        }
+    }
+
+    pub(super) async fn cut_one_way(&mut self) {
+        let node = self.node();
+        let outward = self.random.percent(50);
+        let both = self.random.percent(50);
+        let others: Vec<u64> = self
+            .stage
+            .ids()
+            .into_iter()
+            .filter(|other| *other != node)
+            .collect();
+        let ways: Vec<(u64, u64)> = others
+            .into_iter()
+            .take(if both { 2 } else { 1 })
+            .map(|other| if outward { (node, other) } else { (other, node) })
+            .collect();
+        for (from, to) in &ways {
+            self.stage.net().cut(*from, *to);
+        }
+        self.last(200, 3_500).await;
+        for (from, to) in ways {
+            self.stage.net().mend(from, to);
+        }
+    }
+
+    pub(super) async fn cut_pair(&mut self) {
+        let node = self.node();
+        let other = self.stage.some_node(&mut self.random);
+        self.stage.net().cut(node, other);
+        self.stage.net().cut(other, node);
+        self.last(200, 3_500).await;
+        self.stage.net().mend(node, other);
+        self.stage.net().mend(other, node);
+    }
+
+    pub(super) async fn slow_links(&mut self) {
+        let most = *self.random.choose(&[20, 60, 200, 600]);
+        let slow = Link {
+            delay_max: Duration::from_millis(most),
+            ..USUAL_LINK
+        };
+        self.bad_links(slow).await;
+    }
+
+    pub(super) async fn lossy_links(&mut self) {
+        let lossy = Link {
+            lost_per_mille: *self.random.choose(&[20, 100, 400]),
+            delay_max: Duration::from_millis(20),
+            ..USUAL_LINK
+        };
+        self.bad_links(lossy).await;
+    }
+
+    async fn bad_links(&mut self, link: Link) {
+        let node = self.node();
+        let everywhere = self.random.percent(40);
+        if everywhere {
+            self.stage.net().set_every_link(link);
+        } else {
+            for other in self.stage.ids() {
+                self.stage.net().set_link(node, other, link);
+            }
+        }
+        self.last(300, 4_000).await;
+        if everywhere {
+            self.stage.net().set_every_link(USUAL_LINK);
+        } else {
+            for other in self.stage.ids() {
+                self.stage.net().set_link(node, other, USUAL_LINK);
+            }
+        }
+    }
+
+    pub(super) async fn slow_disk(&mut self) {
+        let most = *self.random.choose(&[20, 80, 200]);
+        let slow = DiskBehaviour {
+            sync_max: Duration::from_millis(most),
+            ..DiskBehaviour::default()
+        };
+        let node = self.node();
+        let Some(disk) = self.stage.disk(node) else { return };
+        disk.behave(slow);
+        self.last(300, 4_000).await;
+        disk.behave(DiskBehaviour::default());
+    }
+
+    pub(super) async fn stalled_disk(&mut self) {
+        let span = self.span(300, 3_000);
+        let stalled = DiskBehaviour {
+            sync_min: span,
+            sync_max: span + Duration::from_millis(1),
+            syncs: Syncs::Succeed,
+        };
+        let node = self.node();
+        let begins = self.span(10, 300);
+        self.disk_behaves(node, stalled, begins).await;
+        // The sync that has begun lasts on.
+        NodeRt::sleep(span).await;
+    }
+
+    pub(super) async fn failed_disk(&mut self) {
+        let broken = DiskBehaviour {
+            syncs: Syncs::Fail,
+            ..DiskBehaviour::default()
+        };
+        let node = self.node();
+        let lasts = self.span(50, 1_500);
+        self.disk_behaves(node, broken, lasts).await;
+    }
+
+    async fn disk_behaves(&mut self, node: u64, behaviour: DiskBehaviour, lasts: Duration) {
+        let Some(disk) = self.stage.disk(node) else { return };
+        disk.behave(behaviour);
+        NodeRt::sleep(lasts).await;
+        disk.behave(DiskBehaviour::default());
+    }
+
+    pub(super) async fn hand_over(&mut self) {
+        let stores = self.stage.stores();
+        for (node, store) in stores {
+            if store.leader() != Some(node) {
+                continue;
+            }
+            let to = self.stage.some_node(&mut self.random);
+            if to != node && store.hand_leadership_to(to).await {
+                self.stage.notes().count("leadership handed over");
+            }
+        }
+        NodeRt::sleep(Duration::from_millis(500)).await;
+    }
+}

@@ -1,0 +1,108 @@
+//! The kinds of fault, and how often each is chosen.
+
+use std::fmt;
+
+use clap::ValueEnum;
+
+/// A kind of fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Fault {
+    /// A node is killed, loses a part of its unsynced writes, and starts again.
+    Crash,
+    /// A node stops in good order, and starts again.
+    Restart,
+    /// All nodes are killed at once.
+    AllDown,
+    /// A node stands still.
+    PauseNode,
+    /// A client stands still.
+    PauseClient,
+    /// A node is cut off from all others.
+    Isolate,
+    /// Links are cut in one direction.
+    CutOneWay,
+    /// Two nodes are cut off from each other.
+    CutPair,
+    /// Messages between nodes are late, and lanes overtake each other.
+    SlowLinks,
+    /// Messages between nodes are lost.
+    LossyLinks,
+    /// A node's syncs are slow.
+    SlowDisk,
+    /// A sync takes seconds.
+    StalledDisk,
+    /// Syncs fail.
+    FailedDisk,
+    /// The leadership is transferred.
+    HandOver,
+    /// A new node is added, and then an old one removed.
+    ReplaceMember,
+    /// A node is lost with its disk; it is removed, and then a new one added.
+    LoseMember,
+    /// All nodes are lost; an older backup is restored, and grows to three nodes.
+    Restore,
+    /// The ledger loses its power.
+    CrashLedger,
+    /// The ledger's syncs are slow.
+    SlowLedger,
+    /// A publisher is killed, and starts again with another wall clock.
+    CrashPublisher,
+    /// A publisher stands still.
+    PausePublisher,
+    /// The outside server cannot be reached.
+    OutsideDown,
+    /// The outside server is slow, busy, refuses, and loses requests and answers.
+    OutsideLossy,
+}
+
+/// A part of the system with a series of faults of its own, so that those of one do not thin out those of the other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Part {
+    Leases,
+    Rewards,
+}
+
+impl Fault {
+    /// Every kind.
+    #[must_use]
+    pub fn all() -> Vec<Self> {
+        Self::value_variants().to_vec()
+    }
+
+    /// Its name in the coverage.
+    #[must_use]
+    pub fn counted_as(self) -> String {
+        format!("fault {self}")
+    }
+
+    /// What it strikes, and its weight among the faults that do.
+    pub(super) const fn share(self) -> (Part, usize) {
+        match self {
+            Self::Crash | Self::PauseNode | Self::PauseClient | Self::Isolate | Self::HandOver => {
+                (Part::Leases, 4)
+            }
+            Self::Restart
+            | Self::AllDown
+            | Self::CutOneWay
+            | Self::CutPair
+            | Self::SlowLinks
+            | Self::LossyLinks
+            | Self::SlowDisk
+            | Self::StalledDisk
+            | Self::FailedDisk
+            | Self::ReplaceMember => (Part::Leases, 2),
+            Self::LoseMember | Self::Restore => (Part::Leases, 1),
+            Self::CrashLedger | Self::OutsideLossy => (Part::Rewards, 2),
+            Self::SlowLedger | Self::CrashPublisher | Self::PausePublisher | Self::OutsideDown => {
+                (Part::Rewards, 1)
+            }
+        }
+    }
+}
+
+impl fmt::Display for Fault {
+    /// As on the command line.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
+    }
+}

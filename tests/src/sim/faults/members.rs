@@ -1,0 +1,134 @@
+//! An operator who follows `docs/operating.md` while the other faults go on: replaces members, and restores a backup.
+//!
+//! The operator asks any node until one says that it is done, and believes that. A change that never ends fails the run.
+
+use std::time::Duration;
+
+use lease_store::raft::simulated::SimulatedDisk;
+use lease_store::runtime::AsyncRuntime as _;
+use lease_store::simulation::{self, ClockRate, NodeRt, Steps};
+use lease_store::{ClusterConfig, MemberChange, Standing};
+
+use super::One;
+use crate::sim::client::TTL_MS_MAX;
+use crate::sim::note::wait_until;
+use crate::sim::stage::{SimStore, Stage, address};
+use crate::sim::wire::at_node;
+
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
+
+/// Whether every node runs, and shows exactly these nodes as voters: only then is one of them to spare.
+pub(super) fn are_settled(stage: &Stage) -> bool {
+    let ids = stage.ids();
+    let shows_all = |store: SimStore| {
+        let status = store.status();
+        let members = status.members.iter().map(|member| (member.node, member.standing));
+        !status.change_under_way && members.eq(ids.iter().map(|id| (*id, Standing::Voter)))
+    };
+    ids.iter().all(|id| stage.store(*id).is_some_and(shows_all))
+}
+
+impl One {
+    pub(super) async fn replace_member(&mut self) {
+        let old = self.node();
+        self.add_member().await;
+        self.remove_member(old).await;
+        // Clients still call on it.
+        self.last(0, 1_500).await;
+        self.stage.retire(old);
+        self.settle().await;
+    }
+
+    pub(super) async fn lose_member(&mut self) {
+        let old = self.node();
+        self.stage.retire(old);
+        self.last(0, 1_500).await;
+        self.remove_member(old).await;
+        self.add_member().await;
+    }
+
+    pub(super) async fn restore(&mut self) {
+        let Some(backup) = self.backup().await else { return };
+        // What is granted now is in no backup.
+        self.last(0, 3_000).await;
+        self.stage.clear();
+        self.stage.notes().cluster_lost();
+        let (node, disk) = (self.stage.fresh_id(), SimulatedDisk::new());
+        simulation::begin(node, ClockRate::default(), Steps::Disturbed);
+        let onto = disk.clone();
+        let restored = at_node(node, async move {
+            SimStore::restore_simulated(&backup, node, &onto, TTL_MS_MAX).await
+        })
+        .await;
+        if !matches!(restored, Some(Ok(()))) {
+            return self
+                .stage
+                .notes()
+                .wrong(format!("a backup is not restored: {restored:?}"));
+        }
+        simulation::crash(node);
+        disk.lose_unsynced(0);
+        self.stage.notes().count("backup restored");
+        self.stage.install(
+            node,
+            ClusterConfig::growing(address(node)),
+            disk,
+            &mut self.random,
+        );
+        self.stage.start(node);
+        self.last(0, 2_000).await;
+        self.add_member().await;
+        self.add_member().await;
+    }
+
+    async fn backup(&mut self) -> Option<Vec<u8>> {
+        let node = self.node();
+        let store = self.stage.store(node)?;
+        let backup = at_node(node, async move { store.backup().await }).await?.ok()?;
+        let mut bytes = Vec::new();
+        backup
+            .write(&mut bytes)
+            .unwrap_or_else(|error| panic!("harness: {error}"));
+        Some(bytes)
+    }
+
+    async fn add_member(&mut self) {
+        let node = self.stage.fresh_id();
+        self.stage.install(
+            node,
+            ClusterConfig::joining(address(node)),
+            SimulatedDisk::new(),
+            &mut self.random,
+        );
+        self.stage.start(node);
+        let address = address(node).to_string();
+        self.change(MemberChange::Add { node, address }).await;
+        self.settle().await;
+        self.stage.notes().count("member added");
+    }
+
+    async fn remove_member(&mut self, node: u64) {
+        self.change(MemberChange::Remove { node }).await;
+        self.stage.notes().count("member removed");
+    }
+
+    async fn change(&mut self, change: MemberChange) {
+        loop {
+            let (node, asked) = (self.node(), change.clone());
+            if let Some(store) = self.stage.store(node) {
+                let answer = at_node(node, async move { store.change_members(asked).await }).await;
+                self.stage
+                    .notes()
+                    .say(&format!("node {node} answers {change:?} with {answer:?}"));
+                if answer == Some(Ok(())) {
+                    return;
+                }
+            }
+            NodeRt::sleep(ASK_AGAIN_AFTER).await;
+        }
+    }
+
+    async fn settle(&self) {
+        wait_until(Duration::MAX, || are_settled(&self.stage)).await;
+    }
+}
