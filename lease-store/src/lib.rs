@@ -41,6 +41,7 @@ mod backup;
 mod blocks;
 mod clock;
 mod config;
+mod crash_point;
 mod error;
 mod events;
 mod formation;
@@ -117,6 +118,10 @@ pub use token_floor::{FloorError, TokenFloor};
 /// The runtime that a [`Store`] runs on; a [`LeaseStore`] runs on tokio. For generic code and the simulation.
 #[doc(hidden)]
 pub use runtime::{Rt, Tokio};
+
+/// The names of the trace target `crash_point`. For the fault tests.
+#[doc(hidden)]
+pub use crash_point::CrashPoint;
 
 #[cfg(test)]
 mod tests;

@@ -14,6 +14,7 @@
 mod callers;
 mod channels;
 mod client;
+mod crash_points;
 mod cuts;
 mod disks;
 mod elections;

@@ -11,7 +11,7 @@ use crate::trio::{NODES, Trio, others};
 /// Enough for some snapshots of nodes that take one every few entries.
 const LOCKS: usize = 120;
 /// Nodes that take a snapshot after some dozen entries, and keep few behind it.
-const OFTEN: [&str; 4] = ["--snapshot-after", "4096", "--entries-kept", "8"];
+pub(crate) const OFTEN: [&str; 4] = ["--snapshot-after", "4096", "--entries-kept", "8"];
 
 fn form() -> Trio {
     Trio::form_by(NODES, start_often)
@@ -22,7 +22,7 @@ fn start_often(trio: &mut Trio, id: u64) {
     trio.spawn_as(id, launch);
 }
 
-fn lock(client: &mut Client, numbers: std::ops::Range<usize>) {
+pub(crate) fn lock(client: &mut Client, numbers: std::ops::Range<usize>) {
     for number in numbers {
         let set = ["SET", &format!("lock-{number}"), "v", "NX"];
         assert_eq!(client.call_args(&set), Reply::OK);
@@ -30,7 +30,7 @@ fn lock(client: &mut Client, numbers: std::ops::Range<usize>) {
 }
 
 #[track_caller]
-fn has_all(client: &mut Client, count: usize) {
+pub(crate) fn has_all(client: &mut Client, count: usize) {
     for number in 0..count {
         client.send(&format!("GET lock-{number}"));
     }
@@ -40,7 +40,7 @@ fn has_all(client: &mut Client, count: usize) {
 }
 
 /// A number that a node tells of its log; nothing if it has none.
-fn index(trio: &Trio, id: u64, name: &str) -> Option<u64> {
+pub(crate) fn index(trio: &Trio, id: u64, name: &str) -> Option<u64> {
     let answer = http::get(trio.node(id).admin(), "/v1/cluster");
     let status: serde_json::Value = serde_json::from_str(&answer.body).unwrap();
     status.get(name)?.as_u64()

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use super::wire::{Request, encode_barrier, encode_outcomes};
 use super::wire_members::encode_attempt;
 use super::{Barrier, Forwarded, Outcomes};
+use crate::crash_point::CrashPoint;
 use crate::error::StoreError;
 use crate::members::StewardHandle;
 use crate::proposer::ProposerHandle;
@@ -63,7 +64,9 @@ impl<R: Rt> RequestHandler<R> {
         let proposals = commands
             .into_iter()
             .map(|forwarded| self.proposer.propose_for_peer::<R>(forwarded));
-        join_all(proposals).await
+        let outcomes = join_all(proposals).await;
+        CrashPoint::ForwardedApplied.pass();
+        outcomes
     }
 
     async fn barrier(&self) -> Result<Barrier, StoreError> {

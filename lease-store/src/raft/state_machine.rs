@@ -28,6 +28,7 @@ use super::types::{
     size_of_payload,
 };
 use super::work_gate::{WorkGate, WorkPass};
+use crate::crash_point::CrashPoint;
 use crate::runtime::Rt;
 
 /// Entries after which a snapshot is taken however short they were: the index of the log is kept in memory.
@@ -228,10 +229,12 @@ impl<R: Rt, A: Applier> RaftStateMachine<Types<R, A::Outcome>> for StateMachine<
                 item.map_err(|error| self.fail(NodeFailure::storage("reading entries to apply", error)))?;
             slice_bytes = slice_bytes.saturating_add(size_of_payload(&entry.payload));
             let index = entry.index();
+            CrashPoint::BeforeApply.pass();
             let outcome = self.apply_entry(entry).map_err(|failure| {
                 tracing::error!(index, %failure, "an entry cannot be applied");
                 self.fail(failure)
             })?;
+            CrashPoint::AfterApply.pass();
             // Everybody who waits is answered, for entries without commands too.
             if let Some(responder) = responder {
                 responder.send(outcome);
@@ -249,6 +252,7 @@ impl<R: Rt, A: Applier> RaftStateMachine<Types<R, A::Outcome>> for StateMachine<
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: SnapshotData) -> io::Result<()> {
+        CrashPoint::BeforeInstall.pass();
         let snapshots = Arc::clone(&self.around.snapshots);
         let pass = self.around.gate.enter();
         let adopted_meta = meta.clone();
@@ -267,6 +271,7 @@ impl<R: Rt, A: Applier> RaftStateMachine<Types<R, A::Outcome>> for StateMachine<
         self.stamp = head.last_stamp().map(|stamp| Anchor { stamp, applied_at });
         self.since_snapshot = SinceSnapshot::default();
         self.around.applied.set(next_index(self.last_applied.as_ref()));
+        CrashPoint::AfterInstall.pass();
         freed.await
     }
 

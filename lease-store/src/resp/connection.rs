@@ -32,6 +32,7 @@ use super::rights::dismissed;
 use super::session::{Session, Standing};
 use crate::access::User;
 use crate::access::audit::Denials;
+use crate::crash_point::CrashPoint;
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
 use crate::store::LeaseStore;
 
@@ -319,6 +320,7 @@ impl Connection {
         }
         let (served, failed) = (std::mem::take(&mut self.served), std::mem::take(&mut self.failed));
         self.store.metrics().requests_served(served, failed);
+        CrashPoint::BeforeReply.pass();
         let mut written = 0_usize;
         let writing = write_all(&mut self.socket, &self.out, &mut written);
         let ended = tokio::select! {
@@ -330,6 +332,7 @@ impl Connection {
         self.unclaimed.retain(|(end, _)| *end > written);
         match ended {
             Ok(Ok(())) => {
+                CrashPoint::AfterReply.pass();
                 self.out.clear();
                 // What a large answer took is given back: its connection may be idle from now on.
                 if self.out.capacity() > BUFFER_KEEP_BYTES {

@@ -14,6 +14,7 @@ use lease_core::{Database, FenceToken, LeaseName, OwnerId, RequestId, SharedByte
 use std::sync::Arc;
 
 use super::CallError;
+use crate::crash_point::CrashPoint;
 use crate::error::StoreError;
 use crate::events::{LeaseEvent, LeaseEventKind};
 use crate::orphans::IfUndelivered;
@@ -115,6 +116,7 @@ impl<R: Rt> Store<R> {
             };
             self.submit_waiting(command, if_undelivered).await?
         };
+        CrashPoint::AcquireApplied.pass();
         acquired(outcome)
     }
 
@@ -132,7 +134,9 @@ impl<R: Rt> Store<R> {
             token,
             ttl,
         };
-        renewed(self.submit(&Command::Renew(renewal), IfUndelivered::Keep).await?)
+        let outcome = self.submit(&Command::Renew(renewal), IfUndelivered::Keep).await?;
+        CrashPoint::RenewalApplied.pass();
+        renewed(outcome)
     }
 
     /// Extends several leases in one entry, each on its own.
@@ -181,7 +185,9 @@ impl<R: Rt> Store<R> {
             token,
             cause: ReleaseCause::Holder,
         };
-        match self.submit(&command, IfUndelivered::Keep).await? {
+        let outcome = self.submit(&command, IfUndelivered::Keep).await?;
+        CrashPoint::ReleaseApplied.pass();
+        match outcome {
             Outcome::Released { .. } => Ok(ReleaseReply::Released),
             Outcome::Lost { reason } => Ok(ReleaseReply::Lost {
                 reason: loss_reason(reason),

@@ -64,9 +64,14 @@ pub(crate) extern "C" fn write(descriptor: c_int, bytes: *const c_void, len: usi
     // SAFETY: libc defines it so.
     let real = REAL.get_or_init(|| unsafe { std::mem::transmute::<*mut c_void, Write>(next(c"write")) });
     // SAFETY: as the caller called it.
-    unsynced::changing(descriptor, None, Some(len), || unsafe {
+    let written = unsynced::changing(descriptor, None, Some(len), || unsafe {
         real(descriptor, bytes, len)
-    })
+    });
+    if descriptor == libc::STDERR_FILENO && written > 0 {
+        // SAFETY: the caller has `len` bytes there.
+        crate::points::logged(unsafe { std::slice::from_raw_parts(bytes.cast(), len) });
+    }
+    written
 }
 
 fn real_write_at() -> WriteAt {

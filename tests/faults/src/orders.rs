@@ -76,7 +76,8 @@ pub(crate) fn confirm(what: &str) {
     }
 }
 
-fn in_force() -> String {
+/// The orders that stand now, one a line.
+pub(crate) fn in_force() -> String {
     let orders = source().and_then(|source| std::fs::read_to_string(&source.order).ok());
     orders.unwrap_or_default()
 }

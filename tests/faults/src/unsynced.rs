@@ -83,6 +83,11 @@ pub(crate) fn syncing(descriptor: c_int, call: impl FnOnce() -> c_int) -> c_int 
     result
 }
 
+/// Cuts the power now.
+pub(crate) fn cut() -> ! {
+    lock().cut()
+}
+
 impl Unsynced {
     fn note(&mut self, descriptor: c_int, offset: Option<i64>, len: Option<usize>) {
         let Some(status) = status(descriptor) else {
@@ -105,11 +110,14 @@ impl Unsynced {
         self.notes += 1;
     }
 
-    /// Takes everything that is not synced, and the process.
     fn cut_if_ordered(&mut self) {
-        if !orders::stands("power cut") {
-            return;
+        if orders::stands("power cut") {
+            self.cut();
         }
+    }
+
+    /// Takes everything that is not synced, and the process.
+    fn cut(&mut self) -> ! {
         for noted in self.files.values() {
             for note in noted.notes.iter().rev() {
                 write_at(noted.file, &note.bytes, note.offset);

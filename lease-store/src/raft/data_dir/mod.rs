@@ -22,6 +22,8 @@ use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::crash_point::CrashPoint;
+
 /// The layout that this build reads and writes.
 const FORMAT: u64 = 1;
 
@@ -430,7 +432,9 @@ fn write_small(dir: &Path, name: &str, body: &str) -> Result<(), DataDirError> {
         file.sync_all()
     });
     written.map_err(|source| io_error("write", &path, source))?;
+    CrashPoint::NoteSynced.pass();
     fs::rename(&path, dir.join(name)).map_err(|source| io_error("rename", &path, source))?;
+    CrashPoint::NoteRenamed.pass();
     sync_folder(dir)
 }
 

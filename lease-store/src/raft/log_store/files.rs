@@ -19,6 +19,7 @@ use super::index::{Index, Place};
 use super::scan::{Scanned, Tail, damaged, scan};
 use super::sectors::{self, CONTENT_BYTES, SECTOR_BYTES, Sector};
 use super::window::Ends;
+use crate::crash_point::CrashPoint;
 
 /// Bytes of one file, after which the next is begun. Old entries are dropped in whole files, so this is also about what is
 /// kept too long.
@@ -214,7 +215,9 @@ impl LogFiles {
             self.laid_out.resize(sectors.saturating_mul(SECTOR_BYTES), 0);
         }
         let offset = place.saturating_mul(SECTOR_BYTES as u64);
+        CrashPoint::BeforeAppend.pass();
         self.newest_file()?.write_all_at(&self.laid_out, offset)?;
+        CrashPoint::AppendWritten.pass();
         self.newest.sectors = end;
         self.next_group = self.next_group.saturating_add(1);
         self.gathered.clear();
@@ -230,6 +233,7 @@ impl LogFiles {
     /// The system refused. What the disk holds is not known.
     pub(super) fn sync(&mut self) -> io::Result<()> {
         self.newest_file()?.sync_data()?;
+        CrashPoint::AppendSynced.pass();
         if self.newest.entered == Entered::Unsynced {
             sync_folder(&self.folder)?;
             self.newest.entered = Entered::Synced;

@@ -17,6 +17,7 @@ use super::super::records::LogRecord;
 use super::super::types::{Entry, LogId, Vote, size_of_payload};
 use super::files::LogFiles;
 use super::window::Ends;
+use crate::crash_point::CrashPoint;
 
 /// Operations that wait for the thread at the most. Raft waits for each but appends, and has few of those in flight.
 pub(in crate::raft) const MAILBOX_DEPTH: usize = 256;
@@ -245,8 +246,10 @@ impl Writer {
     fn on_save_vote(&mut self, vote: Vote, reply: Answer<()>) {
         let mark_member = Arc::clone(&self.mark_member);
         let failure = self.failure.clone();
+        CrashPoint::BeforeVote.pass();
         self.put(&LogRecord::Vote((&vote).into()));
         self.waiting.push(Done::new(move |synced| {
+            CrashPoint::AfterVote.pass();
             let marked = synced
                 .and_then(|()| mark_member().map_err(|error| note(&failure, "marking a member", error)));
             // Whoever asked is gone if this fails to arrive.
@@ -255,13 +258,16 @@ impl Writer {
     }
 
     fn on_truncate_after(&mut self, keep: Option<LogId>, reply: Answer<()>) {
+        CrashPoint::BeforeTruncate.pass();
         self.put(&LogRecord::TruncateAfter(keep.as_ref().map(Into::into)));
         self.waiting.push(Done::new(move |synced| {
+            CrashPoint::AfterTruncate.pass();
             let _ = reply.send(synced);
         }));
     }
 
     fn on_purge(&mut self, upto: LogId) {
+        CrashPoint::BeforePurge.pass();
         self.put(&LogRecord::Purged((&upto).into()));
     }
 

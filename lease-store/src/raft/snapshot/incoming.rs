@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::format::read_head;
 use super::{Draft, Place, SnapshotData, SnapshotError, SnapshotStore, UNFINISHED_SUFFIX, name_of};
+use crate::crash_point::CrashPoint;
 use crate::raft::types::SnapshotMeta;
 
 /// Bytes of one snapshot at the most: far above what the machine's bounds allow, and a bound on what a peer can make
@@ -110,6 +111,7 @@ impl Incoming {
         }
         self.sum.update(piece);
         self.received = received;
+        CrashPoint::SnapshotPieceReceived.pass();
         Ok(())
     }
 

@@ -24,6 +24,7 @@ use super::applier::{Applier, SnapshotView};
 use super::records::SnapshotRecord;
 use super::types::SnapshotMeta;
 use crate::blocks::BlockReader;
+use crate::crash_point::CrashPoint;
 
 /// Snapshots kept at the most.
 const KEPT_MAX: usize = 2;
@@ -213,6 +214,10 @@ impl SnapshotStore {
                 newest = Some((index, path));
             }
         }
+        // A process that died behind its rename left a name that is not durable, and the log is purged on its word.
+        File::open(&folder)
+            .and_then(|folder| folder.sync_all())
+            .map_err(listed)?;
         let current = newest.map(|(_, path)| stored_at(&path)).transpose()?;
         Ok(Self {
             place: Place::Folder(folder),
@@ -245,6 +250,7 @@ impl SnapshotStore {
                 let draft = Draft::create(folder, meta)?;
                 let file = BufWriter::with_capacity(BUFFER_BYTES, draft.file()?);
                 let (_, length) = write_to(file, &head, view).map_err(|error| draft.error("write", error))?;
+                CrashPoint::SnapshotWritten.pass();
                 (draft.finish()?, length)
             }
         };
@@ -351,8 +357,10 @@ impl Draft {
         self.file()?
             .sync_all()
             .map_err(|error| self.error("sync", error))?;
+        CrashPoint::SnapshotSynced.pass();
         fs::rename(&self.path, &path).map_err(|error| self.error("rename", error))?;
         self.kept = true;
+        CrashPoint::SnapshotRenamed.pass();
         let synced = File::open(&self.folder).and_then(|folder| folder.sync_all());
         synced.map_err(|error| self.error("sync the folder of", error))?;
         Ok(SnapshotData::File(path.into()))

@@ -1,0 +1,270 @@
+//! The power is cut at each named crash point of a node: what was not synced is gone, and nothing that was acknowledged is.
+//!
+//! A node that does not reach the point that is ordered fails the test, and [`way_to`] has a way to every point. A single node
+//! is the harder case for durability, since no replica makes up for it.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use lease_store::CrashPoint;
+use tempfile::TempDir;
+use tests::clock::{Deadline, SOON, wait_until};
+use tests::{Launch, Node};
+
+use crate::kills::expect_order;
+use crate::load::Load;
+use crate::recovery::{OFTEN, has_all, index, lock};
+use crate::trio::{NODES, Trio, free_address, others};
+
+/// The exit status of a process whose power was cut.
+const CUT: Option<i32> = Some(86);
+const CLIENTS: u32 = 4;
+/// Longer than a node takes to answer at the most.
+const PATIENCE: Duration = Duration::from_secs(4);
+/// Grants between two cuts.
+const GRANTS: u64 = 20;
+
+/// What brings a node to a point.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Way {
+    /// Clients that work.
+    Work,
+    /// Clients that work through a follower.
+    Forwarding,
+    /// The start of a single node, which elects itself.
+    Start,
+    /// Coming back after the others have purged what it needs.
+    CatchingUp,
+    /// Coming back with entries that were never committed.
+    Divergence,
+}
+
+const fn way_to(point: CrashPoint) -> Way {
+    use CrashPoint as P;
+    match point {
+        P::SnapshotWritten
+        | P::SnapshotSynced
+        | P::SnapshotRenamed
+        | P::BeforePurge
+        | P::BeforeAppend
+        | P::AppendWritten
+        | P::AppendSynced
+        | P::BeforeApply
+        | P::AfterApply
+        | P::AcquireApplied
+        | P::RenewalApplied
+        | P::ReleaseApplied
+        | P::BeforeReply
+        | P::AfterReply => Way::Work,
+        P::ForwardedApplied => Way::Forwarding,
+        P::NoteSynced | P::NoteRenamed | P::BeforeVote | P::AfterVote => Way::Start,
+        P::SnapshotPieceReceived | P::BeforeInstall | P::AfterInstall => Way::CatchingUp,
+        P::BeforeTruncate | P::AfterTruncate => Way::Divergence,
+    }
+}
+
+fn points(ways: &[Way]) -> impl Iterator<Item = CrashPoint> {
+    CrashPoint::ALL
+        .iter()
+        .copied()
+        .filter(|point| ways.contains(&way_to(*point)))
+}
+
+/// The power of the nodes of one test.
+struct Power {
+    orders: TempDir,
+}
+
+impl Power {
+    fn new() -> Self {
+        Self {
+            orders: tempfile::tempdir().unwrap(),
+        }
+    }
+
+    fn order(&self, id: u64) -> PathBuf {
+        self.orders.path().join(id.to_string())
+    }
+
+    fn feed(&self, id: u64, directory: &Path, launch: Launch) -> Launch {
+        std::fs::create_dir_all(directory).unwrap();
+        launch
+            .faults(directory, &self.order(id))
+            .env("FAULTS_UNSYNCED", "1")
+            .env("LEASE_STORE_LOG", "warn,crash_point=trace")
+    }
+
+    fn spawn(&self, trio: &mut Trio, id: u64, arguments: &[&str]) {
+        let launch = self.feed(id, &trio.directory(id), trio.launch(id).args(arguments));
+        trio.spawn_as(id, launch);
+    }
+
+    /// At a point of this name, or of this number.
+    fn cut_at(&self, id: u64, place: impl std::fmt::Display) {
+        println!("node {id}: power cut at {place}");
+        std::fs::write(self.order(id), format!("power cut at {place}\n")).unwrap();
+    }
+
+    /// Waits for the cut, after which there is power again.
+    #[track_caller]
+    fn was_cut(&self, id: u64, node: Node) {
+        let exit = node.wait();
+        assert_eq!(exit.code, CUT, "{}", exit.stderr);
+        std::fs::remove_file(self.order(id)).unwrap();
+    }
+}
+
+/// Whether a node comes to serve, rather than end before.
+fn serves(node: &Node) -> bool {
+    let ready = |text: &str| text.contains("ready ").then_some(());
+    node.stdout().wait_for(Deadline::after(SOON), ready).is_some()
+}
+
+fn judge(mut load: Load) {
+    load.stop();
+    load.expect_no_violation();
+    expect_order(&load.history.records());
+}
+
+#[test]
+fn a_single_node_loses_nothing_at_any_crash_point_of_its_work_or_its_start() {
+    let (power, directory, address) = (Power::new(), tempfile::tempdir().unwrap(), free_address());
+    let launch = Launch::in_directory(directory.path()).listen(&address.to_string());
+    let launch = power.feed(1, directory.path(), launch.args(OFTEN));
+    let mut node = launch.clone().start();
+    let load = Load::start(vec![address], CLIENTS, &[PATIENCE]);
+    load.wait_for_grants(GRANTS);
+    for point in points(&[Way::Work, Way::Start]) {
+        let from = load.clock.micros();
+        power.cut_at(1, point.name());
+        if way_to(point) == Way::Start {
+            node.kill();
+            node = launch.clone().spawn();
+        }
+        power.was_cut(1, node);
+        node = launch.clone().start();
+        load.mark();
+        load.wait_for_grants(GRANTS);
+        load.was_disturbed(from);
+    }
+    judge(load);
+}
+
+#[test]
+fn a_cluster_loses_nothing_at_any_crash_point_of_its_leader() {
+    let power = Power::new();
+    for point in points(&[Way::Work, Way::Forwarding]) {
+        let mut trio = Trio::form_by(NODES, |trio, id| power.spawn(trio, id, &OFTEN));
+        let load = Load::start(trio.addresses(), CLIENTS, &[PATIENCE]);
+        load.wait_for_grants(5 * GRANTS);
+        let (from, leader) = (load.clock.micros(), trio.leader());
+        power.cut_at(leader, point.name());
+        power.was_cut(leader, trio.take(leader));
+        trio.start(leader);
+        load.mark();
+        load.wait_for_grants(GRANTS);
+        load.was_disturbed(from);
+        judge(load);
+    }
+}
+
+#[test]
+fn a_follower_catches_up_whatever_crash_point_of_a_snapshot_it_ends_at() {
+    let on_the_way = [
+        CrashPoint::SnapshotSynced,
+        CrashPoint::SnapshotRenamed,
+        CrashPoint::BeforePurge,
+    ];
+    let power = Power::new();
+    for point in points(&[Way::CatchingUp]).chain(on_the_way) {
+        let mut trio = Trio::form_by(NODES, |trio, id| power.spawn(trio, id, &OFTEN));
+        let leader = trio.leader();
+        let [away, _] = others(leader);
+        trio.kill(away);
+        lock(&mut trio.client(leader), 0..1);
+        let (missed, mut locks) = (index(&trio, leader, "applied_index"), 1);
+        wait_until("the leader has purged what the follower needs", || {
+            lock(&mut trio.client(leader), locks..locks + 10);
+            locks += 10;
+            (index(&trio, leader, "purged_index") > missed).then_some(())
+        });
+        power.cut_at(away, point.name());
+        power.spawn(&mut trio, away, &OFTEN);
+        power.was_cut(away, trio.take(away));
+        trio.start(away);
+        // A read is answered from the node's own machine.
+        has_all(&mut trio.client(away), locks);
+    }
+}
+
+#[test]
+fn an_entry_that_was_never_committed_is_gone_whatever_crash_point_of_its_truncation_comes() {
+    for point in points(&[Way::Divergence]) {
+        let power = Power::new();
+        let (mut trio, deposed) = wait_until("a leader has written an entry that no other node has", || {
+            let mut trio = Trio::form(NODES);
+            let leader = trio.leader();
+            let mut client = trio.client(leader);
+            lock(&mut client, 0..10);
+            others(leader).into_iter().for_each(|id| trio.kill(id));
+            // One that has missed its quorum by now refuses instead.
+            client
+                .say("SET never v NX")
+                .starts_with("-UNKNOWN")
+                .then_some((trio, leader))
+        });
+        trio.kill(deposed);
+        others(deposed).into_iter().for_each(|id| trio.spawn(id));
+        others(deposed)
+            .into_iter()
+            .for_each(|id| trio.wait_until_ready(id));
+        lock(&mut trio.client(trio.leader()), 10..20);
+        power.cut_at(deposed, point.name());
+        power.spawn(&mut trio, deposed, &[]);
+        power.was_cut(deposed, trio.take(deposed));
+        trio.start(deposed);
+        has_all(&mut trio.client(deposed), 20);
+        assert_eq!(trio.client(deposed).say("GET never"), "nil");
+    }
+}
+
+#[test]
+fn a_first_start_that_ends_at_any_crash_point_is_finished_by_the_next() {
+    let cuts = (1..).take_while(|number| {
+        let (power, directory) = (Power::new(), tempfile::tempdir().unwrap());
+        let launch = power.feed(1, directory.path(), Launch::in_directory(directory.path()));
+        power.cut_at(1, number);
+        let node = launch.clone().spawn();
+        if serves(&node) {
+            return false;
+        }
+        power.was_cut(1, node);
+        lock(&mut launch.start().client(), 0..1);
+        true
+    });
+    assert!(cuts.count() > 10);
+}
+
+#[test]
+fn a_cluster_forms_although_a_node_ends_at_any_crash_point_of_that() {
+    // The one that begins the cluster, and one of the others.
+    for victim in [1, 3] {
+        let cuts = (1..).take_while(|number| {
+            let (power, mut trio) = (Power::new(), Trio::prepare());
+            power.cut_at(victim, number);
+            NODES.into_iter().for_each(|id| power.spawn(&mut trio, id, &[]));
+            if serves(trio.node(victim)) {
+                return false;
+            }
+            power.was_cut(victim, trio.take(victim));
+            trio.spawn(victim);
+            NODES.into_iter().for_each(|id| trio.wait_until_ready(id));
+            let mut client = trio.client(victim);
+            wait_until("it takes a key", || {
+                (client.say("SET key v") == "+OK").then_some(())
+            });
+            true
+        });
+        assert!(cuts.count() > 10);
+    }
+}
