@@ -159,15 +159,34 @@ async function semaphoreMutex(Redis, node) {
   await c.quit()
 }
 
+// A lock of each library from before the leader died stands after it, by the same token, and is extended and released as ever.
 async function leaderKilled(Redis, leader, follower) {
-  const c = new Redis({ host: follower.host, port: follower.port })
-  const key = name()
-  assert.equal(await c.set(key, 'me', 'PX', 120000, 'NX'), 'OK')
-  const token = await c.call('LEASE.TOKEN', key, 'me')
+  const { host, port } = follower
+  const c = new Redis({ host, port })
+  const plain = await require('redis').createClient({ socket: { host, port } }).connect()
+  const [Redlock4, Redlock5] = [require('redlock4'), require('redlock5').default]
+  const { Mutex } = require('redis-semaphore')
+  const [key, mutexKey] = [name(), name()]
+  assert.equal(await plain.set(key, 'me', { NX: true, PX: 120000 }), 'OK')
+  const four = await new Redlock4([c], { retryCount: 0 }).lock(name(), 120000)
+  let five = await new Redlock5([c], { retryCount: 0 }).acquire([name()], 120000)
+  const mutex = new Mutex(c, mutexKey, { lockTimeout: 120000, refreshInterval: 0 })
+  await mutex.acquire()
+  const held = [[key, 'me'], [four.resource, four.value].flat(), [five.resources[0], five.value], [`mutex:${mutexKey}`, mutex.identifier]]
+  const tokens = () => Promise.all(held.map((lock) => c.call('LEASE.TOKEN', ...lock)))
+  const before = await tokens()
+  assert.ok(before.every((token) => token > 0))
+
   process.kill(leader.pid, 'SIGKILL')
-  await waitUntil('somebody leads', async () => (await c.get(key)) === 'me')
-  assert.equal(await c.call('LEASE.TOKEN', key, 'me'), token)
-  assert.equal(await c.set(key, 'you', 'PX', 60000, 'NX'), null)
+  await waitUntil('somebody leads', () => c.set(name(), 'me', 'PX', 60000, 'NX'))
+  for (const [taken] of held) assert.equal(await c.set(taken, 'you', 'PX', 60000, 'NX'), null)
+  assert.equal(await plain.sendCommand(['SET', key, 'me', 'IFEQ', 'me', 'PX', '130000']), 'OK')
+  await four.extend(130000)
+  five = await five.extend(130000)
+  assert.deepEqual(await tokens(), before)
+  await Promise.all([plain.sendCommand(['DELIFEQ', key, 'me']), four.unlock(), five.release(), mutex.release()])
+  assert.equal(await c.exists(...held.map(([taken]) => taken)), 0)
+  await plain.close()
   await c.quit()
 }
 

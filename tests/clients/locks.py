@@ -201,18 +201,28 @@ def not_served(node):
     c.close()
 
 
-def leader_killed(leader, follower):
-    """What was acknowledged before the leader died is there after it, by the same token."""
+async def leader_killed(leader, follower):
+    """Locks from before the leader died stand after it, by the same token, and are extended and released as ever."""
     c = client(follower)
-    key = name()
-    assert c.set(key, "me", nx=True, px=120000) is True
-    token = c.execute_command("LEASE.TOKEN", key, "me")
+    other = redis.asyncio.Redis(host=follower["host"], port=follower["port"])
+    plain, awaited = c.lock(name(), timeout=120), other.lock(name(), timeout=120)
+    assert plain.acquire(blocking=False) and await awaited.acquire(blocking=False)
+
+    def tokens():
+        return [c.execute_command("LEASE.TOKEN", held.name, held.local.token) for held in (plain, awaited)]
+
+    before = tokens()
+    assert all(before)
     os.kill(leader["pid"], signal.SIGKILL)
-    wait_until("somebody leads", lambda: c.get(key) == "me")
-    assert c.execute_command("LEASE.TOKEN", key, "me") == token
-    assert c.set(key, "you", nx=True, px=60000) is None
-    assert c.set(name(), "me", nx=True, px=60000) is True
-    return key
+    wait_until("somebody leads", lambda: c.set(name(), "me", nx=True, px=60000))
+    for held in (plain, awaited):
+        assert not c.lock(held.name, timeout=60).acquire(blocking=False)
+    assert plain.extend(10) and await awaited.extend(10)
+    assert tokens() == before
+    plain.release()
+    await awaited.release()
+    assert c.exists(plain.name, awaited.name) == 0
+    await other.aclose()
 
 
 def run_all(node):
@@ -227,7 +237,7 @@ def main():
     leader, follower = leader_and_follower()
     run_all(follower)
     if leader is not follower:
-        leader_killed(leader, follower)
+        asyncio.run(leader_killed(leader, follower))
         print("ok", leader_killed.__name__, flush=True)
         run_all(follower)
 

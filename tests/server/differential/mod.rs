@@ -3,13 +3,14 @@
 //! Redis is Debian's. Where it is not installed the test says so and checks nothing, but not under CI=true.
 //!
 //! Left out, since this server differs by intent: times within a lifetime of the clock of 2^63 milliseconds, which Redis
-//! adds to the wall clock and refuses; what Redis 7.0 does not have (`SET IFEQ`); and, between `WATCH` and `EXEC`, a
+//! adds to the wall clock and refuses; what Redis 7.0 does not have (see [`conditions`]); and, between `WATCH` and `EXEC`, a
 //! renewal that changes neither value nor time, and a key that came and went: to Redis it was touched, here it is as it
 //! was seen. A time may differ a little.
 //!
 //! `LEASE_TEST_SEQUENCES=100000 cargo test --release -p tests --test server generated_sequences` runs more of it.
 
 mod author;
+mod conditions;
 mod redis;
 
 use lease_core::wire::Protocol;

@@ -59,6 +59,11 @@ impl Redis {
         });
         Some(redis)
     }
+
+    /// Whether it knows the conditions on values, which came with 8.4.
+    pub(crate) fn has_conditions(&self) -> bool {
+        Client::connect(self.address).say("DIGEST none") == "nil"
+    }
 }
 
 /// Past the capture of the test harness: a check that is left out must be seen.
