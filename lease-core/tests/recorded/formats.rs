@@ -148,13 +148,13 @@ fn from_hex(text: &str) -> Vec<u8> {
     digits.chunks(2).map(byte).collect()
 }
 
-fn commands() -> Vec<Submission> {
+pub(crate) fn commands() -> Vec<Submission> {
     let parsed = |text: &&str| parse::submission(text, Limits::default());
     COMMANDS.iter().map(parsed).collect()
 }
 
 /// The body of an entry that holds this alone.
-fn body(submission: &Submission) -> Vec<u8> {
+pub(crate) fn body(submission: &Submission) -> Vec<u8> {
     let command = EncodedCommand::new(&submission.command).unwrap();
     let command = match &submission.once {
         Some(once) => command.numbered(once).unwrap(),
@@ -231,7 +231,7 @@ fn every_kind_of_command_is_among_those_that_are_recorded() {
     }
 }
 
-fn snapshot() -> Vec<u8> {
+pub(crate) fn snapshot() -> Vec<u8> {
     let mut machine = LeaseMachine::new();
     for (at, words) in HISTORY {
         let submission = parse::submission(words, machine.limits());
@@ -242,7 +242,7 @@ fn snapshot() -> Vec<u8> {
     written(&machine)
 }
 
-fn written(machine: &LeaseMachine) -> Vec<u8> {
+pub(crate) fn written(machine: &LeaseMachine) -> Vec<u8> {
     let mut bytes = Vec::new();
     machine.view().encode(&mut bytes).unwrap();
     bytes

@@ -3,6 +3,7 @@
 //! `UPDATE=1 cargo test -p lease-core --test recorded` writes the files anew; the change is then reviewed as a diff.
 #![expect(clippy::unwrap_used, reason = "a test that misses something shall panic")]
 
+mod bent;
 mod formats;
 mod parse;
 mod record;

@@ -3,8 +3,6 @@
 //! What travels is the request, never a stamped entry: the leader stamps it with its own clock, in its own leadership.
 //! It leaves to `peers` how bytes reach another node.
 
-#[cfg(test)]
-pub(crate) mod bent;
 mod handler;
 mod peer;
 mod wire;

@@ -8,12 +8,12 @@ use lease_core::machine::{Command, LeaseKey, Outcome, Refusal};
 use lease_core::script::ScriptReply;
 use lease_core::{Database, FenceToken, LeaseName, SharedBytes, Timestamp};
 
-use super::bent::{Random, cases, recorded, settles};
 use super::wire::{Request, decode_barrier, decode_outcomes, encode_barrier, encode_outcomes};
 use super::wire_members::{decode_attempt, encode_attempt};
 use super::{Barrier, Forwarded, Outcomes};
 use crate::error::StoreError;
 use crate::members::{Attempt, MemberChange};
+use crate::tests::bent::{Random, cases, recorded, settles, try_readers};
 
 fn forwarded(random: &mut Random) -> Forwarded {
     let name = LeaseName::redis_key(random.bytes(30)).unwrap();
@@ -131,19 +131,7 @@ const READERS: [fn(&[u8]) -> bool; 4] = [
 
 #[test]
 fn what_is_bent_is_refused_or_read_as_something() {
-    let corpus = recorded("sent", "forward-");
-    let (mut read, mut refused) = ([0_u64; READERS.len()], 0_u64);
-    let tried = cases(20_000, |random| {
-        let bytes = random.bent(&corpus);
-        let takes = READERS.map(|reader| reader(&bytes));
-        for (count, takes) in read.iter_mut().zip(takes) {
-            *count += u64::from(takes);
-        }
-        refused += u64::from(!takes.contains(&true));
-    });
-    // A run that met only one side proves nothing.
-    let is_telling = read.iter().all(|count| *count > 0) && refused > 0;
-    assert!(is_telling, "{tried} cases: {read:?} read, {refused} refused");
+    try_readers(&recorded("sent", "forward-"), READERS);
 }
 
 /// Each level would take some of the stack, and a message has room for millions.

@@ -12,6 +12,7 @@ use lease_core::{Database, FenceToken, LeaseName, OwnerId, RequestId, SharedByte
 
 use crate::{LeaseStore, StoreConfig, TokenFloor};
 
+pub(crate) mod bent;
 mod follower;
 mod orphans;
 pub(crate) mod recorded;

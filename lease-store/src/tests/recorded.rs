@@ -22,7 +22,5 @@ pub(crate) fn recorded(name: &str, bytes: &[u8]) -> Vec<u8> {
     }
     let found = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     assert_eq!(text, found, "{name} has other bytes than before");
-    let digits: Vec<u8> = found.bytes().filter(u8::is_ascii_hexdigit).collect();
-    let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap();
-    digits.chunks(2).map(byte).collect()
+    super::bent::from_hex(&found)
 }

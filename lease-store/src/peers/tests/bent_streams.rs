@@ -8,7 +8,7 @@ use super::super::frame::{Frame, FrameReader, FrameWriter};
 use super::super::handshake::{Caller, HandshakeError, Room, answer, call};
 use super::super::identity::PeerIdentity;
 use super::super::transport::Lane;
-use crate::forward::bent::{Random, cases, from_hex, recorded};
+use crate::tests::bent::{Random, cases, from_hex, recorded};
 
 const BODY_BYTES_MAX: usize = 40_000;
 /// Whoever the recorded handshake is for.

@@ -13,8 +13,8 @@ use super::super::log_store::LogStore;
 use super::super::records::{LogIdRecord, LogRecord};
 use super::super::types::Types;
 use super::bent_records::payload;
-use crate::forward::bent::{Random, cases, recorded};
 use crate::runtime::Tokio;
+use crate::tests::bent::{Random, cases, recorded};
 
 const FIRST_FILE: &str = "00000000000000000001.wal";
 const SECTOR_BYTES: usize = 512;

@@ -13,8 +13,8 @@ use super::super::peer_rpc::{
 use super::super::records::{SnapshotRecord, VoteRecord};
 use super::super::types::{Entry, LogId, Payload, Types, Vote, next_index};
 use super::bent_records::{id, payload, vote};
-use crate::forward::bent::{Random, cases, recorded, settles};
 use crate::runtime::Tokio;
+use crate::tests::bent::{Random, cases, recorded, settles, try_readers};
 
 type T = Types<Tokio, u64>;
 
@@ -144,17 +144,5 @@ const READERS: [fn(&[u8]) -> bool; 10] = [
 
 #[test]
 fn a_bent_message_is_refused_or_read_as_something() {
-    let corpus = recorded("raft", "peer-");
-    let (mut read, mut refused) = ([0_u64; READERS.len()], 0_u64);
-    let tried = cases(20_000, |random| {
-        let bytes = random.bent(&corpus);
-        let takes = READERS.map(|reader| reader(&bytes));
-        for (count, takes) in read.iter_mut().zip(takes) {
-            *count += u64::from(takes);
-        }
-        refused += u64::from(!takes.contains(&true));
-    });
-    // A run that met only one side proves nothing.
-    let is_telling = read.iter().all(|count| *count > 0) && refused > 0;
-    assert!(is_telling, "{tried} cases: {read:?} read, {refused} refused");
+    try_readers(&recorded("raft", "peer-"), READERS);
 }

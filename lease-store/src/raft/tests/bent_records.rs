@@ -9,7 +9,7 @@ use super::super::records::{
     LogEndsRecord, LogIdRecord, LogRecord, MemberRecord, MembershipRecord, PayloadRecord, VoteRecord,
 };
 use super::super::types::Payload;
-use crate::forward::bent::{Random, cases, recorded, settles};
+use crate::tests::bent::{Random, cases, recorded, settles};
 
 pub(super) fn id(random: &mut Random) -> LogIdRecord {
     LogIdRecord {

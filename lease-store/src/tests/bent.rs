@@ -140,6 +140,23 @@ pub(crate) fn settles<T>(
     true
 }
 
+/// Gives bent forms of `corpus` to all `readers`, which say whether they read them. A run in which one of them read nothing, or
+/// nothing was refused by all, proves nothing and fails.
+#[track_caller]
+pub(crate) fn try_readers<const N: usize>(corpus: &[Vec<u8>], readers: [fn(&[u8]) -> bool; N]) {
+    let (mut read, mut refused) = ([0_u64; N], 0_u64);
+    let tried = cases(20_000, |random| {
+        let bytes = random.bent(corpus);
+        let takes = readers.map(|reader| reader(&bytes));
+        for (count, takes) in read.iter_mut().zip(takes) {
+            *count += u64::from(takes);
+        }
+        refused += u64::from(!takes.contains(&true));
+    });
+    let is_telling = read.iter().all(|count| *count > 0) && refused > 0;
+    assert!(is_telling, "{tried} cases: {read:?} read, {refused} refused");
+}
+
 /// The bytes of the files `tests/data/FOLDER/NAME*.hex`.
 pub(crate) fn recorded(folder: &str, name: &str) -> Vec<Vec<u8>> {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR"))

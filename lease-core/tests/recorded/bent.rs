@@ -1,0 +1,43 @@
+//! The recorded entries and the recorded snapshot as a corpus: bent, they are refused, or the machine stands them.
+//!
+//! What decodes is applied by every replica, so a panic here would stop a whole cluster.
+
+use lease_core::Timestamp;
+use lease_core::machine::LeaseMachine;
+use lease_core::machine::codec::split;
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+
+use crate::formats::{body, commands, snapshot, written};
+
+/// One of `corpus` with some bytes replaced. Most that differ in their length are refused at once, and tested elsewhere.
+fn bent(corpus: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
+    let byte = prop_oneof![any::<u8>(), 0_u8..4, 250_u8..=255];
+    let bends = prop::collection::vec((any::<Index>(), byte), 0..3);
+    (select(corpus), bends).prop_map(|(mut bytes, bends)| {
+        for (at, byte) in bends {
+            *at.get_mut(&mut bytes) = byte;
+        }
+        bytes
+    })
+}
+
+proptest! {
+    #[test]
+    fn bent_entries_on_a_bent_snapshot_are_refused_or_leave_a_machine_that_stands(
+        begin in bent(vec![snapshot()]),
+        entries in prop::collection::vec((0_u64..3_000, bent(commands().iter().map(body).collect())), 1..40),
+    ) {
+        let decode = |mut bytes: &[u8]| LeaseMachine::decode(&mut bytes);
+        let mut machine = decode(&begin).or_else(|_| decode(&snapshot())).unwrap();
+        for (later_ms, entry) in entries {
+            let Ok(submissions) = split(&entry) else { continue };
+            let at = Timestamp::from_millis(machine.now().as_millis().saturating_add(later_ms));
+            // An entry of a later version is refused, and leaves the machine as it was.
+            let _ = machine.apply_entry(at, &submissions);
+            prop_assert_eq!(machine.check(), Ok(()), "after {:?}", submissions);
+        }
+        let bytes = written(&machine);
+        prop_assert_eq!(written(&decode(&bytes).unwrap()), bytes);
+    }
+}
