@@ -62,7 +62,7 @@ impl EmbeddedCaller {
 }
 
 impl Caller for EmbeddedCaller {
-    async fn set(&mut self, _: String) -> Result<(), Error> {
+    async fn set(&mut self, _: String) -> Result<Held, Error> {
         Err("an embedded store has no SET".into())
     }
 

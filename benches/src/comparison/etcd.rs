@@ -93,7 +93,7 @@ fn put_if_absent(name: &str, owner: &str, lease: i64) -> Message {
 }
 
 impl Caller for EtcdCaller {
-    async fn set(&mut self, _: String) -> Result<(), Error> {
+    async fn set(&mut self, _: String) -> Result<Held, Error> {
         Err("etcd has no SET".into())
     }
 

@@ -56,10 +56,10 @@ pub async fn leads(address: SocketAddr, tls: Option<&Client>) -> Result<bool, Er
 }
 
 impl Caller for LeaseCaller {
-    async fn set(&mut self, name: String) -> Result<(), Error> {
+    async fn set(&mut self, name: String) -> Result<Held, Error> {
         let command = ["SET", &name, &self.owner, "NX", "PX", &self.ttl_ms];
         match self.connection.call(&command).await? {
-            reply if reply == Reply::OK => Ok(()),
+            reply if reply == Reply::OK => Ok(Held { name, number: 0 }),
             other => Err(unexpected("SET", &other)),
         }
     }
@@ -71,6 +71,16 @@ impl Caller for LeaseCaller {
     }
 
     async fn release(&mut self, held: Held) -> Result<(), Error> {
+        if held.number == 0 {
+            return match self
+                .connection
+                .call(&["DELIFEQ", &held.name, &self.owner])
+                .await?
+            {
+                Reply::Integer(1) => Ok(()),
+                other => Err(unexpected("DELIFEQ", &other)),
+            };
+        }
         let command = ["LEASE.RELEASE", &held.name, &held.number.to_string()];
         match ReleaseReply::from_reply(self.connection.call(&command).await?)? {
             ReleaseReply::Released => Ok(()),

@@ -98,16 +98,15 @@ async fn load(connection: &mut Connection, script: &str) -> Result<String, Error
 }
 
 impl Caller for RedisCaller {
-    async fn set(&mut self, name: String) -> Result<(), Error> {
+    async fn set(&mut self, name: String) -> Result<Held, Error> {
         match self.try_set(&name).await? {
-            reply if reply == Reply::OK => Ok(()),
+            reply if reply == Reply::OK => Ok(Held { name, number: 0 }),
             other => Err(unexpected("SET", &other)),
         }
     }
 
     async fn acquire(&mut self, name: String) -> Result<Held, Error> {
-        self.set(name.clone()).await?;
-        Ok(Held { name, number: 0 })
+        self.set(name).await
     }
 
     async fn release(&mut self, held: Held) -> Result<(), Error> {

@@ -45,10 +45,11 @@ pub fn run(options: &Options, below: &Path) -> Result<Results, Error> {
     let mut results = Results::default();
     results.loads.push(host::load());
     for round in 1..=options.rounds {
-        let each = options.works.iter().flat_map(|work| {
-            let connections = options.connections.iter();
-            connections.map(move |connections| (*work, *connections))
-        });
+        // Works that are compared with each other follow each other.
+        let each = options
+            .connections
+            .iter()
+            .flat_map(|connections| options.works.iter().map(move |work| (*work, *connections)));
         for (work, connections) in each {
             say(format_args!(
                 "round {round} of {}, {connections} connections, {}",

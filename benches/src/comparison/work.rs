@@ -77,14 +77,14 @@ impl Work {
 pub struct Held {
     /// The name.
     pub name: String,
-    /// What its system knows it by: a token, a lease, nothing.
+    /// What its system knows it by: a token, a lease, or 0 where that is its value alone.
     pub number: u64,
 }
 
 /// One caller with a connection of its own. Every answer other than the one that the work needs is an error.
 pub trait Caller: Send + Sized + 'static {
     /// `SET name value NX PX` of a name that nobody holds.
-    fn set(&mut self, name: String) -> impl Future<Output = Result<(), Error>> + Send;
+    fn set(&mut self, name: String) -> impl Future<Output = Result<Held, Error>> + Send;
     /// Takes a name that nobody holds.
     fn acquire(&mut self, name: String) -> impl Future<Output = Result<Held, Error>> + Send;
     /// Ends a lease that it holds.
@@ -115,6 +115,9 @@ pub struct Turn {
 /// Has these callers do this work, each again as soon as it is answered, for about `time`. No other turn may have the same
 /// round and number of callers: its names would be taken.
 ///
+/// What the turn took is released after it, off the clock. Left to expire, it would take cores and disk from a later turn of
+/// another system.
+///
 /// # Errors
 /// An answer is not the one that the work needs.
 pub async fn drive<C: Caller>(
@@ -128,7 +131,7 @@ pub async fn drive<C: Caller>(
     let mut running = JoinSet::new();
     let watch = Stopwatch::start();
     for (number, caller) in callers.into_iter().enumerate() {
-        let worker = Worker {
+        let mut worker = Worker {
             caller,
             prefix: format!("bench:{}:{round}:{of}:{number}", work.key()),
             contended: format!("bench:{}:{round}:{of}", work.key()),
@@ -137,6 +140,7 @@ pub async fn drive<C: Caller>(
             watch,
             time,
             seen: Samples::default(),
+            taken: Vec::new(),
         };
         let released = Arc::clone(&released);
         running.spawn(async move {
@@ -147,14 +151,23 @@ pub async fn drive<C: Caller>(
                 Work::Renew => worker.renew().await,
                 Work::HandOver => worker.hand_over(released).await,
                 Work::Mixed => worker.mixed().await,
-            }
+            }?;
+            Ok::<_, Error>(worker)
         });
     }
-    let mut seen = Samples::default();
+    let mut workers = Vec::new();
     while let Some(ended) = running.join_next().await {
-        seen.append(ended??);
+        workers.push(ended??);
     }
     let seconds = watch.elapsed().as_secs_f64();
+    let (mut seen, mut releasing) = (Samples::default(), JoinSet::new());
+    for mut worker in workers {
+        seen.append(std::mem::take(&mut worker.seen));
+        releasing.spawn(worker.release_all());
+    }
+    while let Some(ended) = releasing.join_next().await {
+        ended??;
+    }
     #[expect(clippy::cast_precision_loss, reason = "a count of some seconds")]
     let rate = seen.len() as f64 / seconds;
     Ok(Turn {
@@ -177,6 +190,8 @@ struct Worker<C> {
     watch: Stopwatch,
     time: Duration,
     seen: Samples,
+    /// What it still holds when its time is over.
+    taken: Vec<Held>,
 }
 
 impl<C: Caller> Worker<C> {
@@ -190,27 +205,36 @@ impl<C: Caller> Worker<C> {
         format!("{}:{}", self.prefix, self.names)
     }
 
-    async fn set(mut self) -> Result<Samples, Error> {
+    async fn release_all(mut self) -> Result<(), Error> {
+        for held in self.taken {
+            self.caller.release(held).await?;
+        }
+        Ok(())
+    }
+
+    async fn set(&mut self) -> Result<(), Error> {
         while self.goes_on() {
             let name = self.name();
             let asked = Stopwatch::start();
-            self.caller.set(name).await?;
+            let held = self.caller.set(name).await?;
             self.seen.push(asked.elapsed());
+            self.taken.push(held);
         }
-        Ok(self.seen)
+        Ok(())
     }
 
-    async fn acquire(mut self) -> Result<Samples, Error> {
+    async fn acquire(&mut self) -> Result<(), Error> {
         while self.goes_on() {
             let name = self.name();
             let asked = Stopwatch::start();
-            self.caller.acquire(name).await?;
+            let held = self.caller.acquire(name).await?;
             self.seen.push(asked.elapsed());
+            self.taken.push(held);
         }
-        Ok(self.seen)
+        Ok(())
     }
 
-    async fn acquire_release(mut self) -> Result<Samples, Error> {
+    async fn acquire_release(&mut self) -> Result<(), Error> {
         while self.goes_on() {
             let name = self.name();
             let asked = Stopwatch::start();
@@ -218,10 +242,10 @@ impl<C: Caller> Worker<C> {
             self.caller.release(held).await?;
             self.seen.push(asked.elapsed());
         }
-        Ok(self.seen)
+        Ok(())
     }
 
-    async fn renew(mut self) -> Result<Samples, Error> {
+    async fn renew(&mut self) -> Result<(), Error> {
         let name = self.name();
         let held = self.caller.acquire(name).await?;
         while self.goes_on() {
@@ -230,10 +254,10 @@ impl<C: Caller> Worker<C> {
             self.seen.push(asked.elapsed());
         }
         self.caller.release(held).await?;
-        Ok(self.seen)
+        Ok(())
     }
 
-    async fn mixed(mut self) -> Result<Samples, Error> {
+    async fn mixed(&mut self) -> Result<(), Error> {
         let name = self.name();
         let held = self.caller.acquire(name).await?;
         'work: loop {
@@ -267,10 +291,10 @@ impl<C: Caller> Worker<C> {
             }
         }
         self.caller.release(held).await?;
-        Ok(self.seen)
+        Ok(())
     }
 
-    async fn hand_over(mut self, released: Released) -> Result<Samples, Error> {
+    async fn hand_over(&mut self, released: Released) -> Result<(), Error> {
         while self.goes_on() {
             let held = self.caller.acquire_in_turn(self.contended.clone()).await?;
             // A grant to whoever has just let it go hands nothing over.
@@ -283,7 +307,7 @@ impl<C: Caller> Worker<C> {
             self.caller.release_in_turn(held).await?;
             tokio::time::sleep(REST).await;
         }
-        Ok(self.seen)
+        Ok(())
     }
 }
 
