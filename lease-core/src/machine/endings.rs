@@ -73,8 +73,7 @@ impl Endings {
                 .get(slot)
                 .is_some_and(|ending| ending.token == token && ending.key == *key)
         };
-        self.endings
-            .get(self.by_token.find(self.by_token.hasher().hash(token), is_it)?)
+        self.endings.get(self.by_token.find(KeyHash::of(token), is_it)?)
     }
 
     pub(super) fn record(&mut self, key: LeaseKey, token: FenceToken, reason: EndReason, at: Timestamp) {
@@ -92,21 +91,10 @@ impl Endings {
     pub(super) fn restore(&mut self, ending: Ending) {
         self.last_sequence = self.last_sequence.max(ending.sequence);
         self.bytes = self.bytes.saturating_add(ending.bytes());
-        let Self {
-            endings,
-            by_token,
-            order,
-            ..
-        } = self;
-        let hasher = by_token.hasher();
-        let hash = hasher.hash(ending.token);
-        let slot = endings.insert(ending);
-        by_token.insert(hash, slot, |slot| {
-            endings
-                .get(slot)
-                .map_or(KeyHash::NONE, |ending| hasher.hash(ending.token))
-        });
-        order.push_back(slot);
+        let hash = KeyHash::of(ending.token);
+        let slot = self.endings.insert(ending);
+        self.by_token.insert(hash, slot);
+        self.order.push_back(slot);
     }
 
     /// Forgets at most `most` endings before `horizon`.
@@ -125,7 +113,7 @@ impl Endings {
             return;
         };
         if let Some(ending) = self.endings.remove(slot) {
-            let hash = self.by_token.hasher().hash(ending.token);
+            let hash = KeyHash::of(ending.token);
             self.by_token.remove(hash, slot);
             self.bytes = self.bytes.saturating_sub(ending.bytes());
         }

@@ -11,70 +11,70 @@ use hashbrown::HashTable;
 
 use super::slab::Slot;
 
-/// Tables; a power of two. At a million entries one holds some 4,000 and grows in well under a millisecond.
+/// Tables, one for each value of a byte. At a million entries one holds some 4,000 and grows in well under a millisecond.
 const SHARDS: usize = 256;
 
 /// The index.
 #[derive(Debug, Clone)]
 pub(super) struct Index {
-    shards: Vec<HashTable<Slot>>,
-    hasher: KeyHasher,
+    shards: Vec<HashTable<Filed>>,
 }
 
-/// Hashes what the index is asked for. Its seed is fixed: the order of buckets shows nowhere, but a run that is
-/// repeated shall take the same steps.
-#[derive(Debug, Clone)]
-pub(super) struct KeyHasher(FixedState);
-
-impl KeyHasher {
-    pub(super) fn hash(&self, key: impl Hash) -> KeyHash {
-        KeyHash(self.0.hash_one(key))
-    }
+/// A slot with the part of its hash that its table goes by, so that a table grows without a look at what its slots hold:
+/// each such look would miss the cache twice.
+#[derive(Debug, Clone, Copy)]
+struct Filed {
+    slot: Slot,
+    bits: u32,
 }
 
 /// The hash of what a slot holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct KeyHash(u64);
+pub(super) struct KeyHash {
+    shard: u8,
+    bits: u32,
+}
 
 impl KeyHash {
-    /// Of a slot that holds nothing: no such slot is in an index.
-    pub(super) const NONE: Self = Self(0);
-
-    /// The top bits choose the shard; the table inside takes the lowest and the top seven, so these lie between.
-    const fn shard(self) -> usize {
-        (self.0 >> 40) as usize & (SHARDS - 1)
+    /// Its seed is fixed: the order of buckets shows nowhere, but a run that is repeated shall take the same steps.
+    pub(super) fn of(key: impl Hash) -> Self {
+        let [bits @ .., shard, _, _, _] = FixedState::with_seed(0).hash_one(key).to_le_bytes();
+        Self {
+            shard,
+            bits: u32::from_le_bytes(bits),
+        }
     }
+}
+
+/// A table takes the lowest bits of a hash and its top seven.
+fn spread(bits: u32) -> u64 {
+    u64::from(bits) << 32 | u64::from(bits)
 }
 
 impl Index {
     pub(super) fn new() -> Self {
         Self {
             shards: vec![HashTable::new(); SHARDS],
-            hasher: KeyHasher(FixedState::with_seed(0)),
         }
     }
 
-    pub(super) fn hasher(&self) -> KeyHasher {
-        self.hasher.clone()
-    }
-
     pub(super) fn find(&self, hash: KeyHash, is_it: impl Fn(Slot) -> bool) -> Option<Slot> {
-        self.shards
-            .get(hash.shard())?
-            .find(hash.0, |slot| is_it(*slot))
-            .copied()
+        let shard = self.shards.get(usize::from(hash.shard))?;
+        let found = shard.find(spread(hash.bits), |filed| {
+            filed.bits == hash.bits && is_it(filed.slot)
+        });
+        found.map(|filed| filed.slot)
     }
 
-    /// `hash_of` is asked for the entries of one shard when that shard grows.
-    pub(super) fn insert(&mut self, hash: KeyHash, slot: Slot, hash_of: impl Fn(Slot) -> KeyHash) {
-        if let Some(shard) = self.shards.get_mut(hash.shard()) {
-            shard.insert_unique(hash.0, slot, |slot| hash_of(*slot).0);
+    pub(super) fn insert(&mut self, KeyHash { shard, bits }: KeyHash, slot: Slot) {
+        if let Some(shard) = self.shards.get_mut(usize::from(shard)) {
+            shard.insert_unique(spread(bits), Filed { slot, bits }, |filed| spread(filed.bits));
         }
     }
 
     pub(super) fn remove(&mut self, hash: KeyHash, slot: Slot) {
-        if let Some(shard) = self.shards.get_mut(hash.shard())
-            && let Ok(entry) = shard.find_entry(hash.0, |found| *found == slot)
+        if let Some(shard) = self.shards.get_mut(usize::from(hash.shard))
+            && let Ok(entry) = shard.find_entry(spread(hash.bits), |filed| filed.slot == slot)
         {
             entry.remove();
         }

@@ -143,7 +143,7 @@ impl Leases {
                 .get(slot)
                 .is_some_and(|record: &Record| record.key == *key)
         };
-        self.by_name.find(self.by_name.hasher().hash(key), is_it)
+        self.by_name.find(KeyHash::of(key), is_it)
     }
 
     pub(super) fn get(&self, slot: Slot) -> Option<&Record> {
@@ -165,13 +165,7 @@ impl Leases {
             hold: None,
             waiters: 0,
         });
-        let Self { records, by_name, .. } = self;
-        let hasher = by_name.hasher();
-        by_name.insert(hasher.hash(key), slot, |slot| {
-            records
-                .get(slot)
-                .map_or(KeyHash::NONE, |record| hasher.hash(&record.key))
-        });
+        self.by_name.insert(KeyHash::of(key), slot);
         slot
     }
 
@@ -183,7 +177,7 @@ impl Leases {
         if record.hold.is_some() || record.waiters > 0 {
             return;
         }
-        let hash = self.by_name.hasher().hash(&record.key);
+        let hash = KeyHash::of(&record.key);
         self.bytes = self.bytes.saturating_sub(record.key.name.as_bytes().len());
         self.by_name.remove(hash, slot);
         self.records.remove(slot);

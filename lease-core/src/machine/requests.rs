@@ -92,7 +92,7 @@ impl Requests {
                 .get(slot)
                 .is_some_and(|request: &Request| request.key == *key)
         };
-        self.by_key.find(self.by_key.hasher().hash(key), is_it)
+        self.by_key.find(KeyHash::of(key), is_it)
     }
 
     pub(super) fn get(&self, slot: Slot) -> Option<&Request> {
@@ -101,15 +101,9 @@ impl Requests {
 
     pub(super) fn insert(&mut self, key: RequestKey, state: RequestState) -> Slot {
         self.bytes = self.bytes.saturating_add(key.bytes());
-        let Self { requests, by_key, .. } = self;
-        let hasher = by_key.hasher();
-        let hash = hasher.hash(&key);
-        let slot = requests.insert(Request { key, state });
-        by_key.insert(hash, slot, |slot| {
-            requests
-                .get(slot)
-                .map_or(KeyHash::NONE, |request| hasher.hash(&request.key))
-        });
+        let hash = KeyHash::of(&key);
+        let slot = self.requests.insert(Request { key, state });
+        self.by_key.insert(hash, slot);
         slot
     }
 
@@ -148,7 +142,7 @@ impl Requests {
     /// For a request that was never granted, and for one whose time of memory is over.
     pub(super) fn forget(&mut self, slot: Slot) {
         if let Some(request) = self.requests.remove(slot) {
-            let hash = self.by_key.hasher().hash(&request.key);
+            let hash = KeyHash::of(&request.key);
             self.by_key.remove(hash, slot);
             self.bytes = self.bytes.saturating_sub(request.key.bytes());
         }

@@ -8,6 +8,7 @@ mod simulated;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -108,10 +109,17 @@ impl LeaseStore {
     /// # Cancel safety
     /// Not cancel safe: a start that is dropped half-way may hold the data directory until the process ends.
     pub async fn start(config: StoreConfig) -> Result<Self, StartError> {
-        match config.cluster.clone() {
-            None => Self::start_alone(config).await,
-            Some(members) => Box::pin(cluster::start(config, members)).await,
-        }
+        starting(config).await
+    }
+}
+
+/// Behind a pointer, Raft and the actors are compiled here and once. The body of an `async fn` is compiled anew by each
+/// program that awaits it.
+#[inline(never)]
+fn starting(config: StoreConfig) -> Pin<Box<dyn Future<Output = Result<LeaseStore, StartError>> + Send>> {
+    match config.cluster.clone() {
+        None => Box::pin(LeaseStore::start_alone(config)),
+        Some(members) => Box::pin(cluster::start(config, members)),
     }
 }
 
