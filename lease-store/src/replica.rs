@@ -3,6 +3,7 @@
 //! What an entry did is told to the parked callers and the event ring before the next entry is applied; neither ever
 //! waits. It leaves to others what time it is and when an entry is due.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -20,7 +21,7 @@ use crate::waiters::Waiters;
 pub(crate) type Node<R> = RaftNode<R, LeaseApplier>;
 
 /// The machine that readers share with the applier. A reader holds it for a look, never across an await.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(crate) struct Replica {
     machine: Arc<Mutex<LeaseMachine>>,
 }
@@ -41,6 +42,19 @@ pub(crate) struct LeaseApplier {
     waiters: Arc<Waiters>,
     events: Arc<Events>,
     schedule: watch::Sender<Schedule>,
+}
+
+impl Default for Replica {
+    fn default() -> Self {
+        Self {
+            machine: Arc::new(Mutex::new(LeaseMachine::with_secret(secret()))),
+        }
+    }
+}
+
+/// Not from the seam: it decides nothing, which every seed that the simulation runs twice shows.
+fn secret() -> u64 {
+    RandomState::new().hash_one(())
 }
 
 impl Replica {
@@ -119,7 +133,7 @@ impl Applier for LeaseApplier {
 
     fn decode(from: &mut dyn Read) -> io::Result<LeaseMachine> {
         let mut from = from;
-        LeaseMachine::decode(&mut from).map_err(io::Error::other)
+        LeaseMachine::decode_with_secret(&mut from, secret()).map_err(io::Error::other)
     }
 
     fn replace(&mut self, state: LeaseMachine) -> LeaseMachine {

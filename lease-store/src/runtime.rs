@@ -59,6 +59,26 @@ pub(crate) fn unix_time<R: Rt>() -> Duration {
         .unwrap_or_default()
 }
 
+/// A task's time on its thread, for loops whose cost a client decides.
+pub(crate) struct TimeSlice<R: Rt>(R::Instant);
+
+impl<R: Rt> TimeSlice<R> {
+    /// Far below a heartbeat.
+    const LENGTH: Duration = Duration::from_millis(2);
+
+    pub(crate) fn begin() -> Self {
+        Self(R::now())
+    }
+
+    /// Lets other tasks run if the slice is used up, and begins the next. Cancel safe.
+    pub(crate) async fn yield_if_over(&mut self) {
+        if R::now() >= self.0 + Self::LENGTH {
+            tokio::task::yield_now().await;
+            self.0 = R::now();
+        }
+    }
+}
+
 /// The tokio runtime: what the server and the embedded store run on.
 pub type Tokio = TokioRuntime;
 

@@ -344,3 +344,34 @@ fn a_value_that_is_read_many_times_in_one_request_is_refused_before_it_is_copied
     let grown = node.resident_bytes().saturating_sub(before);
     assert!(grown < 256 * 1_024 * 1_024, "it took {grown} bytes");
 }
+
+#[test]
+fn the_body_of_an_http_request_is_never_taken_for_commands() {
+    let node = Launch::in_memory().start();
+    let mut bystander = Bystander::of(&node);
+    for head in ["POST / HTTP/1.0", "PUT / HTTP/1.1\r\nhost: localhost"] {
+        let mut browser = node.client();
+        browser.send_raw(format!("{head}\r\n\r\nDEL bystander\r\nQUIT\r\n").as_bytes());
+        while browser.try_receive().is_ok() {}
+        bystander.expect_served();
+    }
+}
+
+#[test]
+fn clients_that_never_read_are_bounded_together() {
+    const DEAF: usize = 24;
+    let node = Launch::in_memory().start();
+    let mut bystander = Bystander::of(&node);
+    bystander.0.call_args(&["SET", "big", &"v".repeat(1_024 * 1_024)]);
+    let ask = || {
+        let mut client = node.client();
+        client.send(&format!("MGET{}", " big".repeat(30)));
+        let is_answered = client.socket().read(&mut [0]).unwrap() == 1;
+        is_answered.then_some(client)
+    };
+    let answered: Vec<Client> = (0..DEAF).filter_map(|_| ask()).collect();
+    assert!((16..DEAF).contains(&answered.len()), "{}", answered.len());
+    bystander.expect_served();
+    drop(answered);
+    tests::clock::wait_until("there is room again", ask);
+}

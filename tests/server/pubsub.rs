@@ -143,3 +143,31 @@ fn subscriptions_are_bounded() {
             .starts_with("[\"subscribe\"")
     );
 }
+
+#[test]
+fn patterns_that_search_are_bounded_together_and_prefixes_are_not_kept_out_by_them() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    let mut is_refused = |command: String| client.say(&command).starts_with("-LIMIT ");
+    let costly = "a".repeat(1_000);
+    let refused = [1, 2, 3].map(|number| is_refused(format!("PSUBSCRIBE *{costly}{number}*")));
+    assert_eq!(refused, [false, false, true]);
+    assert!(!is_refused(format!("PSUBSCRIBE {costly}*")));
+    assert!(!is_refused(format!("PUNSUBSCRIBE *{costly}1*")));
+    assert!(!is_refused(format!("PSUBSCRIBE *{costly}3*")));
+}
+
+#[test]
+fn a_subscriber_that_reads_is_told_more_of_one_entry_than_may_wait_for_it() {
+    const KEYS: usize = 2_100;
+    let node = Launch::in_memory().start();
+    let (mut listener, mut speaker) = (node.client(), node.client());
+    let pairs: String = (0..KEYS).map(|key| format!(" {key} v")).collect();
+    assert_eq!(speaker.say(&format!("MSET{pairs}")), "+OK");
+    listener.call("PSUBSCRIBE lease:*");
+    speaker.send(&format!("MSET{pairs}"));
+    // An end and a grant for each.
+    for _ in 0..2 * KEYS {
+        assert!(listener.hear().contains("pmessage"));
+    }
+}

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use super::LeaseKey;
-use super::index::{Index, KeyHash};
+use super::index::Index;
 use super::outcome::EndReason;
 use super::slab::{Slab, SlabView, Slot};
 use crate::types::{FenceToken, Timestamp};
@@ -49,10 +49,10 @@ impl Ending {
 }
 
 impl Endings {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(secret: u64) -> Self {
         Self {
             endings: Slab::new(),
-            by_token: Index::new(),
+            by_token: Index::new(secret),
             order: VecDeque::new(),
             last_sequence: 0,
             bytes: 0,
@@ -73,7 +73,8 @@ impl Endings {
                 .get(slot)
                 .is_some_and(|ending| ending.token == token && ending.key == *key)
         };
-        self.endings.get(self.by_token.find(KeyHash::of(token), is_it)?)
+        self.endings
+            .get(self.by_token.find(self.by_token.hash(token), is_it)?)
     }
 
     pub(super) fn record(&mut self, key: LeaseKey, token: FenceToken, reason: EndReason, at: Timestamp) {
@@ -91,7 +92,7 @@ impl Endings {
     pub(super) fn restore(&mut self, ending: Ending) {
         self.last_sequence = self.last_sequence.max(ending.sequence);
         self.bytes = self.bytes.saturating_add(ending.bytes());
-        let hash = KeyHash::of(ending.token);
+        let hash = self.by_token.hash(ending.token);
         let slot = self.endings.insert(ending);
         self.by_token.insert(hash, slot);
         self.order.push_back(slot);
@@ -113,7 +114,7 @@ impl Endings {
             return;
         };
         if let Some(ending) = self.endings.remove(slot) {
-            let hash = KeyHash::of(ending.token);
+            let hash = self.by_token.hash(ending.token);
             self.by_token.remove(hash, slot);
             self.bytes = self.bytes.saturating_sub(ending.bytes());
         }

@@ -4,9 +4,10 @@
 //! One table of a million entries stalls its writer for a fifth of a second when it grows; many small ones grow one
 //! at a time.
 
-use std::hash::{BuildHasher, Hash};
+use std::hash::{Hash, Hasher as _};
 
-use foldhash::quality::FixedState;
+use foldhash::SharedSeed;
+use foldhash::quality::FoldHasher;
 use hashbrown::HashTable;
 
 use super::slab::Slot;
@@ -18,6 +19,9 @@ const SHARDS: usize = 256;
 #[derive(Debug, Clone)]
 pub(super) struct Index {
     shards: Vec<HashTable<Filed>>,
+    secret: u64,
+    /// Made of the secret too: with the seeds that foldhash publishes, keys can be made to collide under any secret.
+    seeds: SharedSeed,
 }
 
 /// A slot with the part of its hash that its table goes by, so that a table grows without a look at what its slots hold:
@@ -35,26 +39,27 @@ pub(super) struct KeyHash {
     bits: u32,
 }
 
-impl KeyHash {
-    /// Its seed is fixed: the order of buckets shows nowhere, but a run that is repeated shall take the same steps.
-    pub(super) fn of(key: impl Hash) -> Self {
-        let [bits @ .., shard, _, _, _] = FixedState::with_seed(0).hash_one(key).to_le_bytes();
-        Self {
-            shard,
-            bits: u32::from_le_bytes(bits),
-        }
-    }
-}
-
 /// A table takes the lowest bits of a hash and its top seven.
 fn spread(bits: u32) -> u64 {
     u64::from(bits) << 32 | u64::from(bits)
 }
 
 impl Index {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(secret: u64) -> Self {
         Self {
             shards: vec![HashTable::new(); SHARDS],
+            secret,
+            seeds: SharedSeed::from_u64(secret),
+        }
+    }
+
+    pub(super) fn hash(&self, key: impl Hash) -> KeyHash {
+        let mut hasher = FoldHasher::with_seed(self.secret, &self.seeds);
+        key.hash(&mut hasher);
+        let [bits @ .., shard, _, _, _] = hasher.finish().to_le_bytes();
+        KeyHash {
+            shard,
+            bits: u32::from_le_bytes(bits),
         }
     }
 
@@ -82,5 +87,22 @@ impl Index {
 
     pub(super) fn len(&self) -> usize {
         self.shards.iter().map(HashTable::len).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::hash::BuildHasher as _;
+
+    use super::*;
+
+    #[test]
+    fn keys_that_were_made_to_collide_under_public_seeds_do_not() {
+        // The second half cancels one of them, so the first half counts for nothing.
+        let key = |number: u64| [number.to_le_bytes(), 0x3f84_d5b5_b547_0917_u64.to_le_bytes()].concat();
+        let public = foldhash::quality::FixedState::with_seed(7);
+        assert_eq!(public.hash_one(key(1)), public.hash_one(key(2)));
+        assert_ne!(Index::new(7).hash(key(1)), Index::new(7).hash(key(2)));
+        assert_ne!(Index::new(7).hash(key(1)), Index::new(8).hash(key(1)));
     }
 }

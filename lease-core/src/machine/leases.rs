@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::index::{Index, KeyHash};
+use super::index::Index;
 use super::quotas::{Quota, Quotas, Used};
 use super::slab::{Slab, SlabView, Slot};
 use super::{LeaseKey, ValueKind};
@@ -90,10 +90,10 @@ pub(super) struct Leases {
 }
 
 impl Leases {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(secret: u64) -> Self {
         Self {
             records: Slab::new(),
-            by_name: Index::new(),
+            by_name: Index::new(secret),
             deadlines: BTreeMap::new(),
             waited_for: BTreeMap::new(),
             held: 0,
@@ -143,7 +143,7 @@ impl Leases {
                 .get(slot)
                 .is_some_and(|record: &Record| record.key == *key)
         };
-        self.by_name.find(KeyHash::of(key), is_it)
+        self.by_name.find(self.by_name.hash(key), is_it)
     }
 
     pub(super) fn get(&self, slot: Slot) -> Option<&Record> {
@@ -165,7 +165,7 @@ impl Leases {
             hold: None,
             waiters: 0,
         });
-        self.by_name.insert(KeyHash::of(key), slot);
+        self.by_name.insert(self.by_name.hash(key), slot);
         slot
     }
 
@@ -177,7 +177,7 @@ impl Leases {
         if record.hold.is_some() || record.waiters > 0 {
             return;
         }
-        let hash = KeyHash::of(&record.key);
+        let hash = self.by_name.hash(&record.key);
         self.bytes = self.bytes.saturating_sub(record.key.name.as_bytes().len());
         self.by_name.remove(hash, slot);
         self.records.remove(slot);

@@ -114,15 +114,22 @@ impl LeaseMachine {
     /// A machine before its first entry: no lease, no token, and none to be issued before a floor is raised.
     #[must_use]
     pub fn new() -> Self {
+        Self::with_secret(0)
+    }
+
+    /// As [`LeaseMachine::new`], for names that others choose: its hash tables are seeded by `secret`, so that names cannot
+    /// be made to collide in advance. It shows in no answer and no snapshot; each replica has its own.
+    #[must_use]
+    pub fn with_secret(secret: u64) -> Self {
         Self {
             version: MachineVersion::FIRST,
             limits: Limits::default(),
             now: Timestamp::ZERO,
             tokens: TokenCounter::Closed,
-            leases: Leases::new(),
+            leases: Leases::new(secret),
             waits: Waits::new(),
-            requests: Requests::new(),
-            endings: Endings::new(),
+            requests: Requests::new(secret),
+            endings: Endings::new(secret),
             sessions: Sessions::default(),
             scripts: Arc::default(),
             incarnations: BTreeMap::new(),

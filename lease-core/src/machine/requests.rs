@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use super::LeaseKey;
-use super::index::{Index, KeyHash};
+use super::index::Index;
 use super::outcome::EndReason;
 use super::slab::{Slab, SlabView, Slot};
 use crate::types::{FenceToken, OwnerId, RequestId, Timestamp};
@@ -68,10 +68,10 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(secret: u64) -> Self {
         Self {
             requests: Slab::new(),
-            by_key: Index::new(),
+            by_key: Index::new(secret),
             over: VecDeque::new(),
             last_sequence: 0,
             bytes: 0,
@@ -92,7 +92,7 @@ impl Requests {
                 .get(slot)
                 .is_some_and(|request: &Request| request.key == *key)
         };
-        self.by_key.find(KeyHash::of(key), is_it)
+        self.by_key.find(self.by_key.hash(key), is_it)
     }
 
     pub(super) fn get(&self, slot: Slot) -> Option<&Request> {
@@ -101,7 +101,7 @@ impl Requests {
 
     pub(super) fn insert(&mut self, key: RequestKey, state: RequestState) -> Slot {
         self.bytes = self.bytes.saturating_add(key.bytes());
-        let hash = KeyHash::of(&key);
+        let hash = self.by_key.hash(&key);
         let slot = self.requests.insert(Request { key, state });
         self.by_key.insert(hash, slot);
         slot
@@ -142,7 +142,7 @@ impl Requests {
     /// For a request that was never granted, and for one whose time of memory is over.
     pub(super) fn forget(&mut self, slot: Slot) {
         if let Some(request) = self.requests.remove(slot) {
-            let hash = KeyHash::of(&request.key);
+            let hash = self.by_key.hash(&request.key);
             self.by_key.remove(hash, slot);
             self.bytes = self.bytes.saturating_sub(request.key.bytes());
         }

@@ -26,9 +26,7 @@ pub fn read_pattern(text: &[u8]) -> Result<&[u8], ErrorReply> {
 /// longer of both, and no such text holds up who compares.
 #[must_use]
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
-    let last = pattern.iter().rposition(|byte| *byte != b'*');
-    let before = last.and_then(|last| pattern.get(..last)).unwrap_or_default();
-    if text.len() > PATTERN_TEXT_BYTES_MAX && before.contains(&b'*') {
+    if text.len() > PATTERN_TEXT_BYTES_MAX && searched_bytes(pattern) > 0 {
         return false;
     }
     let (mut at, mut rest) = (pattern, text);
@@ -63,6 +61,12 @@ pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
             _ => return false,
         }
     }
+}
+
+/// Bytes of a pattern that [`matches()`] may try at each byte of a text: those behind its first `*`. A prefix has none.
+#[must_use]
+pub fn searched_bytes(pattern: &[u8]) -> usize {
+    pattern.split(|byte| *byte == b'*').skip(1).map(<[u8]>::len).sum()
 }
 
 /// What stands for one byte.

@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use tracing::Instrument as _;
 
 use super::answer::{Answer, Unclaimed};
+use super::buffers::{NoRoom, Share};
 use super::info::ServerFacts;
 use super::listener::Flushing;
 use super::plan::{Call, Plan};
@@ -58,6 +59,7 @@ pub(super) struct Connection {
     pub(super) decoder: RequestDecoder,
     pub(super) facts: Facts,
     pub(super) out: BytesMut,
+    pub(super) share: Share,
     /// Grants in `out` that their caller cannot ask for again, each with where its answer ends there.
     pub(super) unclaimed: Vec<(usize, Unclaimed)>,
     /// Answers in `out`, and how many of them are errors.
@@ -313,8 +315,27 @@ impl Connection {
         self.unclaimed.extend(answer.unclaimed.map(|grant| (end, grant)));
     }
 
+    /// Counts what this connection holds against what all may hold together. Called before it waits for its client.
+    fn weigh(&mut self) -> Result<(), End> {
+        let held = [
+            self.decoder.capacity_bytes(),
+            self.out.len(),
+            self.transaction_bytes(),
+        ];
+        let bytes = held.into_iter().fold(0, usize::saturating_add);
+        self.share.resize(bytes).map_err(|NoRoom| {
+            tracing::warn!(
+                client = self.session.id,
+                bytes,
+                "cut off: the buffers of all clients together are too large"
+            );
+            End::Gone
+        })
+    }
+
     /// Writes the answers. Once they are written, their grants are the caller's, who may disconnect and keep them.
     async fn flush(&mut self) -> Result<(), End> {
+        self.weigh()?;
         if self.out.is_empty() {
             return Ok(());
         }
@@ -338,7 +359,7 @@ impl Connection {
                 if self.out.capacity() > BUFFER_KEEP_BYTES {
                     self.out = BytesMut::new();
                 }
-                Ok(())
+                self.weigh()
             }
             Ok(Err(_)) => Err(End::Gone),
             Err(_) => {

@@ -8,6 +8,7 @@ use lease_core::wire::{ErrorReply, ErrorWord, Reply, Request};
 use super::connection::Connection;
 use super::listener::Flushing;
 use super::plan::{Call, Plan};
+use crate::runtime::{TimeSlice, Tokio};
 use crate::service::CallError;
 use crate::store::LeaseStore;
 
@@ -51,10 +52,16 @@ pub(super) fn scan(connection: &Connection, request: &Request) -> Plan {
     let (store, database) = (connection.store.clone(), connection.session.database);
     read(async move {
         let page = store.scan_keys(database, scan.cursor, scan.count).await?;
-        let wanted = page.leases.iter().filter(|lease| scan.wants(lease));
+        let (mut wanted, mut slice) = (Vec::new(), TimeSlice::<Tokio>::begin());
+        for lease in &page.leases {
+            if scan.wants(lease) {
+                wanted.push(Reply::bulk(lease.name.as_bytes()));
+            }
+            slice.yield_if_over().await;
+        }
         Ok(Reply::Array(vec![
             Reply::bulk(page.next_cursor.to_string()),
-            Reply::Array(wanted.map(|lease| Reply::bulk(lease.name.as_bytes())).collect()),
+            Reply::Array(wanted),
         ]))
     })
 }

@@ -16,6 +16,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
 
+use super::buffers::Buffers;
 use super::connection::{Connection, Facts, Pipeline};
 use super::pubsub::{Announcer, Pubsub};
 use super::rates::Rates;
@@ -65,6 +66,7 @@ pub(crate) struct Listener {
     store: LeaseStore,
     config: RespConfig,
     facts: Facts,
+    buffers: Buffers,
     next_id: AtomicU64,
 }
 
@@ -93,6 +95,7 @@ impl Listener {
             store,
             config,
             facts,
+            buffers: Buffers::new(),
             next_id: AtomicU64::new(1),
         };
         Ok((listener, Announcer { feed, pubsub }))
@@ -166,6 +169,7 @@ impl Listener {
             session,
             facts: self.facts.clone(),
             out: BytesMut::new(),
+            share: self.buffers.share(),
             unclaimed: Vec::new(),
             served: 0,
             failed: 0,

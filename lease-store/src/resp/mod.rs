@@ -5,6 +5,7 @@
 //! [`crate::service`]; nothing here knows Raft.
 
 mod answer;
+mod buffers;
 mod client;
 mod connection;
 mod encryption;

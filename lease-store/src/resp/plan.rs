@@ -51,6 +51,15 @@ pub(super) enum Plan {
     Watch(Sightings),
 }
 
+/// A web page can make a browser send a request to this port, and the lines of its body would be taken for commands. One of
+/// these words comes before them.
+///
+/// Source: Redis ends the connection at the same two.
+fn is_http(request: &Request) -> bool {
+    let word = request.command();
+    word.eq_ignore_ascii_case(b"POST") || word.eq_ignore_ascii_case(b"Host:")
+}
+
 impl Connection {
     /// Reads a request. What concerns the session takes effect here, before the next request is read.
     pub(super) fn plan(&mut self, request: &Request) -> Plan {
@@ -58,6 +67,11 @@ impl Connection {
             return Plan::Last(dismissed());
         }
         let verb = Verb::of(request);
+        if verb.is_err() && is_http(request) {
+            let text =
+                "this port speaks RESP, not HTTP: the dashboard and the metrics are at the admin address";
+            return Plan::Last(Reply::error(ErrorWord::Err, text));
+        }
         let needs_no_password = verb.as_ref().is_ok_and(|verb| verb.needs_no_password());
         if self.session.access == Access::Unauthenticated && verb.is_ok() && !needs_no_password {
             return Plan::Now(Reply::error(ErrorWord::NoAuth, "Authentication required."));

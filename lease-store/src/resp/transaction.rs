@@ -85,6 +85,17 @@ impl Connection {
         Some(Plan::Now(refused))
     }
 
+    /// Bytes that are kept until `EXEC`: what is queued, and the names that are watched.
+    pub(super) fn transaction_bytes(&self) -> usize {
+        let queued = self.session.transaction.as_ref().map_or(0, |begun| begun.bytes);
+        let names = self
+            .session
+            .watched
+            .iter()
+            .map(|watched| watched.key.name.as_bytes().len());
+        names.fold(queued, usize::saturating_add)
+    }
+
     /// `MULTI`
     pub(super) fn multi(&mut self) -> Plan {
         if self.session.transaction.is_some() {

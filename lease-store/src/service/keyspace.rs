@@ -5,7 +5,7 @@ use lease_core::limits::{KEYS_PER_CHANGE_MAX, LIST_COUNT_MAX};
 use lease_core::machine::{KeyCommand, LeaseKey, LeasePage};
 
 use super::CallError;
-use crate::runtime::Rt;
+use crate::runtime::{Rt, TimeSlice};
 use crate::store::Store;
 
 /// Keys of one page where all are walked through.
@@ -58,9 +58,13 @@ impl<R: Rt> Store<R> {
         let mut found = Vec::new();
         let mut page = self.scan_keys(database, 0, PAGE as u64).await?;
         loop {
-            let names = page.leases.into_iter().map(|lease| lease.name);
-            let names = names.filter(|name| wanted(name.as_bytes()));
-            found.extend(names.map(|name| LeaseKey::new(database, name)));
+            let mut slice = TimeSlice::<R>::begin();
+            for lease in page.leases {
+                if wanted(lease.name.as_bytes()) {
+                    found.push(LeaseKey::new(database, lease.name));
+                }
+                slice.yield_if_over().await;
+            }
             if found.len() > max {
                 return Ok(None);
             }

@@ -20,6 +20,14 @@ impl LeaseMachine {
     /// # Errors
     /// [`SnapshotError`]; whatever was read is dropped.
     pub fn decode(input: &mut impl Read) -> Result<Self, SnapshotError> {
+        Self::decode_with_secret(input, 0)
+    }
+
+    /// As [`LeaseMachine::decode`], into a machine [with a secret](LeaseMachine::with_secret).
+    ///
+    /// # Errors
+    /// [`SnapshotError`]; whatever was read is dropped.
+    pub fn decode_with_secret(input: &mut impl Read, secret: u64) -> Result<Self, SnapshotError> {
         let mut start = [0; MAGIC.len() + 1];
         input.read_exact(&mut start).map_err(SnapshotError::Read)?;
         let [magic @ .., format] = start;
@@ -41,7 +49,7 @@ impl LeaseMachine {
                 known,
             });
         }
-        let mut machine = Self::new();
+        let mut machine = Self::with_secret(secret);
         let mut items: u64 = 0;
         let (mut last, mut quotas) = (None, Vec::new());
         loop {

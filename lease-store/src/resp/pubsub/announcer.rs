@@ -12,9 +12,13 @@ use tokio::sync::watch;
 
 use super::topics::Pubsub;
 use crate::events::{Feed, LeaseEvent, LeaseEventKind, News};
+use crate::runtime::{TimeSlice, Tokio};
 
 /// What stands before a lease's name in the name of its channel.
 const LEASE_CHANNEL: &[u8] = b"lease:";
+
+/// Messages after which subscribers get a turn to pass them on: a quarter of what may wait for one.
+const TOLD_AT_ONCE: usize = 1_024;
 
 /// The task that tells.
 #[derive(Debug)]
@@ -39,9 +43,18 @@ impl Announcer {
                     tracing::warn!("subscribers are cut off: this node could not follow what it applied");
                     self.pubsub.cut_all();
                 }
-                Some(Ok(batch)) => batch.iter().for_each(|news| self.tell(news)),
+                Some(Ok(batch)) => self.tell_all(&batch).await,
             }
-            // A long batch shall not hold up connections.
+        }
+    }
+
+    async fn tell_all(&self, batch: &[News]) {
+        for some in batch.chunks(TOLD_AT_ONCE) {
+            let mut slice = TimeSlice::<Tokio>::begin();
+            for news in some {
+                self.tell(news);
+                slice.yield_if_over().await;
+            }
             tokio::task::yield_now().await;
         }
     }

@@ -47,7 +47,10 @@ impl Connection {
             let name = SharedBytes::from(name);
             match subscriber.add(topic, &name) {
                 Ok(()) => confirmation(word, Reply::bulk(name.as_slice()), subscriber.count()),
-                Err(TooMany) => Reply::error(ErrorWord::Limit, "too many subscriptions"),
+                Err(TooMany) => Reply::error(
+                    ErrorWord::Limit,
+                    "too many subscriptions, or too much behind the `*` of patterns",
+                ),
             }
         });
         let replies = replies.collect();

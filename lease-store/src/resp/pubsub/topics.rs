@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use lease_core::SharedBytes;
-use lease_core::redis::matches;
+use lease_core::redis::{matches, searched_bytes};
 
 use super::outlet::{Message, Outlet, Subscriber};
 use crate::events::Listened;
@@ -15,6 +15,9 @@ const SUBSCRIPTIONS_MAX: usize = 200_000;
 const NAMES_BYTES_MAX: usize = 64 * 1_024 * 1_024;
 /// Different patterns at the most: every message is compared with all of them.
 const PATTERNS_MAX: usize = 1_024;
+/// Bytes behind the first `*` of all patterns together: each may be tried at each byte of a channel, which makes some
+/// milliseconds for a message at the worst.
+const SEARCHED_BYTES_MAX: usize = 2_048;
 
 /// What is subscribed to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +47,7 @@ struct Topics {
     patterns: Listeners,
     subscriptions: usize,
     bytes: usize,
+    searched: usize,
 }
 
 impl Topics {
@@ -56,7 +60,10 @@ impl Topics {
 
     fn admits(&self, topic: Topic, name: &SharedBytes) -> bool {
         let is_new = !self.patterns.contains_key(name);
-        let pattern_fits = topic == Topic::Channel || !is_new || self.patterns.len() < PATTERNS_MAX;
+        let searched = self.searched.saturating_add(searched_bytes(name.as_slice()));
+        let pattern_fits = topic == Topic::Channel
+            || !is_new
+            || (self.patterns.len() < PATTERNS_MAX && searched <= SEARCHED_BYTES_MAX);
         pattern_fits
             && self.subscriptions < SUBSCRIPTIONS_MAX
             && self.bytes.saturating_add(name.len()) <= NAMES_BYTES_MAX
@@ -89,6 +96,9 @@ impl Pubsub {
         }
         topics.subscriptions = topics.subscriptions.saturating_add(1);
         topics.bytes = topics.bytes.saturating_add(name.len());
+        if topic == Topic::Pattern && !topics.patterns.contains_key(name) {
+            topics.searched = topics.searched.saturating_add(searched_bytes(name.as_slice()));
+        }
         let listeners = topics.of(topic).entry(name.clone()).or_default();
         listeners.insert(id, Arc::clone(outlet));
         self.listened.begin();
@@ -105,6 +115,9 @@ impl Pubsub {
             if listeners.is_empty() {
                 all.remove(name);
             }
+        }
+        if topic == Topic::Pattern && !topics.patterns.contains_key(name) {
+            topics.searched = topics.searched.saturating_sub(searched_bytes(name.as_slice()));
         }
         if topics.subscriptions == 0 {
             self.listened.end();
