@@ -1,4 +1,5 @@
-//! The power is cut at each named crash point of a node: what was not synced is gone, and nothing that was acknowledged is.
+//! The power is cut at each named crash point of a node: unsynced writes to its files are gone (changes of folders stay), and
+//! nothing that was acknowledged is.
 //!
 //! A node that does not reach the point that is ordered fails the test, and [`way_to`] has a way to every point. A single node
 //! is the harder case for durability, since no replica makes up for it.
@@ -9,11 +10,11 @@ use std::time::Duration;
 use lease_store::CrashPoint;
 use tempfile::TempDir;
 use tests::clock::{Deadline, SOON, wait_until};
-use tests::{Launch, Node};
+use tests::{Client, Launch, Node};
 
 use crate::kills::expect_order;
 use crate::load::Load;
-use crate::recovery::{OFTEN, has_all, index, lock};
+use crate::recovery::{OFTEN, has_all, index};
 use crate::trio::{NODES, Trio, free_address, others};
 
 /// The exit status of a process whose power was cut.
@@ -120,6 +121,15 @@ fn serves(node: &Node) -> bool {
     node.stdout().wait_for(Deadline::after(SOON), ready).is_some()
 }
 
+/// Sets these keys, also where an election comes in between.
+fn lock(client: &mut Client, numbers: std::ops::Range<usize>) {
+    for number in numbers {
+        wait_until("the key is set", || {
+            (client.say(&format!("SET lock-{number} v")) == "+OK").then_some(())
+        });
+    }
+}
+
 fn judge(mut load: Load) {
     load.stop();
     load.expect_no_violation();
@@ -179,14 +189,15 @@ fn a_follower_catches_up_whatever_crash_point_of_a_snapshot_it_ends_at() {
     for point in points(&[Way::CatchingUp]).chain(on_the_way) {
         let mut trio = Trio::form_by(NODES, |trio, id| power.spawn(trio, id, &OFTEN));
         let leader = trio.leader();
-        let [away, _] = others(leader);
+        let [away, other] = others(leader);
         trio.kill(away);
         lock(&mut trio.client(leader), 0..1);
         let (missed, mut locks) = (index(&trio, leader, "applied_index"), 1);
-        wait_until("the leader has purged what the follower needs", || {
+        wait_until("whoever may lead has purged what the follower needs", || {
             lock(&mut trio.client(leader), locks..locks + 10);
             locks += 10;
-            (index(&trio, leader, "purged_index") > missed).then_some(())
+            let has_purged = |id| index(&trio, id, "purged_index") > missed;
+            (has_purged(leader) && has_purged(other)).then_some(())
         });
         power.cut_at(away, point.name());
         power.spawn(&mut trio, away, &OFTEN);
@@ -259,10 +270,7 @@ fn a_cluster_forms_although_a_node_ends_at_any_crash_point_of_that() {
             power.was_cut(victim, trio.take(victim));
             trio.spawn(victim);
             NODES.into_iter().for_each(|id| trio.wait_until_ready(id));
-            let mut client = trio.client(victim);
-            wait_until("it takes a key", || {
-                (client.say("SET key v") == "+OK").then_some(())
-            });
+            lock(&mut trio.client(victim), 0..1);
             true
         });
         assert!(cuts.count() > 10);

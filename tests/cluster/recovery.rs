@@ -22,7 +22,7 @@ fn start_often(trio: &mut Trio, id: u64) {
     trio.spawn_as(id, launch);
 }
 
-pub(crate) fn lock(client: &mut Client, numbers: std::ops::Range<usize>) {
+fn lock(client: &mut Client, numbers: std::ops::Range<usize>) {
     for number in numbers {
         let set = ["SET", &format!("lock-{number}"), "v", "NX"];
         assert_eq!(client.call_args(&set), Reply::OK);

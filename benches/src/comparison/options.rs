@@ -4,11 +4,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::systems::System;
-use super::work::Work;
+use super::work::{TTL_MS, Work};
 use crate::Error;
 
 /// How many callers at once, each over a connection of its own.
 pub const CONNECTIONS: [usize; 3] = [1, 64, 256];
+
+/// What a turn takes must still stand when it is released, after the turn.
+const TURN_MAX: Duration = Duration::from_millis(TTL_MS / 6);
 
 /// How a run was asked for.
 #[derive(Debug, Clone)]
@@ -109,6 +112,11 @@ impl Options {
             "--seconds" => {
                 let seconds: f64 = value.parse()?;
                 self.time = Duration::try_from_secs_f64(seconds)?;
+                if self.time > TURN_MAX {
+                    return Err(
+                        format!("a turn takes {TURN_MAX:?} at the most: ask for more --rounds").into(),
+                    );
+                }
             }
             "--dir" => self.dir = Some(value.into()),
             "--out" => self.out = Some(value.into()),
@@ -188,6 +196,7 @@ mod tests {
             ["--rounds", "0"],
             ["--fast", "1"],
             ["--seconds", "-1"],
+            ["--seconds", "30"],
         ] {
             assert!(read(&["--bench", wrong[0], wrong[1]]).is_err(), "{wrong:?}");
         }
