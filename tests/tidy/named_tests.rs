@@ -123,11 +123,12 @@ fn every_invariant_names_a_test_that_exists() {
 
 #[test]
 fn every_guarantee_that_names_a_test_names_a_real_one() {
-    let text = must_read("docs/guarantees.md");
-    expect_none(
-        missing_tests("docs/guarantees.md", &text, &RUST_FILES),
-        "A table whose last column is `test` or `held by` names real tests, in backticks.",
-    );
+    for document in ["docs/guarantees.md", "docs/reliability.md", "docs/nemesis.md"] {
+        expect_none(
+            missing_tests(document, &must_read(document), &RUST_FILES),
+            "A table whose last column is `test` or `held by` names real tests, in backticks.",
+        );
+    }
 }
 
 #[test]
