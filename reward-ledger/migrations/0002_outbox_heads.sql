@@ -3,7 +3,8 @@
 --
 -- Triggers keep it, so that it also follows a process of an older version, and a repair by hand. Whoever changes a player's
 -- rows holds that player's head until the commit: a claim that comes while the last row is being delivered is either seen by
--- the publisher, or finds the head gone and makes a new one.
+-- the publisher, or finds the head gone and makes a new one. After a TRUNCATE, or a change of a player_id, make the heads anew in
+-- one transaction: LOCK reward_outbox, delete all heads, and run the last statement of this file.
 CREATE TABLE reward_outbox_head (
     player_id bigint   PRIMARY KEY,
     part      smallint NOT NULL,
@@ -19,16 +20,36 @@ CREATE TABLE reward_outbox_head (
 );
 CREATE INDEX reward_outbox_head_due ON reward_outbox_head (part, due_ms, player_id);
 
-CREATE FUNCTION reward_outbox_move_heads() RETURNS trigger
-LANGUAGE plpgsql AS $$
+-- Whoever writes the outbox writes its heads from now on, also a process that runs already under a role of its own.
+DO $$
+DECLARE
+    writer text;
 BEGIN
+    FOR writer IN
+        SELECT DISTINCT CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner))) acl
+        WHERE oid = 'reward_outbox'::regclass AND acl.privilege_type IN ('INSERT', 'UPDATE', 'DELETE')
+    LOOP
+        EXECUTE 'GRANT SELECT, INSERT, UPDATE, DELETE ON reward_outbox_head TO ' || writer;
+    END LOOP;
+END
+$$;
+
+CREATE FUNCTION reward_outbox_move_heads() RETURNS trigger
+LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+BEGIN
+    -- An older snapshot would miss a new claim, and take away the head that it needs.
+    IF TG_OP <> 'INSERT' AND current_setting('transaction_isolation') <> 'read committed' THEN
+        RAISE 'change reward_outbox at the isolation level READ COMMITTED';
+    END IF;
+
     -- Moves each head back to the first changed row, if that lies before it, and locks it either way; in the order of players.
     INSERT INTO reward_outbox_head AS head (player_id, part, claim_id, due_ms)
     SELECT DISTINCT ON (player_id) player_id, part, claim_id, coalesce(due_ms, 0) FROM changed
     WHERE due_ms IS NOT NULL OR TG_OP <> 'INSERT'
     ORDER BY player_id, claim_id
     ON CONFLICT (player_id) DO UPDATE SET part = excluded.part, claim_id = excluded.claim_id, due_ms = excluded.due_ms
-    WHERE excluded.claim_id < head.claim_id;
+    WHERE excluded.claim_id < head.claim_id OR (excluded.claim_id = head.claim_id AND excluded.part <> head.part);
     IF TG_OP = 'INSERT' THEN
         RETURN NULL;
     END IF;

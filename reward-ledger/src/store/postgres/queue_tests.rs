@@ -157,7 +157,8 @@ async fn rows_that_waited_before_there_were_heads_are_found() {
     let (url, admin) = waiting(PostgresServer::shared().await, 6, 2).await;
     let older = format!(
         "DROP FUNCTION reward_outbox_move_heads CASCADE; DROP TABLE reward_outbox_head; \
-         DELETE FROM reward_migration WHERE version >= 2; {DELIVER} WHERE claim_id <= 3"
+         DELETE FROM reward_migration WHERE version >= 2; {DELIVER} WHERE claim_id <= 3; \
+         CREATE ROLE older_process; GRANT INSERT ON reward_outbox TO older_process"
     );
     admin.batch_execute(&older).await.unwrap();
     let ledger = ledger(&url).await;
@@ -169,4 +170,23 @@ async fn rows_that_waited_before_there_were_heads_are_found() {
         ids.extend(leased.iter().map(|row| row.id.get()));
     }
     assert_eq!(ids, [4, 5, 6]);
+    let may = "SELECT has_table_privilege('older_process', 'reward_outbox_head', 'UPDATE')";
+    assert!(admin.query_one(may, &[]).await.unwrap().get::<_, bool>(0));
+}
+
+#[tokio::test]
+async fn a_change_by_hand_moves_the_heads_from_any_search_path_and_never_under_an_old_snapshot() {
+    let server = PostgresServer::shared().await;
+    let (_, admin) = waiting(server, 2, 2).await;
+    let old = format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {DELIVER}");
+    let refused = admin.batch_execute(&old).await.unwrap_err();
+    assert!(format!("{refused:?}").contains("READ COMMITTED"), "{refused:?}");
+    admin
+        .batch_execute("ROLLBACK; SET search_path = ''")
+        .await
+        .unwrap();
+    let qualified = DELIVER.replace("reward_outbox", "public.reward_outbox");
+    admin.batch_execute(&qualified).await.unwrap();
+    let heads = admin.query("SELECT FROM public.reward_outbox_head", &[]).await;
+    assert!(heads.unwrap().is_empty());
 }
