@@ -1,5 +1,7 @@
 //! Holds what the workers wrote down, and what the ledgers hold in the end, against the checkers.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
 use super::failure::{Failure, Result};
@@ -139,6 +141,7 @@ pub(super) fn leases(journal: &Journal, chronicle: &Chronicle, host: &Host, repo
 pub(super) fn ledger(journal: &Journal, store: Store, mut books: Books, report: &mut Report) {
     let name = store.name();
     books.issued = books::issued(&Vec::from_iter(journal.records().cloned()));
+    let mut receipts = BTreeMap::new();
     for sent in journal.exchanges(store) {
         let (status, body) = answer(sent);
         let (what, is_understood) = if sent.path == CLAIMS {
@@ -153,6 +156,16 @@ pub(super) fn ledger(journal: &Journal, store: Store, mut books: Books, report: 
             books.acknowledged_reversals.extend(reversal);
             ("reversal", reversal.is_some() || matches!(status, 404 | 503))
         };
+        if let (CLAIMS, Some((_, 200 | 201, raw))) = (sent.path.as_str(), &sent.answer) {
+            // The checker sees them parsed.
+            let first = receipts.entry(body.to_string()).or_insert(raw);
+            if *first != raw {
+                report.violated(
+                    "C3",
+                    format!("one receipt of {name} in other bytes: {first} and {raw}"),
+                );
+            }
+        }
         if !is_understood {
             report.violated("unexpected answer", format!("{sent:?}"));
         }
@@ -170,6 +183,10 @@ pub(super) fn ledger(journal: &Journal, store: Store, mut books: Books, report: 
     }
     report.count(format!("{name} outside effects"), books.effects.len() as u64);
     report.count(format!("{name} dead letters"), books.dead_letters.len() as u64);
+    // Dead letters drain an outbox too. The item server refuses one reward in forty.
+    if books.dead_letters.len() > books.effects.len() {
+        report.violated("liveness", format!("most deliveries of {name} are dead letters"));
+    }
     for violation in books::check(&books) {
         report.violated(
             violation.rule.code(),
