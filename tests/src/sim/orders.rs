@@ -7,7 +7,7 @@ use super::note::Noted;
 use crate::history::{Counterexample, check_order};
 
 /// Positions that are looked at for one name; an ordinary one takes some hundreds.
-const POSITIONS_MAX: usize = 20_000;
+const POSITIONS_MAX: usize = 2_000_000;
 /// Lines that are told of one name; its page has all.
 const TOLD_MAX: usize = 40;
 
@@ -17,6 +17,9 @@ pub(super) fn without_order(seed: u64, noted: &mut Noted) -> Vec<String> {
     noted.coverage.add("names in order", orders.found);
     noted.coverage.add("names undecided", orders.undecided);
     let mut wrong = Vec::new();
+    if orders.undecided > 0 {
+        wrong.push("harness: the search for the order of a name was given up".to_owned());
+    }
     for found in &orders.violations {
         let text = found.to_string();
         wrong.extend(text.lines().take(TOLD_MAX).map(str::to_owned));
