@@ -14,7 +14,8 @@ const TIMINGS: Range<u64> = 0..3;
 /// Seeds that found a fault. 80: the word that a snapshot is installed got lost, and its sender waited 45 s for it.
 /// 1,315: a disk that failed during the start was told as an interruption.
 /// 515: a reversal overtook its grant, whose refusal was lost in a crash.
-const FOUND: [u64; 3] = [80, 515, 1_315];
+/// 1,433: an acquire that was granted was answered as not applied, since its second copy was refused.
+const FOUND: [u64; 4] = [80, 515, 1_315, 1_433];
 
 fn told(ended: &Run) -> String {
     format!(

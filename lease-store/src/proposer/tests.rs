@@ -8,9 +8,10 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
 use lease_core::machine::{
-    Command, LeaseKey, LeaseMachine, Outcome, Set, SetCondition, SetExpiry, Submission,
+    Acquire, Command, LeaseKey, LeaseMachine, MachineVersion, Outcome, Set, SetCondition, SetExpiry,
+    Submission, Wait,
 };
-use lease_core::{Database, LeaseName, OwnerId, Timestamp, Ttl};
+use lease_core::{Attachment, Database, LeaseName, OwnerId, RequestId, Timestamp, Ttl};
 
 use super::*;
 use crate::clock::ClusterClock;
@@ -362,3 +363,47 @@ async fn the_leader_is_told_how_old_a_request_is_and_leaves_out_what_comes_too_l
 
 /// Two seconds, and what the paused clock rounds up.
 const ANSWER_WITHIN_AT_MOST: Duration = Duration::from_millis(2_010);
+
+#[tokio::test(start_paused = true)]
+async fn the_refusal_of_a_second_copy_does_not_say_that_the_first_was_not_applied() {
+    let others = Others::losing([Lost::TheLeader]);
+    let follower = Follower::of(Arc::clone(&others)).await;
+    let attachment = Attachment {
+        node: OWN,
+        incarnation: 1,
+        number: 1,
+    };
+    let acquire = Command::Acquire(Acquire {
+        key: key("L"),
+        owner: OwnerId::new("a").unwrap(),
+        ttl: Ttl::from_millis(60_000).unwrap(),
+        wait: Some(Wait {
+            for_ms: 1_000,
+            attachment,
+        }),
+        request: Some(RequestId::new("r").unwrap()),
+        metadata: None,
+    });
+    let ask = || {
+        follower
+            .proposer
+            .propose::<Tokio>(Request::new(&acquire, IfUndelivered::Keep).unwrap())
+    };
+    let removed = async {
+        Tokio::sleep(Duration::from_millis(700)).await;
+        let close = Command::NodeStarted {
+            node: OWN,
+            incarnation: u64::MAX,
+            knows: MachineVersion::LATEST,
+        };
+        lock(&others.machine).apply(Timestamp::ZERO, &[close]).unwrap();
+        follower.role.send_replace(Role::Following { leader: Some(3) });
+    };
+    let (outcome, ()) = futures_util::join!(ask(), removed);
+    assert!(others.holder("L").is_some());
+    assert!(matches!(outcome, Err(StoreError::Unknown)), "{outcome:?}");
+    assert!(
+        matches!(ask().await, Ok(Outcome::Refused(_))),
+        "a first copy is told so"
+    );
+}
