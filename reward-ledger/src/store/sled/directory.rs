@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::fs::{self, File, TryLockError};
 use std::io;
+use std::mem::ManuallyDrop;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::thread;
@@ -54,13 +55,15 @@ pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
             acknowledged,
         });
     }
+    // After a storage error sled must not be dropped: it would sync again, and panic if that fails too.
+    let rows = ManuallyDrop::new(rows);
     barrier
         .sync_names(&database)
         .map_err(files(dir, "sync the database"))?;
     // What recovery found and made may not be on the disk, and is about to be answered with.
     barrier.wait(rows.db(), |_| Ok(())).map_err(corrupt(dir))?;
     Ok(Opened {
-        rows,
+        rows: ManuallyDrop::into_inner(rows),
         barrier,
         witness,
         lock,
