@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use reward_ledger::testing::{Protection, Protections};
-use reward_ledger::{Claim, Ledger, RewardEventId, SledConfig, SledStore};
+use reward_ledger::{Claim, Ledger, OpenError, RewardEventId, SledConfig, SledStore};
 use tests::artifact;
 
 use crate::books::applied;
@@ -23,6 +24,9 @@ const PLAYERS: i64 = 16;
 /// What the library ends a process with.
 const CUT_STATUS: i32 = 86;
 
+/// Whether a caller in this process was told that the ledger has stopped.
+static HAS_STOPPED: AtomicBool = AtomicBool::new(false);
+
 /// Not a test of its own: what the processes run. Without their environment it does nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn child() {
@@ -33,8 +37,15 @@ async fn child() {
         Ok("off") => Protections::all_without(Protection::DurabilityBarrier),
         _ => Protections::ALL,
     };
-    let config = SledConfig::builder(dir).protections(protections).build().unwrap();
-    let ledger = Ledger::open(SledStore::open_with(config).unwrap());
+    let config = SledConfig::builder(&dir)
+        .protections(protections)
+        .build()
+        .unwrap();
+    let ledger = match SledStore::open_with(config) {
+        Err(OpenError::Files { .. }) => return say(NOT_OPENED),
+        store => Ledger::open(store.unwrap()),
+    };
+    say(OPENED);
     let callers: Vec<_> = (0..PLAYERS)
         .map(|player| {
             let (ledger, round) = (ledger.clone(), round.clone());
@@ -44,6 +55,9 @@ async fn child() {
     for caller in callers {
         caller.await.unwrap();
     }
+    // The ledger has stopped, and writes nothing that could meet the cut.
+    std::fs::write(std::env::var_os("FAULTS_ORDER").unwrap(), "power cut\n").unwrap();
+    std::fs::write(Path::new(&dir).join("cut"), "now").unwrap();
 }
 
 async fn claim_for_ever(ledger: &Ledger, player: i64, round: &str) {
@@ -54,7 +68,10 @@ async fn claim_for_ever(ledger: &Ledger, player: i64, round: &str) {
             .item("gold")
             .build()
             .unwrap();
+        // Before the call: a receipt from before the failure may reach its caller after another caller's error.
+        let had_stopped = HAS_STOPPED.load(Ordering::SeqCst);
         match ledger.claim(claim.clone()).await {
+            Ok(_) if had_stopped => panic!("{event} was answered after the ledger had stopped"),
             Ok(outcome) => say(&format!("{player} {event} {}", hex(applied(outcome).as_bytes()))),
             Err(_) => return ask_until_the_disk_is_well(ledger, claim).await,
         }
@@ -63,7 +80,9 @@ async fn claim_for_ever(ledger: &Ledger, player: i64, round: &str) {
 
 /// A ledger that has stopped takes nothing more, also once its disk says that all is well again.
 async fn ask_until_the_disk_is_well(ledger: &Ledger, claim: Claim) {
-    say(STOPPED);
+    if !HAS_STOPPED.swap(true, Ordering::SeqCst) {
+        say(STOPPED);
+    }
     let order = std::env::var_os("FAULTS_ORDER").unwrap();
     while Path::new(&order).exists() {
         assert!(ledger.claim(claim.clone()).await.is_err());
@@ -75,6 +94,9 @@ async fn ask_until_the_disk_is_well(ledger: &Ledger, claim: Claim) {
 
 /// What a process says when its ledger has stopped.
 const STOPPED: &str = "stopped";
+const OPENED: &str = "opened";
+/// What a process says when its ledger names the disk as the reason why it does not open.
+const NOT_OPENED: &str = "not-opened";
 
 /// One whole line, past the test harness's capture.
 fn say(words: &str) {
@@ -173,7 +195,7 @@ async fn l16_without_the_barrier_a_power_cut_takes_receipts() {
 }
 
 /// L15: a sync fails, and later ones succeed, although the system has dropped what the first one was for. The ledger trusts no
-/// second one: it stops, and whoever was answered finds its receipt after a restart.
+/// second one: it stops, and whoever was answered finds its receipt after a power cut.
 #[tokio::test]
 async fn l15_after_a_sync_that_failed_nothing_is_answered_also_when_the_next_would_succeed() {
     let (dir, orders) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -185,22 +207,38 @@ async fn l15_after_a_sync_that_failed_nothing_is_answered_also_when_the_next_wou
         let line = line.unwrap();
         match line.split(' ').collect::<Vec<_>>().as_slice() {
             ["@", player, event, receipt] => {
-                assert_eq!(refused, 0, "answered after it had stopped: {line}");
                 let key = (player.parse().unwrap(), (*event).to_owned());
                 answered.insert(key, (*receipt).to_owned());
                 if answered.len() == 60 {
                     std::fs::write(&order, "sync EIO\n").unwrap();
                 }
             }
-            ["@", STOPPED] if order.exists() => std::fs::remove_file(&order).unwrap(),
+            ["@", STOPPED] => std::fs::remove_file(&order).unwrap(),
             ["@", "refused"] => refused += 1,
             _ => {}
         }
     }
-    assert!(
-        child.wait().unwrap().success(),
-        "harness: the process did not end by itself"
-    );
+    let status = child.wait().unwrap();
     assert_eq!(refused, PLAYERS, "each caller was refused for good");
+    assert_eq!(status.code(), Some(CUT_STATUS), "harness: the power was not cut");
     assert_eq!(lost(dir.path(), &answered).await, 0, "of {}", answered.len());
+}
+
+/// Found by the nemesis: sled, dropped after a sync had failed, synced again and panicked.
+#[test]
+fn whichever_sync_of_a_start_fails_the_error_names_the_disk_and_nothing_panics() {
+    let (dir, orders) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let order = orders.path().join("order");
+    cut_after(20, dir.path(), 0, "on", &mut Answered::new());
+    let opens = |spared: &u32| {
+        std::fs::write(&order, format!("sync EIO\nspare {spared}\n")).unwrap();
+        let mut child = spawn(dir.path(), &order, 1, "on");
+        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        let said = lines.find_map(|line| line.unwrap().strip_prefix("@ ").map(str::to_owned));
+        child.kill().unwrap();
+        child.wait().unwrap();
+        said.unwrap_or_else(|| panic!("a panic or another error after {spared} syncs")) == OPENED
+    };
+    let syncs = (0..100).find(opens);
+    assert!(syncs > Some(5), "harness: it opened after {syncs:?} syncs");
 }

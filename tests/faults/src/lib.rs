@@ -5,7 +5,7 @@
 //! fault on by writing the file and off by removing it. Without both variables nothing is changed. With `FAULTS_UNSYNCED` set as
 //! well, what is written and not synced is noted, and `power cut` takes it and ends the process; under `sync lies` nothing counts
 //! as synced. With `FAULTS_CONFIRM` set, each fault that takes effect says so on the standard error.
-//! `power cut at NAME` waits for a crash point ([`points`]).
+//! `power cut at NAME` waits for a crash point ([`points`]); `spare N` lets the first N calls pass that would meet a fault.
 //!
 //! [`orders`] says what shall fail, [`calls`] and [`clock`] stand in front of libc, [`unsynced`] can take back. Linux only;
 //! elsewhere the library is empty.

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A group of calls that fail together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,6 +41,9 @@ pub(crate) fn fault(operation: Operation, descriptor: libc::c_int) -> Option<lib
         // Not there: no fault is in force.
         let orders = std::fs::read_to_string(&source.order).ok()?;
         let fault = ordered(&orders, operation)?;
+        if is_spared(&orders) {
+            return None;
+        }
         if confirmed.replace(fault) != Some(fault) {
             confirm(&format!("the disk meets {operation:?} with {fault:?}"));
         }
@@ -49,6 +53,14 @@ pub(crate) fn fault(operation: Operation, descriptor: libc::c_int) -> Option<lib
             Fault::Hang => unsafe { libc::usleep(LOOK_EVERY_MICROS) },
         };
     }
+}
+
+/// Whether a call that would meet a fault is one of the first N that `spare N` lets pass.
+fn is_spared(orders: &str) -> bool {
+    static MET: AtomicU64 = AtomicU64::new(0);
+    let spared = |line: &str| line.trim().strip_prefix("spare ")?.parse::<u64>().ok();
+    let spared = orders.lines().find_map(spared);
+    spared.is_some_and(|spared| MET.fetch_add(1, Ordering::Relaxed) < spared)
 }
 
 /// Whether what is written to this file descriptor and not synced may be taken.

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::fs::{self, File, TryLockError};
 use std::io;
-use std::mem::ManuallyDrop;
+use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::thread;
@@ -32,7 +32,19 @@ pub(super) struct Opened {
     pub(super) rows: SledRows,
     pub(super) barrier: Barrier,
     pub(super) witness: Witness,
-    pub(super) lock: File,
+    pub(super) lock: Lock,
+}
+
+/// Keeps other processes out of the directory.
+#[derive(Debug)]
+pub(super) struct Lock(File);
+
+impl Drop for Lock {
+    /// Closing is not enough: a child that another thread has forked shares the lock until it executes its program.
+    fn drop(&mut self) {
+        // If this fails, the last close does it.
+        let _ = self.0.unlock();
+    }
 }
 
 pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
@@ -41,13 +53,30 @@ pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
     fs::create_dir_all(&database).map_err(files(dir, "make the directory"))?;
     let lock = lock(dir)?;
     Barrier::settle(&database).map_err(files(dir, "sync the database"))?;
-    let db = open_sled(config, &database)?;
-    let mut barrier = Barrier::open(&database).map_err(files(dir, "open the database file"))?;
-    let rows = SledRows::new(db);
-    check_format(dir, &rows)?;
+    let rows = SledRows::new(open_sled(config, &database)?);
+    match check_and_sync(dir, &database, &rows) {
+        Ok((barrier, witness)) => Ok(Opened {
+            rows,
+            barrier,
+            witness,
+            lock,
+        }),
+        Err(error @ OpenError::Files { .. }) => {
+            // After a storage error sled must not be dropped: it would sync again, and panic if that fails too.
+            mem::forget(rows);
+            Err(error)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Checks what recovery found, and makes it durable: it is about to be answered with.
+fn check_and_sync(dir: &Path, database: &Path, rows: &SledRows) -> Result<(Barrier, Witness), OpenError> {
+    let mut barrier = Barrier::open(database).map_err(files(dir, "open the database file"))?;
+    check_format(dir, rows)?;
     let (witness, acknowledged) =
         Witness::open(&dir.join("witness")).map_err(files(dir, "open the witness"))?;
-    let found = read_head(&rows).map_err(corrupt(dir))?.commits;
+    let found = read_head(rows).map_err(corrupt(dir))?.commits;
     if found < acknowledged {
         return Err(OpenError::LostCommits {
             dir: dir.to_owned(),
@@ -55,22 +84,16 @@ pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
             acknowledged,
         });
     }
-    // After a storage error sled must not be dropped: it would sync again, and panic if that fails too.
-    let rows = ManuallyDrop::new(rows);
     barrier
-        .sync_names(&database)
+        .sync_names(database)
         .map_err(files(dir, "sync the database"))?;
-    // What recovery found and made may not be on the disk, and is about to be answered with.
-    barrier.wait(rows.db(), |_| Ok(())).map_err(corrupt(dir))?;
-    Ok(Opened {
-        rows: ManuallyDrop::into_inner(rows),
-        barrier,
-        witness,
-        lock,
-    })
+    barrier
+        .wait(rows.db(), |_| Ok(()))
+        .map_err(files(dir, "sync the database"))?;
+    Ok((barrier, witness))
 }
 
-fn lock(dir: &Path) -> Result<File, OpenError> {
+fn lock(dir: &Path) -> Result<Lock, OpenError> {
     let file = File::options()
         .write(true)
         .create(true)
@@ -78,7 +101,7 @@ fn lock(dir: &Path) -> Result<File, OpenError> {
         .open(dir.join("lock"))
         .map_err(files(dir, "open the lock"))?;
     match file.try_lock() {
-        Ok(()) => Ok(file),
+        Ok(()) => Ok(Lock(file)),
         Err(TryLockError::WouldBlock) => Err(OpenError::InUse { dir: dir.to_owned() }),
         Err(TryLockError::Error(source)) => Err(files(dir, "lock the directory")(source)),
     }
@@ -150,7 +173,7 @@ fn check_format(dir: &Path, rows: &SledRows) -> Result<(), OpenError> {
         }
         None if rows.scan(&[], None, 1).map_err(corrupt(dir))?.is_empty() => rows
             .apply([(keys::FORMAT.to_vec(), Some(FORMAT.to_be_bytes().to_vec()))].into())
-            .map_err(corrupt(dir)),
+            .map_err(files(dir, "write the format")),
         None => Err(corrupt(dir)("there are rows, and no format row")),
     }
 }
@@ -167,5 +190,20 @@ fn corrupt<E: Into<Cause>>(dir: &Path) -> impl FnOnce(E) -> OpenError {
     move |source| OpenError::Corrupt {
         dir: dir.to_owned(),
         source: source.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_closed_directory_is_free_while_a_forked_child_still_has_its_descriptor() {
+        let dir = tempfile::tempdir().unwrap();
+        let held = lock(dir.path()).unwrap();
+        let _of_the_child = held.0.try_clone().unwrap();
+        assert!(matches!(lock(dir.path()), Err(OpenError::InUse { .. })));
+        drop(held);
+        lock(dir.path()).unwrap();
     }
 }
