@@ -94,6 +94,26 @@ fn changes_of_one_key_take_effect_in_their_order_however_many_there_are() {
     }
 }
 
+/// More changes at once than the proposer's mailbox takes, while another thread empties it.
+#[test]
+fn a_change_that_waits_for_room_is_not_overtaken_by_the_next_of_its_pipeline() {
+    let node = Launch::in_memory().args(["--workers", "2"]).start();
+    let mut clients: Vec<_> = (0..16).map(|_| node.client()).collect();
+    for round in 0..12 {
+        for (key, client) in clients.iter_mut().enumerate() {
+            client.send_raw(&pipeline(
+                (0..=512).map(|value| format!("SET {round}:{key} {value} GET")),
+            ));
+        }
+        for client in &mut clients {
+            assert_eq!(client.hear(), "nil");
+            for before in 0..512 {
+                assert_eq!(client.hear(), format!("\"{before}\""));
+            }
+        }
+    }
+}
+
 #[test]
 fn a_mistake_within_a_pipeline_is_answered_in_its_place() {
     let node = Launch::in_memory().start();

@@ -1,7 +1,6 @@
 //! The leader's side of forwarded requests.
 
 use bytes::Bytes;
-use futures_util::future::join_all;
 use tokio::sync::watch;
 
 use super::wire::{Request, encode_barrier, encode_outcomes};
@@ -61,10 +60,7 @@ impl<R: Rt> RequestHandler<R> {
             let refused = commands.iter().map(|_| Err(StoreError::Unavailable { leader }));
             return refused.collect();
         }
-        let proposals = commands
-            .into_iter()
-            .map(|forwarded| self.proposer.propose_for_peer::<R>(forwarded));
-        let outcomes = join_all(proposals).await;
+        let outcomes = self.proposer.propose_for_peer::<R>(commands).await;
         CrashPoint::ForwardedApplied.pass();
         outcomes
     }

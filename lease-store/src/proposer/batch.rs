@@ -97,8 +97,9 @@ impl<I: Instant> Batch<I> {
         waiting: &mut VecDeque<Ask<I>>,
         inbox: &mut mpsc::Receiver<Ask<I>>,
     ) -> Self {
+        let asked = waiting.len().saturating_add(inbox.len()).saturating_add(1);
         let mut batch = Self {
-            whose: Vec::new(),
+            whose: Vec::with_capacity(asked.min(BATCH_COMMANDS_MAX)),
             gone: Vec::new(),
             bytes: 0,
         };

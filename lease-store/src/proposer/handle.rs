@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use lease_core::machine::codec::{CodecError, EncodedCommand};
 use lease_core::machine::{Command, Outcome, Repeat};
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use super::BYTES_ASKED_MAX;
 use super::batch::{Ask, Doubt, Origin};
 use crate::error::StoreError;
-use crate::forward::Forwarded;
+use crate::forward::{Forwarded, Outcomes};
 use crate::orphans::{IfUndelivered, Orphans};
 use crate::runtime::{Instant, Rt};
 
@@ -70,6 +70,8 @@ pub(crate) struct ProposerHandle<I> {
     pub(super) orphans: Arc<Orphans>,
     /// Counts what was asked: whatever is tried again keeps its place among the others.
     pub(super) asked: Arc<AtomicU64>,
+    /// Counts what had to wait for a place.
+    pub(super) delayed: Arc<AtomicU64>,
 }
 
 impl<I: Instant> ProposerHandle<I> {
@@ -83,7 +85,7 @@ impl<I: Instant> ProposerHandle<I> {
     /// treated as its request says.
     pub(crate) async fn propose<R: Rt<Instant = I>>(&self, request: Request) -> Result<Outcome, StoreError> {
         let asked_at = R::now();
-        let mut answer = self.ask::<R>(request, Origin::Here, asked_at).await?;
+        let mut answer = self.ask(self.place::<R>(&request, asked_at).await?, request, Origin::Here);
         let outcome = R::timeout_at(asked_at + ANSWER_WITHIN, &mut answer.answer).await;
         // The proposer answers everything that it took, unless it was ended in the middle.
         outcome.map_or(Err(StoreError::Unknown), |told| {
@@ -91,54 +93,90 @@ impl<I: Instant> ProposerHandle<I> {
         })
     }
 
-    /// Proposes one command that another node forwarded, unless it is too old for an answer. That node bounds how long it
-    /// waits for the outcome.
-    pub(crate) async fn propose_for_peer<R: Rt<Instant = I>>(
-        &self,
-        forwarded: Forwarded,
-    ) -> Result<Outcome, StoreError> {
-        let request = Request::of_peer(forwarded.command);
-        let asked_at = R::now() - forwarded.age.min(ANSWER_WITHIN);
-        let mut answer = self.ask::<R>(request, Origin::Peer, asked_at).await?;
-        (&mut answer.answer).await.unwrap_or(Err(StoreError::Unknown))
+    /// Proposes what another node forwarded, in its order, but for what is too old for an answer. That node bounds how long
+    /// it waits for the outcomes.
+    pub(crate) async fn propose_for_peer<R: Rt<Instant = I>>(&self, commands: Vec<Forwarded>) -> Outcomes {
+        let arrived_at = R::now();
+        let mut answers = Vec::with_capacity(commands.len());
+        for Forwarded { command, age } in commands {
+            let request = Request::of_peer(command);
+            let place = self
+                .place::<R>(&request, arrived_at - age.min(ANSWER_WITHIN))
+                .await;
+            answers.push(place.map(|place| self.ask(place, request, Origin::Peer)));
+        }
+        let mut outcomes = Vec::with_capacity(answers.len());
+        for answer in answers {
+            outcomes.push(match answer {
+                Ok(mut answer) => (&mut answer.answer).await.unwrap_or(Err(StoreError::Unknown)),
+                Err(refused) => Err(refused),
+            });
+        }
+        outcomes
     }
 
-    /// Hands a command to the proposer, in the order of the calls: first there must be room for its bytes, then a place in
-    /// the mailbox. Until it is handed over it is surely not applied.
-    async fn ask<R: Rt<Instant = I>>(
+    /// Takes a place for a command: first there must be room for its bytes, then in the mailbox.
+    /// A command without a place is surely not applied.
+    async fn place<R: Rt<Instant = I>>(
         &self,
-        request: Request,
-        origin: Origin,
+        request: &Request,
         asked_at: I,
-    ) -> Result<Answer, StoreError> {
+    ) -> Result<Place<'_, I>, StoreError> {
         let sequence = self.asked.fetch_add(1, Ordering::Relaxed);
-        let handed_over = async {
-            let bytes = request.command.body_len().min(BYTES_ASKED_MAX);
-            let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-            // Nobody closes it.
-            let room = Arc::clone(&self.room).acquire_many_owned(bytes).await.ok();
-            let (reply, answer) = oneshot::channel();
-            let answer = Answer {
-                answer,
-                if_undelivered: request.if_undelivered.clone(),
-                orphans: Arc::clone(&self.orphans),
-            };
-            let ask = Ask {
-                request,
-                origin,
-                number: None,
-                doubt: Doubt::None,
-                sequence,
-                asked_at,
-                reply,
-                _room: room,
-            };
-            let sent = self.mailbox.send(ask).await;
-            sent.map(|()| answer).map_err(|_| StoreError::ShutDown)
+        let bytes = request.command.body_len().min(BYTES_ASKED_MAX);
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+        let place = move |room, slot| Place {
+            room,
+            slot,
+            sequence,
+            asked_at,
         };
-        let busy = Err(StoreError::Unavailable { leader: None });
-        let handed_over = R::timeout_at(asked_at + ANSWER_WITHIN, handed_over).await;
-        handed_over.unwrap_or(busy)
+        if let Ok(room) = Arc::clone(&self.room).try_acquire_many_owned(bytes)
+            && let Ok(slot) = self.mailbox.try_reserve()
+        {
+            return Ok(place(room, slot));
+        }
+        self.delayed.fetch_add(1, Ordering::Relaxed);
+        let freed = async move {
+            let room = Arc::clone(&self.room).acquire_many_owned(bytes).await.ok()?;
+            Some(place(room, self.mailbox.reserve().await.ok()?))
+        };
+        // Boxed: the wait is rare, and would be most of every caller's future.
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                place = freed => place.ok_or(StoreError::ShutDown),
+                () = R::sleep_until(asked_at + ANSWER_WITHIN) => Err(StoreError::Unavailable { leader: None }),
+            }
+        })
+        .await
+    }
+
+    /// How many commands have had to wait for a place. One that waits is handed over only when it is polled again, so a
+    /// later one can overtake it; if this is the same before and after a command's first poll, none can.
+    pub(crate) fn delayed(&self) -> u64 {
+        self.delayed.load(Ordering::Relaxed)
+    }
+
+    /// Hands a command to the proposer.
+    fn ask(&self, place: Place<'_, I>, request: Request, origin: Origin) -> Answer {
+        let (reply, answer) = oneshot::channel();
+        let if_undelivered = request.if_undelivered.clone();
+        place.slot.send(Ask {
+            request,
+            origin,
+            number: None,
+            doubt: Doubt::None,
+            sequence: place.sequence,
+            asked_at: place.asked_at,
+            reply,
+            _room: Some(place.room),
+        });
+        Answer {
+            answer,
+            if_undelivered,
+            orphans: Arc::clone(&self.orphans),
+        }
     }
 }
 
@@ -149,8 +187,17 @@ impl<I> Clone for ProposerHandle<I> {
             room: Arc::clone(&self.room),
             orphans: Arc::clone(&self.orphans),
             asked: Arc::clone(&self.asked),
+            delayed: Arc::clone(&self.delayed),
         }
     }
+}
+
+/// Room for one command with the proposer.
+struct Place<'a, I> {
+    room: OwnedSemaphorePermit,
+    slot: mpsc::Permit<'a, Ask<I>>,
+    sequence: u64,
+    asked_at: I,
 }
 
 /// An answer under way. Dropping it before it was looked at leaves a grant to the orphans.

@@ -99,6 +99,7 @@ impl<R: Rt> Proposer<R> {
             room: Arc::new(Semaphore::new(BYTES_ASKED_MAX)),
             orphans: Arc::clone(&self.orphans),
             asked: Arc::default(),
+            delayed: Arc::default(),
         };
         (handle, self.run(inbox))
     }

@@ -189,7 +189,10 @@ impl Follower {
     async fn of_peer(&self, age: Duration) -> Result<Outcome, StoreError> {
         let command = EncodedCommand::tick();
         let forwarded = Forwarded { command, age };
-        self.proposer.propose_for_peer::<Tokio>(forwarded).await
+        self.proposer
+            .propose_for_peer::<Tokio>(vec![forwarded])
+            .await
+            .remove(0)
     }
 
     async fn set_if_absent(&self, name: &str, value: &str) -> Result<Outcome, StoreError> {

@@ -199,7 +199,14 @@ impl Connection {
                 self.answer(reply.into());
                 return Err(End::Closing);
             }
-            Plan::Change(call) => changes.push_back(begin(call).await),
+            Plan::Change(call) => {
+                let delayed = self.store.proposer().delayed();
+                changes.push_back(begin(call).await);
+                // It may be waiting for a place with the proposer, and the next one could overtake it there.
+                if self.store.proposer().delayed() != delayed {
+                    self.finish(changes).await?;
+                }
+            }
             Plan::Read(call) => {
                 self.pipeline.looks = self.pipeline.looks.saturating_add(1);
                 self.finish(changes).await?;
@@ -343,30 +350,22 @@ impl Connection {
         self.store.metrics().requests_served(served, failed);
         CrashPoint::BeforeReply.pass();
         let mut written = 0_usize;
-        let writing = write_all(&mut self.socket, &self.out, &mut written);
         let ended = tokio::select! {
             biased;
-            () = cut_off(self.session.subscriber.as_ref()) => Ok(Err(io::ErrorKind::ConnectionAborted.into())),
-            ended = Tokio::timeout(WRITE_WITHIN, writing) => ended,
+            () = cut_off(self.session.subscriber.as_ref()) => Err(End::Gone),
+            ended = write_all(&mut self.socket, &self.out, &mut written) => ended.map_err(|_| End::Gone),
+            () = too_slow(self.session.id) => Err(End::Gone),
         };
         // Whatever was written is its reader's, also when the rest was not.
         self.unclaimed.retain(|(end, _)| *end > written);
-        match ended {
-            Ok(Ok(())) => {
-                CrashPoint::AfterReply.pass();
-                self.out.clear();
-                // What a large answer took is given back: its connection may be idle from now on.
-                if self.out.capacity() > BUFFER_KEEP_BYTES {
-                    self.out = BytesMut::new();
-                }
-                self.weigh()
-            }
-            Ok(Err(_)) => Err(End::Gone),
-            Err(_) => {
-                tracing::info!(client = self.session.id, "cut off: it does not read its answers");
-                Err(End::Gone)
-            }
+        ended?;
+        CrashPoint::AfterReply.pass();
+        self.out.clear();
+        // What a large answer took is given back: its connection may be idle from now on.
+        if self.out.capacity() > BUFFER_KEEP_BYTES {
+            self.out = BytesMut::new();
         }
+        self.weigh()
     }
 }
 
@@ -395,6 +394,12 @@ async fn cut_off(subscriber: Option<&Subscriber>) {
         Some(subscriber) => subscriber.cut_off().await,
         None => pending().await,
     }
+}
+
+/// Ends when a client has had its time to read. A write that ends at once never polls it, and so sets no timer.
+async fn too_slow(client: u64) {
+    Tokio::sleep(WRITE_WITHIN).await;
+    tracing::info!(client, "cut off: it does not read its answers");
 }
 
 /// Writes all of it; `written` tells how much of it was, at any moment.
