@@ -31,8 +31,8 @@ pub(crate) struct Replica {
 pub(crate) struct Schedule {
     /// The next deadline of a lease or a wait.
     pub(crate) next_due: Option<Timestamp>,
-    /// Leases that live, with or without a deadline.
-    pub(crate) leases: u64,
+    /// Whether a lease lives, with or without a deadline. A count would wake the timers at every entry.
+    pub(crate) has_leases: bool,
 }
 
 /// What Raft drives.
@@ -91,7 +91,7 @@ impl LeaseApplier {
     fn publish_schedule(&self, machine: &LeaseMachine) {
         let schedule = Schedule {
             next_due: machine.next_due(),
-            leases: machine.stats().leases,
+            has_leases: machine.stats().leases > 0,
         };
         self.schedule.send_if_modified(|current| {
             let changed = *current != schedule;

@@ -58,7 +58,7 @@ impl<R: Rt> Timers<R> {
         let leading = *self.role.borrow_and_update().leading()?;
         let schedule = *self.schedule.borrow_and_update();
         let due = schedule.next_due.map(|due| leading.clock.until(due, R::now()));
-        let regular = (schedule.leases > 0).then_some(TICK_AT_LEAST_EVERY);
+        let regular = schedule.has_leases.then_some(TICK_AT_LEAST_EVERY);
         due.into_iter().chain(regular).min()
     }
 

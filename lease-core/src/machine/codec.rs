@@ -207,7 +207,11 @@ pub fn decode_outcome(bytes: &[u8]) -> Result<Outcome, CodecError> {
 }
 
 pub(super) fn encode<T: Serialize>(what: &'static str, value: &T) -> Result<Vec<u8>, CodecError> {
-    let bytes = bincode::serde::encode_to_vec(value, config()).map_err(|error| malformed(what, error))?;
+    /// Room for a command on a lock with a usual name and owner.
+    const USUAL_BYTES: usize = 128;
+    let mut bytes = Vec::with_capacity(USUAL_BYTES);
+    bincode::serde::encode_into_std_write(value, &mut bytes, config())
+        .map_err(|error| malformed(what, error))?;
     check_size(what, bytes.len(), ENTRY_BYTES_MAX)?;
     Ok(bytes)
 }

@@ -161,6 +161,10 @@ impl RequestDecoder {
             self.buffer = BytesMut::new();
             self.oversized = false;
         }
+        if self.buffer.is_empty() {
+            // Back to the front, which is in the processor's cache, unless a request still stands there.
+            let _ = self.buffer.try_reclaim(reserve);
+        }
         if self.buffer.capacity().saturating_sub(self.buffer.len()) < at_least {
             self.buffer.reserve(reserve);
         }
