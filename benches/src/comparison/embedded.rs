@@ -101,7 +101,7 @@ impl Caller for EmbeddedCaller {
         }
     }
 
-    async fn acquire_in_turn(&mut self, name: String) -> Result<Held, Error> {
+    async fn acquire_in_turn(&mut self, name: String, _: &Held) -> Result<Held, Error> {
         self.ask(name, WAIT_MS).await
     }
 

@@ -29,7 +29,6 @@ pub struct EtcdCaller {
     channel: Channel,
     owner: String,
     keeping: Option<Stream>,
-    session: Option<i64>,
 }
 
 /// The member at this address leads.
@@ -55,7 +54,6 @@ impl EtcdCaller {
             channel: Channel::open(address).await?,
             owner: format!("owner:{number:08}"),
             keeping: None,
-            session: None,
         })
     }
 
@@ -142,15 +140,10 @@ impl Caller for EtcdCaller {
         }
     }
 
-    async fn acquire_in_turn(&mut self, name: String) -> Result<Held, Error> {
-        let session = match self.session {
-            Some(session) => session,
-            None => {
-                let session = self.grant().await?;
-                *self.session.insert(session)
-            }
-        };
-        let lock = Message::default().bytes(1, name.as_bytes()).number(2, session);
+    async fn acquire_in_turn(&mut self, name: String, own: &Held) -> Result<Held, Error> {
+        let lock = Message::default()
+            .bytes(1, name.as_bytes())
+            .number(2, lease_of(own));
         let key = self.channel.call(LOCK, &lock).await?.bytes(2);
         let name = String::from_utf8(key.to_vec())?;
         Ok(Held { name, number: 0 })

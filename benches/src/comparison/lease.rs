@@ -106,7 +106,7 @@ impl Caller for LeaseCaller {
         }
     }
 
-    async fn acquire_in_turn(&mut self, name: String) -> Result<Held, Error> {
+    async fn acquire_in_turn(&mut self, name: String, _: &Held) -> Result<Held, Error> {
         let command = ["LEASE.ACQUIRE", &name, &self.owner, &self.ttl_ms, "WAIT", WAIT_MS];
         let reply = self.connection.call(&command).await?;
         // One answer for each wait, and it is the grant: nobody is woken in vain.

@@ -11,6 +11,7 @@
 pub mod chart;
 pub mod embedded;
 pub mod etcd;
+pub mod generator;
 pub mod grpc;
 pub mod lease;
 pub mod options;

@@ -55,8 +55,8 @@ pub fn help() -> String {
          \x20                    systems: {}\n\
          \x20                    works:   {}\n\
          --connections N      may be repeated; 1, 64 and 256 by default\n\
-         --rounds N           rounds in turns, 5 by default\n\
-         --seconds S          the time of one turn, 1 by default\n\
+         --rounds N           rounds in turns, 11 by default\n\
+         --seconds S          the time of one turn, 0.3 by default\n\
          --dir DIR            where the servers keep their files meanwhile: a folder on a disk\n\
          --out DIR            where comparison.md, comparison.json and comparison.svg go\n\
          --server FILE        a lease-store server that is built already",
@@ -75,8 +75,8 @@ impl Options {
             systems: Vec::new(),
             works: Vec::new(),
             connections: Vec::new(),
-            rounds: 5,
-            time: Duration::from_secs(1),
+            rounds: 11,
+            time: Duration::from_millis(300),
             dir: None,
             out: None,
             server: None,

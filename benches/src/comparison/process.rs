@@ -122,3 +122,12 @@ pub fn find(program: &str) -> Option<PathBuf> {
         .map(|folder| folder.join(program))
         .find(|file| file.is_file())
 }
+
+/// The first line that a program answers to `--version`.
+#[must_use]
+pub fn version(program: &str) -> String {
+    let Ok(said) = Command::new(program).arg("--version").output() else {
+        return format!("{program} is not installed");
+    };
+    String::from_utf8_lossy(&said.stdout).lines().take(1).collect()
+}

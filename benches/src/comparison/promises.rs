@@ -66,7 +66,7 @@ const fn set(connections: usize, system: System) -> Cell {
     cell(Work::Set, connections, system)
 }
 
-/// All promises. Those about rates are ratios within one run, and hold on any machine of two cores.
+/// All promises. Those about rates are ratios within one run on two cores.
 pub const PROMISES: [Promise; 14] = [
     ratio(
         "one node / Redis appendfsync always, SET, 1 connection",

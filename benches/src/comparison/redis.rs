@@ -1,5 +1,6 @@
 //! A caller of Redis, as the lock libraries do it: `SET NX PX`, and scripts that compare the value first.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use super::work::{Caller, Held, TTL_MS};
 use crate::Error;
 
 /// Redis wakes nobody who wants a lock, so whoever wants one asks again: the lock libraries after 50 to 200 ms.
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(50);
+const ASK_AGAIN_AFTER_MS: u64 = 50;
 /// How long `WAIT` waits for a replica.
 const WAIT_MS: &str = "5000";
 
@@ -90,6 +91,12 @@ impl RedisCaller {
     }
 }
 
+/// With jitter: callers that began together would otherwise always ask together, and leave the lock free in between.
+fn pause() -> Duration {
+    let jitter = RandomState::new().hash_one(()) % ASK_AGAIN_AFTER_MS;
+    Duration::from_millis(ASK_AGAIN_AFTER_MS / 2 + jitter)
+}
+
 async fn load(connection: &mut Connection, script: &str) -> Result<String, Error> {
     match connection.call(&["SCRIPT", "LOAD", script]).await? {
         Reply::Bulk(sha) => Ok(String::from_utf8_lossy(&sha).into_owned()),
@@ -127,10 +134,10 @@ impl Caller for RedisCaller {
         }
     }
 
-    async fn acquire_in_turn(&mut self, name: String) -> Result<Held, Error> {
+    async fn acquire_in_turn(&mut self, name: String, _: &Held) -> Result<Held, Error> {
         loop {
             match self.try_set(&name).await? {
-                Reply::Nil => tokio::time::sleep(ASK_AGAIN_AFTER).await,
+                Reply::Nil => tokio::time::sleep(pause()).await,
                 reply if reply == Reply::OK => return Ok(Held { name, number: 0 }),
                 other => return Err(unexpected("SET", &other)),
             }

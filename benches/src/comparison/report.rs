@@ -24,6 +24,7 @@ pub fn markdown(results: &Results, options: &Options, machine: &str) -> String {
         options.time,
         results.loads.join(", "),
     );
+    let _ = writeln!(out, "{}.\n", results.versions.join("; "));
     guarantees(results, &mut out);
     ratios(&verdicts(results), &mut out);
     for work in Work::ALL {
@@ -208,6 +209,7 @@ pub fn json(results: &Results, options: &Options, machine: &str) -> Value {
     json!({
         "machine": machine,
         "loads": results.loads,
+    "versions": results.versions,
         "load_at_the_end": host::load(),
         "rounds": options.rounds,
         "seconds": options.time.as_secs_f64(),

@@ -23,6 +23,8 @@ pub struct Results {
     turns: BTreeMap<Cell, Vec<Turn>>,
     /// The machine's load at the beginning, and after each round.
     pub loads: Vec<String>,
+    /// What the other programs call themselves, or that they are not installed.
+    pub versions: Vec<String>,
 }
 
 impl Results {

@@ -8,13 +8,15 @@ use tokio::runtime::{Builder, Runtime};
 
 use super::embedded::EmbeddedCaller;
 use super::etcd::EtcdCaller;
+use super::generator::drive;
 use super::lease::LeaseCaller;
 use super::options::Options;
+use super::process::version;
 use super::redis::{RedisCaller, Replicas};
 use super::results::{Cell, Results};
 use super::servers::{Running, Starter, Target};
 use super::systems::System;
-use super::work::{Caller, Turn, Work, drive};
+use super::work::{Caller, Turn, Work};
 use crate::Error;
 use crate::host;
 use crate::progress::say;
@@ -43,37 +45,47 @@ pub fn run(options: &Options, below: &Path) -> Result<Results, Error> {
         }
     }
     let mut results = Results::default();
+    results.versions = ["redis-server", "etcd"].map(version).into();
     results.loads.push(host::load());
+    let mut cells = cells(options);
     for round in 1..=options.rounds {
-        // Works that are compared with each other follow each other.
-        let each = options
-            .connections
-            .iter()
-            .flat_map(|connections| options.works.iter().map(move |work| (*work, *connections)));
-        for (work, connections) in each {
-            say(format_args!(
-                "round {round} of {}, {connections} connections, {}",
-                options.rounds,
-                work.title()
-            ));
-            // Whoever comes first in one round does not in the next.
-            let begin = round % systems.len().max(1);
-            let (early, late) = systems.split_at_mut(begin);
-            for running in late.iter_mut().chain(early) {
-                let system = running.system;
-                let cell = Cell {
-                    work,
-                    connections,
-                    system,
-                };
-                if is_measured(cell) {
-                    results.add(cell, turn(&runtime, running, cell, (round, options.time))?);
+        for of_a_work in cells.chunk_by(|a, b| (a.work, a.connections) == (b.work, b.connections)) {
+            if let Some(Cell {
+                work, connections, ..
+            }) = of_a_work.first()
+            {
+                let (rounds, work) = (options.rounds, work.title());
+                say(format_args!(
+                    "round {round} of {rounds}, {connections} connections, {work}"
+                ));
+            }
+            for cell in of_a_work {
+                if let Some(running) = systems.iter_mut().find(|running| running.system == cell.system) {
+                    results.add(*cell, turn(&runtime, running, *cell, (round, options.time))?);
                 }
             }
         }
+        // Of any two turns, the one that came first in this round comes second in the next.
+        cells.reverse();
         results.loads.push(host::load());
     }
     Ok(results)
+}
+
+/// The turns of a round. Works that are compared with each other follow each other.
+fn cells(options: &Options) -> Vec<Cell> {
+    let mut cells = Vec::new();
+    for &connections in &options.connections {
+        for &work in &options.works {
+            cells.extend(options.systems.iter().map(|&system| Cell {
+                work,
+                connections,
+                system,
+            }));
+        }
+    }
+    cells.retain(|cell| is_measured(*cell));
+    cells
 }
 
 /// Redis has no other means than `SET`, and an embedded store and etcd have no `SET`; alone, nobody hands over.

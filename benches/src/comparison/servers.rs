@@ -149,6 +149,12 @@ fn build_server() -> Result<PathBuf, Error> {
     if !cfg!(debug_assertions) {
         command.arg("--release");
     }
+    // What cargo told this program about its package: the build script of ring would take it for a change.
+    for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()) {
+        if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(name);
+        }
+    }
     let built = command.output()?;
     let text = String::from_utf8_lossy(&built.stdout);
     let messages = text

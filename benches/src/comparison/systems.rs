@@ -135,7 +135,7 @@ impl System {
                 fenced: "no",
             },
             Self::RedisReplicated => Guarantees {
-                durable: "on the master; a replica has it in memory",
+                durable: "yes; WAIT does not promise the replica's disk",
                 replicated: "yes, one of two",
                 survives_a_node: "not surely: a failover may take the other replica",
                 linearizable: "no",
