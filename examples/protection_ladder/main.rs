@@ -1,4 +1,4 @@
-//! Ten protections of a reward against twelve things that go wrong, each rung on top of those before it, run for real and
+//! Ten protections of a reward against twelve things that go wrong, from a plain lock to the whole ledger, run for real and
 //! counted: plain Redis lock, compare-and-delete, longer TTL, watchdog, Redlock, the SQL that is usually published, a
 //! token that the ledger checks, unique key, receipts, outbox.
 //!

@@ -55,17 +55,22 @@ pub(crate) fn text(run: &Run) -> String {
             line(format!("    {scenarios}: {reason}"));
         }
     }
-    for (rung, reason) in &run.skipped {
-        line(format!(
-            "\n!!! SKIPPED: rung {} ({}): {reason}",
+    out + &warnings(run)
+}
+
+/// Rungs that could not run, and results that were not expected.
+fn warnings(run: &Run) -> String {
+    let skipped = run.skipped.iter().map(|(rung, reason)| {
+        format!(
+            "\n!!! SKIPPED: rung {} ({}): {reason}\n",
             rung.number(),
             rung.name()
-        ));
-    }
-    for surprise in surprises(run) {
-        line(format!("\n*** Not what was to be shown: {surprise}"));
-    }
-    out
+        )
+    });
+    let surprises = surprises(run)
+        .into_iter()
+        .map(|surprise| format!("\n*** Not what was to be shown: {surprise}\n"));
+    skipped.chain(surprises).collect()
 }
 
 /// For a document.
@@ -87,7 +92,7 @@ pub(crate) fn markdown(run: &Run) -> String {
             cells.join(" | ")
         ));
     }
-    out
+    out + &warnings(run)
 }
 
 fn cells(run: &Run, rung: Rung) -> impl Iterator<Item = String> {

@@ -1,4 +1,4 @@
-//! The protections, each on top of those before it.
+//! The protections, from a plain lock to the whole ledger.
 
 /// One rung of the ladder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -31,7 +31,7 @@ fn write_page(page: &mut String, run: &Run) -> std::fmt::Result {
          <meta name=\"color-scheme\" content=\"light dark\">\n\
          <title>The protection ladder</title>\n\n<style>\n{STYLE}</style>\n</head>\n<body>\n\
          <header><h1>The protection ladder</h1>\n\
-         <p>Ten protections of a reward, each on top of those before it, against twelve things that go wrong. Run for real, and \
+         <p>Ten protections of a reward, from a plain lock to the whole ledger, against twelve things that go wrong. Run for real, and \
          counted from the tables and the outside servers' own books. Locks lived {} ms in this run, those of rung 3 {} ms.</p></header>\n<main>",
         run.times.ttl().as_millis(),
         run.times.long_ttl().as_millis()
