@@ -81,3 +81,8 @@ close() {
     fi
     printf '\n'
 }
+
+# The programs, unoptimised, in the one build that the tests start too (tests/src/artifact.rs).
+build_programs() {
+    cargo build --quiet --locked --package={lease-store,fence-client,reward-ledger,faults}
+}

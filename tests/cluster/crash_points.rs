@@ -166,6 +166,8 @@ fn a_cluster_loses_nothing_at_any_crash_point_of_its_leader() {
     for point in points(&[Way::Work, Way::Forwarding]) {
         let mut trio = Trio::form_by(NODES, |trio, id| power.spawn(trio, id, &OFTEN));
         let load = Load::start(trio.addresses(), CLIENTS, &[PATIENCE]);
+        // Some points lie only on the node that is asked.
+        load.roam();
         load.wait_for_grants(5 * GRANTS);
         let (from, leader) = (load.clock.micros(), trio.leader());
         power.cut_at(leader, point.name());

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use lease_core::wire::{AcquireReply, GetReply, ReleaseReply, RenewReply, Reply};
 use tests::Client;
-use tests::clock::{Deadline, SOON, Stopwatch};
+use tests::clock::{Deadline, SOON, Stopwatch, wait_until};
 use tests::history::{
     History, Micros, Op, Outage, Outcome, Promise, REQUESTS_REMEMBERED, Record, check, check_times,
 };
@@ -54,6 +54,8 @@ struct State {
     grants: u64,
     marked_at: Micros,
     stopped: bool,
+    /// Of a hundred calls, so many go to the next node without need.
+    roaming_percent: u64,
 }
 
 impl Load {
@@ -92,6 +94,11 @@ impl Load {
             outages: Mutex::default(),
             shared,
         }
+    }
+
+    /// From now on clients change their node now and then, so that none stays without one.
+    pub(crate) fn roam(&self) {
+        self.shared.lock().roaming_percent = 5;
     }
 
     /// From now on grants are counted anew.
@@ -167,7 +174,9 @@ impl Load {
 
     fn read(&self, client: &mut Client, resource: &str) {
         let call = self.clock.micros();
-        let reply = client.call_args(&["LEASE.GET", resource]);
+        let reply = wait_until("a read is answered", || {
+            Some(client.call_args(&["LEASE.GET", resource])).filter(|reply| !has_no_outcome(reply))
+        });
         let seen = GetReply::from_reply(reply).unwrap().lease;
         self.history.add(Record {
             process: READER,
@@ -236,6 +245,9 @@ struct Worker {
 impl Worker {
     fn run(mut self) {
         while !self.shared.is_stopped() {
+            if self.random.percent(self.shared.lock().roaming_percent) {
+                (self.client, self.at) = (None, self.at + 1);
+            }
             let resource = match self.random.percent(75) {
                 true => format!("own-{}-{}", self.process, self.random.below(OWN)),
                 false => format!("shared-{}", self.random.below(SHARED)),

@@ -8,61 +8,47 @@ use std::sync::OnceLock;
 
 use serde::Deserialize;
 
-/// A file, or why it could not be built: known once for all tests of a run.
-type Built = OnceLock<Result<PathBuf, String>>;
+/// Built together, with the features that they are shipped with. One by one, each would have its dependencies built anew
+/// with other features. `build_programs` of `scripts/sections.sh` shares this build.
+const PACKAGES: [&str; 4] = ["lease-store", "fence-client", "reward-ledger", "faults"];
 
 /// The server binary `lease-store`, of the profile of this test.
 #[must_use]
 pub fn server_binary() -> &'static Path {
-    static BUILT: Built = OnceLock::new();
-    let arguments = ["--package", "lease-store", "--bin", "lease-store"];
-    file(&BUILT, &arguments, |message| message.executable)
+    file("lease-store")
 }
 
 /// The ledger's binary `reward-ledger`, of the profile of this test.
 #[must_use]
 pub fn ledger_binary() -> &'static Path {
-    static BUILT: Built = OnceLock::new();
-    let arguments = ["--package", "reward-ledger", "--bin", "reward-ledger"];
-    file(&BUILT, &arguments, |message| message.executable)
+    file("reward-ledger")
 }
 
 /// The command line `fence`, of the profile of this test.
 #[must_use]
 pub fn fence_binary() -> &'static Path {
-    static BUILT: Built = OnceLock::new();
-    let arguments = ["--package", "fence-client", "--bin", "fence"];
-    file(&BUILT, &arguments, |message| message.executable)
+    file("fence")
 }
 
 /// The library of `tests/faults`, to be loaded before libc.
 #[must_use]
 pub fn fault_library() -> &'static Path {
-    static BUILT: Built = OnceLock::new();
-    file(&BUILT, &["--package", "faults"], |message| {
-        let ours = message.target.is_some_and(|target| target.name == "faults");
-        message.filenames.into_iter().find(|_| ours)
-    })
+    file("faults")
 }
 
-fn file(
-    built: &'static Built,
-    arguments: &[&str],
-    pick: impl Fn(Message) -> Option<PathBuf>,
-) -> &'static Path {
-    match built.get_or_init(|| build(arguments, pick)) {
-        Ok(path) => path,
-        Err(why) => panic!("harness: cargo build {arguments:?}: {why}"),
-    }
+fn file(target: &str) -> &'static Path {
+    static BUILT: OnceLock<Result<Vec<Artifact>, String>> = OnceLock::new();
+    let built = BUILT.get_or_init(build).as_ref();
+    let built = built.unwrap_or_else(|why| panic!("harness: cargo build of {PACKAGES:?}: {why}"));
+    let artifact = built.iter().find(|artifact| artifact.target.name == target);
+    let file = artifact.and_then(|artifact| artifact.filenames.first());
+    file.unwrap_or_else(|| panic!("harness: cargo names no file of {target}"))
 }
 
-/// A line of `cargo build --message-format json`, as far as it matters.
+/// A line of `cargo build --message-format json` that names files.
 #[derive(Debug, Deserialize)]
-struct Message {
-    reason: String,
-    target: Option<Target>,
-    executable: Option<PathBuf>,
-    #[serde(default)]
+struct Artifact {
+    target: Target,
     filenames: Vec<PathBuf>,
 }
 
@@ -71,9 +57,8 @@ struct Target {
     name: String,
 }
 
-/// Builds, with the target directory, flags and features that cargo itself is told by the environment, and gives the
-/// file that `pick` finds in the messages.
-fn build(arguments: &[&str], pick: impl Fn(Message) -> Option<PathBuf>) -> Result<PathBuf, String> {
+/// Builds, with the target directory and flags that cargo itself is told by the environment.
+fn build() -> Result<Vec<Artifact>, String> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
     command
@@ -81,23 +66,26 @@ fn build(arguments: &[&str], pick: impl Fn(Message) -> Option<PathBuf>) -> Resul
             "build",
             "--quiet",
             "--locked",
-            "--message-format",
-            "json-render-diagnostics",
+            "--message-format=json-render-diagnostics",
         ])
-        .args(arguments)
+        .args(PACKAGES.map(|package| format!("--package={package}")))
+        .args((!cfg!(debug_assertions)).then_some("--release"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .stdin(Stdio::null());
-    if !cfg!(debug_assertions) {
-        command.arg("--release");
+    // What cargo told this test about its package: the build script of ring would take it for a change.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(&name);
+        }
     }
     let built = command.output().map_err(|error| error.to_string())?;
     if !built.status.success() {
         return Err(String::from_utf8_lossy(&built.stderr).into_owned());
     }
     let text = String::from_utf8_lossy(&built.stdout);
-    let messages = text.lines().filter_map(|line| serde_json::from_str(line).ok());
-    let mut artifacts = messages.filter(|message: &Message| message.reason == "compiler-artifact");
-    artifacts
-        .find_map(pick)
-        .ok_or_else(|| "it names no file".to_owned())
+    Ok(text
+        .lines()
+        .filter_map(|line| serde_json::from_str(line).ok())
+        .collect())
 }

@@ -13,6 +13,7 @@ use lease_core::{Database, FenceToken, LeaseName, OwnerId, RequestId, SharedByte
 use crate::{LeaseStore, StoreConfig, TokenFloor};
 
 pub(crate) mod bent;
+mod bent_files;
 mod follower;
 mod orphans;
 pub(crate) mod recorded;

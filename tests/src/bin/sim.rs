@@ -147,8 +147,6 @@ impl FormatTime for VirtualTime {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    // A task that panics is counted and told with its seed.
-    std::panic::set_hook(Box::new(|_| {}));
     if let Some(filter) = &arguments.log {
         log_to_standard_error(filter);
     }

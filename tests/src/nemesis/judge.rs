@@ -115,8 +115,12 @@ pub(super) fn leases(journal: &Journal, chronicle: &Chronicle, host: &Host, repo
     {
         report.violated(violation.rule.code(), &violation);
     }
-    report.count("judged by K4", judged.ends);
-    report.count("judged by K9", judged.told);
+    for (rule, judged) in [("K4", judged.ends), ("K9", judged.told)] {
+        report.count(format!("judged by {rule}"), judged);
+        if judged == 0 {
+            report.missed(format!("nothing was judged by {rule}"));
+        }
+    }
     report.outages = outages.iter().map(|outage| (outage.from, outage.to)).collect();
     let orders = history::check_order(&records, POSITIONS_MAX);
     report.count("names linearizable", orders.found);
@@ -183,9 +187,12 @@ pub(super) fn ledger(journal: &Journal, store: Store, mut books: Books, report: 
     }
     report.count(format!("{name} outside effects"), books.effects.len() as u64);
     report.count(format!("{name} dead letters"), books.dead_letters.len() as u64);
-    // Dead letters drain an outbox too. The item server refuses one reward in forty.
-    if books.dead_letters.len() > books.effects.len() {
-        report.violated("liveness", format!("most deliveries of {name} are dead letters"));
+    // Dead letters drain an outbox too. The item server refuses one reward in forty; the 20 are for chance in a short run.
+    if books.dead_letters.len() > 20 + books.effects.len() / 20 {
+        report.violated(
+            "liveness",
+            format!("too many deliveries of {name} are dead letters"),
+        );
     }
     for violation in books::check(&books) {
         report.violated(

@@ -109,13 +109,16 @@ impl Report {
     /// The coverage gate: of the faults, and of what the workers have not met.
     pub(super) fn gate(&mut self, unmet: Vec<String>) {
         let unhit = self.kinds.iter().filter(|(_, tally)| tally.hit == 0);
-        self.not_covered = unhit
-            .map(|(kind, _)| format!("{kind} never took effect"))
-            .chain(unmet)
-            .collect();
-        if !self.not_covered.is_empty() {
-            self.verdict = self.verdict.max(Verdict::NotCovered);
+        let unhit = Vec::from_iter(unhit.map(|(kind, _)| format!("{kind} never took effect")));
+        for what in unhit.into_iter().chain(unmet) {
+            self.missed(what);
         }
+    }
+
+    /// Something did not happen without which a checker has nothing to look at.
+    pub(super) fn missed(&mut self, what: String) {
+        self.not_covered.push(what);
+        self.verdict = self.verdict.max(Verdict::NotCovered);
     }
 
     pub(super) fn violated(&mut self, rule: &'static str, seen: impl fmt::Display) {
