@@ -44,8 +44,8 @@ pub struct RequestDecoder {
     parsed: usize,
     /// Bytes of `buffer` up to which the line after `parsed` is known not to end.
     scanned: usize,
-    /// Whether the memory behind `buffer` has grown above [`BUFFER_KEEP_BYTES`].
-    oversized: bool,
+    /// Bytes of the memory behind `buffer`. Its capacity leaves out what was split off, which it keeps alive all the same.
+    allocated: usize,
     /// Bytes looked at in search of a line's end, and steps taken.
     #[cfg(test)]
     pub(super) work: usize,
@@ -83,7 +83,7 @@ impl RequestDecoder {
             spans: Spans::default(),
             parsed: 0,
             scanned: 0,
-            oversized: false,
+            allocated: 0,
             #[cfg(test)]
             work: 0,
         }
@@ -125,7 +125,10 @@ impl RequestDecoder {
             match self.step() {
                 Ok(Step::Request(request)) => return Ok(Some(request)),
                 Ok(Step::Onward) => {}
-                Ok(Step::NeedsBytes) => return Ok(None),
+                Ok(Step::NeedsBytes) => {
+                    self.shrink();
+                    return Ok(None);
+                }
                 Err(error) => {
                     self.fail(error);
                     return Err(error);
@@ -142,8 +145,8 @@ impl RequestDecoder {
 
     /// Bytes of the read buffer in use or at hand.
     #[must_use]
-    pub fn capacity_bytes(&self) -> usize {
-        self.buffer.capacity()
+    pub const fn capacity_bytes(&self) -> usize {
+        self.allocated
     }
 
     /// Bytes allocated for spans.
@@ -157,10 +160,7 @@ impl RequestDecoder {
             // Nothing more will be read; whatever comes replaces what came before.
             self.buffer.clear();
         }
-        if self.buffer.is_empty() && self.oversized {
-            self.buffer = BytesMut::new();
-            self.oversized = false;
-        }
+        self.shrink();
         if self.buffer.is_empty() {
             // Back to the front, which is in the processor's cache, unless a request still stands there.
             let _ = self.buffer.try_reclaim(reserve);
@@ -168,7 +168,15 @@ impl RequestDecoder {
         if self.buffer.capacity().saturating_sub(self.buffer.len()) < at_least {
             self.buffer.reserve(reserve);
         }
-        self.oversized |= self.buffer.capacity() > BUFFER_KEEP_BYTES;
+        self.allocated = self.allocated.max(self.buffer.capacity());
+    }
+
+    /// Gives back what a large request took, once little is left behind it.
+    fn shrink(&mut self) {
+        if self.allocated > BUFFER_KEEP_BYTES && self.buffer.len() <= READ_BYTES {
+            self.buffer = BytesMut::from(&*self.buffer);
+            self.allocated = self.buffer.capacity();
+        }
     }
 
     fn step(&mut self) -> Result<Step, ProtocolError> {
@@ -330,7 +338,7 @@ impl RequestDecoder {
         self.state = State::Failed(error);
         self.buffer = BytesMut::new();
         self.spans = Spans::default();
-        self.oversized = false;
+        self.allocated = 0;
     }
 
     const fn is_tight(&self) -> bool {

@@ -46,6 +46,20 @@ fn announced_sizes_take_no_memory() {
 }
 
 #[test]
+fn the_memory_of_a_large_request_is_given_back_or_counted_whatever_stands_behind_it() {
+    let held_with = |behind: usize| {
+        let mut decoder = open();
+        let (large, behind) = ("x".repeat(600_000), "x".repeat(behind));
+        decoder.feed(format!("*1\r\n$600000\r\n{large}\r\n{behind}").as_bytes());
+        assert!(decoder.next_request().unwrap().is_some());
+        assert!(decoder.next_request().unwrap().is_none());
+        decoder.capacity_bytes()
+    };
+    assert!(held_with(1) < 1_000);
+    assert!(held_with(20_000) > 600_000);
+}
+
+#[test]
 fn an_endless_line_is_refused_at_its_limit_and_forgotten() {
     for first in ["*", "x", "*1\r\n$"] {
         let mut decoder = open();
