@@ -115,6 +115,20 @@ fn a_change_that_waits_for_room_is_not_overtaken_by_the_next_of_its_pipeline() {
 }
 
 #[test]
+fn a_script_that_is_flushed_on_its_way_keeps_its_place_in_the_pipeline() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    let eval = "EVAL return(redis.call('set',KEYS[1],ARGV[1])) 1 k first";
+    assert_eq!(client.say(eval), "+OK");
+    let commands = ["SCRIPT FLUSH", eval, "SET k second", "GET k"];
+    client.send_raw(&pipeline(commands.map(str::to_owned)));
+    assert_eq!(
+        commands.map(|_| client.hear()),
+        ["+OK", "+OK", "+OK", "\"second\""]
+    );
+}
+
+#[test]
 fn a_mistake_within_a_pipeline_is_answered_in_its_place() {
     let node = Launch::in_memory().start();
     let mut client = node.client();

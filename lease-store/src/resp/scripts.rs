@@ -38,12 +38,18 @@ pub(super) fn eval(connection: &Connection, request: &Request, naming: Naming, a
         },
     };
     let (store, attempt) = (connection.store.clone(), Attempt::new(named, call, access));
-    if store.would_change(&attempt) {
-        return Plan::Change(Box::pin(
+    if !store.would_change(&attempt) {
+        Plan::Read(Box::pin(async move { answer(store.attempt(attempt).await) }))
+    } else if connection.decoder.is_idle() {
+        // No request stands behind it that could overtake a second proposal.
+        Plan::Change(Box::pin(
             async move { answer(store.propose_script(attempt).await) },
-        ));
+        ))
+    } else {
+        Plan::Change(Box::pin(async move {
+            answer(store.propose_script_once(attempt).await)
+        }))
     }
-    Plan::Read(Box::pin(async move { answer(store.attempt(attempt).await) }))
 }
 
 fn answer(replied: Result<lease_core::script::ScriptReply, CallError>) -> Answer {

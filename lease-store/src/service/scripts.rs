@@ -117,18 +117,27 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// Has the log decide. A script that it does not hold goes with the call.
+    /// Has the log decide. A script that it does not hold goes with a second proposal.
     pub(crate) async fn propose_script(&self, attempt: Attempt) -> Result<ScriptReply, CallError> {
-        let Attempt { mut script, text } = attempt;
-        let digest = script.source.digest();
+        let digest = attempt.script.source.digest();
         let is_held = self.glance(|machine| machine.holds_script(digest));
-        if is_held && let Some(reply) = self.submit_script(&script).await? {
+        if is_held && let Some(reply) = self.submit_script(&attempt.script).await? {
             return Ok(reply);
         }
-        let program = compile(&text.ok_or(CallError::NoScript)?)?;
-        script.source = ScriptSource::Given { digest, program };
-        let reply = self.submit_script(&script).await?;
-        reply.ok_or(CallError::Unexpected { command: "EVAL" })
+        match attempt.text {
+            Some(_) => self.propose_script_once(attempt).await,
+            None => Err(CallError::NoScript),
+        }
+    }
+
+    /// Has the log decide by one proposal, which nothing asked later overtakes: a script named by its text goes with it.
+    pub(crate) async fn propose_script_once(&self, attempt: Attempt) -> Result<ScriptReply, CallError> {
+        let Attempt { mut script, text } = attempt;
+        if let Some(text) = text {
+            let (digest, program) = (script.source.digest(), compile(&text)?);
+            script.source = ScriptSource::Given { digest, program };
+        }
+        self.submit_script(&script).await?.ok_or(CallError::NoScript)
     }
 
     /// `None` if the script is not held.
