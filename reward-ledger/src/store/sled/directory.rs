@@ -53,9 +53,11 @@ pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
     fs::create_dir_all(&database).map_err(files(dir, "make the directory"))?;
     let lock = lock(dir)?;
     Barrier::settle(&database).map_err(files(dir, "sync the database"))?;
+    let (witness, acknowledged) =
+        Witness::open(&dir.join("witness")).map_err(files(dir, "open the witness"))?;
     let rows = SledRows::new(open_sled(config, &database)?);
-    match check_and_sync(dir, &database, &rows) {
-        Ok((barrier, witness)) => Ok(Opened {
+    match check_and_sync(dir, &database, &rows, acknowledged) {
+        Ok(barrier) => Ok(Opened {
             rows,
             barrier,
             witness,
@@ -71,11 +73,14 @@ pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
 }
 
 /// Checks what recovery found, and makes it durable: it is about to be answered with.
-fn check_and_sync(dir: &Path, database: &Path, rows: &SledRows) -> Result<(Barrier, Witness), OpenError> {
+fn check_and_sync(
+    dir: &Path,
+    database: &Path,
+    rows: &SledRows,
+    acknowledged: u64,
+) -> Result<Barrier, OpenError> {
     let mut barrier = Barrier::open(database).map_err(files(dir, "open the database file"))?;
     check_format(dir, rows)?;
-    let (witness, acknowledged) =
-        Witness::open(&dir.join("witness")).map_err(files(dir, "open the witness"))?;
     let found = read_head(rows).map_err(corrupt(dir))?.commits;
     if found < acknowledged {
         return Err(OpenError::LostCommits {
@@ -90,7 +95,7 @@ fn check_and_sync(dir: &Path, database: &Path, rows: &SledRows) -> Result<(Barri
     barrier
         .wait(rows.db(), |_| Ok(()))
         .map_err(files(dir, "sync the database"))?;
-    Ok((barrier, witness))
+    Ok(barrier)
 }
 
 fn lock(dir: &Path) -> Result<Lock, OpenError> {

@@ -67,6 +67,7 @@ impl SledStore {
     ///
     /// # Errors
     /// [`OpenError`]: open elsewhere, not readable, corrupt, cut short, of another format. No claim was applied.
+    /// After an error of the disk, the directory may stay locked until this process ends.
     pub fn open(dir: impl Into<PathBuf>) -> Result<Self, OpenError> {
         Self::open_with(SledConfig::of(dir.into()))
     }
