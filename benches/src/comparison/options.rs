@@ -184,7 +184,7 @@ mod tests {
         assert_eq!(options.works, [Work::Renew]);
         assert_eq!(
             (options.connections.as_slice(), options.rounds),
-            (CONNECTIONS.as_slice(), 5)
+            (CONNECTIONS.as_slice(), 11)
         );
         assert_eq!(options.time, Duration::from_millis(500));
     }
