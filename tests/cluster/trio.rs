@@ -329,7 +329,8 @@ pub(crate) fn free_ports(count: u16) -> u16 {
     // Another run at the same time begins elsewhere.
     let start = u16::try_from(u64::from(std::process::id()) * 97 % u64::from(PORTS)).unwrap_or_default();
     for _ in 0..PORTS {
-        let offset = start.wrapping_add(NEXT.fetch_add(count, Ordering::Relaxed)) % (PORTS - count);
+        // One modulus for all counts, or rows would overlap after the wrap. A row may reach a little past the end.
+        let offset = start.wrapping_add(NEXT.fetch_add(count, Ordering::Relaxed)) % PORTS;
         let first = PORT_MIN + offset;
         let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
         if (first..first + count).all(is_free) {
