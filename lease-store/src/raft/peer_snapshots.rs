@@ -86,8 +86,7 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
         let (snapshots, pass) = (Arc::clone(self.node.snapshots()), self.node.enter_gate());
         let (covers, bytes, id) = (meta.clone(), begin.bytes, begin.session);
         let opened = R::run_blocking(move || {
-            let mark = format!("from-{from}-{id:016x}");
-            let opened = snapshots.receive(&covers, &mark, bytes);
+            let opened = snapshots.receive(&covers, bytes);
             drop(pass);
             opened
         });

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::format::read_head;
-use super::{Draft, Place, SnapshotData, SnapshotError, SnapshotStore, UNFINISHED_SUFFIX, name_of};
+use super::{Draft, Place, SnapshotData, SnapshotError, SnapshotStore};
 use crate::crash_point::CrashPoint;
 use crate::raft::types::SnapshotMeta;
 
@@ -59,14 +59,13 @@ impl Received {
 }
 
 impl SnapshotStore {
-    /// Makes room for a snapshot of `bytes` bytes. `mark` tells it from others that arrive at the same time.
+    /// Makes room for a snapshot of `bytes` bytes.
     ///
     /// # Errors
     /// It is too long, or the disk failed.
     pub(in crate::raft) fn receive(
         &self,
         meta: &SnapshotMeta,
-        mark: &str,
         bytes: u64,
     ) -> Result<Incoming, IncomingError> {
         if bytes > BYTES_MAX {
@@ -74,7 +73,7 @@ impl SnapshotStore {
         }
         let held = match &self.place {
             Place::Memory => Held::Memory(Vec::new()),
-            Place::Folder(folder) => open(folder, meta, mark).map_err(IncomingError::Storage)?,
+            Place::Folder(folder) => open(folder, meta).map_err(IncomingError::Storage)?,
         };
         Ok(Incoming {
             meta: meta.clone(),
@@ -86,10 +85,9 @@ impl SnapshotStore {
     }
 }
 
-fn open(folder: &Path, meta: &SnapshotMeta, mark: &str) -> Result<Held, SnapshotError> {
-    let name = format!("{}.{mark}.{UNFINISHED_SUFFIX}", name_of(meta));
-    let draft = Draft::at(folder, folder.join(name), meta);
-    let file = File::create(&draft.path).map_err(|error| draft.error("create", error))?;
+fn open(folder: &Path, meta: &SnapshotMeta) -> Result<Held, SnapshotError> {
+    let draft = Draft::create(folder, meta)?;
+    let file = draft.file()?;
     Ok(Held::File { draft, file })
 }
 

@@ -14,6 +14,7 @@ mod tests;
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Cursor, Read};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use lease_core::Timestamp;
@@ -328,8 +329,11 @@ struct Draft {
 }
 
 impl Draft {
+    /// A file of its own, also beside another draft of the same snapshot.
     fn create(folder: &Path, meta: &SnapshotMeta) -> Result<Self, SnapshotError> {
-        let path = folder.join(format!("{}.{UNFINISHED_SUFFIX}", name_of(meta)));
+        static DRAFTS: AtomicU64 = AtomicU64::new(0);
+        let number = DRAFTS.fetch_add(1, Ordering::Relaxed);
+        let path = folder.join(format!("{}.{number}.{UNFINISHED_SUFFIX}", name_of(meta)));
         let draft = Self::at(folder, path, meta);
         File::create(&draft.path).map_err(|error| draft.error("create", error))?;
         Ok(draft)

@@ -120,3 +120,20 @@ fn a_view_that_cannot_be_written_leaves_nothing() {
     assert!(store.current().is_none());
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 }
+
+/// Found by the nemesis, seed 32: the network doubled an announcement.
+#[test]
+fn a_snapshot_that_is_announced_again_leaves_the_one_that_has_arrived_alone() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = SnapshotStore::in_folder(dir.path().to_owned()).unwrap();
+    let sent = SnapshotStore::in_memory()
+        .write(&meta(30), None, &count(30))
+        .unwrap();
+    let bytes = read_all(&sent.data).unwrap();
+    let mut first = store.receive(&sent.meta, sent.bytes).unwrap();
+    first.write(0, &bytes).unwrap();
+    let arrived = first.finish(crc32fast::hash(&bytes)).unwrap();
+    drop(store.receive(&sent.meta, sent.bytes).unwrap());
+    let (_, state) = store.adopt::<Counter>(&sent.meta, &arrived.data()).unwrap();
+    assert_eq!(state, count(30));
+}
