@@ -34,13 +34,16 @@ fn a_leader_that_is_stopped_hands_over_and_nobody_sees_more_than_a_short_gap() {
             let set = |id| trio.client(id).say(&format!("SET after-{round}-{id} v PX 60000")) == "+OK";
             followers.into_iter().all(set).then_some(())
         });
-        gaps.extend(callers.stop().into_iter().max());
+        gaps.extend(callers.stop());
         trio.start(leader);
     }
-    gaps.sort();
-    println!("the slowest call of {CLIENTS} clients at each stop of the leader: {gaps:?}");
-    // One round may meet a disk that stalls.
-    assert!(*gaps.get(STOPS / 2).unwrap() < GAP_MAX, "{gaps:?}");
+    let worst = gaps.iter().max().unwrap();
+    println!(
+        "{STOPS} stops of the leader: the slowest call of {} clients took {} ms",
+        gaps.len(),
+        worst.as_millis()
+    );
+    assert!(*worst < GAP_MAX, "{gaps:?}");
 }
 
 /// Sets, reads and deletes keys of its own, one after the other, and answers with the longest that a call took. None fails.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use lease_core::wire::{AcquireReply, GetReply, ReleaseReply, RenewReply, Reply};
 use tests::Client;
-use tests::clock::{Deadline, SOON, Stopwatch, wait_until};
+use tests::clock::{Deadline, SOON, Stopwatch};
 use tests::history::{
     History, Micros, Op, Outage, Outcome, Promise, REQUESTS_REMEMBERED, Record, check, check_times,
 };
@@ -174,9 +174,7 @@ impl Load {
 
     fn read(&self, client: &mut Client, resource: &str) {
         let call = self.clock.micros();
-        let reply = wait_until("a read is answered", || {
-            Some(client.call_args(&["LEASE.GET", resource])).filter(|reply| !has_no_outcome(reply))
-        });
+        let reply = client.call_args(&["LEASE.GET", resource]);
         let seen = GetReply::from_reply(reply).unwrap().lease;
         self.history.add(Record {
             process: READER,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use fence_client::{FenceClient, Lease};
 use lease_core::wire::Reply;
 use serde_json::Value;
-use tests::clock::{SOON, wait_until};
+use tests::clock::wait_until;
 use tests::http::Request;
 use tests::{Client, Exit, Launch, http, run_command};
 use tokio::task::JoinSet;
@@ -52,8 +52,9 @@ fn c18_all_members_are_replaced_one_by_one_while_a_thousand_leases_are_renewed()
         trio.spawn_joining(id);
     }
     let endpoints: Vec<String> = trio.addresses().iter().map(ToString::to_string).collect();
-    let patient = FenceClient::builder().operation_timeout(SOON);
-    let client = runtime.block_on(patient.connect(&endpoints.join(","))).unwrap();
+    let client = runtime
+        .block_on(FenceClient::connect(&endpoints.join(",")))
+        .unwrap();
     let leases = runtime.block_on(acquire_all(&client));
 
     for (old, new) in NODES.into_iter().zip(later) {
@@ -92,16 +93,11 @@ fn c18_all_members_are_replaced_one_by_one_while_a_thousand_leases_are_renewed()
 
 async fn acquire_all(client: &FenceClient) -> Vec<Lease> {
     let mut asked = JoinSet::new();
-    let mut leases = Vec::new();
     for number in 0..LEASES {
-        // More at once would outlast a request's timeout on a busy machine, and be sent again.
-        if asked.len() == 50 {
-            leases.push(asked.join_next().await.unwrap().unwrap());
-        }
         let request = client.lease(format!("job-{number}")).ttl(TTL);
         asked.spawn(async move { (number, request.acquire().await.unwrap()) });
     }
-    leases.extend(asked.join_all().await);
+    let mut leases = asked.join_all().await;
     leases.sort_by_key(|(number, _)| *number);
     leases.into_iter().map(|(_, lease)| lease).collect()
 }
