@@ -1,64 +1,50 @@
-//! What the tests start: built once for each run by cargo itself, so that it is never an old one.
+//! The programs that the tests start.
 //!
-//! Cargo hands a test the path of a binary of its own package only, and the server's is another one.
+//! Cargo gives a test the binaries of its own package only, so the first use runs `cargo build`. Set
+//! `LEASE_TEST_PROGRAMS` to a directory to test programs that are already built.
 
+use std::env::consts::{DLL_PREFIX, DLL_SUFFIX};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::OnceLock;
+use std::sync::LazyLock;
 
-use serde::Deserialize;
-
-/// Built together, with the features that they are shipped with. One by one, each would have its dependencies built anew
-/// with other features. `build_programs` of `scripts/sections.sh` shares this build.
-const PACKAGES: [&str; 4] = ["lease-store", "fence-client", "reward-ledger", "faults"];
-
-/// The server binary `lease-store`, of the profile of this test.
+/// The server binary `lease-store`.
 #[must_use]
 pub fn server_binary() -> &'static Path {
-    file("lease-store")
+    static FILE: LazyLock<PathBuf> = LazyLock::new(|| DIRECTORY.join("lease-store"));
+    &FILE
 }
 
-/// The ledger's binary `reward-ledger`, of the profile of this test.
+/// The ledger's binary `reward-ledger`.
 #[must_use]
 pub fn ledger_binary() -> &'static Path {
-    file("reward-ledger")
+    static FILE: LazyLock<PathBuf> = LazyLock::new(|| DIRECTORY.join("reward-ledger"));
+    &FILE
 }
 
-/// The command line `fence`, of the profile of this test.
+/// The command line `fence`.
 #[must_use]
 pub fn fence_binary() -> &'static Path {
-    file("fence")
+    static FILE: LazyLock<PathBuf> = LazyLock::new(|| DIRECTORY.join("fence"));
+    &FILE
 }
 
 /// The library of `tests/faults`, to be loaded before libc.
 #[must_use]
 pub fn fault_library() -> &'static Path {
-    file("faults")
+    static FILE: LazyLock<PathBuf> =
+        LazyLock::new(|| DIRECTORY.join(format!("{DLL_PREFIX}faults{DLL_SUFFIX}")));
+    &FILE
 }
 
-fn file(target: &str) -> &'static Path {
-    static BUILT: OnceLock<Result<Vec<Artifact>, String>> = OnceLock::new();
-    let built = BUILT.get_or_init(build).as_ref();
-    let built = built.unwrap_or_else(|why| panic!("harness: cargo build of {PACKAGES:?}: {why}"));
-    let artifact = built.iter().find(|artifact| artifact.target.name == target);
-    let file = artifact.and_then(|artifact| artifact.filenames.first());
-    file.unwrap_or_else(|| panic!("harness: cargo names no file of {target}"))
-}
+static DIRECTORY: LazyLock<PathBuf> = LazyLock::new(|| match std::env::var_os("LEASE_TEST_PROGRAMS") {
+    Some(directory) => directory.into(),
+    None => build().unwrap_or_else(|why| panic!("harness: cargo build: {why}")),
+});
 
-/// A line of `cargo build --message-format json` that names files.
-#[derive(Debug, Deserialize)]
-struct Artifact {
-    target: Target,
-    filenames: Vec<PathBuf>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Target {
-    name: String,
-}
-
-/// Builds, with the target directory and flags that cargo itself is told by the environment.
-fn build() -> Result<Vec<Artifact>, String> {
+/// Builds the programs together, in the profile of this test, and returns their directory.
+fn build() -> Result<PathBuf, String> {
+    const PACKAGES: [&str; 4] = ["lease-store", "fence-client", "reward-ledger", "faults"];
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
     command
@@ -83,9 +69,15 @@ fn build() -> Result<Vec<Artifact>, String> {
     if !built.status.success() {
         return Err(String::from_utf8_lossy(&built.stderr).into_owned());
     }
-    let text = String::from_utf8_lossy(&built.stdout);
-    Ok(text
+    String::from_utf8_lossy(&built.stdout)
         .lines()
-        .filter_map(|line| serde_json::from_str(line).ok())
-        .collect())
+        .filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok())
+        .find_map(|message| {
+            Some(
+                Path::new(message.get("executable")?.as_str()?)
+                    .parent()?
+                    .to_owned(),
+            )
+        })
+        .ok_or_else(|| "it named no executable".to_owned())
 }
