@@ -16,6 +16,7 @@ pub mod limits;
 pub mod machine;
 pub mod redis;
 pub mod script;
+pub mod text;
 pub mod types;
 pub mod wire;
 
