@@ -7,26 +7,27 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
 use crate::error::TlsError;
+use crate::explain::readable;
 use crate::provider;
 use crate::reloading::Reloading;
 use crate::stream::Stream;
 use crate::trust::{Roots, trusted};
 
-/// The end that calls, and looks at the other's certificate. Clones share it.
+/// A TLS client that verifies servers. Clones share the configuration.
 #[derive(Debug, Clone)]
 pub struct Client {
     config: Arc<Reloading<Arc<ClientConfig>>>,
 }
 
 impl Client {
-    /// A client that believes whom `authority` vouches for.
+    /// Creates a client that trusts the CAs in `authority`.
     ///
     /// # Errors
-    /// [`TlsError`] if that is nobody.
+    /// No CA certificate could be loaded.
     pub fn open(authority: &Roots) -> Result<Self, TlsError> {
         let files = authority.files();
         let authority = authority.clone();
-        let read = move || {
+        let read = move |_: Option<&_>| {
             let config = ClientConfig::builder_with_provider(provider())
                 .with_safe_default_protocol_versions()
                 .map_err(|error| TlsError::setup(&error))?
@@ -42,10 +43,10 @@ impl Client {
         self.config.current()
     }
 
-    /// Makes the handshake with the server of this host: a name or an address, which must stand in its certificate.
+    /// Performs the handshake. The server's certificate must list `host`, a DNS name or an IP address.
     ///
     /// # Errors
-    /// It does not come about; the text says why.
+    /// The handshake failed.
     ///
     /// # Cancel safety
     /// Cancel safe: the connection is closed.
@@ -57,6 +58,8 @@ impl Client {
         let name = ServerName::try_from(host.to_owned())
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
         let connector = TlsConnector::from(self.config.current());
-        Ok(Stream::encrypted(connector.connect(name, stream).await?))
+        Ok(Stream::encrypted(
+            connector.connect(name, stream).await.map_err(readable)?,
+        ))
     }
 }

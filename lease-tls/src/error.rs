@@ -2,37 +2,37 @@ use std::path::PathBuf;
 
 use thiserror::Error;
 
-/// Why files cannot be used for TLS.
+/// Why TLS cannot be configured.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum TlsError {
-    /// A file cannot be read, or holds nothing of the kind that is wanted.
-    #[error("{} gives no {wanted} in PEM: {problem}", path.display())]
+    /// A file is unreadable or its content is invalid.
+    #[error("cannot load the {wanted} from {}: {problem}", path.display())]
     File {
         /// The file.
         path: PathBuf,
-        /// What is wanted of it.
+        /// The expected content.
         wanted: &'static str,
-        /// What is wrong with it.
+        /// The cause.
         problem: String,
     },
-    /// The certificate and its key do not go together, or one of them is of a kind that is not known.
+    /// The certificate and key do not match, or their type is unsupported.
     #[error("the certificate in {} cannot be used with the key in {}: {problem}", certificate.display(), key.display())]
     Pair {
-        /// The file of the certificate.
+        /// The certificate file.
         certificate: PathBuf,
-        /// The file of the key.
+        /// The key file.
         key: PathBuf,
-        /// What is wrong with them.
+        /// The cause.
         problem: String,
     },
-    /// The system vouches for nobody.
-    #[error("this system has no certificate authorities: name a file with the one that is trusted")]
+    /// The system trust store is empty.
+    #[error("the system trust store is empty; install ca-certificates or specify a CA bundle")]
     NoSystemAuthorities,
-    /// The library refuses what it was given.
-    #[error("TLS cannot be set up: {problem}")]
+    /// The TLS library rejected the configuration.
+    #[error("cannot set up TLS: {problem}")]
     Setup {
-        /// What it says.
+        /// The cause.
         problem: String,
     },
 }

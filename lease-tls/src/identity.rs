@@ -1,16 +1,18 @@
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 
 use crate::error::TlsError;
+use crate::explain::describe;
+use crate::pem::{self, read_certificates};
+use crate::validity::Validity;
 
-/// The files with which one end shows who it is.
+/// The files of a certificate and its private key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// Its certificate in PEM, and behind it those between it and the authority, if there are any.
+    /// The certificate in PEM format, followed by any intermediates.
     pub certificate: PathBuf,
-    /// The private key of the certificate, in PEM.
+    /// The unencrypted private key in PEM format.
     pub key: PathBuf,
 }
 
@@ -19,37 +21,50 @@ impl Identity {
         vec![self.certificate.clone(), self.key.clone()]
     }
 
-    pub(crate) fn read(&self) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), TlsError> {
-        let key = PrivateKeyDer::from_pem_file(&self.key).map_err(|error| TlsError::File {
-            path: self.key.clone(),
-            wanted: "private key",
-            problem: error.to_string(),
-        })?;
-        Ok((certificates(&self.certificate)?, key))
+    /// Reads the certificate chain and the key.
+    ///
+    /// # Errors
+    /// A file is unreadable or invalid.
+    pub fn read(&self) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), TlsError> {
+        let (key, _) = pem::read(&self.key, "private key")?;
+        Ok((read_certificates(&self.certificate)?, key))
     }
 
-    pub(crate) fn unfit(&self, problem: &impl ToString) -> TlsError {
+    /// Applies [`Identity::reject`] to a chain that is not valid now.
+    pub(crate) fn check_validity<T>(
+        &self,
+        chain: &[CertificateDer<'_>],
+        fallback: Option<&T>,
+    ) -> Result<Option<Validity>, TlsError> {
+        let validity = Validity::of(chain);
+        if let Some(problem) = validity.and_then(|it| it.problem_at(UnixTime::now().as_secs())) {
+            self.reject(problem, fallback)?;
+        }
+        Ok(validity)
+    }
+
+    /// Fails if there is a certificate to fall back on. Otherwise only warns, so that a server starts and picks up the
+    /// corrected file later.
+    pub(crate) fn reject<T>(&self, problem: String, fallback: Option<&T>) -> Result<(), TlsError> {
+        if fallback.is_some() {
+            return Err(TlsError::File {
+                path: self.certificate.clone(),
+                wanted: "certificate",
+                problem,
+            });
+        }
+        tracing::warn!(
+            "TLS handshakes with {} are likely to fail: {problem}",
+            self.certificate.display()
+        );
+        Ok(())
+    }
+
+    pub(crate) fn unfit(&self, error: &rustls::Error) -> TlsError {
         TlsError::Pair {
             certificate: self.certificate.clone(),
             key: self.key.clone(),
-            problem: problem.to_string(),
+            problem: describe(error),
         }
     }
-}
-
-/// All certificates of a file, of which there is at least one.
-pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let unusable = |problem: String| TlsError::File {
-        path: path.to_owned(),
-        wanted: "certificate",
-        problem,
-    };
-    let found = CertificateDer::pem_file_iter(path).map_err(|error| unusable(error.to_string()))?;
-    let found: Vec<_> = found
-        .collect::<Result<_, _>>()
-        .map_err(|error| unusable(error.to_string()))?;
-    if found.is_empty() {
-        return Err(unusable("it holds none".to_owned()));
-    }
-    Ok(found)
 }

@@ -1,34 +1,40 @@
-//! TLS from files that may change while it serves: for lease-store, its clients and its peers.
+//! TLS with automatic certificate reloading, for lease-store, its clients and reward-ledger.
 //!
-//! [`Server`] answers, [`Client`] calls, and [`Node`] does both within a cluster, where each end shows which node it is.
-//! The files are looked at in every handshake. What has changed is read anew, and what cannot be used is said in the log
-//! while the last good ones go on: so a certificate is renewed without a restart, a signal or a task. Connections that stand
-//! keep what they began with.
+//! [`Server`] accepts connections, [`Client`] opens them, and [`Node`] does both with mutual authentication.
+//! Each handshake checks whether the files have changed, so renewal needs no restart or signal. If the new files are
+//! unreadable, invalid or expired, the error is logged, the previous certificate stays in use, and the next handshake
+//! tries again. Established connections are not affected.
 //!
-//! This knows no protocol above TLS, and bounds no time: who accepts a connection does.
+//! Callers are responsible for handshake timeouts.
 
 mod blocking;
 mod client;
 mod error;
+mod explain;
 mod identity;
 #[cfg(any(test, feature = "issue"))]
 pub mod issue;
 mod node;
+mod pem;
 mod reloading;
 mod server;
 mod stream;
 #[cfg(test)]
 mod tests;
 mod trust;
+mod validity;
 
 pub use blocking::Blocking;
 pub use client::Client;
 pub use error::TlsError;
+pub use explain::explain;
 pub use identity::Identity;
 pub use node::{Node, Shown, node_name};
+pub use pem::read_certificates;
 pub use server::Server;
 pub use stream::Stream;
 pub use trust::{Roots, trusted};
+pub use validity::expiry_metric;
 
 use std::sync::Arc;
 

@@ -1,43 +1,54 @@
-//! Nodes among themselves: both ends show a certificate, and in it stands which node it is.
+//! Mutual TLS between nodes. Each certificate names its node.
 
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
 
-use rustls::client::verify_server_name;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{ClientConfig, ServerConfig};
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::error::TlsError;
+use crate::explain::{describe, readable};
 use crate::identity::Identity;
 use crate::provider;
 use crate::reloading::Reloading;
 use crate::stream::Stream;
 use crate::trust::{Roots, trusted};
+use crate::validity::Validity;
 
-/// The name that stands in a node's certificate.
+/// The DNS name that a node's peer certificate must list.
 #[must_use]
 pub fn node_name(node: u64) -> String {
     format!("node-{node}.lease-store")
 }
 
-/// A node of a cluster. Clones share it.
+/// The peer TLS configuration of a node. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Node {
-    called: Arc<Reloading<Arc<ServerConfig>>>,
-    calling: Arc<Reloading<Arc<ClientConfig>>>,
+    config: Arc<Reloading<Loaded>>,
 }
 
-/// The certificate that a caller has shown. That an authority vouches for it, and that its time is not over, was seen in the
-/// handshake; whose it is was not.
+#[derive(Clone)]
+struct Loaded {
+    server: Arc<ServerConfig>,
+    client: Arc<ClientConfig>,
+    validity: Option<Validity>,
+    /// Whether a peer with the same CA bundle would accept the certificate.
+    verified: bool,
+}
+
+/// A peer's certificate. The handshake verified its chain and dates; [`Shown::is_of`] verifies its name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shown(CertificateDer<'static>);
 
 impl Shown {
-    /// Whether it is the certificate of this node.
+    /// Whether the certificate names `node`.
     #[must_use]
     pub fn is_of(&self, node: u64) -> bool {
         let (Ok(certificate), Ok(name)) = (
@@ -51,27 +62,41 @@ impl Shown {
 }
 
 impl Node {
-    /// A node with this certificate, which believes whom the authorities in the file `authority` vouch for.
+    /// Creates a node that presents `identity` and trusts the CAs in the file `authority`.
     ///
     /// # Errors
-    /// [`TlsError`] if one of the files cannot be used.
+    /// A file cannot be loaded.
     pub fn open(identity: &Identity, authority: &Path) -> Result<Self, TlsError> {
+        Self::new(None, identity.clone(), authority)
+    }
+
+    /// Like [`Node::open`], but a reload also checks that the new certificate names `node`.
+    ///
+    /// # Errors
+    /// A file cannot be loaded.
+    pub fn open_as(node: u64, identity: &Identity, authority: &Path) -> Result<Self, TlsError> {
+        Self::new(Some(node), identity.clone(), authority)
+    }
+
+    fn new(node: Option<u64>, identity: Identity, authority: &Path) -> Result<Self, TlsError> {
         let authority = Roots::File(authority.to_owned());
         let files = [identity.files(), authority.files()].concat();
-        let (own, vouching) = (identity.clone(), authority.clone());
-        let called = Reloading::open(files.clone(), move || called(&own, &vouching))?;
-        let own = identity.clone();
-        let calling = Reloading::open(files, move || calling(&own, &authority))?;
+        let config = Reloading::open(files, move |previous| load(node, &identity, &authority, previous))?;
         Ok(Self {
-            called: Arc::new(called),
-            calling: Arc::new(calling),
+            config: Arc::new(config),
         })
     }
 
-    /// Makes the handshake with a caller, which must show a certificate.
+    /// When the certificate in use expires, or `None` if its dates cannot be parsed. Reloads changed files first.
+    #[must_use]
+    pub fn expires_at(&self) -> Option<SystemTime> {
+        self.config.current().validity.map(Validity::expires_at)
+    }
+
+    /// Performs the handshake with a connecting peer, which must present a certificate.
     ///
     /// # Errors
-    /// It does not come about; the text says why.
+    /// The handshake failed.
     ///
     /// # Cancel safety
     /// Cancel safe: the connection is closed.
@@ -79,18 +104,18 @@ impl Node {
         &self,
         stream: S,
     ) -> io::Result<(Stream<S>, Shown)> {
-        let acceptor = TlsAcceptor::from(self.called.current());
-        let stream = acceptor.accept(stream).await?;
+        let acceptor = TlsAcceptor::from(self.config.current().server);
+        let stream = acceptor.accept(stream).await.map_err(readable)?;
         let shown = stream.get_ref().1.peer_certificates();
         let shown = shown.and_then(<[_]>::first).cloned().map(Shown);
-        let shown = shown.ok_or_else(|| io::Error::other("the caller has shown no certificate"))?;
+        let shown = shown.ok_or_else(|| io::Error::other("the peer presented no certificate"))?;
         Ok((Stream::encrypted(stream), shown))
     }
 
-    /// Makes the handshake with this node, and with no other one.
+    /// Performs the handshake with a peer, whose certificate must name `node`.
     ///
     /// # Errors
-    /// It does not come about; the text says why.
+    /// The handshake failed.
     ///
     /// # Cancel safety
     /// Cancel safe: the connection is closed.
@@ -100,32 +125,64 @@ impl Node {
         stream: S,
     ) -> io::Result<Stream<S>> {
         let name = ServerName::try_from(node_name(node)).map_err(io::Error::other)?;
-        let connector = TlsConnector::from(self.calling.current());
-        Ok(Stream::encrypted(connector.connect(name, stream).await?))
+        let connector = TlsConnector::from(self.config.current().client);
+        Ok(Stream::encrypted(
+            connector.connect(name, stream).await.map_err(readable)?,
+        ))
     }
 }
 
-fn called(identity: &Identity, authority: &Roots) -> Result<Arc<ServerConfig>, TlsError> {
+fn load(
+    node: Option<u64>,
+    identity: &Identity,
+    authority: &Roots,
+    previous: Option<&Loaded>,
+) -> Result<Loaded, TlsError> {
     let (chain, key) = identity.read()?;
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(trusted(authority)?), provider())
+    let validity = identity.check_validity(&chain, previous)?;
+    let roots = Arc::new(trusted(authority)?);
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider())
         .build()
         .map_err(|error| TlsError::setup(&error))?;
-    let config = ServerConfig::builder_with_provider(provider())
+    let verified = verify(node, &chain, &roots, &*verifier);
+    if let Err(error) = &verified {
+        // A node whose bundle lists only the other nodes' CAs never passes, and must still be able to renew.
+        identity.reject(describe(error), previous.filter(|previous| previous.verified))?;
+    }
+    let server = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(|error| TlsError::setup(&error))?
         .with_client_cert_verifier(verifier)
-        .with_single_cert(chain, key)
+        .with_single_cert(chain.clone(), key.clone_key())
         .map_err(|error| identity.unfit(&error))?;
-    Ok(Arc::new(config))
-}
-
-fn calling(identity: &Identity, authority: &Roots) -> Result<Arc<ClientConfig>, TlsError> {
-    let (chain, key) = identity.read()?;
-    let config = ClientConfig::builder_with_provider(provider())
+    let client = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(|error| TlsError::setup(&error))?
-        .with_root_certificates(trusted(authority)?)
+        .with_root_certificates(roots)
         .with_client_auth_cert(chain, key)
         .map_err(|error| identity.unfit(&error))?;
-    Ok(Arc::new(config))
+    Ok(Loaded {
+        server: Arc::new(server),
+        client: Arc::new(client),
+        validity,
+        verified: verified.is_ok(),
+    })
+}
+
+/// Verifies this node's own chain as its peers will, in both directions.
+fn verify(
+    node: Option<u64>,
+    chain: &[CertificateDer<'_>],
+    roots: &RootCertStore,
+    verifier: &dyn ClientCertVerifier,
+) -> Result<(), rustls::Error> {
+    let (leaf, intermediates) = chain
+        .split_first()
+        .ok_or(rustls::Error::NoCertificatesPresented)?;
+    let (now, algorithms) = (UnixTime::now(), provider().signature_verification_algorithms.all);
+    verifier.verify_client_cert(leaf, intermediates, now)?;
+    let leaf = ParsedCertificate::try_from(leaf)?;
+    verify_server_cert_signed_by_trust_anchor(&leaf, roots, intermediates, now, algorithms)?;
+    let name = node.and_then(|node| ServerName::try_from(node_name(node)).ok());
+    name.map_or(Ok(()), |name| verify_server_name(&leaf, &name))
 }

@@ -8,7 +8,8 @@ use std::time::SystemTime;
 
 use crate::error::TlsError;
 
-type Read<T> = Box<dyn Fn() -> Result<T, TlsError> + Send + Sync>;
+/// Receives the value in use, if there is one.
+type Read<T> = Box<dyn Fn(Option<&T>) -> Result<T, TlsError> + Send + Sync>;
 
 /// A value and the files that it was read from.
 pub(crate) struct Reloading<T> {
@@ -20,6 +21,8 @@ pub(crate) struct Reloading<T> {
 struct Current<T> {
     sight: Vec<Option<Sight>>,
     value: T,
+    /// Why the last reload failed. The cause can pass without a change to the files, so the reload is retried.
+    failure: Option<TlsError>,
 }
 
 /// What tells one state of a file from the next, without reading it. Behind a link it is the file that counts, so that links
@@ -28,21 +31,26 @@ struct Current<T> {
 struct Sight {
     modified: Option<SystemTime>,
     bytes: u64,
-    number: u64,
+    /// The inode and its change time, which moves even when a copy preserves `modified`.
+    inode: (u64, i64, i64),
 }
 
 impl<T: Clone> Reloading<T> {
     pub(crate) fn open(
         files: Vec<PathBuf>,
-        read: impl Fn() -> Result<T, TlsError> + Send + Sync + 'static,
+        read: impl Fn(Option<&T>) -> Result<T, TlsError> + Send + Sync + 'static,
     ) -> Result<Self, TlsError> {
         // First the look: what changes in between is read once more.
         let sight = look(&files);
-        let value = read()?;
+        let value = read(None)?;
         Ok(Self {
             files,
             read: Box::new(read),
-            current: Mutex::new(Current { sight, value }),
+            current: Mutex::new(Current {
+                sight,
+                value,
+                failure: None,
+            }),
         })
     }
 
@@ -51,16 +59,18 @@ impl<T: Clone> Reloading<T> {
         let sight = look(&self.files);
         // No code under this lock can panic half-way through a change.
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        if current.sight != sight {
-            // Said once for each change, also of files that are of no use.
+        if current.sight != sight || current.failure.is_some() {
             current.sight = sight;
-            match (self.read)() {
+            match (self.read)(Some(&current.value)) {
                 Ok(value) => {
-                    current.value = value;
-                    tracing::info!(files = ?self.files, "certificates were read anew");
+                    (current.value, current.failure) = (value, None);
+                    let files: Vec<_> = self.files.iter().map(|file| file.to_string_lossy()).collect();
+                    tracing::info!(files = files.join(", "), "reloaded TLS certificates");
                 }
+                Err(error) if current.failure.as_ref() == Some(&error) => {}
                 Err(error) => {
-                    tracing::error!(%error, "changed certificates cannot be used: the last ones go on");
+                    tracing::error!(%error, "TLS reload failed; keeping the previous certificates");
+                    current.failure = Some(error);
                 }
             }
         }
@@ -80,20 +90,21 @@ fn look(files: &[PathBuf]) -> Vec<Option<Sight>> {
     let sight = |metadata: Metadata| Sight {
         modified: metadata.modified().ok(),
         bytes: metadata.len(),
-        number: number(&metadata),
+        inode: inode(&metadata),
     };
     files
         .iter()
-        .map(|file| fs::metadata(file).ok().map(sight))
+        .map(|file| fs::metadata(file).ok().filter(Metadata::is_file).map(sight))
         .collect()
 }
 
 #[cfg(unix)]
-fn number(metadata: &Metadata) -> u64 {
-    std::os::unix::fs::MetadataExt::ino(metadata)
+fn inode(metadata: &Metadata) -> (u64, i64, i64) {
+    use std::os::unix::fs::MetadataExt as _;
+    (metadata.ino(), metadata.ctime(), metadata.ctime_nsec())
 }
 
 #[cfg(not(unix))]
-const fn number(_: &Metadata) -> u64 {
-    0
+const fn inode(_: &Metadata) -> (u64, i64, i64) {
+    (0, 0, 0)
 }

@@ -5,18 +5,20 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::TlsStream;
 
-/// A connection, encrypted or not.
+use crate::explain::readable;
+
+/// A plaintext or TLS connection.
 ///
-/// What was written to an encrypted one may wait in it until it is flushed.
+/// Writes to a TLS connection may be buffered until it is flushed.
 #[derive(Debug)]
 pub enum Stream<S> {
-    /// As it is.
+    /// Plaintext.
     Plain(S),
-    /// Within TLS.
+    /// TLS.
     Encrypted(Encrypted<S>),
 }
 
-/// A connection within TLS.
+/// A TLS connection.
 #[derive(Debug)]
 pub struct Encrypted<S>(Box<TlsStream<S>>);
 
@@ -34,7 +36,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Stream<S> {
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Plain(stream) => Pin::new(stream).poll_read(context, into),
-            Self::Encrypted(Encrypted(stream)) => Pin::new(stream).poll_read(context, into),
+            // In TLS 1.3, a client learns on its first read that its certificate was rejected.
+            Self::Encrypted(Encrypted(stream)) => Pin::new(stream).poll_read(context, into).map_err(readable),
         }
     }
 }

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 
 use crate::issue::{Issuer, Times};
-use crate::{Client, Identity, Node, Roots, Server, Stream, TlsError, node_name};
+use crate::{Client, Identity, Node, Roots, Server, Stream, TlsError, node_name, read_certificates};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -72,10 +72,13 @@ async fn whom_the_authority_vouches_for_is_believed_under_its_name_alone() {
     there.read_exact(&mut heard).await.unwrap();
     assert_eq!(&heard, b"ping");
     let (_, here) = meet(&server, &desk.client(), "lease-2").await;
-    assert!(text(here).contains("not valid for name"));
+    assert!(text(here).contains("name lease-2; its subjectAltName lists lease-1"));
     let (there, here) = meet(&server, &stranger.client(), "lease-1").await;
-    assert!(text(here).contains("UnknownIssuer"));
-    assert!(text(there).contains("UnknownCA"), "the server is told why");
+    assert!(text(here).contains("signed by an unknown CA"));
+    assert!(
+        text(there).contains("does not trust the CA"),
+        "the server is told why"
+    );
 }
 
 #[tokio::test]
@@ -86,7 +89,7 @@ async fn an_expired_certificate_is_refused_as_such() {
     let identity = expired.unwrap().write(desk.folder.path(), "lease-1").unwrap();
     let server = Server::open(&identity).unwrap();
     let (_, here) = meet(&server, &desk.client(), "lease-1").await;
-    assert!(text(here).contains("expired"));
+    assert!(text(here).contains("expired at 1971-01-02T00:00:00Z"));
 }
 
 #[tokio::test]
@@ -133,7 +136,9 @@ fn what_cannot_be_used_is_named() {
         certificate: one.certificate.clone(),
         key: two.key,
     };
-    assert!(matches!(Server::open(&mixed), Err(TlsError::Pair { .. })));
+    let error = Server::open(&mixed).unwrap_err();
+    assert!(matches!(error, TlsError::Pair { .. }));
+    assert!(error.to_string().contains("the key does not match"), "{error}");
     let missing = Identity {
         certificate: desk.folder.path().join("nowhere.pem"),
         key: one.key,
@@ -142,4 +147,83 @@ fn what_cannot_be_used_is_named() {
     assert!(error.to_string().contains("nowhere.pem"), "{error}");
     let error = Client::open(&Roots::File(two.certificate.with_extension("key"))).unwrap_err();
     assert!(error.to_string().contains("certificate"), "{error}");
+}
+
+#[test]
+fn a_failed_reload_is_retried_although_the_files_are_unchanged() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let results = std::sync::Mutex::new(vec![Ok(2), Err(TlsError::setup(&"too many open files")), Ok(1)]);
+    let read = move |_: Option<&_>| results.lock().unwrap().pop().unwrap();
+    let value = crate::reloading::Reloading::open(vec![file.path().to_owned()], read).unwrap();
+    std::fs::write(&file, "changed").unwrap();
+    assert_eq!([value.current(), value.current(), value.current()], [1, 2, 2]);
+}
+
+#[test]
+fn a_node_keeps_its_certificate_when_peers_would_reject_the_new_one() {
+    let (desk, stranger) = (Desk::new(), Desk::new());
+    let node = Node::open_as(1, &desk.identity(&node_name(1)), &desk.authority()).unwrap();
+    let before = node.expires_at().unwrap();
+    let install = |issuer: &Issuer, id, times| {
+        let issued = issuer.issue_for(vec![node_name(id)], times).unwrap();
+        issued.write(desk.folder.path(), &node_name(1)).unwrap();
+        node.expires_at().unwrap()
+    };
+    // Dates from 2050 on have another encoding.
+    let long = Times::beginning(before - DAY, 20_001 * DAY);
+    assert_eq!(
+        install(&desk.issuer, 1, Times::beginning(before - 9 * DAY, DAY)),
+        before
+    );
+    assert_eq!(install(&desk.issuer, 1, Times::beginning(before, DAY)), before);
+    assert_eq!(install(&desk.issuer, 2, long), before);
+    assert_eq!(install(&stranger.issuer, 1, long), before);
+    assert_eq!(install(&desk.issuer, 1, long), before + 20_000 * DAY);
+}
+
+#[test]
+fn a_chain_expires_with_the_issuer_that_it_includes() {
+    let (folder, start) = (tempfile::tempdir().unwrap(), SystemTime::UNIX_EPOCH + DAY);
+    let issuer = Issuer::new(Times::beginning(start, DAY)).unwrap();
+    let issued = issuer.issue_for(vec!["a".to_owned()], today()).unwrap();
+    let identity = issued.write(folder.path(), "a").unwrap();
+    let chain = std::fs::read_to_string(&identity.certificate).unwrap() + &issuer.certificate();
+    std::fs::write(&identity.certificate, chain).unwrap();
+    assert_eq!(Server::open(&identity).unwrap().expires_at(), Some(start + DAY));
+}
+
+#[test]
+fn a_bundle_is_read_completely_or_refused_with_the_line() {
+    let desk = Desk::new();
+    let (one, two) = (desk.issuer.certificate(), Desk::new().issuer.certificate());
+    let read = |bytes: &[u8]| {
+        std::fs::write(desk.authority(), bytes).unwrap();
+        read_certificates(&desk.authority())
+    };
+    let clean = format!("{one}{two}");
+    let expected = read(clean.as_bytes()).unwrap();
+    assert_eq!(expected.len(), 2);
+    for bytes in [
+        format!("\u{feff}{one}\u{feff}{two}").into_bytes(),
+        format!("{}\u{feff}{}", one.trim(), two.trim()).into_bytes(),
+        clean.replace('\n', " \r\n\r\n  ").into_bytes(),
+        format!("\u{feff}{clean}")
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect(),
+        [b"friendlyName: caf\xe9\n", clean.as_bytes()].concat(),
+    ] {
+        assert_eq!(read(&bytes).unwrap(), expected);
+    }
+    for (text, message) in [
+        (
+            format!("\n{}\n{two}", &one[..80]),
+            "ca.pem: line 2: BEGIN has no matching END",
+        ),
+        (clean[1..].to_owned(), "END has no matching BEGIN"),
+        (clean.replace('M', "?"), "line 1: the PEM section is damaged"),
+    ] {
+        let error = read(text.as_bytes()).unwrap_err().to_string();
+        assert!(error.contains(message), "{error}");
+    }
 }

@@ -3,14 +3,15 @@ use std::path::PathBuf;
 use rustls::RootCertStore;
 
 use crate::error::TlsError;
-use crate::identity::certificates;
+use crate::explain::describe;
+use crate::pem::read_certificates;
 
-/// Who vouches for the other end.
+/// The CAs to trust.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Roots {
-    /// Whom the system trusts.
+    /// The system trust store.
     System,
-    /// The authorities whose certificates are in this file, in PEM, and nobody else.
+    /// Only the CAs in this PEM file.
     File(PathBuf),
 }
 
@@ -23,10 +24,10 @@ impl Roots {
     }
 }
 
-/// The certificates of those who vouch, for a TLS client of another library.
+/// Loads the trusted CAs, for use with another library's TLS client.
 ///
 /// # Errors
-/// [`TlsError`] if there are none.
+/// No CA certificate could be loaded.
 pub fn trusted(authority: &Roots) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     match authority {
@@ -37,11 +38,11 @@ pub fn trusted(authority: &Roots) -> Result<RootCertStore, TlsError> {
             }
         }
         Roots::File(path) => {
-            for certificate in certificates(path)? {
+            for certificate in read_certificates(path)? {
                 roots.add(certificate).map_err(|error| TlsError::File {
                     path: path.clone(),
-                    wanted: "certificate of an authority",
-                    problem: error.to_string(),
+                    wanted: "CA certificate",
+                    problem: describe(&error),
                 })?;
             }
         }

@@ -88,20 +88,32 @@ fn a_certificate_that_is_not_believed_is_refused_with_the_reason_and_nobody_else
     assert_eq!(friend.say("PING"), "+PONG");
     let runtime = runtime();
     let refused = runtime.block_on(connect(&node, &others.authority())).unwrap_err();
-    assert!(chain(&refused).contains("UnknownIssuer"), "{}", chain(&refused));
+    assert!(chain(&refused).contains("unknown CA"), "{}", chain(&refused));
     wait_until("it is said", || {
         node.stderr()
             .text()
             .contains("a client was refused")
             .then_some(())
     });
-    // An expired one, which the node reads anew although it is of no use to anybody.
+    // An expired certificate does not replace the valid one.
     let issuer = Issuer::new(Times::beginning(SystemTime::now(), DAY)).unwrap();
     std::fs::write(others.authority(), issuer.certificate()).unwrap();
     let last_year = Times::beginning(SystemTime::now() - 365 * DAY, DAY);
     let expired = issuer.issue_for(vec!["127.0.0.1".to_owned()], last_year);
     expired.unwrap().write(certificates.folder(), "node-1").unwrap();
-    let refused = runtime.block_on(connect(&node, &others.authority())).unwrap_err();
+    runtime
+        .block_on(connect(&node, &certificates.authority()))
+        .unwrap();
+    wait_until("the expiry is logged", || {
+        node.stderr()
+            .text()
+            .contains("node-1.pem: the certificate expired at")
+            .then_some(())
+    });
+    let restarted = encrypted(&certificates);
+    let refused = runtime
+        .block_on(connect(&restarted, &others.authority()))
+        .unwrap_err();
     assert!(chain(&refused).contains("expired"), "{}", chain(&refused));
     assert_eq!(friend.say("PING"), "+PONG", "who is connected stays so");
     node.stop();
@@ -123,7 +135,10 @@ fn a_renewed_certificate_is_shown_without_a_restart() {
     std::fs::write(certificates.folder().join("node-1.key"), "half of a key").unwrap();
     runtime.block_on(connect(&node, &next.authority())).unwrap();
     wait_until("it is said", || {
-        node.stderr().text().contains("the last ones go on").then_some(())
+        node.stderr()
+            .text()
+            .contains("keeping the previous certificates")
+            .then_some(())
     });
     node.stop();
 }

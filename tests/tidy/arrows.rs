@@ -8,7 +8,8 @@ use crate::finding::{Finding, expect_none};
 use crate::workspace::{Dependency, METADATA, PRODUCTS, Package, must_read};
 
 /// An arrow between two products, and the only feature that may draw it.
-const ARROWS: [(&str, &str, Option<&str>); 8] = [
+const ARROWS: [(&str, &str, Option<&str>); 9] = [
+    ("lease-tls", "lease-core", None),
     ("lease-store", "lease-core", None),
     ("fence-client", "lease-core", None),
     ("reward-ledger", "lease-core", None),
