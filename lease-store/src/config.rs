@@ -16,6 +16,7 @@ use crate::token_floor::TokenFloor;
 pub const DEFAULT_NODE: u64 = 1;
 /// How long a start may take until the node leads, unless the configuration says otherwise.
 const LEAD_WITHIN_DEFAULT: Duration = Duration::from_secs(30);
+const AUTH_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
 /// Members of a cluster at the most: each entry is written by all of them.
 pub(crate) const MEMBERS_MAX: usize = 9;
@@ -218,6 +219,7 @@ pub struct StoreConfig {
     pub(crate) floor: TokenFloor,
     pub(crate) limits: Option<Limits>,
     pub(crate) quotas: Vec<Quota>,
+    pub(crate) auth_timeout: Duration,
     pub(crate) lead_within: Duration,
     pub(crate) cluster: Option<ClusterConfig>,
     pub(crate) peer_tls: Option<PeerTls>,
@@ -244,6 +246,7 @@ impl StoreConfig {
             floor: TokenFloor::WallClock,
             limits: None,
             quotas: Vec::new(),
+            auth_timeout: AUTH_TIMEOUT_DEFAULT,
             lead_within: LEAD_WITHIN_DEFAULT,
             cluster: None,
             peer_tls: None,
@@ -269,14 +272,22 @@ impl StoreConfig {
         self
     }
 
-    /// The total bounds, replicated at each start. Too low: `LIMIT` under ordinary load. Too high: memory.
+    /// Sets the cluster-wide limits. They take effect on every replica when this node becomes leader.
     #[must_use]
     pub const fn limits(mut self, limits: Limits) -> Self {
         self.limits = Some(limits);
         self
     }
 
-    /// Bounds on names that begin alike; those of the node that leads count.
+    /// Sets how long a [`Server`](crate::Server) keeps an unauthenticated client connection open. The default is 10 s;
+    /// zero disables the timeout.
+    #[must_use]
+    pub const fn auth_timeout(mut self, timeout: Duration) -> Self {
+        self.auth_timeout = timeout;
+        self
+    }
+
+    /// Sets the per-prefix quotas. The leader's quotas apply to the whole cluster.
     #[must_use]
     pub fn quotas(mut self, quotas: Vec<Quota>) -> Self {
         self.quotas = quotas;

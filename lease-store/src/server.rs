@@ -11,7 +11,7 @@ use std::time::Duration;
 use lease_core::limits::{DATABASES_MAX, VALUE_BYTES_DEFAULT, VALUE_BYTES_MAX};
 use lease_tls::{Identity, TlsError};
 use thiserror::Error;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Mutex, Notify, watch};
 
 use crate::access::{Accounts, Password, PasswordError, UsersError, UsersKeeper};
 use crate::admin::{Admin, AdminState, Permission};
@@ -210,7 +210,8 @@ pub struct Server {
     store: LeaseStore,
     ready: Ready,
     stop: watch::Sender<()>,
-    tasks: Tasks<Tokio>,
+    /// All essential: the node fails if one ends before shutdown.
+    tasks: Mutex<Tasks<Tokio>>,
     connections: Arc<AtomicUsize>,
     look_now: Option<Arc<Notify>>,
 }
@@ -286,7 +287,10 @@ impl Server {
         match Self::listen(&config, store.clone(), resp).await {
             Ok(mut server) => {
                 if let Some(Watched { keeper, look_now }) = users {
-                    server.tasks.spawn("users", keeper.run(server.stop.subscribe()));
+                    server
+                        .tasks
+                        .get_mut()
+                        .spawn("users", keeper.run(server.stop.subscribe()));
                     server.look_now = Some(look_now);
                 }
                 Ok(server)
@@ -344,7 +348,7 @@ impl Server {
             store,
             ready,
             stop,
-            tasks,
+            tasks: Mutex::new(tasks),
             connections,
             look_now: None,
         })
@@ -369,11 +373,18 @@ impl Server {
         &self.store
     }
 
-    /// Waits until the node is unfit to go on; for ever, if it stays fit.
+    /// Waits until storage fails or an essential task ends. The process should then exit.
     ///
     /// # Cancel safety
     /// Cancel safe: a failure stays.
     pub async fn failed(&self) -> ServerError {
+        tokio::select! {
+            biased;
+            _ = self.store.failed() => {}
+            Some(end) = async { self.tasks.lock().await.next_end().await } => {
+                self.store.parts().node.task_ended(end.name);
+            }
+        }
         ServerError::Failed(self.store.failed().await)
     }
 
@@ -400,7 +411,7 @@ impl Server {
                 () = Tokio::sleep(LOOK_EVERY) => {}
             }
         }
-        let late = self.tasks.join_all(LISTENERS_END_WITHIN).await;
+        let late = self.tasks.get_mut().join_all(LISTENERS_END_WITHIN).await;
         if !late.is_empty() {
             tracing::warn!(?late, "some listeners did not end in time");
         }

@@ -48,6 +48,12 @@ pub enum NodeFailure {
         #[source]
         source: Arc<SnapshotError>,
     },
+    /// A task that the node cannot serve without panicked or ended.
+    #[error("essential task {name:?} ended unexpectedly; restart the node and report this as a bug")]
+    Task {
+        /// The name of the task.
+        name: &'static str,
+    },
     /// Raft stopped by itself.
     #[error("Raft stopped: {reason}")]
     Raft {

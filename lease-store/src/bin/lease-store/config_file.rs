@@ -5,6 +5,7 @@
 
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -19,7 +20,7 @@ use crate::settings::Settings;
 const CLUSTER: &str = "cluster";
 
 /// All keys: the section, none for the ones that stand first in the file, and the name.
-const KEYS: [(Option<&str>, &str); 21] = [
+const KEYS: [(Option<&str>, &str); 27] = [
     (None, "data-dir"),
     (None, "memory"),
     (None, "listen"),
@@ -33,6 +34,12 @@ const KEYS: [(Option<&str>, &str); 21] = [
     (None, "insecure"),
     (None, "token-floor"),
     (None, "max-connections"),
+    (None, "auth-timeout"),
+    (None, "max-leases"),
+    (None, "max-state-bytes"),
+    (None, "max-waiters"),
+    (None, "max-waiters-per-name"),
+    (None, "max-request-ids"),
     (None, "max-value"),
     (None, "databases"),
     (None, "allow-flush"),
@@ -176,6 +183,14 @@ impl Entry<'_> {
             "allow-flush" => settings.allow_flush = Some(self.switch()?),
             "token-floor" => settings.token_floor = Some(self.number()?),
             "max-connections" => settings.max_connections = Some(self.number()?),
+            "auth-timeout" => {
+                settings.auth_timeout = Some(self.parsed("a quoted duration, such as \"10s\"")?)
+            }
+            "max-leases" => settings.limits.max_leases = Some(self.positive()?),
+            "max-state-bytes" => settings.limits.max_state_bytes = Some(self.positive()?),
+            "max-waiters" => settings.limits.max_waiters = Some(self.positive()?),
+            "max-waiters-per-name" => settings.limits.max_waiters_per_name = Some(self.positive()?),
+            "max-request-ids" => settings.limits.max_request_ids = Some(self.positive()?),
             "max-value" => settings.max_value = Some(self.number()?),
             "databases" => settings.databases = Some(self.number()?),
             "workers" => settings.workers = Some(self.number()?),
@@ -196,6 +211,11 @@ impl Entry<'_> {
 
     fn address(&self) -> Result<SocketAddr, Located> {
         self.parsed("an address in quotes, as \"127.0.0.1:7420\"")
+    }
+
+    fn positive(&self) -> Result<NonZeroU64, Located> {
+        let number = self.number().ok().and_then(NonZeroU64::new);
+        number.ok_or_else(|| self.must_be("a positive integer"))
     }
 
     fn switch(&self) -> Result<bool, Located> {

@@ -5,6 +5,7 @@ mod backup;
 mod certs;
 mod cluster;
 mod config_file;
+mod limits;
 mod logging;
 mod settings;
 mod span;

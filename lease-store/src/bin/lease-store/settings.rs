@@ -12,6 +12,9 @@ use lease_store::{
 };
 use thiserror::Error;
 
+use crate::limits::LimitSettings;
+use crate::span::Span;
+
 const DATA_DIR_DEFAULT: &str = "./lease-data";
 const LISTEN_DEFAULT: SocketAddr = loopback(7420);
 const ADMIN_DEFAULT: SocketAddr = loopback(7421);
@@ -28,31 +31,29 @@ const fn loopback(port: u16) -> SocketAddr {
 /// What one source says; what it leaves out is another's to say, or has a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub(crate) struct Settings {
-    /// Where everything is kept; made if it is not there [default: ./lease-data]
+    /// Data directory; created if missing [default: ./lease-data]
     #[arg(long, env = "LEASE_STORE_DATA_DIR", value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Keeps everything in memory instead: a restart forgets every lease and every token. For tests
+    /// Keep all state in memory, for tests; a restart loses every lease and token
     #[arg(long, env = "LEASE_STORE_MEMORY", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_name = "BOOL", value_parser = BoolishValueParser::new())]
     pub(crate) memory: Option<bool>,
-    /// Where Redis clients are served [default: 127.0.0.1:7420]
+    /// Listen address for Redis clients [default: 127.0.0.1:7420]
     #[arg(long, env = "LEASE_STORE_LISTEN", value_name = "ADDRESS")]
     pub(crate) listen: Option<SocketAddr>,
-    /// Where health, metrics and state are served over HTTP [default: 127.0.0.1:7421]
+    /// Listen address for health checks, metrics, the dashboard and the admin API [default: 127.0.0.1:7421]
     #[arg(long, env = "LEASE_STORE_ADMIN", value_name = "ADDRESS")]
     pub(crate) admin: Option<SocketAddr>,
-    /// The id of this node, from 1 up [default: 1]
+    /// Node id, 1 or greater [default: 1]
     #[arg(long, env = "LEASE_STORE_NODE_ID", value_name = "N")]
     pub(crate) node_id: Option<u64>,
-    /// The nodes of the cluster and where their peers reach them, the same list for all: 1=host:port,2=host:port,3=host:port
+    /// Initial members and their peer addresses, identical on every node: 1=host:port,2=host:port,3=host:port
     #[arg(long, env = "LEASE_STORE_CLUSTER", value_name = "LIST")]
     pub(crate) cluster: Option<ClusterConfig>,
-    /// Where this node listens for its peers. Without --cluster and --join it begins a cluster of its own, which others may be
-    /// added to
+    /// Listen address for peers. Without --cluster or --join, starts a single-node cluster that others can join
     #[arg(long, env = "LEASE_STORE_PEER_LISTEN", value_name = "ADDRESS")]
     pub(crate) peer_listen: Option<SocketAddr>,
-    /// An empty node waits to be added to a running cluster (lease-store cluster add), in place of forming one. Needs
-    /// --peer-listen
+    /// Wait to be added to a running cluster with `lease-store cluster add`. Requires --peer-listen
     #[arg(long, env = "LEASE_STORE_JOIN", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_name = "BOOL", value_parser = BoolishValueParser::new())]
     pub(crate) join: Option<bool>,
@@ -63,7 +64,7 @@ pub(crate) struct Settings {
     /// changes
     #[arg(long, env = "LEASE_STORE_USERS_FILE", value_name = "FILE")]
     pub(crate) users_file: Option<PathBuf>,
-    /// A file with bounds on names that begin alike: leases, waiting callers, requests a second
+    /// File of per-prefix quotas on leases, waiters and requests per second
     #[arg(long, env = "LEASE_STORE_QUOTAS_FILE", value_name = "FILE")]
     pub(crate) quotas_file: Option<PathBuf>,
     /// The certificate that clients, HTTP and peers are shown, in PEM. All addresses speak TLS then, and nothing else
@@ -75,28 +76,30 @@ pub(crate) struct Settings {
     /// The certificates of the authorities that vouch for the other nodes of a cluster, in PEM
     #[arg(long, env = "LEASE_STORE_TLS_CA", value_name = "FILE")]
     pub(crate) tls_ca: Option<PathBuf>,
-    /// Allows addresses off loopback in plain text or without a password: whoever reaches them is trusted
+    /// Allow non-loopback addresses without TLS or a password. Use only on a trusted network
     #[arg(long, env = "LEASE_STORE_INSECURE", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_name = "BOOL", value_parser = BoolishValueParser::new())]
     pub(crate) insecure: Option<bool>,
-    /// Fencing tokens start above this number at this start, instead of above what the wall clock says. It cannot be taken
-    /// back: no later start goes below it
+    /// Start fencing tokens above this number instead of deriving the floor from the system clock. Cannot be undone
     #[arg(long, env = "LEASE_STORE_TOKEN_FLOOR", value_name = "N")]
     pub(crate) token_floor: Option<u64>,
-    /// Connections at once [default: 10000]
+    /// Maximum number of client connections; reduced if the open file limit is too low [default: 10000]
     #[arg(long, env = "LEASE_STORE_MAX_CONNECTIONS", value_name = "N")]
     pub(crate) max_connections: Option<usize>,
-    /// Longest key or value of SET, in bytes [default: 1048576]
+    /// Close client connections that do not authenticate within this time; 0s disables the timeout [default: 10s]
+    #[arg(long, env = "LEASE_STORE_AUTH_TIMEOUT", value_name = "DURATION")]
+    pub(crate) auth_timeout: Option<Span>,
+    /// Maximum size of a SET key or value [default: 1048576]
     #[arg(long, env = "LEASE_STORE_MAX_VALUE", value_name = "BYTES")]
     pub(crate) max_value: Option<usize>,
-    /// Databases that SELECT reaches [default: 16]
+    /// Number of databases available to SELECT [default: 16]
     #[arg(long, env = "LEASE_STORE_DATABASES", value_name = "N")]
     pub(crate) databases: Option<u8>,
-    /// Serves FLUSHDB and FLUSHALL, which end every lease of a database or of all: for test suites
+    /// Enable FLUSHDB and FLUSHALL, for test suites
     #[arg(long, env = "LEASE_STORE_ALLOW_FLUSH", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_name = "BOOL", value_parser = BoolishValueParser::new())]
     pub(crate) allow_flush: Option<bool>,
-    /// Threads that serve. On few cores one is the fastest; the log's disk has a thread of its own [default: 1]
+    /// Number of worker threads, excluding the log writer. One is fastest on hosts with few cores [default: 1]
     #[arg(long, env = "LEASE_STORE_WORKERS", value_name = "N")]
     pub(crate) workers: Option<u16>,
     /// A snapshot after so many bytes of entries. Not for users: tests reach with it what takes a busy cluster minutes
@@ -105,6 +108,9 @@ pub(crate) struct Settings {
     /// Entries that stay behind a snapshot, for nodes that were away. Not for users, either
     #[arg(long, env = "LEASE_STORE_ENTRIES_KEPT", value_name = "N", hide = true)]
     pub(crate) entries_kept: Option<u64>,
+    // Last, because its help heading applies to every option after it.
+    #[command(flatten)]
+    pub(crate) limits: LimitSettings,
 }
 
 /// What the server starts with.
@@ -125,16 +131,14 @@ pub(crate) enum Keeps {
 /// Settings that do not go together, or lie outside their range.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum SettingsError {
-    #[error(
-        "--memory and --data-dir cannot be given together: one keeps nothing, the other names where to keep it"
-    )]
+    #[error("--memory and --data-dir cannot be given together: remove one of them")]
     MemoryAndDirectory,
-    #[error("--cluster needs --peer-listen, where this node listens for its peers")]
+    #[error("--cluster needs --peer-listen: set the listen address for peers")]
     ClusterWithoutPeerListen,
-    #[error("--join needs --peer-listen, where the other nodes reach this one")]
+    #[error("--join needs --peer-listen: set the listen address for peers")]
     JoinWithoutPeerListen,
     #[error(
-        "--join and --cluster cannot be given together: one waits for a running cluster, the other forms a new one"
+        "--join and --cluster cannot be given together: use --join for a running cluster and --cluster for a new one"
     )]
     JoinAndCluster,
     #[error("--tls-cert and --tls-key go together, a certificate and its key, and --tls-ca goes with both")]
@@ -146,7 +150,7 @@ pub(crate) enum SettingsError {
     #[error("--node-id must be 1 or more")]
     NodeId,
     #[error(
-        "--token-floor must be below {ISSUED_TOKEN_MAX}, not {asked}: a floor above leaves no token to grant"
+        "--token-floor must be below {ISSUED_TOKEN_MAX}, not {asked}: a higher floor leaves no tokens to issue"
     )]
     TokenFloor { asked: u64 },
     #[error("--workers must be 1 to {WORKERS_MAX}, not {asked}")]
@@ -185,6 +189,8 @@ impl Settings {
             insecure: self.insecure.or(beneath.insecure),
             token_floor: self.token_floor.or(beneath.token_floor),
             max_connections: self.max_connections.or(beneath.max_connections),
+            auth_timeout: self.auth_timeout.or(beneath.auth_timeout),
+            limits: self.limits.or(beneath.limits),
             max_value: self.max_value.or(beneath.max_value),
             databases: self.databases.or(beneath.databases),
             allow_flush: self.allow_flush.or(beneath.allow_flush),
@@ -241,6 +247,10 @@ impl Settings {
             after_bytes: self.snapshot_after,
             entries_kept: self.entries_kept,
         };
+        let mut store = store.limits(self.limits.resolve());
+        if let Some(Span(timeout)) = self.auth_timeout {
+            store = store.auth_timeout(timeout);
+        }
         let mut config = ServerConfig::new(
             store.node(node).token_floor(floor).snapshots(cadence),
             self.listen.unwrap_or(LISTEN_DEFAULT),

@@ -237,6 +237,11 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         self.shared.failure.get()
     }
 
+    /// Fails the node because an essential task ended.
+    pub(crate) fn task_ended(&self, name: &'static str) {
+        self.shared.failure.set(NodeFailure::Task { name });
+    }
+
     /// The index after the last entry applied here; it never falls while the node runs.
     #[must_use]
     pub fn applied_next(&self) -> u64 {

@@ -1,0 +1,60 @@
+//! Settings for the cluster-wide limits.
+//!
+//! A leader writes its limits to the log when it is elected, so replicas with different settings enforce the same values.
+
+use std::num::NonZeroU64;
+
+use clap::Args;
+use lease_core::machine::Limits;
+
+/// The limits given by one configuration source.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Args)]
+#[command(next_help_heading = "Cluster-wide limits (the leader's values apply)")]
+pub(crate) struct LimitSettings {
+    /// Maximum number of leases held at once [default: 4000000]
+    #[arg(long, env = "LEASE_STORE_MAX_LEASES", value_name = "N", value_parser = positive)]
+    pub(crate) max_leases: Option<NonZeroU64>,
+    /// Maximum total size of names, values, metadata and request ids [default: 2147483648]
+    #[arg(long, env = "LEASE_STORE_MAX_STATE_BYTES", value_name = "BYTES", value_parser = positive)]
+    pub(crate) max_state_bytes: Option<NonZeroU64>,
+    /// Maximum number of waiters in all queues [default: 100000]
+    #[arg(long, env = "LEASE_STORE_MAX_WAITERS", value_name = "N", value_parser = positive)]
+    pub(crate) max_waiters: Option<NonZeroU64>,
+    /// Maximum number of waiters for one lease [default: 10000]
+    #[arg(long, env = "LEASE_STORE_MAX_WAITERS_PER_NAME", value_name = "N", value_parser = positive)]
+    pub(crate) max_waiters_per_name: Option<NonZeroU64>,
+    /// Maximum number of request ids; each is retained for 60 s after its lease ends [default: 4000000]
+    #[arg(long, env = "LEASE_STORE_MAX_REQUEST_IDS", value_name = "N", value_parser = positive)]
+    pub(crate) max_request_ids: Option<NonZeroU64>,
+}
+
+impl LimitSettings {
+    /// Fills in missing values from a source of lower priority.
+    pub(crate) fn or(self, other: Self) -> Self {
+        Self {
+            max_leases: self.max_leases.or(other.max_leases),
+            max_state_bytes: self.max_state_bytes.or(other.max_state_bytes),
+            max_waiters: self.max_waiters.or(other.max_waiters),
+            max_waiters_per_name: self.max_waiters_per_name.or(other.max_waiters_per_name),
+            max_request_ids: self.max_request_ids.or(other.max_request_ids),
+        }
+    }
+
+    pub(crate) fn resolve(self) -> Limits {
+        let default = Limits::default();
+        let or = |set: Option<NonZeroU64>, default| set.map_or(default, NonZeroU64::get);
+        Limits {
+            leases_max: or(self.max_leases, default.leases_max),
+            bytes_max: or(self.max_state_bytes, default.bytes_max),
+            waiters_max: or(self.max_waiters, default.waiters_max),
+            waiters_per_name_max: or(self.max_waiters_per_name, default.waiters_per_name_max),
+            requests_max: or(self.max_request_ids, default.requests_max),
+            ..default
+        }
+    }
+}
+
+fn positive(text: &str) -> Result<NonZeroU64, &'static str> {
+    text.parse()
+        .map_err(|_| "expected a positive integer without a unit")
+}
