@@ -1,3 +1,5 @@
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,10 +10,10 @@ use crate::caller::Caller;
 use crate::client::{Core, FenceClient};
 use crate::clock::Clock;
 use crate::config::Settings;
-use crate::endpoint::Endpoint;
 use crate::error::ConnectError;
 use crate::failover::Failover;
 use crate::link::{Dialer, Pacing};
+use crate::password::Password;
 use crate::random::random_name;
 use crate::socket::Encryption;
 #[cfg(feature = "tls")]
@@ -21,12 +23,13 @@ use crate::tcp::Tcp;
 use crate::testing::{Observed, Observer, TestKit};
 use crate::transport::Transport;
 use crate::unavailable::UnavailablePolicy;
+use crate::url::parse_servers;
 use crate::watch::Watch;
 
 /// Bytes of the host's name in the default owner at the most.
 const HOST_BYTES_MAX: usize = 64;
 
-/// The settings of a client. All have defaults; they are checked when the client is made.
+/// Client settings. All have defaults, and are validated when the client is built.
 #[derive(Debug, Clone, Default)]
 #[must_use = "a builder does nothing until it connects"]
 pub struct ClientBuilder {
@@ -38,96 +41,104 @@ pub struct ClientBuilder {
 }
 
 impl ClientBuilder {
-    /// The password that the servers ask for. None by default.
+    /// Sets the password. Default: none.
     pub fn password(mut self, password: impl Into<String>) -> Self {
-        self.settings.greeting.password = Some(password.into());
+        self.settings.greeting.password = Some(Password::exact(password.into().into_bytes()));
         self
     }
 
-    /// The user that the password is of. `default` by default.
+    /// Reads the password from a file, now and for each new connection, so that it can be rotated.
+    ///
+    /// The password is the first non-blank line, without a byte-order mark or surrounding whitespace. If the server
+    /// rejects it, the literal content is tried as well.
+    ///
+    /// # Errors
+    /// The file is unreadable or empty, or the password is too long. The message names the file.
+    pub fn password_file(mut self, path: impl AsRef<Path>) -> io::Result<Self> {
+        self.settings.greeting.password = Some(Password::from_file(path.as_ref())?);
+        Ok(self)
+    }
+
+    /// Sets the user to authenticate as; requires a password. Default: `default`.
     pub fn user(mut self, user: impl Into<String>) -> Self {
         self.settings.greeting.user = Some(user.into());
         self
     }
 
-    /// Encrypts every connection. The server's certificate must be for the host that the endpoint names, by somebody whom
-    /// `authority` is. Plain text by default, which is for a network that is trusted: the password goes over it.
+    /// Enables TLS. The server's certificate must list the endpoint's host and be signed by a CA in `authority`.
+    /// Without TLS, the password is sent in plaintext.
     #[cfg(feature = "tls")]
     pub fn tls(mut self, authority: Roots) -> Self {
         self.settings.authority = Some(authority);
         self
     }
 
-    /// The database that all names of this client are in. 0 by default.
+    /// Selects the database. Default: 0.
     pub const fn database(mut self, database: Database) -> Self {
         self.settings.greeting.database = Some(database);
         self
     }
 
-    /// Who this client is in the store, unless a lease says otherwise. By default the host, the process and a random
-    /// part: two clients must never share one.
+    /// Sets the default owner of leases. Two clients must never share an owner. Default: the host name, the process id
+    /// and a random suffix.
     pub fn owner(mut self, owner: OwnerId) -> Self {
         self.settings.owner = Some(owner);
         self
     }
 
-    /// Time to live of leases that name none. 10 s by default. Too small: a short outage loses the lease. Too large:
-    /// others wait that long for a worker that died.
+    /// Sets the TTL of leases that specify none. A shorter TTL tolerates less downtime; a longer one delays recovery
+    /// from a crashed worker. Default: 10 s.
     pub const fn default_ttl(mut self, ttl: Duration) -> Self {
         self.settings.default_ttl = ttl;
         self
     }
 
-    /// By how much the rates of two clocks may differ, in parts per million. 1,000 (0.1 %) by default. Too small: on
-    /// worse clocks two may hold a lease at once. Too large: leases end earlier than need be.
+    /// Sets the maximum clock drift between client and server, in parts per million. If clocks drift more, two clients
+    /// may both consider a lease theirs. Higher values end leases earlier. Default: 1,000 (0.1%).
     pub const fn clock_rate_error_ppm(mut self, ppm: u32) -> Self {
         self.settings.rate_error_ppm = ppm;
         self
     }
 
-    /// How much earlier than need be a lease counts as lost, so that the work has stopped before another worker may
-    /// begin. By default a 50th of the ttl, at least 10 ms and at most 500 ms. Too small: work overlaps. Too large:
-    /// leases end earlier than need be; short ones are refused.
+    /// Sets how long before its expiry a lease is reported lost, so that work stops before the next holder starts.
+    /// TTLs below about twice the margin are refused. Default: 2% of the TTL, between 10 ms and 500 ms.
     pub const fn margin(mut self, margin: Duration) -> Self {
         self.settings.margin = Some(margin);
         self
     }
 
-    /// How long a server may take to accept a connection and answer its greeting. 1 s by default.
+    /// Sets the timeout for connecting and authenticating to one server. Default: 1 s.
     pub const fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.settings.connect_timeout = timeout;
         self
     }
 
-    /// How long one request waits for its answer before its connection is given up; for a renewal, a quarter of the
-    /// ttl if that is less. 2 s by default. Too small: a busy server's answers are lost. Too large: a dead connection
-    /// is noticed late.
+    /// Sets how long a request waits for its reply before the connection is dropped. Renewals wait at most a quarter
+    /// of the TTL. Default: 2 s.
     pub const fn request_timeout(mut self, timeout: Duration) -> Self {
         self.settings.request_timeout = timeout;
         self
     }
 
-    /// How long an operation with all its attempts takes at the most; an acquire may wait for its lease beside that.
-    /// 5 s by default.
+    /// Sets the timeout of an operation, including retries but excluding time spent queued for a lease. Default: 5 s.
     pub const fn operation_timeout(mut self, timeout: Duration) -> Self {
         self.settings.operation_timeout = timeout;
         self
     }
 
-    /// Pauses between attempts: up to `base` after the first failure, doubled each time up to `cap`, each cut to a
-    /// random part. 50 ms and 1 s by default.
+    /// Sets the retry delay: exponential from `base` to `cap`, with jitter. Default: 50 ms and 1 s.
     pub const fn backoff(mut self, base: Duration, cap: Duration) -> Self {
         self.settings.backoff = Backoff { base, cap };
         self
     }
 
-    /// Acquires that may wait at once, each over a connection of its own; more queue in the client. 64 by default.
+    /// Sets how many acquires may wait at once, each on its own connection. Others queue in the client. Default: 64.
     pub const fn waits_max(mut self, waits: usize) -> Self {
         self.settings.waits_max = waits;
         self
     }
 
-    /// What [`crate::LeaseRequest::acquire_or_unfenced`] does while the store is unavailable. Closed by default.
+    /// Sets what [`crate::LeaseRequest::acquire_or_unfenced`] does while the store is unavailable. Default: fail closed.
     pub fn unavailable(mut self, policy: UnavailablePolicy) -> Self {
         self.settings.unavailable = policy;
         self
@@ -140,33 +151,36 @@ impl ClientBuilder {
         self
     }
 
-    /// Shows `observer` each request and its answer.
+    /// Reports each request and reply to `observer`.
     #[cfg(any(test, feature = "test-util"))]
     pub fn observer(mut self, observer: impl Observer + 'static) -> Self {
         self.observer = Some(Arc::new(observer));
         self
     }
 
-    /// A client of the servers at `endpoints` (`host:port`, several with commas between them), once one of them
-    /// answers.
+    /// Connects to the first server in `endpoints` that responds.
+    ///
+    /// `endpoints` is a comma-separated list of `HOST[:PORT]` (default port 7420) or
+    /// `redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DB]` (default port 6379). A URL's credentials and database apply to all
+    /// servers, and must not contradict another URL or this builder. `rediss` requires the `tls` feature, and uses the
+    /// system trust store unless CAs are configured.
     ///
     /// # Errors
-    /// [`ConnectError`]; nothing was applied.
+    /// A setting is invalid, or no server accepted the connection.
     ///
     /// # Cancel safety
-    /// Cancel safe: nothing remains.
+    /// Cancel safe.
     pub async fn connect(self, endpoints: &str) -> Result<FenceClient, ConnectError> {
         let client = self.connect_lazily(endpoints)?;
         client.reach().await?;
         Ok(client)
     }
 
-    /// A client of the servers at `endpoints` that connects when it is first used, so that a service can start while
-    /// the store is down.
+    /// Like [`ClientBuilder::connect`], but connects on first use, so that a service can start while the store is down.
     ///
     /// # Errors
-    /// [`ConnectError`] if a setting is wrong, or outside of a tokio runtime.
-    pub fn connect_lazily(self, endpoints: &str) -> Result<FenceClient, ConnectError> {
+    /// A setting is invalid, or there is no tokio runtime.
+    pub fn connect_lazily(mut self, endpoints: &str) -> Result<FenceClient, ConnectError> {
         within_a_runtime()?;
         let dialer = self.dialer(endpoints)?;
         let clock = dialer.clock.clone();
@@ -175,19 +189,18 @@ impl ClientBuilder {
         self.assemble(Arc::new(tcp), clock)
     }
 
-    /// Follows what becomes of the lease called `names`, or with a `*` at its end of all whose names begin so. No server
-    /// is listened to before [`Watch::begin`].
+    /// Creates a watch on the lease `names`, or on a prefix if `names` ends in `*`. [`Watch::begin`] connects it.
     ///
     /// # Errors
-    /// [`ConnectError`] if a setting is wrong.
-    pub fn watch(self, endpoints: &str, names: impl AsRef<[u8]>) -> Result<Watch, ConnectError> {
+    /// A setting is invalid.
+    pub fn watch(mut self, endpoints: &str, names: impl AsRef<[u8]>) -> Result<Watch, ConnectError> {
         self.settings.check()?;
         Ok(Watch::new(self.dialer(endpoints)?, names.as_ref()))
     }
 
-    fn dialer(&self, endpoints: &str) -> Result<Dialer, ConnectError> {
-        let endpoints =
-            Endpoint::parse_list(endpoints).map_err(|source| ConnectError::Endpoint { source })?;
+    fn dialer(&mut self, endpoints: &str) -> Result<Dialer, ConnectError> {
+        let endpoints = parse_servers(endpoints, &mut self.settings)
+            .map_err(|source| ConnectError::Endpoint { source })?;
         Ok(Dialer {
             failover: Failover::new(endpoints),
             greeting: self.settings.greeting.clone(),
@@ -207,10 +220,10 @@ impl ClientBuilder {
         Ok(Encryption)
     }
 
-    /// A client of a store in this process.
+    /// Creates a client of a store in this process.
     ///
     /// # Errors
-    /// [`ConnectError`] if a setting is wrong, or outside of a tokio runtime.
+    /// A setting is invalid, or there is no tokio runtime.
     #[cfg(any(test, feature = "embedded"))]
     pub fn embedded(self, store: lease_store::LeaseStore) -> Result<FenceClient, ConnectError> {
         let clock = self.clock();

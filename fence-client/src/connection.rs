@@ -9,7 +9,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use lease_core::wire::{Reply, ReplyDecodeError, ReplyDecoder};
+use lease_core::wire::{ErrorWord, Reply, ReplyDecodeError, ReplyDecoder};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -239,6 +239,12 @@ impl<S: AsyncRead + AsyncWrite + Send + 'static> Socket<S> {
             let Some(waiting) = self.waiting.pop_front() else {
                 return Err(End::Broken(io::ErrorKind::InvalidData));
             };
+            // The password was rotated or revoked, and nothing was applied. A retry authenticates on a new connection.
+            if matches!(&reply, Reply::Error(error) if error.word() == Some(ErrorWord::NoAuth)) {
+                let patience = waiting.patience;
+                let _ = waiting.reply.send(Err(CallError::NotSent { patience }));
+                return Err(End::Broken(io::ErrorKind::PermissionDenied));
+            }
             let _ = waiting.reply.send(Ok(Answered {
                 reply,
                 sent: waiting.sent,

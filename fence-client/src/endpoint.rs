@@ -3,9 +3,11 @@ use std::fmt;
 use thiserror::Error;
 
 /// Port of a server that names none.
-const PORT_DEFAULT: u16 = 7_420;
+pub(crate) const PORT_DEFAULT: u16 = 7_420;
 /// Endpoints in one list at the most: more members than any cluster has.
 const ENDPOINTS_MAX: usize = 64;
+/// Never in a host name. Text that has one of these may contain a password.
+const URL_CHARACTERS: [char; 5] = ['@', '/', '?', '#', '='];
 
 /// Where a server listens.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,48 +19,55 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     /// Reads a list, separated by commas.
     pub(crate) fn parse_list(text: &str) -> Result<Vec<Self>, InvalidEndpoint> {
-        let endpoints: Vec<_> = text
-            .split(',')
-            .map(|part| Self::parse(part.trim()))
-            .collect::<Result<_, _>>()?;
-        if endpoints.len() > ENDPOINTS_MAX {
-            return Err(InvalidEndpoint::new(text, "there are more than 64"));
-        }
+        let mut endpoints = Vec::new();
+        Self::append(text, PORT_DEFAULT, &mut endpoints)
+            .map_err(|problem| InvalidEndpoint::new(text, problem))?;
         Ok(endpoints)
     }
 
-    fn parse(text: &str) -> Result<Self, InvalidEndpoint> {
-        let invalid = |problem| InvalidEndpoint::new(text, problem);
+    /// Appends a comma-separated list to `endpoints`.
+    pub(crate) fn append(
+        text: &str,
+        default_port: u16,
+        endpoints: &mut Vec<Self>,
+    ) -> Result<(), &'static str> {
+        for part in text.split(',') {
+            if endpoints.len() == ENDPOINTS_MAX {
+                return Err("there are more than 64 servers");
+            }
+            endpoints.push(Self::parse(part.trim(), default_port)?);
+        }
+        Ok(())
+    }
+
+    fn parse(text: &str, default_port: u16) -> Result<Self, &'static str> {
+        if text.contains(URL_CHARACTERS) {
+            return Err("an entry is neither a host nor a complete URL");
+        }
         let (host, port) = match text.strip_prefix('[') {
             Some(rest) => match rest.split_once(']') {
                 Some((host, "")) => (host, None),
-                Some((host, port)) => (
-                    host,
-                    Some(
-                        port.strip_prefix(':')
-                            .ok_or_else(|| invalid("':' must follow ']'"))?,
-                    ),
-                ),
-                None => return Err(invalid("']' is missing")),
+                Some((host, port)) => (host, Some(port.strip_prefix(':').ok_or("':' must follow ']'")?)),
+                None => return Err("']' is missing"),
             },
             None => match text.split_once(':') {
                 Some((_, port)) if port.contains(':') => {
-                    return Err(invalid("an IPv6 address needs brackets, as in [::1]:7420"));
+                    return Err("an IPv6 address needs brackets, as in [::1]:7420");
                 }
                 Some((host, port)) => (host, Some(port)),
                 None => (text, None),
             },
         };
         if host.is_empty() || host.contains(char::is_whitespace) {
-            return Err(invalid("the host is missing, or has a space in it"));
+            return Err("the host is missing or contains a space");
         }
         let port = match port {
-            None => PORT_DEFAULT,
+            None => default_port,
             Some(port) => port
                 .parse()
                 .ok()
                 .filter(|port| *port > 0)
-                .ok_or_else(|| invalid("the port must be 1 to 65535"))?,
+                .ok_or("the port must be 1 to 65535")?,
         };
         Ok(Self {
             host: host.to_owned(),
@@ -77,19 +86,26 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// A text that is no address of a server.
+/// An invalid server address or URL.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("'{text}' is no endpoint: {problem}; write HOST:PORT, several with commas between them")]
+#[error(
+    "invalid server list '{text}': {problem}; use HOST:PORT or redis[s]://[USER:PASSWORD@]HOST:PORT[/DB], separated by commas"
+)]
 #[non_exhaustive]
 pub struct InvalidEndpoint {
-    /// The text.
+    /// The input, or `<redacted>` if it may contain a password.
     pub text: String,
-    /// What is wrong with it.
+    /// The cause.
     pub problem: &'static str,
 }
 
 impl InvalidEndpoint {
-    fn new(text: &str, problem: &'static str) -> Self {
+    pub(crate) fn new(text: &str, problem: &'static str) -> Self {
+        let text = if text.contains(URL_CHARACTERS) {
+            "<redacted>"
+        } else {
+            text
+        };
         Self {
             text: text.to_owned(),
             problem,

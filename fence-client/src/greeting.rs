@@ -4,9 +4,11 @@ use std::fmt;
 use std::io;
 
 use bytes::BytesMut;
-use lease_core::wire::{ErrorReply, Reply, ReplyDecodeError, ReplyDecoder, encode_request};
+use lease_core::wire::{ErrorReply, ErrorWord, Reply, ReplyDecodeError, ReplyDecoder, encode_request};
 use lease_core::{Database, SharedBytes};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+
+use crate::password::Password;
 
 /// User of a password without one, as Redis has it.
 const DEFAULT_USER: &str = "default";
@@ -15,7 +17,7 @@ const DEFAULT_USER: &str = "default";
 #[derive(Clone, Default)]
 pub(crate) struct Greeting {
     pub(crate) user: Option<String>,
-    pub(crate) password: Option<String>,
+    pub(crate) password: Option<Password>,
     pub(crate) database: Option<Database>,
     /// The command that subscribes, and its argument. It comes last: messages may follow its answer at once.
     pub(crate) subscription: Option<(&'static str, SharedBytes)>,
@@ -35,35 +37,41 @@ impl Greeting {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let mut out = BytesMut::new();
-        let mut missing = self.encode(&mut out);
-        stream.write_all(&out).await.map_err(GreetingFailed::Io)?;
-        stream.flush().await.map_err(GreetingFailed::Io)?;
         let mut decoder = ReplyDecoder::new();
-        while missing > 0 {
-            match decoder.next_reply().map_err(GreetingFailed::Garbled)? {
-                Some(Reply::Error(reply)) => return Err(GreetingFailed::Refused(reply)),
-                Some(_) => missing = missing.saturating_sub(1),
-                None => {
-                    let read = stream
-                        .read_buf(&mut decoder.space())
-                        .await
-                        .map_err(GreetingFailed::Io)?;
-                    if read == 0 {
-                        return Err(GreetingFailed::Io(io::ErrorKind::UnexpectedEof.into()));
-                    }
+        let mut out = BytesMut::new();
+        let mut candidates = self
+            .password
+            .as_ref()
+            .map(Password::candidates)
+            .unwrap_or_default();
+        // The last candidate, usually the only one, is pipelined with the other requests.
+        let mut password = candidates.pop();
+        for candidate in candidates {
+            self.encode_auth(&candidate, &mut out);
+            match round_trip(stream, &mut decoder, &out.split(), 1).await {
+                Err(GreetingFailed::Refused(reply)) if reply.word() == Some(ErrorWord::WrongPass) => {}
+                result => {
+                    result?;
+                    password = None;
+                    break;
                 }
             }
         }
+        let requests = self.encode(password.as_deref(), &mut out);
+        round_trip(stream, &mut decoder, &out, requests).await?;
         Ok(decoder)
     }
 
+    fn encode_auth(&self, password: &[u8], out: &mut BytesMut) {
+        let user = self.user.as_deref().unwrap_or(DEFAULT_USER);
+        encode_request(&[b"AUTH", user.as_bytes(), password], out);
+    }
+
     /// Appends the requests; gives their number.
-    fn encode(&self, out: &mut BytesMut) -> usize {
+    fn encode(&self, password: Option<&[u8]>, out: &mut BytesMut) -> usize {
         let mut requests: usize = 1;
-        if let Some(password) = &self.password {
-            let user = self.user.as_deref().unwrap_or(DEFAULT_USER);
-            encode_request(&["AUTH", user, password], out);
+        if let Some(password) = password {
+            self.encode_auth(password, out);
             requests = requests.saturating_add(1);
         }
         if let Some(database) = self.database.filter(|database| *database != Database::ZERO) {
@@ -73,11 +81,37 @@ impl Greeting {
         // Whoever lacks a password is told so here, and not at the first lease.
         encode_request(&["PING"], out);
         if let Some((command, argument)) = &self.subscription {
+            // RESP3 allows `LEASE.LEADER` on a subscribed connection.
+            encode_request(&["HELLO", "3"], out);
             encode_request(&[command.as_bytes(), argument.as_slice()], out);
-            requests = requests.saturating_add(1);
+            requests = requests.saturating_add(2);
         }
         requests
     }
+}
+
+/// Sends `requests` and reads `missing` replies, up to the first error.
+async fn round_trip<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: &mut S,
+    decoder: &mut ReplyDecoder,
+    requests: &[u8],
+    mut missing: usize,
+) -> Result<(), GreetingFailed> {
+    stream.write_all(requests).await.map_err(GreetingFailed::Io)?;
+    stream.flush().await.map_err(GreetingFailed::Io)?;
+    while missing > 0 {
+        match decoder.next_reply().map_err(GreetingFailed::Garbled)? {
+            Some(Reply::Error(reply)) => return Err(GreetingFailed::Refused(reply)),
+            Some(_) => missing = missing.saturating_sub(1),
+            None => {
+                let read = stream.read_buf(&mut decoder.space()).await;
+                if read.map_err(GreetingFailed::Io)? == 0 {
+                    return Err(GreetingFailed::Io(io::ErrorKind::UnexpectedEof.into()));
+                }
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Without the password.
@@ -110,7 +144,7 @@ mod tests {
     #[tokio::test]
     async fn password_and_database_come_first() {
         let greeting = Greeting {
-            password: Some("secret".to_owned()),
+            password: Some(Password::exact("secret".into())),
             database: Some(Database::new(3).unwrap()),
             ..Greeting::default()
         };

@@ -55,6 +55,7 @@ mod lease_request;
 mod link;
 mod lookout;
 mod loss;
+mod password;
 mod random;
 mod release;
 mod short_durations;
@@ -66,6 +67,7 @@ mod terms;
 pub mod testing;
 mod transport;
 mod unavailable;
+mod url;
 mod watch;
 mod watchdog;
 

@@ -1,26 +1,30 @@
-//! Follows what becomes of leases, as a server tells it while it happens.
-//!
-//! Over a connection of its own, which nothing else uses. What to do about a gap is left to whoever listens.
+//! Streams lease events over a dedicated connection. The caller decides how to handle gaps.
 
 use std::io;
 use std::time::Duration;
 
-use lease_core::wire::{HistoryEvent, LossReason as EndReason, Reply};
+use lease_core::wire::{ErrorReply, ErrorWord, HistoryEvent, LeaderReply, LossReason as EndReason, Reply};
 use lease_core::{Database, Fence, FenceToken, LeaseName, SharedBytes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
+use crate::call_error::CallError;
+use crate::clock::timer_now;
 use crate::error::ConnectError;
 use crate::failover::Choice;
 use crate::link::{Dialer, Greeted};
 
 /// What stands before a lease's name in the name of its channel.
 const CHANNEL_PREFIX: &[u8] = b"lease:";
-/// A server that says nothing for so long is asked whether it is there, and has as long to answer.
-const QUIET_MAX: Duration = Duration::from_secs(5);
-const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";
+/// A node that is paused or partitioned keeps its connections open, so an idle connection is probed.
+const PROBE_AFTER: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+const PROBE: &[u8] = b"*1\r\n$12\r\nLEASE.LEADER\r\n";
+/// Consecutive probes without a leader after which a node is abandoned. An ordinary election takes less time.
+const LEADERLESS_MAX: u8 = 3;
+const NO_LEADER: &str = "the node has no contact with a leader";
 
-/// Something that happened to a lease.
+/// A change to a lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LeaseEvent {
@@ -28,18 +32,30 @@ pub struct LeaseEvent {
     pub fence: Fence,
     /// What happened.
     pub event: HistoryEvent,
-    /// Why; `None` where nothing ended.
+    /// Why the lease ended; `None` for other events.
     pub reason: Option<EndReason>,
 }
 
-/// Grants and ends of leases as they happen, from [`crate::ClientBuilder::watch`].
+/// A stream of lease events, created by [`crate::ClientBuilder::watch`].
 ///
-/// Each is a hint to look, never a proof: decide by the token. What happens while no server is listened to is not told
-/// later.
+/// Events are hints; rely on the fencing token for correctness. Events that occur while disconnected are not replayed.
 #[derive(Debug)]
 pub struct Watch {
     dialer: Dialer,
-    listening: Option<(Greeted, Choice)>,
+    listening: Option<(Subscription, Choice)>,
+    /// Set once a node was abandoned for having no leader. Reconnecting to such a node would only repeat the error.
+    needs_leader: bool,
+}
+
+#[derive(Debug)]
+struct Subscription {
+    greeted: Greeted,
+    /// When to send a probe, or to give up on the one in flight. Stored here so that it survives cancellation.
+    deadline: Instant,
+    probing: bool,
+    leaderless: u8,
+    /// An event that arrived before the reply to the first probe.
+    pending: Option<Reply>,
 }
 
 impl Watch {
@@ -48,43 +64,69 @@ impl Watch {
         Self {
             dialer,
             listening: None,
+            needs_leader: false,
         }
     }
 
-    /// Listens from now on to the first server that answers; one that was lost is tried last.
+    /// Subscribes, preferring a server that has a leader. A server that failed earlier is tried last.
     ///
     /// # Errors
-    /// [`ConnectError::Unreachable`]: none of them answers, or it refuses.
+    /// [`ConnectError::Unreachable`]: no server accepted the subscription, or none has regained a leader since
+    /// [`Watch::next`] reported its loss.
     ///
     /// # Cancel safety
-    /// Cancel safe: no server is listened to then.
+    /// Cancel safe: the watch is left disconnected.
     pub async fn begin(&mut self) -> Result<(), ConnectError> {
         self.listening = None;
-        let greeted = self.dialer.greet().await;
-        let listening = greeted.map_err(|source| ConnectError::Unreachable { source })?;
-        self.listening = Some(listening);
+        let subscribed = self.subscribe().await;
+        self.listening = Some(subscribed.map_err(|source| ConnectError::Unreachable { source })?);
         Ok(())
+    }
+
+    async fn subscribe(&self) -> Result<(Subscription, Choice), CallError> {
+        let failover = &self.dialer.failover;
+        let mut result = Err(CallError::Stopped);
+        for _ in 0..failover.len() {
+            let (greeted, choice) = self.dialer.greet().await?;
+            let endpoint = failover
+                .endpoint(choice.index)
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            result = match Subscription::open(greeted).await {
+                Ok(subscription) if subscription.leaderless == 0 => return Ok((subscription, choice)),
+                Ok(subscription) if !self.needs_leader => Ok((subscription, choice)),
+                Ok(_) => Err(CallError::Greeting {
+                    endpoint,
+                    reply: ErrorReply::new(ErrorWord::ClusterDown, NO_LEADER),
+                }),
+                Err(source) => result.or(Err(CallError::Connect { endpoint, source })),
+            };
+            failover.leave(choice);
+        }
+        result
     }
 
     /// Waits for the next event.
     ///
     /// # Errors
-    /// The connection is lost, or there is none: nothing is told until the next [`Watch::begin`].
+    /// The connection is lost, or the node has had no leader for several seconds. Events may be missing; call
+    /// [`Watch::begin`] to continue on another server.
     ///
     /// # Cancel safety
     /// Cancel safe: no event is lost.
     pub async fn next(&mut self) -> io::Result<LeaseEvent> {
         let database = self.dialer.greeting.database.unwrap_or(Database::ZERO);
         let listening = self.listening.as_mut();
-        let (greeted, choice) = listening.ok_or(io::ErrorKind::NotConnected)?;
+        let (subscription, choice) = listening.ok_or(io::ErrorKind::NotConnected)?;
         loop {
-            match hear(greeted).await {
+            match subscription.next().await {
                 Ok(reply) => {
                     if let Some(event) = read_event(&reply, database) {
                         return Ok(event);
                     }
                 }
                 Err(error) => {
+                    self.needs_leader |= subscription.leaderless > 0;
                     self.dialer.failover.leave(*choice);
                     self.listening = None;
                     return Err(error);
@@ -111,41 +153,71 @@ fn subscription(names: &[u8]) -> (&'static str, SharedBytes) {
     ("PSUBSCRIBE", SharedBytes::from(pattern))
 }
 
-/// The next thing that the server says.
-async fn hear(greeted: &mut Greeted) -> io::Result<Reply> {
-    loop {
-        match greeted.decoder.next_reply() {
-            Ok(None) => read(greeted).await?,
-            // Its last words: it is about to close the connection.
-            Ok(Some(Reply::Error(reply))) => return Err(io::Error::other(reply)),
-            Ok(Some(reply)) => return Ok(reply),
-            Err(garbled) => return Err(io::Error::new(io::ErrorKind::InvalidData, garbled)),
+impl Subscription {
+    /// Probes the node at once.
+    async fn open(greeted: Greeted) -> io::Result<Self> {
+        let mut subscription = Self {
+            greeted,
+            deadline: timer_now(),
+            probing: false,
+            leaderless: 0,
+            pending: None,
+        };
+        subscription.pending = Some(subscription.next().await?);
+        Ok(subscription)
+    }
+
+    /// Returns the next message or probe reply.
+    async fn next(&mut self) -> io::Result<Reply> {
+        if let Some(reply) = self.pending.take() {
+            return Ok(reply);
+        }
+        let reply = loop {
+            match self.greeted.decoder.next_reply() {
+                Ok(None) => self.read().await?,
+                // The server is about to close the connection. One that does not know the probe is merely alive.
+                Ok(Some(Reply::Error(reply))) if !reply.as_bytes().starts_with(b"ERR unknown command") => {
+                    return Err(io::Error::other(reply));
+                }
+                Ok(Some(reply)) => break reply,
+                Err(garbled) => return Err(io::Error::new(io::ErrorKind::InvalidData, garbled)),
+            }
+        };
+        (self.deadline, self.probing) = (timer_now() + PROBE_AFTER, false);
+        let leaderless = matches!(reply, Reply::Array(_))
+            && LeaderReply::from_reply(reply.clone()).is_ok_and(|reply| reply.leader.is_none());
+        self.leaderless = if leaderless {
+            self.leaderless.saturating_add(1)
+        } else {
+            0
+        };
+        if self.leaderless >= LEADERLESS_MAX {
+            return Err(io::Error::other(NO_LEADER));
+        }
+        Ok(reply)
+    }
+
+    /// Reads more bytes, or sends a probe if none arrive in time.
+    async fn read(&mut self) -> io::Result<()> {
+        let Greeted { stream, decoder } = &mut self.greeted;
+        let read = timeout_at(self.deadline, stream.read_buf(&mut decoder.space())).await;
+        match read {
+            Ok(Ok(0)) => Err(io::ErrorKind::UnexpectedEof.into()),
+            Ok(read) => read.map(drop),
+            Err(_) if self.probing => Err(io::ErrorKind::TimedOut.into()),
+            Err(_) => {
+                (self.deadline, self.probing) = (timer_now() + PROBE_TIMEOUT, true);
+                stream.write_all(PROBE).await?;
+                stream.flush().await
+            }
         }
     }
 }
 
-/// Reads some more. A server that stands still breaks no connection, so a quiet one is asked.
-async fn read(greeted: &mut Greeted) -> io::Result<()> {
-    let Greeted { stream, decoder } = greeted;
-    let unasked = timeout(QUIET_MAX, stream.read_buf(&mut decoder.space())).await;
-    let read = match unasked {
-        Ok(read) => read?,
-        Err(_) => {
-            stream.write_all(PING).await?;
-            stream.flush().await?;
-            timeout(QUIET_MAX, stream.read_buf(&mut decoder.space())).await??
-        }
-    };
-    if read == 0 {
-        return Err(io::ErrorKind::UnexpectedEof.into());
-    }
-    Ok(())
-}
-
-/// The event in a message, which is an array that ends with the channel and the text; `None` for anything else, and for
+/// The event in a message, which ends with the channel and the text; `None` for anything else, and for
 /// leases of other databases.
 fn read_event(reply: &Reply, database: Database) -> Option<LeaseEvent> {
-    let Reply::Array(parts) = reply else {
+    let Reply::Push(parts) = reply else {
         return None;
     };
     let [.., Reply::Bulk(channel), Reply::Bulk(text)] = parts.as_slice() else {
@@ -173,7 +245,7 @@ mod tests {
 
     fn event_in(parts: &[&str]) -> Option<LeaseEvent> {
         let parts = parts.iter().map(Reply::bulk).collect();
-        read_event(&Reply::Array(parts), Database::ZERO)
+        read_event(&Reply::Push(parts), Database::ZERO)
     }
 
     #[test]

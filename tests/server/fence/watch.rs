@@ -65,7 +65,7 @@ fn a_lost_connection_is_said_and_the_next_server_is_listened_to() {
     exit.expect_clean();
     let said = format!("job\tgranted\ttoken {token}\t");
     assert!(exit.stdout.starts_with(&said), "{exit:?}");
-    for words in ["the connection was lost", "in between is not known"] {
+    for words in ["the connection was lost", "reconnected; events may be missing"] {
         assert!(exit.stderr.contains(words), "{exit:?}");
     }
 }

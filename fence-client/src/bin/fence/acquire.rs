@@ -13,10 +13,8 @@ use crate::output::{Ended, Failure, Output, remaining, span};
 #[derive(Debug, Args)]
 pub(crate) struct AcquireArgs {
     #[command(flatten)]
-    store: Store,
-    #[command(flatten)]
     wanted: Wanted,
-    /// Names this request: asked again, it gets the same lease and never a second one
+    /// Idempotency key: a repeated request returns the same lease
     #[arg(long, value_name = "ID")]
     request: Option<OsString>,
 }
@@ -24,18 +22,18 @@ pub(crate) struct AcquireArgs {
 /// Which lease, and on which conditions.
 #[derive(Debug, Args)]
 pub(crate) struct Wanted {
-    /// The lease
+    /// Lease name
     pub(crate) name: OsString,
-    /// How long it lasts after it was last renewed, such as 500ms, 10s, 2m
+    /// Time to live after each renewal, such as 500ms, 10s or 2m
     #[arg(long, default_value = "10s", value_name = "TIME", value_parser = humantime::parse_duration)]
     pub(crate) ttl: Duration,
-    /// How long to stand in the queue while somebody else holds it
+    /// How long to wait if the lease is held
     #[arg(long, default_value = "0s", value_name = "TIME", value_parser = humantime::parse_duration)]
     wait: Duration,
-    /// Who holds it, for others to see; the host, the process and a random part by default
+    /// Owner name [default: host name, process id and a random suffix]
     #[arg(long, value_name = "NAME")]
     owner: Option<OsString>,
-    /// What others shall see beside it
+    /// Metadata to store with the lease
     #[arg(long, value_name = "TEXT")]
     meta: Option<OsString>,
 }
@@ -55,9 +53,9 @@ impl Wanted {
     }
 }
 
-pub(crate) async fn acquire(args: AcquireArgs) -> Result<Ended, Failure> {
-    let output = args.store.output();
-    let mut request = args.wanted.request(&args.store.client()?)?;
+pub(crate) async fn acquire(store: &Store, args: AcquireArgs) -> Result<Ended, Failure> {
+    let output = store.output();
+    let mut request = args.wanted.request(&store.client()?)?;
     if let Some(id) = &args.request {
         request = request.request_id(RequestId::new(id.as_encoded_bytes())?);
     }
@@ -90,7 +88,7 @@ pub(crate) fn say_held(output: Output, holder: &Holder) {
     let held_for = millis(holder.held_for);
     output.note(
         &format!(
-            "held by {} under token {} since {}, {}; {} waiting",
+            "held by {} with token {} for {}, {}; {} waiting",
             holder.owner,
             holder.token,
             span(held_for),

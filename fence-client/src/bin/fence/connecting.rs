@@ -1,49 +1,60 @@
 //! Where the store is, and who asks.
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
 use fence_client::{ClientBuilder, Database, Fence, FenceClient, FenceToken, LeaseName, Roots, Watch};
+use serde_json::json;
 
 use crate::output::{Failure, Output};
 
-/// What every command takes that asks the store.
+/// Options accepted before or after any subcommand.
 #[derive(Debug, Args)]
+#[command(next_help_heading = "Global options")]
 pub(crate) struct Store {
-    /// The servers, `host:port`, several with commas between them
     #[arg(
         long,
+        global = true,
         env = "FENCE_SERVERS",
+        hide_env_values = true,
         default_value = "127.0.0.1:7420",
-        value_name = "LIST"
+        value_name = "LIST",
+        help = "Comma-separated servers: HOST:PORT or redis[s]://[USER:PASSWORD@]HOST:PORT[/DB]"
     )]
     servers: String,
-    /// Whose password it is
-    #[arg(long, env = "FENCE_USER", value_name = "NAME")]
+    /// User to authenticate as
+    #[arg(long, global = true, env = "FENCE_USER", value_name = "NAME")]
     user: Option<String>,
-    /// A file that holds the password
-    #[arg(long, env = "FENCE_PASSWORD_FILE", value_name = "FILE")]
+    /// File that contains the password
+    #[arg(long, global = true, env = "FENCE_PASSWORD_FILE", value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// Encrypt connections (TLS); the system's authorities must vouch for the servers, unless others are named
-    #[arg(long, env = "FENCE_TLS", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+    /// Use TLS, with the system trust store unless --tls-ca is given
+    #[arg(long, global = true, env = "FENCE_TLS", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_name = "BOOL", value_parser = BoolishValueParser::new())]
     tls: Option<bool>,
-    /// A file with the certificates (PEM) of the authorities that vouch for the servers; encrypts, too
-    #[arg(long, env = "FENCE_TLS_CA", value_name = "FILE")]
+    /// CA bundle (PEM); enables TLS
+    #[arg(long, global = true, env = "FENCE_TLS_CA", value_name = "FILE")]
     tls_ca: Option<PathBuf>,
-    /// The database that the names are in
-    #[arg(long, env = "FENCE_DATABASE", default_value_t = 0, value_name = "N")]
-    database: u8,
-    /// Write JSON for programs instead of words for people
-    #[arg(long)]
+    /// Database number [default: 0]
+    #[arg(long, global = true, env = "FENCE_DATABASE", value_name = "N")]
+    database: Option<u8>,
+    /// Print JSON
+    #[arg(long, global = true)]
     json: bool,
 }
 
 impl Store {
     pub(crate) const fn output(&self) -> Output {
         if self.json { Output::Json } else { Output::Words }
+    }
+
+    pub(crate) fn warn_of_unused_options(&self) {
+        if self.user.is_some() && self.password_file.is_none() && !self.servers.contains('@') {
+            let warning = "--user is ignored without a password; add --password-file";
+            self.output().note(warning, &json!({"warning": warning}));
+        }
     }
 
     /// A client of the store; it connects when it is first used.
@@ -58,12 +69,18 @@ impl Store {
     }
 
     fn settings(&self) -> Result<ClientBuilder, Failure> {
-        let mut settings = FenceClient::builder().database(Database::new(self.database.into())?);
+        if self.tls == Some(false) && self.servers.to_ascii_lowercase().contains("rediss://") {
+            return Err("--tls=false conflicts with a rediss:// URL; remove one of them".into());
+        }
+        let mut settings = FenceClient::builder();
+        if let Some(database) = self.database {
+            settings = settings.database(Database::new(database.into())?);
+        }
         if let Some(user) = &self.user {
             settings = settings.user(user);
         }
         if let Some(file) = &self.password_file {
-            settings = settings.password(read_password(file)?);
+            settings = settings.password_file(file)?;
         }
         if let Some(authority) = self.authority() {
             settings = settings.tls(authority);
@@ -78,16 +95,6 @@ impl Store {
             (Some(true) | None, Some(file)) => Some(Roots::File(file.clone())),
             (Some(true), None) => Some(Roots::System),
         }
-    }
-}
-
-/// The first line of the file.
-fn read_password(file: &Path) -> Result<String, Failure> {
-    let text = std::fs::read_to_string(file)
-        .map_err(|error| format!("cannot read the password from {}: {error}", file.display()))?;
-    match text.lines().next() {
-        Some(line) if !line.is_empty() => Ok(line.to_owned()),
-        _ => Err(format!("{} holds no password in its first line", file.display()).into()),
     }
 }
 

@@ -10,21 +10,19 @@ use crate::output::{Ended, Failure};
 
 #[derive(Debug, Args)]
 pub(crate) struct ForceArgs {
-    #[command(flatten)]
-    store: Store,
-    /// The lease
+    /// Lease name
     name: OsString,
-    /// Why, for the holder to see. It works on until it learns of it; only its token stops its writes
+    /// Reason reported to the holder. Until the holder notices, only the fencing token stops its writes
     #[arg(long, value_name = "TEXT")]
     reason: OsString,
-    /// Only the hold under this fencing token, not one that came after it
+    /// Release the lease only if it has this fencing token
     #[arg(long, value_name = "N")]
     token: Option<u64>,
 }
 
-pub(crate) async fn force(args: ForceArgs) -> Result<Ended, Failure> {
-    let output = args.store.output();
-    let client = args.store.client()?;
+pub(crate) async fn force(store: &Store, args: ForceArgs) -> Result<Ended, Failure> {
+    let output = store.output();
+    let client = store.client()?;
     let reason = args.reason.as_encoded_bytes();
     let ended = match args.token {
         None => client.force(name(&args.name)?, reason).await?,
@@ -37,14 +35,14 @@ pub(crate) async fn force(args: ForceArgs) -> Result<Ended, Failure> {
     match ended {
         Some(token) => {
             let json = json!({"released": true, "token": token.get()});
-            output.say(&format!("ended the hold under token {token}"), &json)?;
+            output.say(&format!("released the lease with token {token}"), &json)?;
             Ok(Ended::Done)
         }
         None => {
             let words = if args.token.is_some() {
-                "over already"
+                "already ended"
             } else {
-                "held by nobody"
+                "not held"
             };
             output.say(words, &json!({"released": false}))?;
             Ok(Ended::Refused)

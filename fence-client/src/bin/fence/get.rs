@@ -10,22 +10,20 @@ use crate::output::{Ended, Failure, remaining, span};
 
 #[derive(Debug, Args)]
 pub(crate) struct GetArgs {
-    #[command(flatten)]
-    store: Store,
-    /// The lease
+    /// Lease name
     name: OsString,
 }
 
-pub(crate) async fn get(args: GetArgs) -> Result<Ended, Failure> {
-    let output = args.store.output();
+pub(crate) async fn get(store: &Store, args: GetArgs) -> Result<Ended, Failure> {
+    let output = store.output();
     let name = name(&args.name)?;
-    let Some(lease) = args.store.client()?.get(&name).await? else {
-        output.say("held by nobody", &Value::Null)?;
+    let Some(lease) = store.client()?.get(&name).await? else {
+        output.say("not held", &Value::Null)?;
         return Ok(Ended::Refused);
     };
     let metadata = lease.metadata.as_ref().map(ToString::to_string);
     let mut words = format!(
-        "held by {} under token {} since {}, {}; {} waiting",
+        "held by {} with token {} for {}, {}; {} waiting",
         lease.owner,
         lease.token,
         span(lease.held_for_ms),

@@ -10,23 +10,17 @@ use crate::output::{Ended, Failure, span};
 
 #[derive(Debug, Args)]
 pub(crate) struct HistoryArgs {
-    #[command(flatten)]
-    store: Store,
-    /// The lease
+    /// Lease name
     name: OsString,
-    /// How many events at the most
+    /// Maximum number of events
     #[arg(long, value_name = "N")]
     count: Option<u64>,
 }
 
 /// As the node remembers it that answers: each has seen what it applied since it started, of late.
-pub(crate) async fn history(args: HistoryArgs) -> Result<Ended, Failure> {
-    let output = args.store.output();
-    let events = args
-        .store
-        .client()?
-        .history(&name(&args.name)?, args.count)
-        .await?;
+pub(crate) async fn history(store: &Store, args: HistoryArgs) -> Result<Ended, Failure> {
+    let output = store.output();
+    let events = store.client()?.history(&name(&args.name)?, args.count).await?;
     let newest = events.first().map_or(0, |event| event.at.as_millis());
     for event in &events {
         let reason = event.reason.as_ref().map(ToString::to_string);

@@ -13,17 +13,15 @@ const PAGE: u64 = 1_000;
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
-    #[command(flatten)]
-    store: Store,
-    /// What the names begin with; all by default
+    /// List only names with this prefix
     #[arg(default_value = "")]
     prefix: OsString,
 }
 
 /// Page by page, a line each: leases that come and go meanwhile may be missing.
-pub(crate) async fn list(args: ListArgs) -> Result<Ended, Failure> {
-    let output = args.store.output();
-    let client = args.store.client()?;
+pub(crate) async fn list(store: &Store, args: ListArgs) -> Result<Ended, Failure> {
+    let output = store.output();
+    let client = store.client()?;
     let mut cursor = None;
     loop {
         let page = client

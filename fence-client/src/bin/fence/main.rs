@@ -1,7 +1,4 @@
-//! The command line `fence`: leases for shell scripts, and for people who look after them.
-//!
-//! `lock` runs a command under a lease and never lets it outlive that, and `watch` follows what happens. The others are one
-//! request each.
+//! `fence`: the command-line client, for shell scripts and operators.
 
 mod acquire;
 mod completions;
@@ -21,52 +18,68 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use tracing_subscriber::EnvFilter;
 
+use crate::connecting::Store;
 use crate::output::{Ended, Failure};
 
 /// What help says of the whole.
 const AFTER_HELP: &str = "\
-Exit codes of all commands but lock (`fence lock --help` has its own):
-  0  done
-  1  it could not be done, or nobody knows whether it was
-  2  bad arguments
-  3  no: held by somebody else, over, or held by nobody
+Exit codes (for lock, see `fence lock --help`):
+  0  success
+  1  the request failed, or its outcome is unknown
+  2  invalid arguments
+  3  the lease is held by another owner, has ended or is not held
 
-FENCE_LOG says what is logged to the error output, such as warn or fence_client=debug.";
+FENCE_LOG sets the log filter for stderr, for example warn or fence_client=debug.";
 
-/// Leases of lease-store from the command line
+/// Command-line client for lease-store
 #[derive(Debug, Parser)]
 #[command(name = "fence", version, after_help = AFTER_HELP)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    store: Store,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a command under a lease; it is killed before anybody else can hold it
+    /// Run a command while holding a lease, and kill it if the lease is lost
     Lock(lock::LockArgs),
-    /// Take a lease and print its fencing token; nobody renews it but `fence renew`
+    /// Acquire a lease and print its fencing token; extend it with `fence renew`
     Acquire(acquire::AcquireArgs),
     /// Extend a lease by its token
     Renew(renew::RenewArgs),
     /// Release a lease by its token
     Release(release::ReleaseArgs),
-    /// Show who holds a lease, under which token, since when
+    /// Show a lease's owner, token and age
     Get(get::GetArgs),
-    /// List the leases that are held
+    /// List held leases
     List(list::ListArgs),
-    /// End a lease against its holder's will
+    /// Release another owner's lease
     Force(force::ForceArgs),
-    /// Show what happened to a lease of late, the newest first
+    /// Show a lease's recent events, newest first
     History(history::HistoryArgs),
-    /// Follow what happens to leases, as it happens
+    /// Stream lease events
     Watch(watch::WatchArgs),
-    /// Print the completions for a shell
+    /// Print a shell completion script
     Completions(completions::CompletionsArgs),
 }
 
+/// Parses the arguments. Usage errors quote the offending argument, so they are produced from a copy without URLs.
+fn parse() -> Cli {
+    Cli::try_parse().unwrap_or_else(|error| {
+        let redacted =
+            std::env::args_os().map(|argument| match argument.to_string_lossy().split_once("://") {
+                Some((scheme, _)) => format!("{scheme}://<redacted>").into(),
+                None => argument.clone(),
+            });
+        Cli::try_parse_from(redacted).err().unwrap_or(error).exit()
+    })
+}
+
 fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let cli = parse();
+    cli.store.warn_of_unused_options();
     let filter = EnvFilter::try_from_env("FENCE_LOG").unwrap_or_else(|_| EnvFilter::new("error"));
     tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -75,7 +88,7 @@ fn main() -> ExitCode {
     // One thread: what lock does to its own signals holds for all of it.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let ended = match runtime {
-        Ok(runtime) => runtime.block_on(carry_out(cli.command)),
+        Ok(runtime) => runtime.block_on(carry_out(&cli.store, cli.command)),
         Err(error) => Err(error.into()),
     };
     match ended {
@@ -87,17 +100,17 @@ fn main() -> ExitCode {
     }
 }
 
-async fn carry_out(command: Command) -> Result<Ended, Failure> {
+async fn carry_out(store: &Store, command: Command) -> Result<Ended, Failure> {
     match command {
-        Command::Lock(args) => Ok(lock::lock(args).await),
-        Command::Acquire(args) => acquire::acquire(args).await,
-        Command::Renew(args) => renew::renew(args).await,
-        Command::Release(args) => release::release(args).await,
-        Command::Get(args) => get::get(args).await,
-        Command::List(args) => list::list(args).await,
-        Command::Force(args) => force::force(args).await,
-        Command::History(args) => history::history(args).await,
-        Command::Watch(args) => watch::watch(args).await,
+        Command::Lock(args) => Ok(lock::lock(store, args).await),
+        Command::Acquire(args) => acquire::acquire(store, args).await,
+        Command::Renew(args) => renew::renew(store, args).await,
+        Command::Release(args) => release::release(store, args).await,
+        Command::Get(args) => get::get(store, args).await,
+        Command::List(args) => list::list(store, args).await,
+        Command::Force(args) => force::force(store, args).await,
+        Command::History(args) => history::history(store, args).await,
+        Command::Watch(args) => watch::watch(store, args).await,
         Command::Completions(args) => completions::completions(&args),
     }
 }

@@ -83,7 +83,7 @@ pub(crate) fn span(millis: u64) -> String {
 /// What is left of a lease.
 pub(crate) fn remaining(millis: Option<u64>) -> String {
     millis.map_or_else(
-        || "without a deadline".to_owned(),
-        |millis| format!("for {} still", span(millis)),
+        || "no expiry".to_owned(),
+        |millis| format!("{} left", span(millis)),
     )
 }

@@ -11,25 +11,23 @@ use crate::output::{Ended, Failure};
 
 #[derive(Debug, Args)]
 pub(crate) struct ReleaseArgs {
-    #[command(flatten)]
-    store: Store,
-    /// The lease
+    /// Lease name
     name: OsString,
-    /// The token that `fence acquire` printed
+    /// Fencing token printed by `fence acquire`
     token: u64,
 }
 
-pub(crate) async fn release(args: ReleaseArgs) -> Result<Ended, Failure> {
-    let output = args.store.output();
+pub(crate) async fn release(store: &Store, args: ReleaseArgs) -> Result<Ended, Failure> {
+    let output = store.output();
     let fence = fence(&args.name, args.token)?;
-    match args.store.client()?.release(&fence).await? {
+    match store.client()?.release(&fence).await? {
         ReleaseReply::Released => {
             output.say("released", &json!({"released": true}))?;
             Ok(Ended::Done)
         }
         ReleaseReply::Lost { reason } => {
             let reason = reason.to_string();
-            let words = format!("was over before: {reason}");
+            let words = format!("already ended: {reason}");
             output.say(&words, &json!({"released": false, "reason": reason}))?;
             Ok(Ended::Refused)
         }

@@ -12,21 +12,19 @@ use crate::output::{Ended, Failure, remaining};
 
 #[derive(Debug, Args)]
 pub(crate) struct RenewArgs {
-    #[command(flatten)]
-    store: Store,
-    /// The lease
+    /// Lease name
     name: OsString,
-    /// The token that `fence acquire` printed
+    /// Fencing token printed by `fence acquire`
     token: u64,
-    /// How long it lasts from now on; as long as it was acquired for by default
+    /// New time to live, from now [default: the current TTL]
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     ttl: Option<Duration>,
 }
 
-pub(crate) async fn renew(args: RenewArgs) -> Result<Ended, Failure> {
-    let output = args.store.output();
+pub(crate) async fn renew(store: &Store, args: RenewArgs) -> Result<Ended, Failure> {
+    let output = store.output();
     let fence = fence(&args.name, args.token)?;
-    match args.store.client()?.renew(&fence, args.ttl).await? {
+    match store.client()?.renew(&fence, args.ttl).await? {
         RenewReply::Renewed { remaining_ms } => {
             let words = format!("renewed, {}", remaining(remaining_ms));
             output.say(&words, &json!({"renewed": true, "remaining_ms": remaining_ms}))?;

@@ -20,20 +20,18 @@ const TRY_AGAIN_AFTER: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
 pub(crate) struct WatchArgs {
-    #[command(flatten)]
-    store: Store,
-    /// The lease; with a * at its end (in quotes, for the shell) all whose names begin so
+    /// Lease name, or a prefix followed by * (quote it: 'job:*')
     name: OsString,
-    /// End after so many events
+    /// Exit after this many events
     #[arg(long, value_name = "N")]
     count: Option<u64>,
 }
 
 /// Goes on until it is interrupted, or has told as many events as were asked for.
-pub(crate) async fn watch(args: WatchArgs) -> Result<Ended, Failure> {
-    let output = args.store.output();
-    let mut owners = Owners::new(args.store.client()?);
-    let mut watch = args.store.watch(&args.name)?;
+pub(crate) async fn watch(store: &Store, args: WatchArgs) -> Result<Ended, Failure> {
+    let output = store.output();
+    let mut owners = Owners::new(store.client()?);
+    let mut watch = store.watch(&args.name)?;
     watch.begin().await?;
     let mut left = args.count;
     while left != Some(0) {
@@ -44,13 +42,13 @@ pub(crate) async fn watch(args: WatchArgs) -> Result<Ended, Failure> {
                 left = left.map(|left| left.saturating_sub(1));
             }
             Err(error) => {
-                let words = format!("the connection was lost: {error}");
+                let words = format!("the connection was lost: {error}; events may be missing");
                 output.note(&words, &json!({"connected": false, "reason": error.to_string()}));
                 begin_again(&mut watch).await?;
                 // Those whose end was missed would stay for ever.
-                owners = Owners::new(args.store.client()?);
-                let words = "connected again; what happened in between is not known";
-                output.note(words, &json!({"connected": true}));
+                owners = Owners::new(store.client()?);
+                let words = "reconnected; events may be missing";
+                output.note(words, &json!({"connected": true, "events_may_be_missing": true}));
             }
         }
     }

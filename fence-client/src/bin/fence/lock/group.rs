@@ -50,7 +50,7 @@ impl Group {
         if let Err(error) = kill_process_group(self.id, signal)
             && error != Errno::SRCH
         {
-            tracing::error!(%error, ?signal, "the command's process group did not get a signal");
+            tracing::error!(%error, ?signal, "cannot signal the command's process group");
         }
     }
 

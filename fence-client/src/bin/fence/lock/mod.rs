@@ -11,10 +11,11 @@ mod terminal;
 
 use std::ffi::OsString;
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Args;
-use fence_client::{AcquireError, FenceClient, Lease, ReleaseError};
+use fence_client::{AcquireError, FenceClient, Lease, ReleaseError, RenewReply};
+use lease_core::Ttl;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -37,17 +38,22 @@ const NOT_FOUND: u8 = 127;
 /// How long an acquire that was interrupted may take to be given up in the store.
 const SETTLE: Duration = Duration::from_secs(1);
 
-const AFTER_HELP: &str = "\
-CMD sees FENCE_TOKEN and LEASE_NAME. Show the token to whatever it writes to: that is what refuses a late write.
+/// The store counts in milliseconds.
+const TTL_MIN: Duration = Duration::from_millis(1);
 
-Signals go on to CMD's process group, and the lease is held until all of that has ended. If this process is killed (kill -9)
-or stopped, CMD goes on without it and the lease ends after its ttl.
+const AFTER_HELP: &str = "\
+CMD receives FENCE_TOKEN and LEASE_NAME in its environment. Pass the token with each write, so that the resource can
+reject stale writes.
+
+Termination signals are forwarded to CMD's process group, and the lease is held until the whole group has exited. Signals
+that are ignored at startup, as under nohup, stay ignored. If fence is killed (kill -9) or suspended, CMD keeps running
+and the lease expires after its TTL.
 
 Exit codes:
-  that of CMD, or 128 + N if signal N ended it
-   75  held by somebody else
+  CMD's exit code, or 128 + N if it was killed by signal N
+   75  the lease is held by another owner
   124  the lease was lost, and CMD was killed
-  125  the lease could not be asked for
+  125  the lease could not be requested
   126  CMD cannot be run
   127  CMD was not found";
 
@@ -55,26 +61,45 @@ Exit codes:
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct LockArgs {
     #[command(flatten)]
-    store: Store,
-    #[command(flatten)]
     wanted: Wanted,
-    /// Ask CMD to stop (SIGTERM) when the lease, not renewed, has only this long left; at most half of its ttl
+    /// Send SIGTERM to CMD when renewals fail and this much time is left; at most half of --ttl
     #[arg(long, default_value = "0s", value_name = "TIME", value_parser = humantime::parse_duration)]
     term_before: Duration,
-    /// How long what was asked to stop may take, before it is killed
+    /// Send SIGKILL if CMD is still running this long after a termination signal
     #[arg(long, default_value = "10s", value_name = "TIME", value_parser = humantime::parse_duration)]
     kill_after: Duration,
-    /// How long CMD may hold the lease at the most
+    /// Maximum time that CMD may hold the lease
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     max_hold: Option<Duration>,
-    /// What to run, with its arguments
+    /// Keep the lease for at least this long after acquiring it, so that a job scheduled on several hosts runs once.
+    /// fence still exits as soon as CMD does
+    #[arg(long, default_value = "0s", value_name = "TIME", value_parser = humantime::parse_duration)]
+    min_hold: Duration,
+    /// Command to run, with its arguments
     #[arg(last = true, required = true, value_name = "CMD")]
     command: Vec<OsString>,
 }
 
+impl LockArgs {
+    fn check(&self) -> Result<(), Failure> {
+        if self.term_before > self.wanted.ttl / 2 {
+            return Err(
+                "--term-before must be at most half of --ttl, because renewal starts after a third of it"
+                    .into(),
+            );
+        }
+        if self.max_hold.is_some_and(|max| self.min_hold > max) {
+            return Err("--min-hold must not exceed --max-hold".into());
+        }
+        Ttl::from_duration(self.min_hold.max(TTL_MIN))
+            .map_err(|error| format!("invalid --min-hold: {error}"))?;
+        Ok(())
+    }
+}
+
 /// Has exit codes of its own, since all small ones may be the command's.
-pub(crate) async fn lock(args: LockArgs) -> Ended {
-    match run(args).await {
+pub(crate) async fn lock(store: &Store, args: LockArgs) -> Ended {
+    match run(store, args).await {
         Ok(ended) => ended,
         Err(error) => {
             say_error(&*error);
@@ -83,14 +108,10 @@ pub(crate) async fn lock(args: LockArgs) -> Ended {
     }
 }
 
-async fn run(args: LockArgs) -> Result<Ended, Failure> {
-    let output = args.store.output();
-    if args.term_before > args.wanted.ttl / 2 {
-        return Err(
-            "--term-before must be at most half of --ttl: a lease is renewed after a third of it".into(),
-        );
-    }
-    let client = args.store.client()?;
+async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
+    let output = store.output();
+    args.check()?;
+    let client = store.client()?;
     let mut signals = Signals::listen()?;
     let children = signal(SignalKind::child())?;
     let mut request = args.wanted.request(&client)?;
@@ -113,6 +134,8 @@ async fn run(args: LockArgs) -> Result<Ended, Failure> {
         }
         Err(error) => return Err(error.into()),
     };
+    #[expect(clippy::disallowed_methods, reason = "the library's clock is private")]
+    let acquired_at = Instant::now();
     let group = match Group::start(&args.command, &lease.fence()) {
         Ok(group) => group,
         Err(error) => {
@@ -128,11 +151,20 @@ async fn run(args: LockArgs) -> Result<Ended, Failure> {
     let running = Running::new(group, signals, children, args.term_before, args.kill_after);
     match running.until_it_ends(&lease).await? {
         Stopped::Ended(code) => {
-            give_back(&client, &lease, output).await;
+            let rest = args.min_hold.saturating_sub(acquired_at.elapsed());
+            if rest < TTL_MIN {
+                give_back(&client, &lease, output).await;
+            } else if let Err(error) = expire_after(&client, lease, rest).await {
+                let reason = with_causes(&*error);
+                output.note(
+                    &format!("the lease may end before --min-hold: {reason}"),
+                    &json!({"renewed": false, "reason": reason}),
+                );
+            }
             Ok(Ended::With(code))
         }
         Stopped::Lost(reason) => {
-            let words = format!("{} is lost: {reason}; the command was killed", lease.fence());
+            let words = format!("{} was lost: {reason}; the command was killed", lease.fence());
             output.note(
                 &words,
                 &json!({"lost": true, "token": lease.token().get(), "reason": reason.to_string()}),
@@ -141,6 +173,14 @@ async fn run(args: LockArgs) -> Result<Ended, Failure> {
             client.settle(SETTLE).await;
             Ok(Ended::With(LOST))
         }
+    }
+}
+
+/// Leaves the lease to expire in the store. A renewal still in flight cannot shorten it: renewals reuse the latest TTL.
+async fn expire_after(client: &FenceClient, lease: Lease, ttl: Duration) -> Result<(), Failure> {
+    match client.renew(&lease.into_fence()?, Some(ttl)).await? {
+        RenewReply::Renewed { .. } => Ok(()),
+        RenewReply::Lost { reason } => Err(reason.to_string().into()),
     }
 }
 
@@ -155,9 +195,9 @@ async fn give_back(client: &FenceClient, lease: &Lease, output: Output) {
         return;
     };
     let what = if matches!(error, ReleaseError::Lost { .. }) {
-        "the lease was over before the command was"
+        "the lease ended before the command exited"
     } else {
-        "the lease was not released and ends after its ttl"
+        "the lease could not be released and will expire after its TTL"
     };
     let causes = with_causes(&error);
     output.note(

@@ -162,7 +162,7 @@ impl Running {
         if !(wants_terminal && terminal.hand_to(self.group.id())) {
             terminal.take_back(self.group.id());
             if let Err(error) = kill_current_process_group(Signal::TSTP) {
-                tracing::error!(%error, "cannot stop with the command");
+                tracing::error!(%error, "cannot suspend fence along with the command");
             }
             // Here it stands until somebody continues it.
             if lease.check().is_err() {

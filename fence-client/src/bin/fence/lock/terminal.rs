@@ -38,10 +38,10 @@ impl Terminal {
         let was_blocked = blocked.thread_block().is_ok();
         let passed = tcsetpgrp(&self.0, to);
         if was_blocked && let Err(error) = blocked.thread_unblock() {
-            tracing::error!(%error, "SIGTTOU stays blocked");
+            tracing::error!(%error, "cannot unblock SIGTTOU");
         }
         if let Err(error) = &passed {
-            tracing::debug!(%error, "the terminal was not passed on");
+            tracing::debug!(%error, "cannot change the foreground process group");
         }
         passed.is_ok()
     }
