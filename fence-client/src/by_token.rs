@@ -13,15 +13,16 @@ use crate::client::{FenceClient, request_error, valid_reason};
 use crate::error::RequestError;
 
 impl FenceClient {
-    /// Renews the lease of a token: for `ttl` from now on, or for the time it was acquired for.
+    /// Renews a lease by token, for `ttl` from now or, by default, for the TTL it was acquired with.
     ///
-    /// What the answer says is left counts from before this call, not from its end.
+    /// Measure the remaining time in the reply from the start of this call, not from its return.
     ///
     /// # Errors
-    /// [`RequestError`], which says whether the lease may have been renewed. That it is over is an answer.
+    /// [`RequestError`], which reports whether the lease may have been renewed. A lease that has already ended is a
+    /// reply, not an error.
     ///
     /// # Cancel safety
-    /// Not cancel safe: dropped, the lease may or may not be renewed. Repeating it is safe.
+    /// Not cancel safe: if the future is dropped, the lease may or may not be renewed. Retrying is safe.
     pub async fn renew(&self, fence: &Fence, ttl: Option<Duration>) -> Result<RenewReply, RequestError> {
         let ttl = ttl.map(Ttl::from_duration).transpose();
         let command = LeaseCommand::Renew(RenewCommand {
@@ -32,13 +33,14 @@ impl FenceClient {
         self.ask(&command, Repeat::Safely, RenewReply::from_reply).await
     }
 
-    /// Releases the lease of a token. It ends no later hold.
+    /// Releases a lease by token. A later grant of the same name is never affected.
     ///
     /// # Errors
-    /// [`RequestError`], which says whether the lease may have been released. That it was over before is an answer.
+    /// [`RequestError`], which reports whether the lease may have been released. A lease that has already ended is a
+    /// reply, not an error.
     ///
     /// # Cancel safety
-    /// Not cancel safe: dropped, the lease may or may not be released. Repeating it is safe.
+    /// Not cancel safe: if the future is dropped, the lease may or may not be released. Retrying is safe.
     pub async fn release(&self, fence: &Fence) -> Result<ReleaseReply, RequestError> {
         let command = LeaseCommand::Release {
             name: fence.resource.clone(),
@@ -58,14 +60,14 @@ impl FenceClient {
         })
     }
 
-    /// Ends the lease of a token against its holder's will; whether it stood. It ends no later hold, as
-    /// [`FenceClient::force`] might.
+    /// Revokes a lease by token and returns whether it was still held. Unlike [`FenceClient::force`], this never
+    /// affects a later grant.
     ///
     /// # Errors
-    /// [`RequestError`], which says whether the lease may have been ended.
+    /// [`RequestError`], which reports whether the lease may have been revoked.
     ///
     /// # Cancel safety
-    /// Not cancel safe: dropped, the lease may or may not be ended. Repeating it is safe.
+    /// Not cancel safe: if the future is dropped, the lease may or may not be revoked. Retrying is safe.
     pub async fn force_release(&self, fence: &Fence, reason: impl AsRef<[u8]>) -> Result<bool, RequestError> {
         let command = LeaseCommand::Force {
             name: fence.resource.clone(),

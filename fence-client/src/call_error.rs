@@ -4,66 +4,66 @@ use std::time::Duration;
 use lease_core::wire::{AnswerError, ErrorReply, ErrorWord, ReplyDecodeError};
 use thiserror::Error;
 
-/// One request got no answer that says what was done.
+/// The failure of a single request attempt.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// No connection could be made.
+    /// The connection could not be established.
     #[error("cannot connect to {endpoint}")]
     Connect {
         /// The server's address.
         endpoint: String,
-        /// What failed.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The server does not take this client: a wrong password, a database that it does not have.
+    /// The server rejected the handshake, for example because of a wrong password or an unknown database.
     #[error("{endpoint} refused the connection: {reply}")]
     Greeting {
         /// The server's address.
         endpoint: String,
-        /// What it said.
+        /// The server's reply.
         reply: ErrorReply,
     },
-    /// The request was not sent: there was no connection in time, or it broke before.
+    /// The request was not sent: no connection was available in time, or it failed first.
     #[error("the request could not be sent within {patience:?}")]
     NotSent {
-        /// How long was tried.
+        /// How long the client tried.
         patience: Duration,
     },
-    /// Nobody wanted the request any more when it could be sent.
-    #[error("the request was withdrawn before it was sent")]
+    /// The request was cancelled before it could be sent.
+    #[error("the request was cancelled before it was sent")]
     Withdrawn,
-    /// No answer came in time. The connection is given up.
-    #[error("no answer came within {patience:?}")]
+    /// The request timed out and its connection was closed.
+    #[error("timed out after {patience:?} waiting for a reply")]
     NoAnswer {
-        /// How long was waited.
+        /// How long the client waited.
         patience: Duration,
     },
-    /// The connection broke before the answer came.
-    #[error("the connection broke before the answer came ({kind})")]
+    /// The connection was lost before the reply arrived.
+    #[error("connection lost before the reply arrived ({kind})")]
     Broken {
-        /// How it broke.
+        /// The kind of I/O error.
         kind: io::ErrorKind,
     },
-    /// The peer does not speak the protocol.
-    #[error("the answer cannot be read")]
+    /// The peer violated the protocol.
+    #[error("cannot decode the reply; check that the endpoint is a lease-store client port")]
     Garbled {
-        /// What is wrong with it.
+        /// The cause.
         source: ReplyDecodeError,
     },
-    /// The server answered with an error, or with what is no answer to this request.
-    #[error("the server gave no answer")]
+    /// The server returned an error or an unexpected reply.
+    #[error("the server returned an error or an unexpected reply")]
     Answer {
-        /// What it said.
+        /// The server's reply.
         source: AnswerError,
     },
-    /// The client is shutting down, or its runtime is.
+    /// The client or its runtime is shutting down.
     #[error("the client has stopped")]
     Stopped,
 }
 
 impl CallError {
-    /// Whether sending the same request again can help.
+    /// Returns whether retrying the request can succeed.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -74,7 +74,7 @@ impl CallError {
         }
     }
 
-    /// Whether the request may have been applied all the same.
+    /// Returns whether the request may have been applied despite the error.
     #[must_use]
     pub fn may_have_applied(&self) -> bool {
         match self {

@@ -159,7 +159,7 @@ impl Attempts {
                 may_have_applied,
             });
         }
-        tracing::debug!(%error, failures = self.failures, "trying again");
+        tracing::debug!(%error, failures = self.failures, "retrying request");
         tokio::time::sleep(pause).await;
         Ok(())
     }

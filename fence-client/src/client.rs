@@ -20,7 +20,7 @@ use crate::lease_request::LeaseRequest;
 use crate::unavailable::Outage;
 use crate::watchdog::{HoldId, WatchdogHandle};
 
-/// A client of a lease store. Cloning shares connections, watchdog and owner.
+/// A lease-store client. Clones share the connections, the renewal watchdog and the owner id.
 #[derive(Clone)]
 pub struct FenceClient {
     core: Arc<Core>,
@@ -70,19 +70,19 @@ impl FenceClient {
         &self.core
     }
 
-    /// A client of the servers at `endpoints` (`host:port`, several with commas between them), once one of them
-    /// answers; with the defaults of [`ClientBuilder`].
+    /// Connects to `endpoints` (comma-separated `host:port`) with the [`ClientBuilder`] defaults, and returns as soon
+    /// as one server responds.
     ///
     /// # Errors
     /// [`ConnectError`]; nothing was applied.
     ///
     /// # Cancel safety
-    /// Cancel safe: nothing remains.
+    /// Cancel safe: no state is left behind.
     pub async fn connect(endpoints: &str) -> Result<Self, ConnectError> {
         Self::builder().connect(endpoints).await
     }
 
-    /// A client of a store in this process, with the defaults of [`ClientBuilder`].
+    /// Creates a client for an in-process store with the [`ClientBuilder`] defaults.
     ///
     /// # Errors
     /// [`ConnectError::NoRuntime`] outside of a tokio runtime.
@@ -91,32 +91,32 @@ impl FenceClient {
         Self::builder().embedded(store)
     }
 
-    /// The settings of a client to be made.
+    /// Returns a builder for configuring a client.
     pub fn builder() -> ClientBuilder {
         ClientBuilder::default()
     }
 
-    /// Who this client is in the store.
+    /// Returns this client's owner id.
     #[must_use]
     pub fn owner(&self) -> &OwnerId {
         &self.core.owner
     }
 
-    /// Leases of this client that are renewed now.
+    /// Returns the number of leases that this client is renewing.
     #[must_use]
     pub fn held(&self) -> usize {
         self.core.watchdog.watched()
     }
 
-    /// A lease to be acquired. An invalid name is reported when it is.
+    /// Starts building a lease request. An invalid name is reported on acquire.
     pub fn lease(&self, name: impl AsRef<[u8]>) -> LeaseRequest {
         LeaseRequest::new(Arc::clone(&self.core), LeaseName::new(name))
     }
 
-    /// Who holds a name; `None` if nobody does.
+    /// Returns the current lease on a name, or `None` if it is not held.
     ///
     /// # Errors
-    /// [`RequestError`]; this only reads.
+    /// [`RequestError`]. The call is read-only.
     ///
     /// # Cancel safety
     /// Cancel safe.
@@ -128,11 +128,11 @@ impl FenceClient {
         Ok(answer.lease)
     }
 
-    /// One page of the leases whose names begin with `prefix`: from the beginning, or from where the last page ended.
-    /// Without a count the store chooses the size.
+    /// Returns one page of the leases whose names start with `prefix`, from the beginning or from the previous page's
+    /// cursor. Without a count, the store chooses the page size.
     ///
     /// # Errors
-    /// [`RequestError`]; this only reads.
+    /// [`RequestError`]. The call is read-only.
     ///
     /// # Cancel safety
     /// Cancel safe.
@@ -151,10 +151,10 @@ impl FenceClient {
         self.ask(&command, Repeat::Safely, ListReply::from_reply).await
     }
 
-    /// What happened to a name of late, the newest first, as the answering node remembers it.
+    /// Returns the recent events for a name that the responding node retains, newest first.
     ///
     /// # Errors
-    /// [`RequestError`]; this only reads.
+    /// [`RequestError`]. The call is read-only.
     ///
     /// # Cancel safety
     /// Cancel safe.
@@ -173,10 +173,10 @@ impl FenceClient {
         Ok(answer.events)
     }
 
-    /// The token of a lease that `owner` took by a plain Redis `SET`; `None` if it does not hold it.
+    /// Returns the token of a lease that `owner` acquired with Redis `SET`, or `None` if `owner` does not hold it.
     ///
     /// # Errors
-    /// [`RequestError`]; this only reads.
+    /// [`RequestError`]. The call is read-only.
     ///
     /// # Cancel safety
     /// Cancel safe.
@@ -193,17 +193,18 @@ impl FenceClient {
         Ok(answer.token)
     }
 
-    /// Ends a lease against its holder's will, with a reason for the holder to see; the token of the grant that
-    /// ended, `None` if nobody held it.
+    /// Revokes a lease, with a reason that the holder can see. Returns the revoked token, or `None` if the lease was
+    /// not held.
     ///
-    /// This is for operators. It ends exclusion at once: the old holder works on until it learns of it, and only its
-    /// token stops its writes. A lost answer is not followed by another attempt, which could hit the next holder.
+    /// Intended for operators. Mutual exclusion ends immediately: the previous holder keeps working until it notices,
+    /// and only fencing stops its writes. The request is not retried after a lost reply, because a retry could revoke
+    /// the next holder's lease.
     ///
     /// # Errors
-    /// [`RequestError`], which says whether the lease may have been ended.
+    /// [`RequestError`], which reports whether the lease may have been revoked.
     ///
     /// # Cancel safety
-    /// Not cancel safe: dropped, the lease may or may not be ended.
+    /// Not cancel safe: if the future is dropped, the lease may or may not be revoked.
     pub async fn force(
         &self,
         name: impl AsRef<[u8]>,
@@ -224,14 +225,14 @@ impl FenceClient {
         }
     }
 
-    /// Gives an acquire up that was made under a known request id ([`LeaseRequest::request_id`]): ends its wait, or
-    /// its lease. It is never granted afterwards.
+    /// Cancels an acquire by its request id ([`LeaseRequest::request_id`]), ending its wait or releasing its lease. The
+    /// request is never granted afterwards.
     ///
     /// # Errors
-    /// [`RequestError`], which says whether the request may have been given up.
+    /// [`RequestError`], which reports whether the request may have been cancelled.
     ///
     /// # Cancel safety
-    /// Not cancel safe: dropped, it may or may not be done. Repeating it is safe.
+    /// Not cancel safe: if the future is dropped, the request may or may not be cancelled. Retrying is safe.
     pub async fn cancel(
         &self,
         name: impl AsRef<[u8]>,
@@ -246,11 +247,11 @@ impl FenceClient {
         self.ask(&command, Repeat::Safely, CancelReply::from_reply).await
     }
 
-    /// Waits until the releases of dropped leases and the acquires that were given up are done, at most for `limit`.
-    /// Call it before a process ends; what is not done by then ends with its time to live.
+    /// Waits up to `limit` for background cleanup: releasing dropped leases and cancelling abandoned acquires. Call
+    /// this before the process exits. Any lease left over expires with its TTL.
     ///
     /// # Cancel safety
-    /// Cancel safe: the work goes on.
+    /// Cancel safe: the cleanup continues.
     pub async fn settle(&self, limit: Duration) {
         self.core.errands.settle(limit).await;
     }

@@ -80,19 +80,29 @@ impl Settings {
                 "margin",
                 margin,
                 MARGIN_MIN,
-                "1 ms to 1 h: the store counts in milliseconds",
+                "between 1 ms and 1 h (the store has millisecond resolution)",
             )?;
         }
         let some = Duration::from_millis(1);
-        between("connect_timeout", self.connect_timeout, some, "1 ms to 1 h")?;
-        between("request_timeout", self.request_timeout, some, "1 ms to 1 h")?;
+        between(
+            "connect_timeout",
+            self.connect_timeout,
+            some,
+            "between 1 ms and 1 h",
+        )?;
+        between(
+            "request_timeout",
+            self.request_timeout,
+            some,
+            "between 1 ms and 1 h",
+        )?;
         between(
             "operation_timeout",
             self.operation_timeout,
             self.request_timeout,
-            "at least request_timeout, since an operation is one request or more, and at most 1 h",
+            "at least request_timeout and at most 1 h",
         )?;
-        between("backoff", self.backoff.base, some, "1 ms to 1 h")?;
+        between("backoff", self.backoff.base, some, "between 1 ms and 1 h")?;
         between(
             "backoff_max",
             self.backoff.cap,
@@ -104,7 +114,7 @@ impl Settings {
             .map_err(|_| ConnectError::Config {
                 what: "default_ttl",
                 value: self.default_ttl,
-                rule: "at least twice what margin and clock rate error take off it",
+                rule: "at least twice the time deducted for the margin and clock drift",
             })
     }
 

@@ -81,7 +81,10 @@ impl ErrandsHandle {
 
     fn send(&self, message: Message) {
         if self.mailbox.try_send(message).is_err() {
-            tracing::warn!("too many errands, or the runtime is gone: a lease is left to its time to live");
+            tracing::warn!(
+                "cannot release lease in the background (too many cleanup tasks, or the runtime has \
+                 stopped); it will expire"
+            );
         }
     }
 }
@@ -143,7 +146,7 @@ async fn release(caller: Caller, fence: Fence) {
         .ask(&command, Repeat::Safely, ReleaseReply::from_reply)
         .await
     {
-        tracing::warn!(lease = %fence, error = %failure.error, "left to its time to live");
+        tracing::warn!(lease = %fence, error = %failure.error, "background release failed; the lease will expire");
     }
 }
 
@@ -157,6 +160,6 @@ async fn cancel(caller: Caller, name: LeaseName, owner: OwnerId, request: Reques
         .ask(&command, Repeat::Safely, CancelReply::from_reply)
         .await
     {
-        tracing::warn!(lease = %name, error = %failure.error, "an acquire is left to its end");
+        tracing::warn!(lease = %name, error = %failure.error, "background cancellation failed; the acquire will time out or expire");
     }
 }

@@ -13,79 +13,79 @@ use crate::call_error::CallError;
 use crate::endpoint::InvalidEndpoint;
 use crate::loss::Lost;
 
-/// Who holds a lease, as the store said when it refused it to us.
+/// The holder of a lease at the time an acquire was denied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Holder {
-    /// Who.
+    /// The holder.
     pub owner: OwnerId,
-    /// Under which token.
+    /// The holder's fencing token.
     pub token: FenceToken,
-    /// For how long still, at the time of the answer; `None` without a deadline.
+    /// The remaining TTL at the time of the reply, or `None` if the lease does not expire.
     pub remaining: Option<Duration>,
-    /// Since when.
+    /// How long the lease has been held.
     pub held_for: Duration,
-    /// How many stand in the queue.
+    /// The number of queued waiters.
     pub waiters: u64,
 }
 
-/// A client could not be made.
+/// An error creating a client.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConnectError {
-    /// An address is none.
-    #[error("the list of endpoints cannot be read")]
+    /// A server address is invalid.
+    #[error("invalid endpoint list")]
     Endpoint {
-        /// Which one, and why.
+        /// The address and the cause.
         source: InvalidEndpoint,
     },
-    /// Two settings contradict each other.
+    /// Two settings conflict.
     #[error("{what} is {value:?}, but must be {rule}")]
     Config {
         /// The setting.
         what: &'static str,
         /// Its value.
         value: Duration,
-        /// What it must be.
+        /// The constraint that it violates.
         rule: &'static str,
     },
-    /// The assumed error of clock rates is out of its range.
+    /// The clock drift setting is out of range.
     #[error("the clock rate error is {ppm} parts per million, but must be at most {max}")]
     RateError {
         /// The setting.
         ppm: u32,
-        /// The highest that makes sense.
+        /// The maximum allowed value.
         max: u32,
     },
-    /// The database or the owner breaks its rule.
-    #[error("a setting is invalid: {invalid}")]
+    /// The database or owner id is invalid.
+    #[error("invalid client setting: {invalid}")]
     Invalid {
-        /// Which rule.
+        /// The validation error.
         invalid: InvalidValue,
     },
-    /// The operating system gives no random numbers.
-    #[error("the operating system gives no random numbers")]
+    /// The operating system's random number generator is unavailable.
+    #[error("the operating system's random number generator is unavailable")]
     NoRandomness,
-    /// A client needs a tokio runtime from its beginning on.
-    #[error("a client must be made within a tokio runtime")]
+    /// The client was created outside a tokio runtime.
+    #[error("no tokio runtime; create the client inside one")]
     NoRuntime,
-    /// The authority cannot be used.
+    /// The CA certificates cannot be used.
     #[cfg(feature = "tls")]
-    #[error("no certificate authority can be used")]
+    #[error("cannot load the CA certificates")]
     Tls {
-        /// Why.
+        /// The cause.
         source: crate::socket::TlsError,
     },
-    /// No server could be reached, or it refused the client.
+    /// No server was reachable, or the server rejected the client.
     #[error("no server could be reached")]
     Unreachable {
-        /// What the last attempt failed with.
+        /// The error from the last attempt.
         source: CallError,
     },
 }
 
 impl ConnectError {
-    /// Whether the same call can help later.
+    /// Returns whether retrying later can succeed.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -101,79 +101,79 @@ impl ConnectError {
         }
     }
 
-    /// Whether anything was applied: never.
+    /// Always `false`: nothing was applied.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         false
     }
 }
 
-/// A lease was not acquired.
+/// An error acquiring a lease.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum AcquireError {
-    /// Somebody else holds it, and still did when the wait was over.
+    /// The lease was still held by another caller when the wait ended.
     #[error("held by {} under token {} for {:?}", holder.owner, holder.token, holder.held_for)]
     Held {
-        /// Who.
+        /// The holder.
         holder: Holder,
     },
-    /// The grant of this request was over before its answer arrived, or the request was given up.
-    #[error("the grant of this request is over already ({reason})")]
+    /// The lease ended before the reply arrived, or the request was cancelled.
+    #[error("the lease for this request has already ended ({reason}); acquire again with a new request id")]
     Ended {
-        /// The token it had; `None` if it had none.
+        /// The token, or `None` if the request was never granted.
         token: Option<FenceToken>,
-        /// Why it is over.
+        /// Why the lease ended.
         reason: EndReason,
     },
-    /// The grant came after the time that it was sure for. It is released.
-    #[error("the grant of token {token} arrived after its deadline")]
+    /// The grant arrived after its client-side deadline. The client releases it.
+    #[error("the grant of token {token} arrived after its deadline; retry or use a longer TTL")]
     AnsweredTooLate {
-        /// Its token.
+        /// The fencing token.
         token: FenceToken,
     },
-    /// With this time to live, less drift and margin, too little is left to renew in.
+    /// The TTL leaves too little time for renewal after subtracting clock drift and the safety margin.
     #[error("a ttl of {ttl:?} is too short: with a margin of {margin:?} it must be at least {least:?}")]
     TtlTooShort {
-        /// What was asked for.
+        /// The requested TTL.
         ttl: Duration,
-        /// What is taken off each deadline.
+        /// The safety margin subtracted from each deadline.
         margin: Duration,
-        /// The shortest possible.
+        /// The minimum TTL.
         least: Duration,
     },
-    /// A name, owner, time to live or metadata breaks its rule.
+    /// The name, owner, TTL or metadata is invalid.
     #[error("{invalid}")]
     Invalid {
-        /// Which rule.
+        /// The validation error.
         invalid: InvalidValue,
     },
-    /// The operating system gives no random numbers.
-    #[error("the operating system gives no random numbers")]
+    /// The operating system's random number generator is unavailable.
+    #[error("the operating system's random number generator is unavailable")]
     NoRandomness,
-    /// The store refused: nothing was applied.
-    #[error("the store refused: {reply}")]
+    /// The store rejected the request. Nothing was applied.
+    #[error("the store rejected the request: {reply}")]
     Refused {
-        /// What it said.
+        /// The server's reply.
         reply: ErrorReply,
     },
     /// The store could not be reached in time: nothing was applied.
     #[error("the lease store is unavailable")]
     Unavailable {
-        /// What the last attempt failed with.
+        /// The error from the last attempt.
         source: CallError,
     },
-    /// No answer came in time: the lease may have been granted. It is given up in the background, and ends with its
-    /// time to live in any case.
-    #[error("it is not known whether the lease was granted")]
+    /// The request timed out and the lease may have been granted. The client cancels it in the background; failing
+    /// that, it expires with its TTL.
+    #[error("outcome unknown: the lease may have been granted")]
     Unknown {
-        /// What the last attempt failed with.
+        /// The error from the last attempt.
         source: CallError,
     },
 }
 
 impl AcquireError {
-    /// Whether the same call can help later.
+    /// Returns whether retrying later can succeed.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -187,52 +187,53 @@ impl AcquireError {
         }
     }
 
-    /// Whether the lease may stand in the store all the same, until it is given up or its time to live is over.
+    /// Returns whether the lease may have been granted despite the error. If so, it is held until it is cancelled or
+    /// expires.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         matches!(self, Self::Unknown { .. } | Self::AnsweredTooLate { .. })
     }
 
-    /// Whether the store could not be asked, as opposed to having said no.
+    /// Returns whether the store was unavailable, as opposed to denying the request.
     #[must_use]
     pub const fn is_unavailable(&self) -> bool {
         matches!(self, Self::Unavailable { .. } | Self::Unknown { .. })
     }
 }
 
-/// A lease was not released.
+/// An error releasing a lease.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ReleaseError {
-    /// It was lost before.
-    #[error("the lease was over before its release")]
+    /// The lease was already lost.
+    #[error("the lease was lost before it was released")]
     Lost {
-        /// Why.
+        /// The cause.
         source: Lost,
     },
-    /// The store refused: nothing was applied, and the handle stays valid.
-    #[error("the store refused: {reply}")]
+    /// The store rejected the request. Nothing was applied, and the handle remains valid.
+    #[error("the store rejected the request: {reply}")]
     Refused {
-        /// What it said.
+        /// The server's reply.
         reply: ErrorReply,
     },
     /// The store could not be reached in time: nothing was applied, and the handle stays valid.
     #[error("the lease store is unavailable")]
     Unavailable {
-        /// What the last attempt failed with.
+        /// The error from the last attempt.
         source: CallError,
     },
-    /// No answer came in time: the lease may have been released. The handle is no longer valid; releasing it again is
-    /// safe, and says what became of it.
-    #[error("it is not known whether the lease was released")]
+    /// The request timed out and the lease may have been released. The handle is no longer valid. Releasing again is
+    /// safe and reports the outcome.
+    #[error("outcome unknown: the lease may have been released, and releasing again is safe")]
     Unknown {
-        /// What the last attempt failed with.
+        /// The error from the last attempt.
         source: CallError,
     },
 }
 
 impl ReleaseError {
-    /// Whether releasing again can help.
+    /// Returns whether retrying the release can succeed.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -249,26 +250,26 @@ impl ReleaseError {
     }
 }
 
-/// A question to the store, or a command of an operator, got no answer.
+/// An error from a query or an operator command.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// A name, owner, request id or reason breaks its rule.
+    /// The name, owner, request id or reason is invalid.
     #[error("{invalid}")]
     Invalid {
-        /// Which rule.
+        /// The validation error.
         invalid: InvalidValue,
     },
-    /// The store refused: nothing was applied.
-    #[error("the store refused: {reply}")]
+    /// The store rejected the request. Nothing was applied.
+    #[error("the store rejected the request: {reply}")]
     Refused {
-        /// What it said.
+        /// The server's reply.
         reply: ErrorReply,
     },
-    /// No answer came.
-    #[error("the lease store did not answer")]
+    /// No attempt produced a result.
+    #[error("the request to the lease store failed")]
     Failed {
-        /// What the last attempt failed with.
+        /// The error from the last attempt.
         source: CallError,
         /// Whether one of the attempts may have been applied.
         may_have_applied: bool,
@@ -276,7 +277,7 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// Whether the same call can help later.
+    /// Returns whether retrying later can succeed.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -286,7 +287,7 @@ impl RequestError {
         }
     }
 
-    /// Whether the request may have been applied all the same.
+    /// Returns whether the request may have been applied despite the error.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         match self {

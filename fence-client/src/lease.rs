@@ -17,13 +17,13 @@ use crate::loss::{LossReason, Lost};
 use crate::release::{Part, Released, Releasing};
 use crate::tasks;
 
-/// A handle on a lease that was acquired. It is renewed in the background until it is released, lost, or dropped.
+/// A handle to an acquired lease, renewed in the background until it is released, lost or dropped.
 ///
-/// The token never changes: a handle that is lost still shows the token that it had, and never its successor's.
+/// The token never changes: after a loss, the handle still returns its own token, never the next holder's.
 ///
-/// Dropping the last handle of a lease releases it in the background, best effort; [`Lease::release`] says what came
-/// of it.
-#[must_use = "a lease that is dropped is released"]
+/// Dropping the last handle releases the lease in the background on a best-effort basis. Call [`Lease::release`] to get
+/// the result.
+#[must_use = "dropping a lease releases it"]
 pub struct Lease {
     core: Arc<Core>,
     hold: Arc<Hold>,
@@ -45,41 +45,41 @@ impl Lease {
         self.hold.fence.token
     }
 
-    /// The name.
+    /// The lease name.
     #[must_use]
     pub fn name(&self) -> &LeaseName {
         &self.hold.fence.resource
     }
 
-    /// What a writer shows to the resource: name and token.
+    /// Returns the lease name and token, to send with every write to the protected resource.
     #[must_use]
     pub fn fence(&self) -> Fence {
         self.hold.fence.clone()
     }
 
-    /// Who holds it, as the store has it.
+    /// Returns the owner id recorded in the store.
     #[must_use]
     pub fn owner(&self) -> &OwnerId {
         &self.hold.owner
     }
 
-    /// For how long the lease certainly stands from now on, unless it is renewed; zero if it is lost.
+    /// Returns how long the lease is guaranteed to last without another renewal, or zero if it is lost.
     #[must_use]
     pub fn remaining(&self) -> Duration {
         self.hold.check().unwrap_or_default()
     }
 
-    /// Whether the lease stands, by a clock that counts suspend. It may be over the moment after: only the token keeps
-    /// a late write out.
+    /// Returns whether the lease is still held, using a clock that includes system suspend. The lease can expire right
+    /// after this check; only fencing prevents a stale write.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         self.hold.check().is_ok()
     }
 
-    /// As [`Lease::is_valid`], with the reason.
+    /// Like [`Lease::is_valid`], but returns the reason for a loss.
     ///
     /// # Errors
-    /// [`Lost`] if the lease does not stand.
+    /// [`Lost`] if the lease is no longer held.
     pub fn check(&self) -> Result<(), Lost> {
         self.hold
             .check()
@@ -87,7 +87,7 @@ impl Lease {
             .map_err(|reason| self.lost_for(reason))
     }
 
-    /// Waits until the lease is over, and says why.
+    /// Waits until the lease ends and returns the reason.
     ///
     /// # Cancel safety
     /// Cancel safe.
@@ -95,14 +95,14 @@ impl Lease {
         self.hold.over().await
     }
 
-    /// Does `work` under the lease. The lease is checked each time before the work goes on, and the work is dropped
-    /// at the loss.
+    /// Runs `work` while the lease is held. The lease is checked before every poll, and `work` is dropped when the
+    /// lease is lost.
     ///
     /// # Errors
-    /// [`Lost`] if the lease was lost first. The work may have been done in part.
+    /// [`Lost`] if the lease was lost first. The work may be partially complete.
     ///
     /// # Cancel safety
-    /// Dropped, the work is dropped; the lease stands.
+    /// Dropping the future drops the work and keeps the lease.
     pub async fn run<F: Future>(&self, work: F) -> Result<F::Output, Lost> {
         let mut work = pin!(work);
         let mut lost = pin!(self.hold.over());
@@ -120,41 +120,42 @@ impl Lease {
         .await
     }
 
-    /// From now on the lease is renewed only as long as [`Lease::feed`] is called at least this often: renewal by
-    /// itself proves that the process lives, and not that the work advances. Unfed, the lease is not released; it
-    /// ends at its deadline.
+    /// Makes further renewals conditional on [`Lease::feed`] being called at least this often. Automatic renewal alone
+    /// shows that the process is alive, not that the work is progressing. If the calls stop, the lease is not released
+    /// but expires at its deadline.
     pub fn fed(&self, interval: Duration) {
         self.hold.set_feeding(interval);
     }
 
-    /// The work shows progress.
+    /// Reports that the work is making progress.
     pub fn feed(&self) {
         self.hold.feed();
     }
 
-    /// Why the last renewal failed; `None` if it did not. A revoked password shows here before the lease is lost.
+    /// Returns the error from the last renewal, or `None` if it did not fail. This reveals a revoked password before
+    /// the lease is lost.
     #[must_use]
     pub fn renewal_failure(&self) -> Option<Arc<CallError>> {
         self.hold.renewal_failure()
     }
 
-    /// Another handle on the same lease, with the same token, for work within work. The lease is released with its
-    /// last handle.
+    /// Returns another handle to the same lease and token, for reentrant use. The lease is released with its last
+    /// handle.
     ///
     /// # Errors
-    /// [`Lost`] if the lease does not stand.
+    /// [`Lost`] if the lease is no longer held.
     pub fn reenter(&self) -> Result<Self, Lost> {
         self.hold.enter().map_err(|reason| self.lost_for(reason))?;
         Ok(Self::new(Arc::clone(&self.core), Arc::clone(&self.hold)))
     }
 
-    /// Gives the lease out of hand: it is neither renewed here any more nor released, and stands until its time is over.
-    /// Whoever is shown its token renews and releases it ([`FenceClient::renew`], [`FenceClient::release`]).
+    /// Detaches the lease from this handle, which neither renews nor releases it, so it is held until it expires. Any
+    /// client with the token can renew or release it ([`FenceClient::renew`], [`FenceClient::release`]).
     ///
-    /// Other handles on the lease ([`Lease::reenter`]) keep it as they were.
+    /// Other handles to the lease ([`Lease::reenter`]) are unaffected.
     ///
     /// # Errors
-    /// [`Lost`] if the lease does not stand.
+    /// [`Lost`] if the lease is no longer held.
     ///
     /// [`FenceClient::renew`]: crate::FenceClient::renew
     /// [`FenceClient::release`]: crate::FenceClient::release
@@ -166,28 +167,28 @@ impl Lease {
         Ok(self.fence())
     }
 
-    /// Releases the lease, with several attempts if need be, within the client's time for one operation.
+    /// Releases the lease, retrying within the client's operation timeout.
     ///
-    /// From the call on the lease is not renewed, and the handle is not valid. A handle that shares the lease with
-    /// others gives up its part only. Calling this again is safe: it ends no later hold.
+    /// Renewal stops and the handle becomes invalid as soon as this is called. If other handles share the lease, only
+    /// this handle is released. Calling it again is safe and never affects a later grant.
     ///
     /// # Errors
     /// [`ReleaseError`]. After `Unavailable` and `Refused` nothing was applied, and the handle is valid and renewed as
     /// before. After `Unknown` the lease may have been released: the handle stays invalid.
     ///
     /// # Cancel safety
-    /// Dropped, the release goes on in the background.
+    /// If the future is dropped, the release continues in the background.
     pub async fn release(&self) -> Result<Released, ReleaseError> {
         self.release_within(self.core.caller.operation_timeout).await
     }
 
-    /// As [`Lease::release`], within `budget`. Without any time left nothing is sent.
+    /// Like [`Lease::release`], with `budget` as the timeout. Nothing is sent if no time remains.
     ///
     /// # Errors
-    /// As [`Lease::release`].
+    /// See [`Lease::release`].
     ///
     /// # Cancel safety
-    /// As [`Lease::release`].
+    /// See [`Lease::release`].
     pub async fn release_within(&self, budget: Duration) -> Result<Released, ReleaseError> {
         if budget.is_zero() {
             let source = CallError::NotSent { patience: budget };

@@ -10,9 +10,9 @@ use crate::error::AcquireError;
 use crate::lease::Lease;
 use crate::unavailable::Authority;
 
-/// A lease to be acquired.
+/// A builder for acquiring a lease.
 #[derive(Clone)]
-#[must_use = "nothing is acquired yet"]
+#[must_use = "a lease request does nothing until it is acquired"]
 pub struct LeaseRequest {
     pub(crate) core: Arc<Core>,
     pub(crate) name: Result<LeaseName, InvalidValue>,
@@ -41,72 +41,73 @@ impl LeaseRequest {
         }
     }
 
-    /// Who asks. The client's own owner by default.
+    /// Sets the owner id. Default: the client's owner id.
     pub fn owner(mut self, owner: OwnerId) -> Self {
         self.owner = owner;
         self
     }
 
-    /// How long the lease lasts after the last renewal, in whole milliseconds. It is renewed after a third of it.
+    /// Sets how long the lease lasts after its last renewal, in whole milliseconds. The client renews after a third of
+    /// the TTL.
     pub const fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
         self
     }
 
-    /// How long to stand in the queue while somebody else holds the lease. Zero, the default, answers at once.
+    /// Sets how long to wait in the queue if the lease is held. Default: zero, which returns immediately.
     pub const fn wait(mut self, wait: Duration) -> Self {
         self.wait = wait;
         self
     }
 
-    /// What others shall see beside the lease: a host, a build, a trace id.
+    /// Attaches metadata that other clients can read, such as a host, build or trace id.
     pub fn metadata(mut self, metadata: impl Into<Vec<u8>>) -> Self {
         self.metadata = Some(metadata.into());
         self
     }
 
-    /// The name of this request, so that a retry of it gets the same lease, and never a second one. By default each
-    /// acquire draws a random one, which holds over its own attempts.
+    /// Sets the request id, so that a retry returns the same lease and never a second one. By default each acquire
+    /// generates a random id and uses it for all of its attempts.
     pub fn request_id(mut self, request: RequestId) -> Self {
         self.request = Some(request);
         self
     }
 
-    /// How long to hold the lease at the most: then the handle is lost, and the lease ends with its time to live.
+    /// Sets the maximum hold time. After that, the handle reports a loss and the lease expires with its TTL.
     pub const fn maximum_hold(mut self, hold: Duration) -> Self {
         self.maximum_hold = Some(hold);
         self
     }
 
-    /// Renew the lease only as long as [`Lease::feed`] is called at least this often.
+    /// Renews the lease only while [`Lease::feed`] is called at least this often.
     pub const fn fed(mut self, interval: Duration) -> Self {
         self.fed = Some(interval);
         self
     }
 
-    /// Acquires the lease if nobody holds it, without waiting.
+    /// Acquires the lease if it is free, without waiting.
     ///
     /// # Errors
-    /// As [`LeaseRequest::acquire`].
+    /// See [`LeaseRequest::acquire`].
     ///
     /// # Cancel safety
-    /// As [`LeaseRequest::acquire`].
+    /// See [`LeaseRequest::acquire`].
     pub async fn try_acquire(self) -> Result<Lease, AcquireError> {
         self.wait(Duration::ZERO).acquire().await
     }
 
     /// Acquires the lease.
     ///
-    /// The same client asking twice is two askers: a second acquire of a name waits for the first, also within one
-    /// process. To work under a lease that is held already, take another handle on it: [`Lease::reenter`].
+    /// Acquiring is not reentrant: a second acquire of the same name waits for the first, even on the same client. Use
+    /// [`Lease::reenter`] to get another handle to a lease that you already hold.
     ///
     /// # Errors
-    /// [`AcquireError`]. After [`AcquireError::Unknown`] the lease may have been granted: it is given up in the
+    /// [`AcquireError`]. After [`AcquireError::Unknown`] the lease may have been granted; the client cancels it in the
     /// background.
     ///
     /// # Cancel safety
-    /// Dropped, the request is given up: in the background its wait is ended, or its grant released. Should that fail,
-    /// a grant ends with its time to live.
+    /// Dropping the future cancels the request in the background, ending its wait or releasing its lease. If that
+    /// fails, the lease expires with its TTL.
     pub async fn acquire(self) -> Result<Lease, AcquireError> {
         let core = Arc::clone(&self.core);
         let acquired = Acquiring::of(self)?.run().await;
@@ -116,14 +117,14 @@ impl LeaseRequest {
         acquired
     }
 
-    /// Acquires the lease, or gives leave to work without one if the store is unavailable and the client's
-    /// [`crate::UnavailablePolicy`] says so. A lease that somebody else holds is an error in any case.
+    /// Acquires the lease, or returns a permit to work without one if the store is unavailable and the client's
+    /// [`crate::UnavailablePolicy`] allows it. A lease held by another caller is always an error.
     ///
     /// # Errors
-    /// As [`LeaseRequest::acquire`].
+    /// See [`LeaseRequest::acquire`].
     ///
     /// # Cancel safety
-    /// As [`LeaseRequest::acquire`].
+    /// See [`LeaseRequest::acquire`].
     pub async fn acquire_or_unfenced(self) -> Result<Authority, AcquireError> {
         let (core, name) = (Arc::clone(&self.core), self.name.clone());
         let error = match self.acquire().await {

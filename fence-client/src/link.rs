@@ -67,7 +67,7 @@ impl Dialer {
                     return Ok((greeted, choice));
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "no connection");
+                    tracing::debug!(%error, "connection failed");
                     last = error;
                 }
             }

@@ -8,18 +8,18 @@ use thiserror::Error;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum LossReason {
-    /// No renewal was confirmed before the client's own deadline.
+    /// No renewal was confirmed before the client-side deadline.
     DeadlinePassed,
-    /// The work showed no progress ([`crate::Lease::feed`]), so renewal stopped, and then the deadline passed.
+    /// Renewal stopped because the work reported no progress ([`crate::Lease::feed`]), and the deadline passed.
     NotFed,
-    /// The lease was held for as long as it was to be held at the most.
+    /// The maximum hold time was reached.
     MaximumHold,
-    /// The store says that the grant is over.
+    /// The store reported that the lease has ended.
     Ended {
-        /// Why, as the store has it.
+        /// The reason reported by the store.
         reason: EndReason,
     },
-    /// Its holder released it, or asked to and does not know whether it was done.
+    /// The holder released the lease, or requested a release whose outcome is unknown.
     Released,
 }
 
@@ -27,23 +27,23 @@ impl fmt::Display for LossReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::DeadlinePassed => f.write_str("no renewal was confirmed before its deadline"),
-            Self::NotFed => f.write_str("the work showed no progress, so it was no longer renewed"),
-            Self::MaximumHold => f.write_str("its maximum hold is over"),
+            Self::NotFed => f.write_str("renewal stopped because the work reported no progress"),
+            Self::MaximumHold => f.write_str("its maximum hold time was reached"),
             Self::Ended { reason } => write!(f, "the store ended it ({reason})"),
             Self::Released => f.write_str("released by its holder"),
         }
     }
 }
 
-/// The lease is no longer held. Work under it must stop; what it writes with its token is refused once somebody else
-/// has written with a later one.
+/// The lease is no longer held, and the work it protects must stop. Writes with its token are rejected once the
+/// resource has accepted a higher one.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("lease {fence} is lost: {reason}")]
 #[non_exhaustive]
 pub struct Lost {
-    /// The lease and the token of the grant that is over.
+    /// The name and token of the lost lease.
     pub fence: Fence,
-    /// Why.
+    /// The cause.
     pub reason: LossReason,
 }
 
@@ -52,13 +52,13 @@ impl Lost {
         Self { fence, reason }
     }
 
-    /// Whether calling again can help: never, acquire anew.
+    /// Always `false`: acquire a new lease instead.
     #[must_use]
     pub const fn is_retryable(&self) -> bool {
         false
     }
 
-    /// Whether anything may have been applied in the store by the call that says this: no.
+    /// Always `false`: the call changed nothing in the store.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         false

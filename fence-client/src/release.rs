@@ -11,15 +11,15 @@ use crate::hold::Hold;
 use crate::loss::{LossReason, Lost};
 use crate::watchdog::WatchdogHandle;
 
-/// How a release went well.
+/// The result of a successful release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Released {
-    /// The lease is over by this call.
+    /// This call released the lease.
     Now,
-    /// It had been released before.
+    /// The lease was already released.
     Before,
-    /// The handle is given up; others still hold the lease.
+    /// This handle was released, but other handles still hold the lease.
     Shared,
 }
 

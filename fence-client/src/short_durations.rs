@@ -2,11 +2,11 @@ use std::time::Duration;
 
 /// `5.secs()` for `Duration::from_secs(5)`.
 pub trait ShortDurations {
-    /// So many seconds.
+    /// Returns a duration of this many seconds.
     #[must_use]
     fn secs(self) -> Duration;
 
-    /// So many milliseconds.
+    /// Returns a duration of this many milliseconds.
     #[must_use]
     fn millis(self) -> Duration;
 }

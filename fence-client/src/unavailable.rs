@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::clock::{Clock, Moment};
 use crate::lease::Lease;
 
-/// What [`crate::LeaseRequest::acquire_or_unfenced`] gives while the lease store is unavailable.
+/// The behavior of [`crate::LeaseRequest::acquire_or_unfenced`] while the store is unavailable.
 #[derive(Debug, Clone, Default)]
 pub struct UnavailablePolicy(Option<Open>);
 
@@ -20,17 +20,17 @@ struct Open {
 }
 
 impl UnavailablePolicy {
-    /// An error, and no work. The default.
+    /// Fails closed by returning an error. This is the default.
     #[must_use]
     pub const fn closed() -> Self {
         Self(None)
     }
 
-    /// An [`UnfencedPermit`], to at most `max_permits` callers at once, and only during the first `for_at_most` of an
-    /// outage as this client sees it.
+    /// Fails open by issuing an [`UnfencedPermit`] to at most `max_permits` concurrent callers, during the first
+    /// `for_at_most` of an outage observed by this client.
     ///
-    /// Several workers may then do the same work at once, and none of them has a token: the unique key of the
-    /// resource alone must keep the result right. Never do this for money or items that have no such key.
+    /// Several workers may then do the same work concurrently without a token, so correctness depends entirely on the
+    /// resource's unique key. Never use this for money or items that have no such key.
     #[must_use]
     pub fn open_limited(max_permits: usize, for_at_most: Duration) -> Self {
         let permits = Arc::new(Semaphore::new(max_permits.min(Semaphore::MAX_PERMITS)));
@@ -38,16 +38,16 @@ impl UnavailablePolicy {
     }
 }
 
-/// What work may be done under.
+/// The authorization to do work: a lease or an unfenced permit.
 #[derive(Debug)]
 pub enum Authority {
-    /// A lease, with a token to show to the resource.
+    /// A lease, with a token to send to the resource.
     Fenced(Lease),
-    /// No lease: the store is unavailable, and the client was told to go on in this case.
+    /// No lease: the store is unavailable and the client is configured to fail open.
     Unfenced(UnfencedPermit),
 }
 
-/// Leave to work without a lease while the store is unavailable. It has no token and excludes nobody.
+/// A permit to work without a lease while the store is unavailable. It has no token and provides no mutual exclusion.
 #[derive(Debug)]
 #[must_use = "the permit counts against its limit until it is dropped"]
 pub struct UnfencedPermit {
@@ -56,7 +56,7 @@ pub struct UnfencedPermit {
 }
 
 impl UnfencedPermit {
-    /// The lease that could not be asked for.
+    /// Returns the name of the lease that could not be acquired.
     #[must_use]
     pub const fn name(&self) -> &LeaseName {
         &self.name
@@ -98,7 +98,7 @@ impl Outage {
             return None;
         }
         let permit = Arc::clone(&open.permits).try_acquire_owned().ok()?;
-        tracing::warn!(lease = %name, "the lease store is unavailable: work goes on unfenced");
+        tracing::warn!(lease = %name, "the lease store is unavailable; continuing without fencing");
         Some(UnfencedPermit {
             name: name.clone(),
             _permit: permit,

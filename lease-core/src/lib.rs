@@ -1,9 +1,8 @@
-//! The pure core: vocabulary, bounds, the lease machine and the wire formats.
+//! Shared types, limits, the lease state machine and the wire formats.
 //!
-//! Everything here is a function of its arguments. There is no clock (time is a [`Timestamp`] argument), no
-//! file, no socket, no random number and no iterated hash map, so that every replica that applies the same log
-//! holds the same state, and a simulation can replay it byte for byte. `clippy.toml` of this crate and the `tidy`
-//! test hold that.
+//! This crate is deterministic. It uses no clock (time is a [`Timestamp`] argument), files, sockets, random numbers or
+//! hash map iteration, so replicas that apply the same log reach the same state and a simulation can replay it byte for
+//! byte. The crate's `clippy.toml` and the `tidy` test enforce this.
 //!
 //! Reading order: [`limits`], [`types`], [`machine`], [`wire`], [`redis`], [`script`].
 #![warn(

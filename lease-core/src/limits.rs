@@ -1,143 +1,146 @@
-//! Every fixed bound of the system, with its unit and its reason.
+//! Fixed limits, with their units and rationale.
 //!
-//! Bounds that an operator may move are fields of [`crate::machine::Limits`]; a mailbox depth stays with its actor.
+//! Configurable limits are fields of [`crate::machine::Limits`]. Mailbox capacities are defined with their actors.
 
-/// Longest lease name that `LEASE.*` takes, in bytes: enough for any path-like key, small enough to index.
+/// Maximum length of a lease name in `LEASE.*` commands, in bytes: enough for path-like keys and small enough to index.
 pub const NAME_BYTES_MAX: usize = 1_024;
-/// Longest owner that `LEASE.*` takes, in bytes.
+/// Maximum length of an owner id in `LEASE.*` commands, in bytes.
 pub const OWNER_BYTES_MAX: usize = 1_024;
-/// Longest request id, in bytes: a UUID as text is 36.
+/// Maximum length of a request id, in bytes. A UUID string needs 36.
 pub const REQUEST_ID_BYTES_MAX: usize = 64;
-/// Longest metadata of one lease, in bytes.
+/// Maximum size of a lease's metadata, in bytes.
 pub const METADATA_BYTES_MAX: usize = 4_096;
-/// Longest reason that a forced release may give, in bytes.
+/// Maximum length of the reason for a forced release, in bytes.
 pub const REASON_BYTES_MAX: usize = 256;
-/// Longest Redis key or value that any configuration may allow, in bytes. A server's `--max-value` stays at or below.
+/// Maximum size of a Redis key or value in any configuration, in bytes. This is the upper limit for `--max-value`.
 pub const VALUE_BYTES_MAX: usize = 16 * 1_024 * 1_024;
-/// Default of `--max-value`, in bytes: a Redis face will be used as a cache one day.
+/// Default for `--max-value`, in bytes. It allows for clients that use the Redis interface as a cache.
 pub const VALUE_BYTES_DEFAULT: usize = 1_024 * 1_024;
-/// Bytes of the members of one set at the most, with their lengths: each `SADD` writes all of them anew, which takes some ten
-/// microseconds.
+/// Maximum size of a set's members, including their length prefixes, in bytes. Every `SADD` rewrites the set, which
+/// takes on the order of ten microseconds.
 pub const SET_BYTES_MAX: usize = 16 * 1_024;
 
-/// Number of databases that `SELECT` may reach at the most.
+/// Maximum number of databases available to `SELECT`.
 pub const DATABASES_MAX: u8 = 64;
 
-/// Highest token that the store issues: exact in a JavaScript number, and fits a signed 64-bit column.
+/// Highest token that the store issues. It is exact as a JavaScript number and fits a signed 64-bit column.
 pub const ISSUED_TOKEN_MAX: u64 = (1 << 53) - 1;
-/// Highest token that anything here accepts from another issuer: fits a signed 64-bit column.
+/// Highest token accepted from another issuer. It fits a signed 64-bit column.
 pub const FENCE_TOKEN_MAX: u64 = i64::MAX as u64;
-/// Longest time to live, in milliseconds. Redis clients really ask for such values.
+/// Maximum TTL, in milliseconds. Some Redis clients request values this large.
 pub const TTL_MS_MAX: u64 = i64::MAX as u64;
 
-/// Commands in one log entry at the most: past this, larger groups no longer pay for their latency.
+/// Maximum number of commands per log entry. Larger batches do not justify their added latency.
 pub const BATCH_COMMANDS_MAX: usize = 512;
-/// Names in one renewal of many at the most.
+/// Maximum number of leases in a batch renewal.
 pub const RENEW_MANY_MAX: usize = 1_024;
-/// Keys that one command or transaction names at the most, where it may change any. At about a microsecond each this
-/// keeps one entry within some milliseconds.
+/// Maximum number of keys in a write command or transaction. At about a microsecond per key, an entry applies within a
+/// few milliseconds.
 pub const KEYS_PER_CHANGE_MAX: usize = 4_096;
-/// Commands of one transaction at the most.
+/// Maximum number of commands in a transaction.
 pub const TRANSACTION_COMMANDS_MAX: usize = 1_024;
-/// Bytes of one encoded log entry at the most: one batch, or a single largest command with room to spare.
+/// Maximum size of an encoded log entry, in bytes: one batch, or the largest command plus headroom.
 pub const ENTRY_BYTES_MAX: usize = 64 * 1_024 * 1_024;
 
-/// Due waits and leases that one entry ends at the most, in records. At about a microsecond each this keeps one
-/// entry near a millisecond; while anything due remains the next tick follows at once.
+/// Maximum number of waits and leases that one entry expires. At about a microsecond each, an entry takes about a
+/// millisecond. If more are due, the next tick follows immediately.
 pub const SWEEP_RECORDS_MAX: usize = 1_024;
-/// Forgotten requests and endings that one entry clears at the most, in records. Above [`BATCH_COMMANDS_MAX`], so
-/// that clearing always keeps up with arrival.
+/// Maximum number of expired request ids and end reasons that one entry prunes. It exceeds [`BATCH_COMMANDS_MAX`], so
+/// pruning always keeps up with new records.
 pub const PRUNE_RECORDS_MAX: usize = 2_048;
 
-/// Bytes of names and operators' words in the memory of why tokens are over, at the most: past this its oldest are
-/// dropped, so that `SET` and `DEL` of huge keys cannot fill a store. A million endings of usual names fit.
+/// Maximum size of the names and operator-supplied reasons retained for ended leases, in bytes. Beyond it the oldest
+/// are evicted, so `SET` and `DEL` of huge keys cannot fill the store. A million records with typical names fit.
 pub const ENDINGS_BYTES_MAX: usize = 256 * 1_024 * 1_024;
 
-/// Answers to forwarded commands that are remembered for one node at the most. A node has no more under way than its
-/// mailbox and one batch hold, a third of this; past it the oldest are forgotten.
+/// Maximum number of cached results of forwarded commands per node; beyond it the oldest are evicted. A node has at
+/// most a third of this in flight (its mailbox plus one batch).
 pub const FORWARDED_ANSWERS_MAX: usize = 4_096;
-/// Bytes of values in those answers at the most, for one node: past it the oldest are forgotten.
+/// Maximum size of the values in a node's cached results, in bytes; beyond it the oldest are evicted.
 pub const FORWARDED_BYTES_MAX: usize = 16 * 1_024 * 1_024;
-/// How long such an answer is remembered, in milliseconds of cluster time: several times what a caller waits for it.
+/// Retention of a forwarded command's result, in milliseconds of cluster time: several times the caller's timeout.
 pub const FORWARDED_MEMORY_MS: u64 = 10_000;
-/// Longest text of a script, in bytes: a lock library's are some hundred, and 60 of the longest known would fit.
+/// Maximum size of a script's source, in bytes. Lock libraries' scripts are a few hundred bytes; this is 60 times the
+/// longest known.
 pub const SCRIPT_TEXT_BYTES_MAX: usize = 64 * 1_024;
-/// Longest program of a script, in bytes: no text makes one that is ten times as long as itself.
+/// Maximum size of a compiled script, in bytes. A program is always less than ten times the size of its source.
 pub const PROGRAM_BYTES_MAX: usize = 1_024 * 1_024;
-/// Blocks and expressions within one another in a script at the most, each counted alone.
+/// Maximum nesting depth of blocks and of expressions in a script, counted separately.
 pub const SCRIPT_DEPTH_MAX: usize = 64;
-/// Functions of one script at the most.
+/// Maximum number of functions in a script.
 pub const SCRIPT_FUNCTIONS_MAX: usize = 64;
-/// Blocks, expressions and calls that are carried out within one another at the most: some hundred kilobytes of stack.
+/// Maximum run-time nesting of blocks, expressions and calls. It needs a few hundred kilobytes of stack.
 pub const SCRIPT_NEST_MAX: usize = 160;
-/// Steps of one run at the most: a step takes some 30 ns, so one script holds up the machine for a few milliseconds. A lock over a
-/// thousand keys takes less.
+/// Maximum number of steps per script run. At about 30 ns per step, a script blocks the state machine for a few
+/// milliseconds. Locking a thousand keys needs fewer steps.
 pub const SCRIPT_STEPS_MAX: usize = 100_000;
-/// Steps of all scripts of one log entry at the most, beside [`SCRIPT_STEPS_ALWAYS`] of each: an entry of the greediest
-/// scripts holds up the machine as long as some twenty of them would alone.
+/// Step budget shared by all scripts in a log entry, in addition to each script's [`SCRIPT_STEPS_ALWAYS`]. In the worst
+/// case, an entry blocks the state machine for about twenty maximum-length runs.
 pub const SCRIPT_STEPS_PER_ENTRY_MAX: usize = 300_000;
-/// Steps that a script may take whatever the other scripts of its entry have taken: a lock of one key takes a hundred, one
-/// over a dozen keys at most two thousand and some hundred.
+/// Steps guaranteed to each script, regardless of the other scripts in its entry. Locking one key needs about a
+/// hundred; a dozen keys need at most a few hundred more than 2,000.
 pub const SCRIPT_STEPS_ALWAYS: usize = 3_000;
-/// Bytes of texts and tables that one run makes at the most. Values that are only read and stored are shared.
+/// Maximum size of the strings and tables that a script run allocates, in bytes. Values that are only read and stored
+/// are shared.
 pub const SCRIPT_BYTES_MAX: usize = 4 * 1_024 * 1_024;
-/// Bytes of one script's reply at the most: the longest value, with room to spare.
+/// Maximum size of a script's reply, in bytes: the largest value plus headroom.
 pub const SCRIPT_REPLY_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
-/// Tables within one another in a script's reply at the most: as many as a reply has.
+/// Maximum nesting depth of tables in a script's reply, the same as for any reply.
 pub const SCRIPT_REPLY_DEPTH_MAX: usize = REPLY_DEPTH_MAX;
-/// Scripts that are held at once at the most: past it the one that was used longest ago goes, and its callers load it
-/// again, as they do with a Redis that was restarted.
+/// Maximum number of cached scripts. Beyond it the least recently used is evicted, and clients reload it as they would
+/// after a Redis restart.
 pub const SCRIPTS_HELD_MAX: usize = 1_024;
-/// Bytes of the programs of all scripts that are held, at the most.
+/// Maximum total size of the compiled scripts in the cache, in bytes.
 pub const SCRIPTS_HELD_BYTES_MAX: usize = 8 * 1_024 * 1_024;
 
-/// How long a wait whose connection is gone keeps its place for the caller's retry, in milliseconds.
+/// How long a disconnected waiter keeps its queue position for a retry, in milliseconds.
 pub const DETACHED_WAIT_MS: u64 = 2_000;
 
-/// Longest inline request, and longest line with a count or a length, in bytes: as Redis.
+/// Maximum length of an inline request or of a count or length line, in bytes. Matches Redis.
 pub const INLINE_BYTES_MAX: usize = 64 * 1_024;
-/// Arguments of one request at the most: every key of a large `MGET`, and a bounded table of spans (8 bytes each).
+/// Maximum number of arguments per request. It allows a large `MGET` and bounds the span table (8 bytes per argument).
 pub const REQUEST_ARGUMENTS_MAX: usize = 65_536;
-/// Arguments of one request before `AUTH` at the most: as Redis, enough for `HELLO 3 AUTH user password SETNAME name`.
+/// Maximum number of arguments per request before `AUTH`. Matches Redis and allows `HELLO 3 AUTH user password SETNAME
+/// name`.
 pub const UNAUTHENTICATED_ARGUMENTS_MAX: usize = 10;
-/// Longest argument before `AUTH`, in bytes: as Redis.
+/// Maximum argument length before `AUTH`, in bytes. Matches Redis.
 pub const UNAUTHENTICATED_BULK_BYTES_MAX: usize = 16 * 1_024;
-/// How much longer than the longest value an argument may be, in bytes: a value that is somewhat too long shall meet
-/// a clear refusal, and not a closed connection.
+/// How far an argument may exceed the value size limit, in bytes, so that a slightly oversized value gets a clear error
+/// instead of a closed connection.
 pub const BULK_SLACK_BYTES: usize = 64 * 1_024;
-/// One request at the most, in bytes with its framing. Below 2^32, since spans are 32 bits.
+/// Maximum request size including framing, in bytes. It is below 2^32 because spans are 32 bits.
 pub const REQUEST_BYTES_MAX: usize = 64 * 1_024 * 1_024;
-/// One read from a socket, in bytes: some 300 small requests, and all that an idle connection keeps.
+/// Size of one socket read, in bytes: about 300 small requests. An idle connection retains no more than this.
 pub const READ_BYTES: usize = 16 * 1_024;
-/// A connection's buffer, of requests or of answers, that has grown above this is given back once it is empty, in bytes.
+/// Size above which a connection's request or reply buffer is freed once empty, in bytes.
 pub const BUFFER_KEEP_BYTES: usize = 64 * 1_024;
 
-/// Longest pattern of `KEYS`, `SCAN`, `PSUBSCRIBE` and `PUBSUB CHANNELS`, in bytes: as the longest name of a lease. What
-/// a comparison takes grows with the pattern times the text.
+/// Maximum pattern length for `KEYS`, `SCAN`, `PSUBSCRIBE` and `PUBSUB CHANNELS`, in bytes, the same as for a lease
+/// name. Matching cost is proportional to pattern length times text length.
 pub const PATTERN_BYTES_MAX: usize = 1_024;
-/// Longest key or channel that is compared with every kind of pattern, in bytes: a longer one only with those that have
-/// no `*` but at their end, which takes no more than to walk through it.
+/// Maximum length of a key or channel that any pattern can match, in bytes. Longer ones match only patterns with no `*`
+/// except at the end, which take linear time.
 pub const PATTERN_TEXT_BYTES_MAX: usize = 1_024;
 
-/// Longest error text that is sent, in bytes: room for a cause and a remedy, never for a whole value.
+/// Maximum length of an error message, in bytes: enough for a cause and a remedy, but not for an entire value.
 pub const ERROR_TEXT_BYTES_MAX: usize = 1_024;
-/// Arrays within arrays of one reply at the most. Ours need two levels; a deeper one would only spend stack.
+/// Maximum nesting depth of arrays in a reply, which bounds stack use. The store's own replies need two levels.
 pub const REPLY_DEPTH_MAX: usize = 8;
-/// Elements of one reply at the most, at all levels: the largest listing has 6,000.
+/// Maximum number of elements in a reply, across all levels. The largest listing has 6,000.
 pub const REPLY_ELEMENTS_MAX: usize = 65_536;
-/// Bytes of values that one command reads at the most, and all reads of one transaction together: two of the longest. A
-/// key may be named many times in one request, and each time its value goes into the reply.
+/// Maximum total size of the values read by a command or transaction, in bytes: twice the largest value. A key that is
+/// repeated in a request counts each time.
 pub const REPLY_VALUES_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
-/// One reply at the most, in bytes with its framing.
+/// Maximum reply size including framing, in bytes.
 pub const REPLY_BYTES_MAX: usize = 64 * 1_024 * 1_024;
 
-/// Longest wait that `LEASE.ACQUIRE` takes, in milliseconds: as for a time to live.
+/// Maximum wait for `LEASE.ACQUIRE`, in milliseconds, the same as the maximum TTL.
 pub const WAIT_MS_MAX: u64 = i64::MAX as u64;
-/// Leases in one answer of `LEASE.LIST` at the most: one page must not hold up other callers.
+/// Maximum number of leases in a `LEASE.LIST` reply, so that one page does not block other clients.
 pub const LIST_COUNT_MAX: u64 = 1_000;
-/// Records that one page of a listing looks at, at the most: a rare prefix must not hold up other callers either.
+/// Maximum number of records scanned per page, so that listing a rare prefix does not block other clients.
 pub const LIST_RECORDS_MAX: u32 = 10_000;
-/// Events in one answer of `LEASE.HISTORY` at the most.
+/// Maximum number of events in a `LEASE.HISTORY` reply.
 pub const HISTORY_COUNT_MAX: u64 = 1_000;
 
 const _: () = assert!(NAME_BYTES_MAX <= VALUE_BYTES_MAX && OWNER_BYTES_MAX <= VALUE_BYTES_MAX);

@@ -6,26 +6,26 @@ use thiserror::Error;
 
 use crate::raft::failure::NodeFailure;
 
-/// Why the store has no answer.
+/// An error that prevented the store from returning a result.
 #[derive(Debug, Clone, Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// Nobody leads, or this node does not. Nothing was applied.
+    /// There is no leader, or this node is not the leader. Nothing was applied.
     #[error("no leader: nothing was applied, try again")]
     Unavailable {
-        /// Who leads, as far as this node knows.
+        /// The leader known to this node.
         leader: Option<u64>,
     },
-    /// The command went into the log and its fate is not known. It may have been applied.
+    /// The command was proposed but its outcome is unknown. It may have been applied.
     #[error("the outcome is unknown: it may have been applied, try again with the same request id")]
     Unknown,
-    /// The command is larger than one log entry may be. Nothing was applied.
+    /// The command exceeds the maximum size of a log entry. Nothing was applied.
     #[error("the command is too large for one log entry")]
     TooLarge,
     /// The store was shut down. Nothing was applied.
     #[error("the store was shut down")]
     ShutDown,
-    /// The node stopped, since its storage failed or a bug was met. It may have been applied; restart the node.
+    /// The node stopped because of a storage failure or a bug and must be restarted. The command may have been applied.
     #[error("the node has stopped")]
     Failed(#[source] Arc<NodeFailure>),
 }

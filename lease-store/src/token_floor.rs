@@ -29,12 +29,11 @@ const _: () = assert!((LATEST_MS - EPOCH_MS) << TOKENS_PER_MS_LOG2 < ISSUED_TOKE
 /// Where the token counter starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenFloor {
-    /// Above all that an earlier life can have issued, by the wall clock.
+    /// Above any token that an earlier incarnation could have issued, derived from the system clock.
     WallClock,
-    /// At a number that the operator gives; tests start at 0.
+    /// At an operator-supplied value. Tests use 0.
     At(u64),
-    /// Where it stands, since the cluster's own log is its memory; by the wall clock where the log has none yet, at the
-    /// cluster's beginning.
+    /// At the value in the cluster's log. A new cluster, which has none, uses the system clock.
     Keep,
 }
 
@@ -53,14 +52,14 @@ pub(crate) struct Floor {
     from_ms: Option<u64>,
 }
 
-/// The wall clock cannot be right.
+/// The system clock has an implausible value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
     "the wall clock shows {shown_ms} ms since 1970, which lies before this build or decades ahead: fencing tokens would \
      fall back or run out; set the clock, or give --token-floor"
 )]
 pub struct FloorError {
-    /// What the clock shows.
+    /// The clock reading.
     pub shown_ms: u64,
 }
 

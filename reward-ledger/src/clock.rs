@@ -7,10 +7,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::types::UnixMillis;
 
-/// The wall clock of a ledger: it dates receipts, forgets old refusals, and tells publishers until when an outside server
-/// knows a key. It grants and refuses nothing.
+/// The ledger's wall clock. It timestamps receipts, expires stored rejections and tracks the target's deduplication
+/// window. It never determines whether a claim is granted.
 pub trait Clock: fmt::Debug + Send + Sync + 'static {
-    /// Now.
+    /// Returns the current time.
     fn now(&self) -> UnixMillis;
 }
 

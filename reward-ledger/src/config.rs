@@ -26,7 +26,7 @@ pub(crate) struct LedgerConfig {
     pub(crate) expectations: Expectations,
 }
 
-/// Opens a [`Ledger`] in other ways than the usual.
+/// Opens a [`Ledger`] with custom settings.
 #[derive(Debug)]
 #[must_use = "a builder opens nothing until `open`"]
 pub struct LedgerBuilder {
@@ -47,34 +47,34 @@ impl LedgerBuilder {
         }
     }
 
-    /// Takes claims that show no fence. The unique event key then protects them alone; they are marked in their
-    /// receipts, counted by the audit, and never move a fence.
+    /// Accepts claims without a fence. Only the unique event key protects them. They are marked in their receipts,
+    /// counted by the audit, and never advance a fence.
     pub fn allow_unfenced(mut self) -> Self {
         self.config.unfenced = UnfencedPolicy::Allow;
         self
     }
 
-    /// How long the answers of refused attempts are kept; 30 days unless said.
+    /// Sets how long the results of rejected attempts are retained. Default: 30 days.
     ///
-    /// Too short: a late retry of a refused attempt is decided anew, which is safe. Too long: refusals fill the disk.
+    /// A retry after this period is evaluated again, which is safe. Longer periods use more disk space.
     pub fn refusals_kept(mut self, kept: Duration) -> Self {
         self.config.refusals_kept = kept;
         self
     }
 
-    /// The wall clock; the system's unless said.
+    /// Sets the wall clock. Default: the system clock.
     pub fn clock(mut self, clock: impl Clock) -> Self {
         self.config.clock = Box::new(clock);
         self
     }
 
-    /// The amounts that audits hold the ledger to.
+    /// Sets the expected amounts that audits check.
     pub fn expect_amounts(mut self, expectations: Expectations) -> Self {
         self.config.expectations = expectations;
         self
     }
 
-    /// The ledger.
+    /// Opens the ledger.
     #[must_use]
     pub fn open(self) -> Ledger {
         Ledger::new(self.store, self.config)

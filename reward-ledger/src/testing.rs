@@ -1,6 +1,6 @@
-//! For tests only: protections switched off one at a time, the suite that every store passes, and the parts of a simulation.
+//! Test support: switches that disable individual protections, the store conformance suite and simulation components.
 //!
-//! A test that holds with all protections on proves little until the same test is seen to fail with one of them off.
+//! The switches provide negative controls: a test of a protection should fail when that protection is disabled.
 
 pub use crate::core::{Protection, Protections};
 pub use crate::outbox::{Runtime, SteppedPublisher};

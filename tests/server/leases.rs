@@ -175,7 +175,7 @@ const MISTAKES: [(&str, &str); 40] = [
     ("LEASE.ACQUIRE a b 9223372036854775808", "-BADTTL "),
     (
         "LEASE.ACQUIRE a b 1000 SOON",
-        "-ERR syntax error: 'SOON' is no option",
+        "-ERR syntax error: unknown option 'SOON'",
     ),
     (
         "LEASE.ACQUIRE a b 1000 WAIT",
@@ -211,7 +211,7 @@ const MISTAKES: [(&str, &str); 40] = [
     ("LEASE.LIST EVERYTHING", "-ERR syntax error"),
     ("LEASE.TOKEN a", "-ERR wrong number of arguments"),
     ("LEASE.FORCE", "-ERR wrong number of arguments"),
-    ("LEASE.FORCE a b c", "-ERR syntax error: 'c' is no option"),
+    ("LEASE.FORCE a b c", "-ERR syntax error: unknown option 'c'"),
     ("LEASE.HISTORY a COUNT -1", "-ERR "),
     ("LEASE.HISTORY a COUNT", "-ERR "),
     ("LEASE.EXPLODE a", "-ERR unknown command 'LEASE.EXPLODE'"),

@@ -134,7 +134,7 @@ fn subscriptions_are_bounded() {
         let refused = node.client().say(&format!("{with_pattern} {long}"));
         assert_eq!(
             refused,
-            "-LIMIT a pattern has at most 1024 bytes, this one has 1025"
+            "-LIMIT pattern is too long: 1025 bytes, the limit is 1024"
         );
     }
     assert!(

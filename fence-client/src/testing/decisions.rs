@@ -9,19 +9,19 @@ use crate::clock::Moment;
 use crate::config::Settings;
 use crate::watchdog::{Caution, Decision, HoldId, Roster, Standing, Window};
 
-/// By how much a client gives a lease up before the store does.
+/// Determines how much earlier than the store a client considers a lease expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeadlineRule(Caution);
 
 impl DeadlineRule {
-    /// The rule for leases of this ttl under the default settings; `None` if the client would refuse so short a ttl.
+    /// Returns the default rule for this TTL, or `None` if the client would reject the TTL as too short.
     #[must_use]
     pub fn of_defaults(ttl: Duration) -> Option<Self> {
         let (_, caution) = Settings::default().caution(ttl).ok()?;
         Some(Self(caution))
     }
 
-    /// A rule of this clock rate error, in parts per million, and this margin.
+    /// Creates a rule from a clock drift, in parts per million, and a safety margin.
     #[must_use]
     pub const fn new(rate_error_ppm: u32, margin: Duration) -> Self {
         Self(Caution {
@@ -30,67 +30,67 @@ impl DeadlineRule {
         })
     }
 
-    /// What a grant is good for whose request left at `sent`, which waited for `waited` and had `remaining` left.
+    /// Returns the validity window of a grant requested at `sent`, queued for `waited`, with `remaining` left.
     #[must_use]
     pub fn granted(self, sent: Duration, waited: Duration, remaining: Duration) -> LeaseWindow {
         LeaseWindow(self.0.granted(moment(sent), waited, remaining))
     }
 
-    /// What a renewal is good for whose request left at `sent`, with `remaining` left.
+    /// Returns the validity window of a renewal requested at `sent`, with `remaining` left.
     #[must_use]
     pub fn renewed(self, sent: Duration, remaining: Duration) -> LeaseWindow {
         LeaseWindow(self.0.renewed(moment(sent), remaining))
     }
 }
 
-/// What one answer of the store is good for.
+/// The validity window established by a grant or renewal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaseWindow(Window);
 
 impl LeaseWindow {
-    /// The lease is not held from here on. An answer that comes at this point or later revives nothing: whoever gets
-    /// it releases the lease by its token.
+    /// Returns when the lease is lost. A reply that arrives at or after this time does not restore the lease; the
+    /// recipient releases it by token.
     #[must_use]
     pub const fn deadline(self) -> Duration {
         START.until(self.0.deadline)
     }
 
-    /// The lease is renewed from here on.
+    /// Returns when renewal is due.
     #[must_use]
     pub const fn renew_at(self) -> Duration {
         START.until(self.0.renew_at)
     }
 }
 
-/// Whether a lease is to be renewed, as its holder has it at the time of the decision.
+/// Whether the holder currently wants a lease renewed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wish {
-    /// Yes.
+    /// Renew the lease.
     Wanted,
-    /// Not now: it is not fed, or its release is under way.
+    /// Do not renew now: no progress was reported, or a release is in flight.
     Withheld,
-    /// It is over: released, or lost.
+    /// The lease was released or lost.
     Over,
 }
 
-/// What a client is to do now.
+/// The actions that a client must take now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Todo {
-    /// These leases are lost. The schedule has forgotten them.
+    /// Leases that were lost and removed from the schedule.
     pub lost: Vec<u64>,
-    /// These go into one renewal, and count as in flight until [`Schedule::renewed`] or [`Schedule::failed`].
+    /// Leases to renew in one batch. They count as in flight until [`Schedule::renewed`] or [`Schedule::failed`].
     pub renew: Vec<u64>,
-    /// Ask again at this point; `None` if there is nothing to wait for.
+    /// When to decide again, or `None` if nothing is pending.
     pub wake_at: Option<Duration>,
 }
 
-/// The leases of one client as its watchdog schedules them. A lease's number is the simulation's own.
+/// The watchdog's renewal schedule for one client. The simulation assigns the lease numbers.
 #[derive(Debug, Default)]
 pub struct Schedule(Roster);
 
 impl Schedule {
-    /// Takes a lease in; at `maximum_until` it is lost also if it is renewed.
+    /// Adds a lease. It is lost at `maximum_until` regardless of renewals.
     pub fn insert(
         &mut self,
         lease: u64,
@@ -102,7 +102,7 @@ impl Schedule {
         self.0.insert(HoldId(lease), ttl, window.0, maximum_until);
     }
 
-    /// Forgets a lease.
+    /// Removes a lease.
     pub fn remove(&mut self, lease: u64) {
         self.0.remove(HoldId(lease));
     }
@@ -113,7 +113,7 @@ impl Schedule {
         self.0.contains(HoldId(lease))
     }
 
-    /// What to do at `now`.
+    /// Returns the actions due at `now`.
     pub fn decide(&mut self, now: Duration, wish: impl Fn(u64) -> Wish) -> Todo {
         let Decision { lost, renew, wake_at } = self.0.decide(moment(now), |id| match wish(id.0) {
             Wish::Wanted => Standing::Wanted,
@@ -127,12 +127,12 @@ impl Schedule {
         }
     }
 
-    /// A renewal was confirmed, before the deadline so far.
+    /// Records a renewal that was confirmed before the current deadline.
     pub fn renewed(&mut self, lease: u64, window: LeaseWindow) {
         self.0.renewed(HoldId(lease), window.0);
     }
 
-    /// A renewal failed, or nobody knows; `random` spreads the pause before the next one.
+    /// Records a renewal that failed or has an unknown outcome. `random` adds jitter to the retry delay.
     pub fn failed(&mut self, lease: u64, now: Duration, random: u64) {
         self.0.failed(HoldId(lease), moment(now), random);
     }

@@ -9,9 +9,9 @@ use tokio::sync::watch;
 
 use crate::clock::{Clock, Moment};
 
-/// Keeps one answer or request back; opening or dropping it lets it through.
+/// Blocks one request or reply until the gate is opened or dropped.
 #[derive(Debug)]
-#[must_use = "a gate that is dropped is open"]
+#[must_use = "dropping a gate opens it"]
 pub struct Gate(watch::Sender<Opened>);
 
 /// How far the fault behind a gate has come.
@@ -32,7 +32,7 @@ impl Gate {
         (Self(gate), watch)
     }
 
-    /// Waits until something stands behind the gate.
+    /// Waits until a request or reply reaches the gate.
     ///
     /// # Cancel safety
     /// Cancel safe.
@@ -45,7 +45,7 @@ impl Gate {
             .await;
     }
 
-    /// Lets it through.
+    /// Unblocks the request or reply.
     pub fn open(self) {
         drop(self);
     }

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use crate::clock::{Clock, Moment, timer_now};
 
-/// A client's clock that goes with tokio's timers, and that a test can put forward.
+/// A client clock that follows tokio's timers and that a test can advance.
 ///
-/// In paused time it moves only as the test has it. Putting it forward alone is what a suspend looks like: the clock
-/// has moved, the timers have not.
+/// With tokio time paused, only the test moves it. Advancing this clock without the timers simulates a system suspend.
 #[derive(Debug, Clone)]
 pub struct ManualClock {
     start: tokio::time::Instant,
@@ -15,7 +14,7 @@ pub struct ManualClock {
 }
 
 impl ManualClock {
-    /// A clock that goes with the timers from here on.
+    /// Creates a clock that follows tokio's timers from now on.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -24,13 +23,13 @@ impl ManualClock {
         }
     }
 
-    /// Puts the clock forward.
+    /// Advances the clock.
     pub fn advance(&self, by: Duration) {
         let nanos = u64::try_from(by.as_nanos()).unwrap_or(u64::MAX);
         self.ahead_nanos.fetch_add(nanos, Ordering::SeqCst);
     }
 
-    /// The time since the clock was made.
+    /// Returns the time since the clock was created.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         let ahead = Duration::from_nanos(self.ahead_nanos.load(Ordering::SeqCst));

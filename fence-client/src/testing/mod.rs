@@ -1,4 +1,4 @@
-//! A test kit for programs that hold leases: the faults that are hard to meet otherwise, at will, over any transport.
+//! Fault injection for testing programs that hold leases, over any transport.
 //!
 //! ```no_run
 //! # use fence_client::{FenceClient, ShortDurations as _, testing::TestKit};
@@ -40,14 +40,14 @@ pub use manual_clock::ManualClock;
 pub(crate) use observer::Observed;
 pub use observer::{Observer, OnAnswer};
 
-/// Puts faults between one client and its store. Cloning gives another handle on the same faults.
+/// Injects faults between one client and its store. Clones control the same faults.
 #[derive(Debug, Clone)]
 pub struct TestKit {
     faults: Arc<Faults>,
 }
 
 impl TestKit {
-    /// No faults yet, on the system's clock.
+    /// Creates a kit with no faults that uses the system clock.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -55,7 +55,7 @@ impl TestKit {
         }
     }
 
-    /// No faults yet, on a clock that the test moves.
+    /// Creates a kit with no faults that uses a test-controlled clock.
     #[must_use]
     pub fn with_clock(clock: &ManualClock) -> Self {
         Self {
@@ -63,77 +63,76 @@ impl TestKit {
         }
     }
 
-    /// The next request of this kind reaches the store, and its answer is lost.
+    /// Delivers the next request of this kind and drops its reply.
     pub fn lose_next_answer(&self, verb: LeaseVerb) {
         self.faults.plan(verb, Fault::LoseAnswer);
     }
 
-    /// The next request of this kind is not sent: its connection breaks before.
+    /// Fails the connection before the next request of this kind is sent.
     pub fn lose_next_request(&self, verb: LeaseVerb) {
         self.faults.plan(verb, Fault::LoseRequest);
     }
 
-    /// The answer to the next request of this kind is late by `delay`.
+    /// Delays the reply to the next request of this kind by `delay`.
     pub fn delay_next_answer(&self, verb: LeaseVerb, delay: Duration) {
         self.faults.plan(verb, Fault::DelayAnswer(delay));
     }
 
-    /// The answer to the next request of this kind stays away until the gate is opened, or dropped. The client waits
-    /// no longer for it than it would otherwise.
+    /// Blocks the reply to the next request of this kind until the gate is opened or dropped. Client timeouts still
+    /// apply.
     pub fn hold_next_answer(&self, verb: LeaseVerb) -> Gate {
         let (gate, opened) = Gate::new();
         self.faults.plan(verb, Fault::HoldAnswer(opened));
         gate
     }
 
-    /// The next request of this kind is slow on its way: it reaches the store once the gate is opened, or dropped,
-    /// also when the client has long given up waiting for its answer.
+    /// Blocks the next request of this kind until the gate is opened or dropped. It then reaches the store, even if the
+    /// client has timed out.
     pub fn hold_next_request(&self, verb: LeaseVerb) -> Gate {
         let (gate, opened) = Gate::new();
         self.faults.plan(verb, Fault::HoldRequest(opened));
         gate
     }
 
-    /// Cuts the network: no request is sent, and no answer arrives, until [`TestKit::heal`].
+    /// Partitions the network: no request or reply is delivered until [`TestKit::heal`].
     pub fn cut(&self) {
         self.faults.set_cut();
     }
 
-    /// Forgets the faults that are planned and have not happened yet.
+    /// Clears the faults that have not been triggered yet.
     pub fn clear(&self) {
         self.faults.clear();
     }
 
-    /// Puts the network back.
+    /// Ends the network partition.
     pub fn heal(&self) {
         self.faults.heal();
     }
 
-    /// Takes the store's leader away, as the death of that node does: requests under way break without an answer, and
-    /// may have been applied; every other one is answered that there is no leader, until [`TestKit::elect_leader`].
+    /// Simulates a leader crash. In-flight requests fail without a reply and may have been applied. All others get a
+    /// no-leader error until [`TestKit::elect_leader`].
     pub fn lose_leader(&self) {
         self.faults.lose_leader();
     }
 
-    /// The store has a leader again.
+    /// Simulates the election of a new leader.
     pub fn elect_leader(&self) {
         self.faults.elect_leader();
     }
 
-    /// Stops the client as a pause of its process does: it sends nothing, takes no answer in, raises no loss, and its
-    /// clock shows the time of the pause, so that it goes on believing what it believed. The store's time goes on.
+    /// Simulates a process pause. The client sends nothing, receives nothing and reports no loss. Its clock is frozen,
+    /// so its leases still appear valid, while the store's clock keeps running.
     pub fn pause(&self) {
         self.faults.pause();
     }
 
-    /// Lets the client go on. Its clock shows the real time at once.
+    /// Resumes the client. Its clock jumps to the current time.
     pub fn resume(&self) {
         self.faults.resume();
     }
 
-    /// Moves a lease's deadline to now: the loss is raised as if no renewal had been confirmed in time. In the store
-    /// the lease ends with its time to live; to have somebody else get it at once, end it there too
-    /// ([`crate::FenceClient::force`]).
+    /// Moves a lease's client-side deadline to now, as if no renewal had been confirmed in time. The store keeps the
+    /// lease until its TTL expires; use [`crate::FenceClient::force`] to free it immediately.
     pub fn expire_now(&self, lease: &Lease) {
         lease.hold().set_deadline(Moment::from_nanos(0));
     }

@@ -10,12 +10,13 @@ use lease_core::wire::{LeaseCommand, Reply};
 use crate::call_error::CallError;
 use crate::transport::{Call, Lane, Request, Transport};
 
-/// What is done with the answer to one request, before the client sees it. Dropped uncalled if none comes in time.
+/// A callback that receives a reply before the client does. It is dropped without being called if the request times
+/// out.
 pub type OnAnswer = Box<dyn Fn(&Reply) + Send + Sync>;
 
-/// Sees what a client asks about leases, and changes nothing. It is called on the client's tasks, which wait for it.
+/// Observes a client's lease requests without changing them. It is called synchronously on the client's tasks.
 pub trait Observer: fmt::Debug + Send + Sync {
-    /// The first byte of `command` is about to leave.
+    /// Called just before the first byte of `command` is sent.
     fn sending(&self, command: &LeaseCommand) -> OnAnswer;
 }
 

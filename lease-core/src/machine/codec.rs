@@ -11,7 +11,8 @@ use thiserror::Error;
 use super::{Command, Once, Outcome, Submission};
 use crate::limits::{BATCH_COMMANDS_MAX, ENTRY_BYTES_MAX};
 
-/// The format of an entry's body: this byte, then for each command its length as a little-endian `u32` and its bytes.
+/// The format version of an entry body. The body is this byte followed by the commands, each prefixed with its length
+/// as a little-endian `u32`.
 pub const BODY_FORMAT: u8 = 1;
 
 /// Stands before the number of a command that has one. No command begins with it: it is no tag, and the codec never
@@ -25,39 +26,39 @@ const TRANSACTION: u32 = 20;
 /// Bytes before each command of a body.
 const LENGTH_BYTES: usize = 4;
 
-/// Bytes that are no command, or a command that is too large to store.
+/// An error encoding or decoding a command.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CodecError {
     /// The bytes were written by a build that uses another format.
-    #[error("format {found} is not known to this build (it knows {known})")]
+    #[error("unsupported format {found} (this build supports {known})")]
     UnknownFormat {
         /// The format found.
         found: u8,
-        /// The format known.
+        /// The supported format.
         known: u8,
     },
-    /// The bytes end too early, go on too long, or make no sense.
+    /// The input is truncated, has trailing bytes, or is invalid.
     #[error("malformed {what}: {detail}")]
     Malformed {
         /// What was being read or written.
         what: &'static str,
-        /// What is wrong with it.
+        /// The cause.
         detail: String,
     },
-    /// More than one entry may hold.
-    #[error("{what}: {found} is above the bound of {max}")]
+    /// The size limit for an entry is exceeded.
+    #[error("{what}: {found} exceeds the limit of {max}")]
     TooLarge {
         /// What is too large.
         what: &'static str,
         /// Its size.
         found: usize,
-        /// The bound.
+        /// The limit.
         max: usize,
     },
 }
 
-/// One command as it stands in the log: encoded where the request arrives, only joined by the proposer.
+/// A command in its log encoding. It is encoded where the request arrives; the proposer only concatenates commands.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EncodedCommand(Bytes);
 
@@ -65,33 +66,34 @@ impl EncodedCommand {
     /// Encodes one command.
     ///
     /// # Errors
-    /// [`CodecError::TooLarge`] above what one entry may hold.
+    /// [`CodecError::TooLarge`] if the command does not fit in an entry.
     pub fn new(command: &Command) -> Result<Self, CodecError> {
         Ok(Self(Bytes::from(encode("command", command)?)))
     }
 
-    /// A tick, whose one byte is its tag: it is needed where nothing can be done about an error.
+    /// Returns an encoded tick, which is just its tag byte, for callers that cannot handle an error.
     #[must_use]
     pub const fn tick() -> Self {
         Self(Bytes::from_static(&[0]))
     }
 
-    /// Takes over a command that another node encoded, once it reads as one.
+    /// Validates and wraps a command encoded by another node.
     ///
     /// # Errors
-    /// [`CodecError`] if the bytes are no command that this build knows.
+    /// [`CodecError`] if the bytes are not a command that this build supports.
     pub fn from_bytes(bytes: Bytes) -> Result<Self, CodecError> {
         decode_submission(&bytes)?;
         Ok(Self(bytes))
     }
 
-    /// The same command under a number.
+    /// Returns the command with a sequence number attached.
     ///
     /// # Errors
-    /// [`CodecError::TooLarge`] above what one entry may hold, [`CodecError::Malformed`] if it has a number already.
+    /// [`CodecError::TooLarge`] if the result does not fit in an entry, or [`CodecError::Malformed`] if the command is
+    /// already numbered.
     pub fn numbered(&self, once: &Once) -> Result<Self, CodecError> {
         if self.0.first() == Some(&ONCE) {
-            return Err(malformed("command", "it has a number already"));
+            return Err(malformed("command", "it already has a sequence number"));
         }
         let mut bytes = vec![ONCE];
         bytes.extend(encode("number", once)?);
@@ -106,7 +108,7 @@ impl EncodedCommand {
         &self.0
     }
 
-    /// Bytes that it takes in a body.
+    /// Returns the command's size within an entry body, in bytes.
     #[must_use]
     pub fn body_len(&self) -> usize {
         self.0.len().saturating_add(LENGTH_BYTES)
@@ -119,7 +121,7 @@ impl EncodedCommand {
 /// [`CodecError::TooLarge`] above [`BATCH_COMMANDS_MAX`] commands or [`ENTRY_BYTES_MAX`] bytes: every replica would stop
 /// at such an entry.
 pub fn join(commands: &[EncodedCommand]) -> Result<Bytes, CodecError> {
-    check_size("commands of an entry", commands.len(), BATCH_COMMANDS_MAX)?;
+    check_size("commands per entry", commands.len(), BATCH_COMMANDS_MAX)?;
     let len = commands
         .iter()
         .map(EncodedCommand::body_len)
@@ -135,11 +137,11 @@ pub fn join(commands: &[EncodedCommand]) -> Result<Bytes, CodecError> {
     Ok(body.freeze())
 }
 
-/// The commands of an entry's body.
+/// Decodes the commands in an entry body.
 ///
 /// # Errors
-/// [`CodecError`] if the body is not what [`join`] made. A node that meets one must stop: its log is damaged or comes
-/// from a newer build.
+/// [`CodecError`] if the body was not produced by [`join`]. The node must then stop: its log is corrupt or was written
+/// by a newer build.
 pub fn split(body: &[u8]) -> Result<Vec<Submission>, CodecError> {
     let (format, mut rest) = body
         .split_first()
@@ -153,32 +155,32 @@ pub fn split(body: &[u8]) -> Result<Vec<Submission>, CodecError> {
     let mut commands = Vec::new();
     while !rest.is_empty() {
         let count = commands.len().saturating_add(1);
-        check_size("commands of an entry", count, BATCH_COMMANDS_MAX)?;
+        check_size("commands per entry", count, BATCH_COMMANDS_MAX)?;
         let (length, after) = rest
             .split_first_chunk::<LENGTH_BYTES>()
-            .ok_or_else(|| malformed("entry", "a command's length is cut off"))?;
+            .ok_or_else(|| malformed("entry", "truncated command length"))?;
         let length = u32::from_le_bytes(*length) as usize;
         let (command, after) = after
             .split_at_checked(length)
-            .ok_or_else(|| malformed("entry", "a command is cut off"))?;
+            .ok_or_else(|| malformed("entry", "truncated command"))?;
         commands.push(decode_submission(command)?);
         rest = after;
     }
     Ok(commands)
 }
 
-/// The bytes of an outcome, for the node that forwarded its command.
+/// Encodes an outcome for the node that forwarded the command.
 ///
 /// # Errors
-/// [`CodecError::TooLarge`] above what one entry may hold.
+/// [`CodecError::TooLarge`] if the command does not fit in an entry.
 pub fn encode_outcome(outcome: &Outcome) -> Result<Vec<u8>, CodecError> {
     encode("outcome", outcome)
 }
 
-/// Reads back what [`encode_outcome`] wrote.
+/// Decodes the output of [`encode_outcome`].
 ///
 /// # Errors
-/// [`CodecError`] if the bytes are no outcome that this build knows.
+/// [`CodecError`] if the bytes are not an outcome that this build supports.
 pub fn decode_outcome(bytes: &[u8]) -> Result<Outcome, CodecError> {
     let (tag, used) = decode_first::<u32>("outcome", bytes)?;
     let list: fn(Vec<Outcome>) -> Outcome = match tag {
@@ -194,14 +196,14 @@ pub fn decode_outcome(bytes: &[u8]) -> Result<Outcome, CodecError> {
         // No list holds lists, and bytes that say so must not take the stack.
         let (tag, _) = decode_first::<u32>("outcome", rest)?;
         if matches!(tag, RENEWED_MANY | TRANSACTION) {
-            return Err(malformed("outcomes", "a list within a list"));
+            return Err(malformed("outcomes", "unexpected nested list"));
         }
         let (outcome, used) = decode_first("outcome", rest)?;
         outcomes.push(outcome);
         rest = rest.get(used..).unwrap_or_default();
     }
     if !rest.is_empty() {
-        return Err(malformed("outcomes", "bytes are left over"));
+        return Err(malformed("outcomes", "trailing bytes"));
     }
     Ok(list(outcomes))
 }
@@ -240,7 +242,7 @@ fn check_size(what: &'static str, found: usize, max: usize) -> Result<(), CodecE
 pub(super) fn decode<'a, T: Deserialize<'a>>(what: &'static str, bytes: &'a [u8]) -> Result<T, CodecError> {
     let (value, used) = decode_first(what, bytes)?;
     if used != bytes.len() {
-        return Err(malformed(what, "bytes are left over"));
+        return Err(malformed(what, "trailing bytes"));
     }
     Ok(value)
 }

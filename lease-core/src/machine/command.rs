@@ -18,7 +18,7 @@ use crate::types::{
 pub struct LeaseKey {
     /// The database.
     pub database: Database,
-    /// The name.
+    /// The lease name.
     pub name: LeaseName,
 }
 
@@ -30,140 +30,142 @@ impl LeaseKey {
     }
 }
 
-/// One change of the lease machine, as the log holds it.
+/// A state machine command, as stored in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Nothing but the passing of time: ends what is due.
+    /// Advances time and expires the leases and waits that are due.
     Tick,
-    /// Takes a lease, or waits for it.
+    /// Acquires a lease or waits for it.
     Acquire(Acquire),
-    /// Extends a lease that still stands.
+    /// Renews a lease that is still held.
     Renew(Renewal),
-    /// Extends several leases, each on its own: one may be lost while the others are renewed.
+    /// Renews several leases independently: some may be lost while others are renewed.
     RenewMany(Vec<Renewal>),
-    /// Ends a lease by its token.
+    /// Releases a lease by token.
     Release {
         /// The lease.
         key: LeaseKey,
-        /// The token of the grant to end. Any other grant of the name is untouched.
+        /// The token of the grant to release. Other grants of the name are unaffected.
         token: FenceToken,
-        /// On whose behalf.
+        /// Why the lease is released.
         cause: ReleaseCause,
     },
-    /// Ends a lease if `owner` holds it (compare-and-delete).
+    /// Releases a lease if `owner` holds it (compare-and-delete).
     ReleaseByOwner {
         /// The lease.
         key: LeaseKey,
-        /// The owner that must hold it.
+        /// The expected owner.
         owner: OwnerId,
     },
-    /// Sets the time to live of a lease, whoever holds it (`PEXPIRE`, `PERSIST`).
+    /// Sets a lease's TTL regardless of its holder (`PEXPIRE`, `PERSIST`).
     SetTtl {
         /// The lease.
         key: LeaseKey,
-        /// From now on; `None` takes the deadline away.
+        /// The new TTL, measured from now. `None` removes the expiry.
         ttl: Option<Ttl>,
-        /// When to do so.
+        /// The condition that must be met.
         condition: TtlCondition,
     },
-    /// Ends a lease against its holder's will, by an operator.
+    /// Revokes a lease on an operator's request.
     Force {
         /// The lease.
         key: LeaseKey,
-        /// Only this grant; `None` ends any.
+        /// The token to revoke. `None` matches any grant.
         token: Option<FenceToken>,
-        /// Why, in the operator's words.
+        /// The operator-supplied reason.
         reason: SharedBytes,
     },
-    /// Gives a request up: ends its wait, or its lease if it was granted.
+    /// Cancels a request, ending its wait or releasing its lease.
     Cancel {
         /// The lease.
         key: LeaseKey,
-        /// The owner that the request named.
+        /// The owner id in the original request.
         owner: OwnerId,
         /// The request.
         request: RequestId,
     },
-    /// The caller behind a wait is gone. With a request id the wait keeps its place for a while, for the retry.
+    /// Records that a waiter has disconnected. A waiter with a request id briefly keeps its position for a retry.
     Detach {
-        /// Which parked caller. A wait that was attached anew in the meantime is untouched.
+        /// Identifies the waiter. A waiter that has since reattached is unaffected.
         attachment: Attachment,
     },
-    /// A node has begun a new life: callers parked in its earlier ones are gone.
+    /// Records a new incarnation of a node. Waiters from its earlier incarnations count as disconnected.
     NodeStarted {
         /// The node.
         node: u64,
-        /// Its new incarnation; a lower one than known is refused. The highest there is closes the id for ever.
+        /// The new incarnation, which is rejected if lower than the recorded one. The maximum value retires the node id
+        /// permanently.
         incarnation: u64,
-        /// The newest rules that its build knows.
+        /// The latest state machine version that the node supports.
         knows: MachineVersion,
     },
-    /// A node is lost: callers parked there are gone.
+    /// Records that a node is unreachable. Its waiters count as disconnected.
     NodeLost {
         /// The node.
         node: u64,
-        /// Its last known incarnation; waits of a later one are untouched.
+        /// The last known incarnation. Waiters from later ones are unaffected.
         incarnation: u64,
     },
-    /// Lifts the token counter to at least `floor` and opens it: the next token lies above.
+    /// Raises the token counter to at least `floor` and enables grants. The next token is greater than `floor`.
     RaiseTokenFloor {
-        /// The floor; 0 lifts nothing.
+        /// The floor. 0 leaves the counter unchanged.
         floor: u64,
     },
-    /// Raises the machine version, once every node understands it.
+    /// Raises the state machine version once every node supports it.
     Activate {
-        /// The new version; a lower one than active is refused.
+        /// The new version, which is rejected if lower than the active one.
         version: MachineVersion,
     },
-    /// Replaces the total bounds.
+    /// Replaces the store-wide limits.
     SetLimits(Limits),
     /// Stores a value under a key, as Redis's `SET` does: the value is the owner.
     Set(Set),
-    /// Ends a lease, whoever holds it, as Redis's `DEL` does.
+    /// Deletes a lease regardless of its holder, like Redis `DEL`.
     Delete {
         /// The key.
         key: LeaseKey,
     },
-    /// Brings one name up to date, for a read whose answer hangs on a deadline that has passed.
+    /// Processes pending expiry for one name, for a read whose result depends on a deadline that has passed.
     Touch {
-        /// The name.
+        /// The lease name.
         key: LeaseKey,
     },
-    /// A command on Redis's keys that has no tag of its own above.
+    /// A Redis key command that has no dedicated variant.
     Key(KeyCommand),
-    /// Several commands on keys with nothing in between, if no watched key was changed (`EXEC`).
+    /// Runs key commands atomically if no watched key has changed (`EXEC`).
     Transaction {
-        /// Keys as they were seen.
+        /// The watched keys and their observed state.
         watched: Vec<Watched>,
         /// The commands, in order.
         commands: Vec<KeyCommand>,
     },
-    /// Nobody waits for the answer of a forwarded command any more: what it was granted is released, and it is not
-    /// applied if it comes yet.
+    /// Abandons a forwarded command. Any lease it was granted is released, and a copy that arrives later is not
+    /// applied.
     Withdraw {
-        /// The number it was forwarded under.
+        /// The command's sequence number.
         once: Once,
-        /// The lease that it asked for.
+        /// The requested lease.
         key: LeaseKey,
     },
-    /// Holds a script, for those who name it by its digest.
+    /// Caches a script so that it can be run by digest.
     LoadScript {
-        /// Its name.
+        /// The script's digest.
         digest: ScriptDigest,
-        /// What it does.
+        /// The compiled script.
         #[serde(with = "shared_program")]
         program: Arc<Program>,
     },
     /// Runs a script.
     RunScript(RunScript),
-    /// Forgets all scripts that are held.
+    /// Clears the script cache.
     FlushScripts,
-    /// Grants nothing for a while: holders from before a restore may still be at work. It never shortens one before.
+    /// Suspends grants while holders from before a restore may still be running. It never shortens an existing
+    /// hold-off.
     HoldOff {
-        /// From now on, in milliseconds.
+        /// The duration from now, in milliseconds.
         for_ms: u64,
     },
-    /// Bounds names that begin alike, in place of the bounds before. What is above a new one stays.
+    /// Replaces the per-prefix quotas. Existing usage above a new quota is kept.
     SetQuotas(Vec<Quota>),
 }
 
@@ -172,61 +174,61 @@ pub enum Command {
 pub struct Acquire {
     /// The lease.
     pub key: LeaseKey,
-    /// Who asks.
+    /// The requester's owner id.
     pub owner: OwnerId,
-    /// How long the lease lasts from its grant.
+    /// The TTL, measured from the grant.
     pub ttl: Ttl,
-    /// Whether to stand in the queue while it is held.
+    /// Whether to wait in the queue if the lease is held.
     pub wait: Option<Wait>,
-    /// Makes a retry of this request get the same token.
+    /// The request id. A retry with the same id returns the same token.
     pub request: Option<RequestId>,
-    /// What others shall see beside the lease.
+    /// Metadata that other clients can read.
     pub metadata: Option<Metadata>,
 }
 
-/// A place in the queue.
+/// A request to wait in a lease's queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wait {
-    /// How long at the most, in milliseconds from the entry that carries the request; 0 is no wait.
+    /// The maximum wait, in milliseconds from the request's log entry. 0 disables waiting.
     pub for_ms: u64,
-    /// Whom to tell.
+    /// The waiter to notify.
     pub attachment: Attachment,
 }
 
-/// One lease to extend.
+/// A request to renew one lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Renewal {
     /// The lease.
     pub key: LeaseKey,
-    /// The token of the grant to extend.
+    /// The token of the grant to renew.
     pub token: FenceToken,
-    /// From now on; `None` takes the last one given.
+    /// The new TTL, measured from now. `None` reuses the previous TTL.
     pub ttl: Option<Ttl>,
 }
 
-/// On whose behalf a lease is released.
+/// Why a lease is released.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReleaseCause {
-    /// Its holder is done.
+    /// The holder released it.
     Holder,
-    /// The serving node could not deliver the grant: its caller was gone before the answer could be written.
+    /// The grant could not be delivered because the caller disconnected before the reply was written.
     Orphaned,
 }
 
-/// When a new time to live is taken over, as the options of Redis's `PEXPIRE`.
+/// The condition for setting a TTL, matching the options of Redis `PEXPIRE`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TtlCondition {
-    /// In any case.
+    /// Unconditionally.
     Always,
     /// Only if there is no deadline yet (`NX`).
     IfPersistent,
     /// Only if there is a deadline (`XX`).
     IfExpiring,
-    /// Only if it ends later than now set (`GT`; no deadline counts as infinitely late).
+    /// Only if the new deadline is later than the current one (`GT`). No deadline counts as infinite.
     IfLater,
-    /// Only if it ends earlier than now set (`LT`).
+    /// Only if the new deadline is earlier than the current one (`LT`).
     IfEarlier,
-    /// Only if there is a deadline, and it ends earlier than that (`XX` and `LT`).
+    /// Only if there is a deadline and the new one is earlier (`XX` and `LT`).
     IfExpiringAndEarlier,
 }
 
@@ -235,49 +237,49 @@ pub enum TtlCondition {
 pub struct Set {
     /// The key.
     pub key: LeaseKey,
-    /// The value, which names the owner.
+    /// The value, which is also the owner id.
     pub value: OwnerId,
-    /// The deadline from now on.
+    /// The new expiry.
     pub expiry: SetExpiry,
-    /// When to store.
+    /// The condition that must be met.
     pub condition: SetCondition,
 }
 
-/// What `SET` does to the deadline.
+/// How `SET` changes the expiry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SetExpiry {
-    /// Takes it away: the key stays until somebody deletes it.
+    /// Removes the expiry. The key persists until it is deleted.
     Never,
-    /// So long from now.
+    /// Expires after this TTL.
     In(Ttl),
-    /// Leaves it as it is (`KEEPTTL`).
+    /// Keeps the current expiry (`KEEPTTL`).
     Keep,
-    /// It has passed already (`PXAT` with a time that is over): the key is stored, and ends at once.
+    /// The expiry is in the past (`PXAT`). The key is stored and expires immediately.
     Over,
 }
 
-/// When `SET` stores.
+/// The condition under which `SET` stores its value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SetCondition {
-    /// In any case: supersedes whoever holds the key.
+    /// Unconditionally, superseding any current holder.
     Always,
-    /// Only if nobody holds it (`NX`).
+    /// Only if the key does not exist (`NX`).
     IfAbsent,
-    /// Only if somebody holds it (`XX`).
+    /// Only if the key exists (`XX`).
     IfPresent,
     /// Only if this value is stored (`IFEQ`).
     IfEqual(OwnerId),
     /// Only if another value, or none, is stored (`IFNE`).
     IfNotEqual(OwnerId),
-    /// Only if a value of this [`super::digest`] is stored (`IFDEQ`).
+    /// Only if the stored value has this [`super::digest`] (`IFDEQ`).
     IfDigestEqual(u64),
-    /// Only if a value of another digest, or none, is stored (`IFDNE`).
+    /// Only if the stored value has a different digest or the key does not exist (`IFDNE`).
     IfDigestNotEqual(u64),
-    /// Only if this is stored; what is no string is the wrong type (`GET`).
+    /// Only if the key is in the expected state. A non-string value is a type error (`GET`).
     OfString(Expected),
 }
 
-/// What must be stored.
+/// The expected state of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Expected {
     /// Any value, or none.
@@ -288,56 +290,56 @@ pub enum Expected {
     Something,
 }
 
-/// A script and what it is called with.
+/// A script and its arguments.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunScript {
-    /// Which script.
+    /// The script to run.
     pub source: ScriptSource,
-    /// The database that is selected when it begins.
+    /// The initially selected database.
     pub database: Database,
-    /// How many databases `SELECT` reaches within it.
+    /// The number of databases available to `SELECT` in the script.
     pub databases: u8,
-    /// Longest key and value that it may store, in bytes.
+    /// Maximum size of a key or value that the script may store, in bytes.
     pub value_bytes_max: u32,
-    /// Whether it may change anything.
+    /// Whether the script may write.
     pub access: ScriptAccess,
     /// `KEYS`
     pub keys: Vec<SharedBytes>,
     /// `ARGV`
     pub arguments: Vec<SharedBytes>,
-    /// What its caller may touch; `None` is everything.
+    /// The caller's key and channel permissions. `None` is unrestricted.
     pub reach: Option<Reach>,
 }
 
-/// Whether a script may change anything.
+/// Whether a script may write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScriptAccess {
-    /// It may.
+    /// Reads and writes are allowed.
     ReadWrite,
-    /// It may not: `EVAL_RO`.
+    /// Only reads are allowed (`EVAL_RO`).
     ReadOnly,
 }
 
 /// Which script is run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScriptSource {
-    /// One that is held.
+    /// A cached script.
     Held {
-        /// Its name.
+        /// The script's digest.
         digest: ScriptDigest,
     },
-    /// This one, which is held from then on.
+    /// An inline script, which is also added to the cache.
     Given {
-        /// Its name.
+        /// The script's digest.
         digest: ScriptDigest,
-        /// What it does.
+        /// The compiled script.
         #[serde(with = "shared_program")]
         program: Arc<Program>,
     },
 }
 
 impl ScriptSource {
-    /// The script's name.
+    /// Returns the script's digest.
     #[must_use]
     pub const fn digest(&self) -> ScriptDigest {
         match self {

@@ -24,8 +24,9 @@ struct Still<'a> {
 }
 
 impl LeaseMachine {
-    /// The outcome of a command on keys at a moment that is not before the last entry, if it surely changes nothing: a `SET
-    /// NX` of a key that is held, a `DEL` of nothing. `None` if the log has to decide, and for every other command.
+    /// Returns the outcome of a key command that is certain to be a no-op, such as `SET NX` on an existing key or `DEL`
+    /// on a missing one, at a time no earlier than the last entry. Returns `None` if the command must go through the
+    /// log or is not a key command.
     #[must_use]
     pub fn idle_outcome(&self, at: Timestamp, command: &Command) -> Option<Outcome> {
         let still = Still {

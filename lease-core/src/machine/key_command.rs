@@ -5,51 +5,51 @@ use serde::{Deserialize, Serialize};
 use super::{Command, Expected, LeaseKey, Set, SetCondition, TtlCondition, ValueKind};
 use crate::types::{FenceToken, OwnerId, SharedBytes, Timestamp, Ttl};
 
-/// One of Redis's commands on keys, as it may stand within a [`Command::Transaction`].
+/// A Redis key command, which can be part of a [`Command::Transaction`].
 ///
-/// Tags are the positions of the variants, as those of [`Command`].
+/// As with [`Command`], a variant's position is its encoded tag.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyCommand {
     /// Stores a value.
     Set(Set),
-    /// Sets the time to live, whoever holds the key.
+    /// Sets a key's TTL regardless of its holder.
     SetTtl {
         /// The key.
         key: LeaseKey,
-        /// From now on; `None` takes the deadline away.
+        /// The new TTL, measured from now. `None` removes the expiry.
         ttl: Option<Ttl>,
-        /// When to do so.
+        /// The condition that must be met.
         condition: TtlCondition,
     },
-    /// Ends keys, whoever holds them. A key that is named twice is ended once.
+    /// Deletes keys regardless of their holders. A repeated key is deleted once.
     Delete {
         /// The keys.
         keys: Vec<LeaseKey>,
     },
-    /// Ends a key if the value that is stored is as the condition says.
+    /// Deletes a key if its value meets the condition.
     DeleteIf {
         /// The key.
         key: LeaseKey,
-        /// When to do so.
+        /// The condition that must be met.
         condition: SetCondition,
     },
-    /// Ends a key and answers what stood there.
+    /// Deletes a key and returns its value.
     Take {
         /// The key.
         key: LeaseKey,
     },
-    /// Stores several values, all of them or none.
+    /// Stores several values atomically.
     SetMany {
-        /// Keys and values, in order: of a key that is named twice the last value stays.
+        /// The keys and values, in order. The last value wins for a repeated key.
         pairs: Vec<(LeaseKey, OwnerId)>,
-        /// When to store.
+        /// The condition that must be met.
         condition: ManyCondition,
     },
-    /// Ends a key as `EXPIRE` does with a time that is over.
+    /// Deletes a key, like `EXPIRE` with a time in the past.
     ExpireNow {
         /// The key.
         key: LeaseKey,
-        /// When to do so.
+        /// The condition that must be met.
         condition: TtlCondition,
     },
     /// Reads keys at this point of the log.
@@ -57,14 +57,14 @@ pub enum KeyCommand {
         /// The keys.
         keys: Vec<LeaseKey>,
     },
-    /// Tells every node's subscribers of a channel.
+    /// Publishes a message to a channel's subscribers on every node.
     Publish {
         /// The channel.
         channel: SharedBytes,
-        /// What is said.
+        /// The message.
         message: SharedBytes,
     },
-    /// Adds members to a set, which is made if nobody holds the key (`SADD`).
+    /// Adds members to a set, creating it if the key does not exist (`SADD`).
     AddMembers {
         /// The key.
         key: LeaseKey,
@@ -73,35 +73,35 @@ pub enum KeyCommand {
     },
 }
 
-/// When several values are stored.
+/// The condition for storing several values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ManyCondition {
-    /// In any case: supersedes whoever holds a key.
+    /// Unconditionally, superseding any current holders.
     Always,
-    /// Only if nobody holds any of the keys (`MSETNX`).
+    /// Only if none of the keys exist (`MSETNX`).
     IfNoneHeld,
 }
 
-/// A key as somebody saw it, to find out later whether it was changed since.
+/// A key and its observed state, used to detect later changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Watched {
     /// The key.
     pub key: LeaseKey,
-    /// Whether it was held, and as what.
+    /// The observed version, if the key existed.
     pub seen: Option<Sighting>,
 }
 
-/// What changes whenever a key that is held does.
+/// The version of an existing key, which changes whenever the key does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sighting {
     /// The token of the grant.
     pub token: FenceToken,
-    /// When it ends.
+    /// The expiry time.
     pub deadline: Timestamp,
 }
 
 impl KeyCommand {
-    /// How many keys it names; counted where it is bounded.
+    /// Returns the number of keys that count towards the per-command limit.
     #[must_use]
     pub fn keys(&self) -> usize {
         match self {
@@ -117,7 +117,7 @@ impl KeyCommand {
         }
     }
 
-    /// The keys that it names; a channel is none.
+    /// Returns the command's keys, excluding channels.
     #[must_use]
     pub fn named(&self) -> Vec<&LeaseKey> {
         match self {
@@ -171,7 +171,7 @@ impl From<KeyCommand> for Command {
 }
 
 impl SetCondition {
-    /// Whether it holds for the value that is stored, if any.
+    /// Returns whether the stored value, if any, meets the condition.
     #[must_use]
     pub fn holds(&self, stored: Option<&OwnerId>) -> bool {
         let digest = |value: &OwnerId| digest(value.as_bytes());
@@ -186,7 +186,7 @@ impl SetCondition {
         }
     }
 
-    /// Whether it holds only while nobody has the key: whoever stores so has it alone (`NX`).
+    /// Returns whether the condition requires the key to be absent, which makes the write exclusive (`NX`).
     #[must_use]
     pub const fn is_if_absent(&self) -> bool {
         matches!(self, Self::IfAbsent | Self::OfString(Expected::Nothing))
@@ -227,7 +227,7 @@ impl SetCondition {
     }
 }
 
-/// The digest of a value that `DIGEST` shows and `IFDEQ` compares: XXH3 of 64 bits, as in Redis 8.4.
+/// Computes the digest that `DIGEST` returns and `IFDEQ` compares: 64-bit XXH3, as in Redis 8.4.
 #[must_use]
 pub fn digest(value: &[u8]) -> u64 {
     twox_hash::XxHash3_64::oneshot(value)

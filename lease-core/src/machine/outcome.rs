@@ -10,111 +10,111 @@ use super::{LeaseKey, MachineVersion, ValueKind};
 use crate::script::ScriptReply;
 use crate::types::{Attachment, FenceToken, OwnerId, SharedBytes, Timestamp};
 
-/// The answer to one command.
+/// The result of a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// Nothing to say: a tick, a floor, a limit.
+    /// The command has no result, as with a tick or a change of floor or limits.
     Done,
-    /// The lease is the caller's.
+    /// The lease was granted to the caller.
     Granted {
         /// The token of this grant.
         token: FenceToken,
-        /// Milliseconds left, as of this entry; `None` without a deadline.
+        /// The remaining TTL in milliseconds as of this entry, or `None` if the lease does not expire.
         remaining_ms: Option<u64>,
-        /// Milliseconds from the entry that carried the attempt being answered to the grant.
+        /// Milliseconds between this attempt's log entry and the grant.
         waited_ms: u64,
     },
-    /// Somebody holds the lease.
+    /// The lease is already held.
     Held(Holder),
-    /// The lease that this request was granted is over; it is never granted again under this request id.
+    /// The lease granted to this request has ended. This request id is never granted again.
     Ended {
-        /// Its token; `None` if the request was given up before any grant.
+        /// The token, or `None` if the request was cancelled before a grant.
         token: Option<FenceToken>,
-        /// Why it is over.
+        /// Why the lease ended.
         reason: EndReason,
     },
-    /// The caller stands in the queue; [`Effect::Woken`] will answer.
+    /// The caller is queued. The result arrives as [`Effect::Woken`].
     Queued,
-    /// The wait goes on elsewhere: the same request came again with another attachment.
+    /// A retry of the request with another attachment took over the wait.
     Moved,
-    /// Nobody holds the lease, and the wait has ended without a grant: it was given up.
+    /// The wait was abandoned without a grant, and the lease is free.
     WaitOver,
-    /// The lease stands.
+    /// The lease was renewed.
     Renewed {
-        /// Milliseconds left, as of this entry; `None` without a deadline.
+        /// The remaining TTL in milliseconds as of this entry, or `None` if the lease does not expire.
         remaining_ms: Option<u64>,
     },
-    /// One answer for each renewal, in order.
+    /// One result per renewal, in order.
     RenewedMany(Vec<Outcome>),
-    /// The grant that was named is over.
+    /// The specified grant has ended.
     Lost {
-        /// Why, as far as it is remembered.
+        /// The reason, if still retained.
         reason: EndReason,
     },
-    /// The lease was ended by this command.
+    /// This command released the lease.
     Released {
         /// The token of the grant that ended.
         token: FenceToken,
     },
-    /// The wait was ended by this command.
+    /// This command cancelled the wait.
     Cancelled,
-    /// Nobody holds the name, or no such wait is known: nothing was done.
+    /// No such lease or wait exists. Nothing changed.
     NotFound,
     /// The deadline was set.
     TtlSet,
-    /// The condition did not hold: nothing was done.
+    /// The condition was not met. Nothing changed.
     Unchanged,
     /// `SET` stored the value.
     Stored {
         /// The token under which the key is now held.
         token: FenceToken,
-        /// The value before, if any.
+        /// The previous value, if any.
         previous: Option<OwnerId>,
     },
-    /// `SET` stored nothing, since its condition did not hold.
+    /// `SET` stored nothing because its condition was not met.
     NotStored {
-        /// The value that stands, if any.
+        /// The current value, if any.
         current: Option<OwnerId>,
     },
-    /// Refused before anything was done.
+    /// The command was rejected without effect.
     Refused(Refusal),
-    /// How many keys were stored or ended.
+    /// The number of keys stored or deleted.
     Count(u64),
-    /// The keys that were asked for, in order, as they stood.
+    /// The state of the requested keys, in order.
     Looked(Vec<Found>),
-    /// One answer for each command of a transaction, in order.
+    /// One result per command in a transaction, in order.
     Transaction(Vec<Outcome>),
-    /// A watched key was changed: nothing was done.
+    /// A watched key changed, so the transaction was aborted.
     WatchFailed,
-    /// What a script answers.
+    /// A script's reply.
     Replied(ScriptReply),
-    /// No script of that digest is held: nothing was done.
+    /// No script with this digest is cached. Nothing changed.
     NoScript,
-    /// The key holds another kind of value than the command is for: nothing was done.
+    /// The key holds the wrong type of value. Nothing changed.
     WrongType,
 }
 
-/// Who holds a lease, as of one entry.
+/// The holder of a lease as of a log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
     /// The token of the grant.
     pub token: FenceToken,
-    /// Who holds it.
+    /// The holder's owner id.
     pub owner: OwnerId,
-    /// Milliseconds left; `None` without a deadline.
+    /// The remaining TTL in milliseconds, or `None` if the lease does not expire.
     pub remaining_ms: Option<u64>,
     /// Milliseconds since the grant.
     pub held_for_ms: u64,
-    /// How many stand in the queue.
+    /// The number of queued waiters.
     pub waiters: u64,
 }
 
-/// What a key holds, as of one entry.
+/// The contents of a key as of a log entry.
 ///
-/// `Nothing` and `String` have the bytes of an `Option<Holder>`.
+/// `Nothing` and `String` have the same encoding as `Option<Holder>`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Found {
-    /// Nobody holds it.
+    /// The key does not exist.
     Nothing,
     /// A string.
     String(Holder),
@@ -123,7 +123,7 @@ pub enum Found {
 }
 
 impl Found {
-    /// What somebody holds, if anybody does.
+    /// Describes a key from its holder, if it has one.
     #[must_use]
     pub fn of(held: Option<(ValueKind, Holder)>) -> Self {
         match held {
@@ -133,7 +133,7 @@ impl Found {
         }
     }
 
-    /// Of what kind it is.
+    /// Returns the value's type.
     #[must_use]
     pub const fn kind(&self) -> Option<ValueKind> {
         match self {
@@ -143,7 +143,7 @@ impl Found {
         }
     }
 
-    /// Who holds it, of whatever kind it is.
+    /// Returns the holder, for a value of any type.
     #[must_use]
     pub const fn holder(&self) -> Option<&Holder> {
         match self {
@@ -152,7 +152,7 @@ impl Found {
         }
     }
 
-    /// Who holds it, if it is a string.
+    /// Returns the holder if the value is a string.
     #[must_use]
     pub const fn string(&self) -> Option<&Holder> {
         match self {
@@ -162,49 +162,49 @@ impl Found {
     }
 }
 
-/// Why a grant is over.
+/// Why a lease ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EndReason {
-    /// Its time ran out.
+    /// The TTL expired.
     Expired,
     /// Its holder released it.
     Released,
-    /// An operator ended it.
+    /// An operator revoked it.
     Forced {
-        /// Why, in the operator's words.
+        /// The operator-supplied reason.
         reason: SharedBytes,
     },
-    /// Another `SET` took the key over.
+    /// Another `SET` overwrote the key.
     Superseded,
-    /// `DEL` ended it, or it ran out after `PEXPIRE` had shortened it.
+    /// `DEL` deleted it, or it expired after `PEXPIRE` shortened its TTL.
     Overridden,
-    /// Its answer could not be delivered.
+    /// The grant could not be delivered to the caller.
     Orphaned,
-    /// Its request was given up.
+    /// The request was cancelled.
     Cancelled,
-    /// Not remembered, or never granted.
+    /// The reason is no longer retained, or the token was never granted.
     Unknown,
 }
 
-/// Why a command was refused. Nothing was applied.
+/// Why a command was rejected. Nothing was applied.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// A total bound is reached.
+    /// A store-wide limit was reached.
     #[error("limit reached: {kind} (at most {max})")]
     Limit {
-        /// Which bound.
+        /// The limit that was reached.
         kind: LimitKind,
         /// Its value.
         max: u64,
     },
-    /// No floor was raised since the machine began: no token may be issued yet.
+    /// No token floor has been set, so tokens cannot be issued yet.
     #[error("no token may be issued before this start's token floor is applied")]
     NoTokenFloor,
     /// All tokens below 2^53 are used up.
     #[error("all fencing tokens below 2^53 are used up")]
     TokensExhausted,
-    /// The serving node's process is an earlier one than known.
+    /// The serving node's incarnation is older than the recorded one.
     #[error("a later process of this node has started (incarnation {known})")]
     StaleIncarnation {
         /// The highest incarnation known.
@@ -213,60 +213,60 @@ pub enum Refusal {
     /// Another wait has this attachment.
     #[error("another wait has this attachment")]
     AttachmentInUse,
-    /// One renewal of many names more leases than the machine takes.
+    /// A batch renewal has too many leases.
     #[error("one renewal takes at most {max} leases")]
     TooManyRenewals {
-        /// Most leases.
+        /// The maximum number of leases.
         max: u64,
     },
-    /// A version below the active one was asked for.
+    /// The requested version is lower than the active one.
     #[error("machine version {active} is active already")]
     VersionBelowActive {
         /// The active version.
         active: MachineVersion,
     },
-    /// One command, or one transaction, names more keys than the machine takes.
+    /// A command or transaction has too many keys.
     #[error("one command or transaction names at most {max} keys")]
     TooManyKeys {
-        /// Most keys.
+        /// The maximum number of keys.
         max: u64,
     },
-    /// A forwarded command that was done with before, or so long ago that its answer is forgotten. It may have been
-    /// applied then.
+    /// The forwarded command was already settled, or its result is no longer retained. It may have been applied
+    /// earlier.
     #[error("a late copy of a command: it may have been applied before")]
     NotRemembered,
-    /// The store was restored from a backup, and whoever held a lease before may still believe in it.
+    /// The store was restored from a backup, and earlier holders may still consider their leases valid.
     #[error(
         "nothing is granted for another {remaining_ms} ms: the store was restored, and holders from before may still be at work"
     )]
     HeldOff {
-        /// How long still, as of this entry.
+        /// The remaining hold-off in milliseconds, as of this entry.
         remaining_ms: u64,
     },
-    /// A bound on names that begin alike is reached.
+    /// A prefix quota was reached.
     #[error("limit reached: {kind}, of names that begin with '{}' (at most {max})", prefix.as_slice().escape_ascii())]
     Quota {
-        /// How they begin.
+        /// The name prefix.
         prefix: SharedBytes,
-        /// What is bounded.
+        /// The limited resource.
         kind: LimitKind,
         /// Its value.
         max: u64,
     },
 }
 
-/// The total bounds that a command can meet.
+/// The limits that a command can reach.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum LimitKind {
-    /// Leases held at once.
+    /// Concurrently held leases.
     Leases,
     /// Bytes of names, owners, metadata and ids.
     Bytes,
-    /// Callers in all queues.
+    /// Waiters across all queues.
     Waiters,
-    /// Callers in one queue.
+    /// Waiters in one queue.
     WaitersPerName,
-    /// Request ids remembered.
+    /// Retained request ids.
     Requests,
     /// Bytes of the members of one set.
     SetBytes,
@@ -285,66 +285,69 @@ impl std::fmt::Display for LimitKind {
     }
 }
 
-/// What others must be told once an entry is applied.
+/// A notification to deliver after an entry is applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// A parked caller has its answer. Every attachment that was queued is told exactly once, also one whose caller
-    /// is gone.
+    /// A waiter's result is ready. Every queued attachment is notified exactly once, even if its caller has
+    /// disconnected.
     Woken {
-        /// Which caller.
+        /// The waiter.
         attachment: Attachment,
-        /// The answer.
+        /// The result.
         outcome: Outcome,
     },
     /// A lease was granted.
     Granted {
         /// The lease.
         key: LeaseKey,
-        /// To whom.
+        /// The new holder.
         owner: OwnerId,
-        /// Its token.
+        /// The fencing token.
         token: FenceToken,
-        /// When.
+        /// The time of the event.
         at: Timestamp,
     },
-    /// A lease is over.
+    /// A lease ended.
     Ended {
         /// The lease.
         key: LeaseKey,
-        /// Whose it was.
+        /// The holder's owner id.
         owner: OwnerId,
-        /// Its token.
+        /// The fencing token.
         token: FenceToken,
-        /// When.
+        /// The time of the event.
         at: Timestamp,
-        /// Why.
+        /// The cause.
         reason: EndReason,
     },
-    /// Something was said to the subscribers of a channel.
+    /// A message was published to a channel.
     Published {
         /// The channel.
         channel: SharedBytes,
-        /// What was said.
+        /// The message.
         message: SharedBytes,
     },
 }
 
-/// What applying one entry gave.
+/// The result of applying an entry.
 #[derive(Debug, Default)]
 pub struct Applied {
-    /// One for each command, in order.
+    /// One outcome per command, in order.
     pub outcomes: Vec<Outcome>,
-    /// In the order in which they happened.
+    /// The effects, in order of occurrence.
     pub effects: Vec<Effect>,
 }
 
-/// The log asks for a machine version that this build does not know. The node must stop: going on would make it
-/// differ from the others.
+/// The log requires a state machine version that this build does not support. The node must stop to avoid diverging
+/// from the other replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("the log asks for machine version {asked}, this build knows up to {known}: install a newer build")]
+#[error(
+    "the log requires state machine version {asked}, but this build supports up to {known}; install a \
+     newer build"
+)]
 pub struct UnsupportedVersion {
-    /// The version asked for.
+    /// The required version.
     pub asked: MachineVersion,
-    /// The highest version of this build.
+    /// The highest version that this build supports.
     pub known: MachineVersion,
 }

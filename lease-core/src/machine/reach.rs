@@ -4,16 +4,16 @@ use super::KeyCommand;
 use crate::redis::{Asked, matches};
 use crate::types::SharedBytes;
 
-/// Which names and channels somebody may touch, as patterns of [`matches()`]. What fits none is out of reach.
+/// The names and channels that a user may access, as [`matches()`] patterns. Anything unmatched is denied.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reach {
-    /// Of names.
+    /// Allowed name patterns.
     pub names: Vec<SharedBytes>,
-    /// Of channels.
+    /// Allowed channel patterns.
     pub channels: Vec<SharedBytes>,
 }
 
-/// Something that is out of reach.
+/// A name or channel to which access is denied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Beyond<'a> {
     /// A name.
@@ -23,31 +23,32 @@ pub enum Beyond<'a> {
 }
 
 impl Reach {
-    /// Whether a name may be touched.
+    /// Returns whether a name may be accessed.
     #[must_use]
     pub fn has_name(&self, name: &[u8]) -> bool {
         fits(&self.names, name)
     }
 
-    /// Whether a channel may be heard and spoken on.
+    /// Returns whether subscribing and publishing to a channel are allowed.
     #[must_use]
     pub fn has_channel(&self, channel: &[u8]) -> bool {
         fits(&self.channels, channel)
     }
 
-    /// Whether all names that `pattern` fits may be seen: whoever lists names learns of all that begin so.
+    /// Returns whether every name matching `pattern` may be accessed, since a listing reveals all names with that
+    /// prefix.
     #[must_use]
     pub fn has_names_like(&self, pattern: &[u8]) -> bool {
         covers(&self.names, pattern)
     }
 
-    /// Whether all channels that `pattern` fits may be heard.
+    /// Returns whether every channel matching `pattern` may be subscribed to.
     #[must_use]
     pub fn has_channels_like(&self, pattern: &[u8]) -> bool {
         covers(&self.channels, pattern)
     }
 
-    /// The first of what a command on keys names that is out of reach.
+    /// Returns the first name or channel in a key command to which access is denied.
     #[must_use]
     pub fn beyond<'a>(&self, asked: &'a Asked) -> Option<Beyond<'a>> {
         let keys: Vec<_> = match asked {

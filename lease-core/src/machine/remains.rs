@@ -7,7 +7,8 @@ use super::{Command, LeaseMachine};
 use crate::types::{Timestamp, Ttl};
 
 impl LeaseMachine {
-    /// The longest time for which a lease that stands was granted or renewed, in milliseconds; 0 if none has a deadline.
+    /// Returns the longest TTL with which a held lease was granted or renewed, in milliseconds, or 0 if no lease
+    /// expires.
     #[must_use]
     pub fn longest_ttl_ms(&self) -> u64 {
         let holds = self.leases.records().iter();
@@ -15,7 +16,7 @@ impl LeaseMachine {
         ttls.map(Ttl::as_millis).max().unwrap_or(0)
     }
 
-    /// How many leases have no deadline: they would have stood until somebody ended them.
+    /// Returns the number of leases that have no expiry.
     #[must_use]
     pub fn endless_leases(&self) -> u64 {
         let holds = self.leases.records().iter();
@@ -26,8 +27,8 @@ impl LeaseMachine {
         endless.count() as u64
     }
 
-    /// The commands that make of an empty machine what a restore of this state begins with. Together the first ones keep
-    /// everything back that must not be granted; the scripts come after them.
+    /// Returns the commands that initialize an empty state machine when this state is restored. The first commands
+    /// together prevent unsafe grants; the scripts follow.
     #[must_use]
     pub fn remains(&self, hold_off_ms: u64) -> Vec<Command> {
         let mut commands = vec![

@@ -4,25 +4,26 @@ use serde::{Deserialize, Serialize};
 
 use super::{Command, KeyCommand};
 
-/// What a node calls a command that it forwards, so that it can forward it again when no answer came: it is applied once.
+/// The deduplication id of a forwarded command. A node can resend the command after a lost reply, and it is applied
+/// once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Once {
-    /// The node that forwards it.
+    /// The forwarding node.
     pub node: u64,
-    /// Which life of that node.
+    /// The node's incarnation.
     pub incarnation: u64,
-    /// Its number among all that this life forwards.
+    /// The sequence number within that incarnation.
     pub number: u64,
-    /// The node has done with all numbers below: whatever of them still arrives is a late copy.
+    /// All lower sequence numbers are settled; any that still arrive are late duplicates.
     pub settled_below: u64,
 }
 
 /// One command of an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Submission {
-    /// Its number, if applying it twice could do harm.
+    /// The deduplication id, if the command is not idempotent.
     pub once: Option<Once>,
-    /// What to do.
+    /// The command.
     pub command: Command,
 }
 
@@ -32,17 +33,17 @@ impl From<Command> for Submission {
     }
 }
 
-/// Whether applying a command twice is as good as once.
+/// Whether a command is idempotent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Repeat {
-    /// It is: it may be sent again as it is.
+    /// Idempotent: the command can be resent unchanged.
     Harmless,
-    /// The second time could take, end or change what is somebody else's by then, or be answered otherwise.
+    /// Not idempotent: a duplicate could acquire, end or modify another holder's lease, or return a different result.
     NeedsNumber,
 }
 
 impl Command {
-    /// Whether applying it twice is as good as once.
+    /// Returns whether the command is idempotent.
     #[must_use]
     pub const fn repeat(&self) -> Repeat {
         match self {

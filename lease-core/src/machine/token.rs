@@ -35,7 +35,7 @@ impl LeaseMachine {
         }
     }
 
-    /// Milliseconds from the last entry on in which nothing is granted yet.
+    /// Returns the remaining hold-off as of the last entry, in milliseconds.
     #[must_use]
     pub const fn held_off_ms(&self) -> u64 {
         self.held_off_until.millis_since(self.now)

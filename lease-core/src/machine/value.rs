@@ -9,17 +9,17 @@ use super::{LimitKind, Refusal};
 use crate::limits::SET_BYTES_MAX;
 use crate::types::{OwnerId, SharedBytes};
 
-/// The kind of a value.
+/// The type of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueKind {
-    /// Bytes that name who holds the key.
+    /// A string, which identifies the key's holder.
     String,
-    /// Members, which name nobody.
+    /// A set, whose members do not identify a holder.
     Set,
 }
 
 impl ValueKind {
-    /// As `TYPE` names it.
+    /// Returns the name that `TYPE` reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -2,15 +2,15 @@ use crate::machine::LeaseKey;
 use crate::types::{Database, LeaseName, OwnerId, Ttl};
 use crate::wire::{ErrorReply, ErrorWord};
 
-/// What surrounds a command.
+/// The context in which a command is parsed.
 #[derive(Debug, Clone, Copy)]
 pub struct Context {
-    /// The database that is selected.
+    /// The selected database.
     pub database: Database,
-    /// Longest key or value, in bytes.
+    /// Maximum size of a key or value, in bytes.
     pub value_bytes_max: usize,
-    /// What the wall clock of the serving node shows, in milliseconds since 1970; `None` where there is none, as in a
-    /// script: then a time of the wall clock is refused.
+    /// The serving node's Unix time in milliseconds. `None` where there is no wall clock, as in scripts; absolute times
+    /// are then rejected.
     pub wall_ms: Option<i64>,
 }
 
@@ -27,7 +27,7 @@ impl Context {
     /// A key in this database.
     ///
     /// # Errors
-    /// The reply that refuses it.
+    /// The error reply for an invalid key.
     pub fn key(&self, bytes: &[u8]) -> Result<LeaseKey, ErrorReply> {
         self.check("key", bytes)?;
         let name = LeaseName::redis_key(bytes).map_err(|error| ErrorReply::new(ErrorWord::Limit, error))?;
@@ -37,7 +37,7 @@ impl Context {
     /// Keys in this database.
     ///
     /// # Errors
-    /// The reply that refuses the first that is refused.
+    /// The error reply for the first invalid key.
     pub fn keys(&self, all: &[&[u8]]) -> Result<Vec<LeaseKey>, ErrorReply> {
         all.iter().map(|bytes| self.key(bytes)).collect()
     }
@@ -72,10 +72,10 @@ pub(super) fn relative(millis: i64) -> When {
     Ttl::from_millis(millis).map_or(When::Over, When::In)
 }
 
-/// A number as Redis reads one: in the one form in which it would be written.
+/// Parses an integer as Redis does, accepting only the canonical form.
 ///
 /// # Errors
-/// The reply that refuses it.
+/// The error reply for an invalid key.
 pub fn read_integer(number: &[u8]) -> Result<i64, ErrorReply> {
     let read: Option<i64> = std::str::from_utf8(number)
         .ok()
@@ -84,14 +84,14 @@ pub fn read_integer(number: &[u8]) -> Result<i64, ErrorReply> {
         .ok_or_else(|| ErrorReply::new(ErrorWord::Err, "value is not an integer or out of range"))
 }
 
-/// As much of an argument as Redis's error texts repeat: at most so many bytes, and none from a zero byte on.
+/// Truncates an argument as Redis does in error messages: at the length limit or the first NUL byte.
 #[must_use]
 pub fn shown(argument: &[u8], bytes_max: usize) -> &[u8] {
     let text = argument.split(|byte| *byte == 0).next().unwrap_or_default();
     text.get(..bytes_max).unwrap_or(text)
 }
 
-/// Redis's text for options that do not fit.
+/// Returns the Redis error for invalid options.
 #[must_use]
 pub fn syntax_error() -> ErrorReply {
     ErrorReply::new(ErrorWord::Err, "syntax error")

@@ -8,29 +8,29 @@ use crate::machine::{KeyCommand, LeaseKey, SetCondition};
 use crate::types::{OwnerId, SharedBytes};
 use crate::wire::ErrorReply;
 
-/// What a command asks for.
+/// A parsed key command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Asked {
-    /// Something that may change keys.
+    /// A command that may write.
     Change(Change),
-    /// Something that only reads.
+    /// A read-only command.
     Look(Look),
 }
 
-/// A command that may change keys, and how its outcome is answered.
+/// A write command and the format of its reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// What the machine does.
+    /// The state machine command.
     pub command: KeyCommand,
     pub(super) reply: ChangeReply,
     /// What is answered if nothing was done and somebody holds the key.
     pub(super) refused_if_held: Option<ErrorReply>,
 }
 
-/// A read, and how what is seen is answered.
+/// A read command and the format of its reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Look {
-    /// What is looked at, in order; a key may be named twice.
+    /// The keys to read, in order. Keys may repeat.
     pub keys: Vec<LeaseKey>,
     pub(super) reply: LookReply,
 }
@@ -93,10 +93,10 @@ impl From<Change> for Asked {
     }
 }
 
-/// Reads a command and its arguments, the command's name first.
+/// Parses a command from its arguments, starting with the command name.
 ///
 /// # Errors
-/// The reply that refuses it. Nothing was applied.
+/// The error reply for an invalid command. Nothing was applied.
 pub fn ask(verb: KeyVerb, args: &[&[u8]], context: &Context) -> Result<Asked, ErrorReply> {
     if !verb.arity().takes(args.len().saturating_sub(1)) {
         return Err(wrong_arity(verb.name()));

@@ -3,27 +3,27 @@
 use crate::limits::{PATTERN_BYTES_MAX, PATTERN_TEXT_BYTES_MAX};
 use crate::wire::{ErrorReply, ErrorWord};
 
-/// A pattern that a client gives.
+/// Validates a client-supplied pattern.
 ///
 /// # Errors
-/// The reply that refuses one of more than [`PATTERN_BYTES_MAX`].
+/// The error reply for a pattern longer than [`PATTERN_BYTES_MAX`].
 pub fn read_pattern(text: &[u8]) -> Result<&[u8], ErrorReply> {
     if text.len() > PATTERN_BYTES_MAX {
         let len = text.len();
         return Err(ErrorReply::new(
             ErrorWord::Limit,
-            format_args!("a pattern has at most {PATTERN_BYTES_MAX} bytes, this one has {len}"),
+            format_args!("pattern is too long: {len} bytes, the limit is {PATTERN_BYTES_MAX}"),
         ));
     }
     Ok(text)
 }
 
-/// Whether `text` is as `pattern` says: `*` any bytes, `?` one byte, `[a-z]` and `[^a]` one of a class, `\` before a byte
-/// that is meant as it is.
+/// Returns whether `text` matches the glob `pattern`: `*` matches any bytes, `?` one byte, `[a-z]` and `[^a]` one byte
+/// of a class, and `\` escapes the next byte.
 ///
-/// It takes at most `pattern.len() * text.len()` steps: of several `*` only the last is tried again. A text of more than
-/// [`PATTERN_TEXT_BYTES_MAX`] fits no pattern with a `*` elsewhere than at its end: then the steps are those of the
-/// longer of both, and no such text holds up who compares.
+/// Matching takes at most `pattern.len() * text.len()` steps, because only the last `*` is backtracked. A text longer
+/// than [`PATTERN_TEXT_BYTES_MAX`] never matches a pattern with a `*` before its end, which keeps matching linear for
+/// long texts.
 #[must_use]
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     if text.len() > PATTERN_TEXT_BYTES_MAX && searched_bytes(pattern) > 0 {
@@ -63,7 +63,8 @@ pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     }
 }
 
-/// Bytes of a pattern that [`matches()`] may try at each byte of a text: those behind its first `*`. A prefix has none.
+/// Returns how many pattern bytes [`matches()`] may try per byte of text: those after the first `*`. This is zero for a
+/// prefix pattern.
 #[must_use]
 pub fn searched_bytes(pattern: &[u8]) -> usize {
     pattern.split(|byte| *byte == b'*').skip(1).map(<[u8]>::len).sum()

@@ -1,7 +1,7 @@
-//! Redis's commands on keys: what is asked, which command of the machine that is, and what its outcome is answered.
+//! Redis key commands: parsing, translation into state machine commands, and replies.
 //!
-//! A server that reads a socket and a script that calls a command meet the same words here, so that both answer alike.
-//! It leaves to others which database is selected, what the wall clock shows, and whether a read needs the log.
+//! The server and the script engine share this module, so they behave identically. The caller supplies the selected
+//! database and the wall-clock time, and decides whether a read must go through the log.
 //!
 //! Source: behaviour and texts follow redis-server 7.0; `IFEQ`, `IFDEQ`, `DELEX` and `DIGEST` follow Redis 8.4, and
 //! `DELIFEQ` Valkey 9.

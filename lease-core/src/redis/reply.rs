@@ -9,7 +9,8 @@ use crate::wire::{ErrorReply, ErrorWord, Line, Reply};
 const NONE: Reply = Reply::Simple(Line::from_static("none"));
 
 impl Change {
-    /// The answer to an outcome of this command; `None` for one that it never has, or for a refusal.
+    /// Converts an outcome into this command's reply. Returns `None` for a rejection or an outcome that the command
+    /// cannot produce.
     #[must_use]
     pub fn reply(&self, outcome: &Outcome) -> Option<Reply> {
         if shows_a_wrong_type(outcome) {
@@ -64,7 +65,7 @@ fn shows_a_wrong_type(outcome: &Outcome) -> bool {
 }
 
 impl Look {
-    /// The same read at its place in the log, as within a transaction.
+    /// Returns the read as a log command, for use in a transaction.
     #[must_use]
     pub fn command(&self) -> KeyCommand {
         KeyCommand::Look {
@@ -72,7 +73,7 @@ impl Look {
         }
     }
 
-    /// Bytes of the values that an answer to what was seen holds; 0 for one that holds none.
+    /// Returns the total size of the values in the reply, in bytes, or 0 if it contains none.
     #[must_use]
     pub fn value_bytes(&self, found: &[Found]) -> usize {
         let with_values = matches!(
@@ -82,8 +83,8 @@ impl Look {
         if with_values { bytes_of_strings(found) } else { 0 }
     }
 
-    /// The answer to what was found at each key, in order, when the wall clock showed `wall_ms` since 1970. More values
-    /// than [`REPLY_VALUES_BYTES_MAX`] are refused before any is copied.
+    /// Builds the reply from the state of each key, in order, at Unix time `wall_ms`. Values totalling more than
+    /// [`REPLY_VALUES_BYTES_MAX`] are rejected before any is copied.
     #[must_use]
     pub fn reply(&self, found: &[Found], wall_ms: i64) -> Reply {
         if self.value_bytes(found) > REPLY_VALUES_BYTES_MAX {

@@ -65,17 +65,17 @@ pub enum KeyVerb {
     LeaseToken,
 }
 
-/// How many arguments a command takes, its name not counted.
+/// The number of arguments that a command accepts, excluding its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Arity {
-    /// At least.
+    /// The minimum.
     pub min: usize,
-    /// At most.
+    /// The maximum.
     pub max: usize,
 }
 
 impl Arity {
-    /// Exactly so many.
+    /// Requires exactly this many arguments.
     #[must_use]
     pub const fn exactly(count: usize) -> Self {
         Self {
@@ -84,13 +84,13 @@ impl Arity {
         }
     }
 
-    /// So many or more.
+    /// Requires at least this many arguments.
     #[must_use]
     pub const fn at_least(min: usize) -> Self {
         Self { min, max: usize::MAX }
     }
 
-    /// Whether it takes so many.
+    /// Returns whether this argument count is accepted.
     #[must_use]
     pub const fn takes(self, count: usize) -> bool {
         self.min <= count && count <= self.max
@@ -134,10 +134,10 @@ const TABLE: [Entry; 30] = [
 ];
 
 impl KeyVerb {
-    /// How many commands there are.
+    /// The number of commands.
     pub const COUNT: usize = TABLE.len();
 
-    /// The command of a name in letters of either case.
+    /// Looks up a command by case-insensitive name.
     #[must_use]
     pub fn parse(name: &[u8]) -> Option<Self> {
         let found = TABLE
@@ -146,19 +146,19 @@ impl KeyVerb {
         found.map(|Entry(verb, ..)| *verb)
     }
 
-    /// Its name in small letters.
+    /// Returns the lowercase name.
     #[must_use]
     pub fn name(self) -> &'static str {
         self.entry().map_or("", |Entry(_, name, _)| name)
     }
 
-    /// How many arguments it takes.
+    /// Returns the accepted number of arguments.
     #[must_use]
     pub fn arity(self) -> Arity {
         self.entry().map_or(Arity::exactly(0), |Entry(.., arity)| *arity)
     }
 
-    /// Whether it only reads.
+    /// Returns whether the command is read-only.
     #[must_use]
     pub const fn only_reads(self) -> bool {
         matches!(
@@ -183,7 +183,7 @@ impl KeyVerb {
     }
 }
 
-/// The error for a command that takes another number of arguments.
+/// Returns the error for a wrong number of arguments.
 #[must_use]
 pub fn wrong_arity(name: &str) -> ErrorReply {
     ErrorReply::new(

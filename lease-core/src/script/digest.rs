@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 /// Bytes of a SHA1 digest.
 const DIGEST_BYTES: usize = 20;
 
-/// The name of a script: the SHA1 of its text, as Redis has it. Whoever loads a script computes it.
+/// The SHA1 digest of a script's source, which identifies the script as in Redis. The caller that loads the script
+/// computes it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ScriptDigest([u8; DIGEST_BYTES]);
 
@@ -16,7 +17,7 @@ impl ScriptDigest {
         Self(bytes)
     }
 
-    /// Reads 40 hexadecimal digits of either case; `None` for anything else, which names no script.
+    /// Parses 40 case-insensitive hexadecimal digits. Returns `None` for any other input.
     #[must_use]
     pub fn parse(text: &[u8]) -> Option<Self> {
         let digit = |byte: u8| {

@@ -1,11 +1,10 @@
-//! Scripts: a subset of Lua 5.1, read into a checked program and run over the lease machine.
+//! Scripting: a subset of Lua 5.1, compiled into a validated program and run against the lease state machine.
 //!
-//! The text is read where a request arrives ([`Program::parse`]); the log and the snapshots hold the program alone, so
-//! no change of the parser can make replicas differ. [`run`] is pure and total: it is bounded in steps, in memory, in
-//! depth and in the size of its reply, and counts them alike everywhere. It leaves to its [`Host`] what commands do, and
-//! to the machine what becomes of a script's changes.
+//! The node that receives a script compiles it ([`Program::parse`]). The log and snapshots store only the program, so
+//! parser changes cannot make replicas diverge. [`run`] is pure and total, with deterministic limits on steps, memory,
+//! depth and reply size. The [`Host`] executes commands, and the state machine commits or discards the script's writes.
 //!
-//! The rules of [`run`] are a part of the machine's version: a change of what a program means is a new version.
+//! The semantics of [`run`] are part of the state machine version; changing them requires a new version.
 
 #![expect(
     clippy::wildcard_enum_match_arm,

@@ -8,7 +8,7 @@ use crate::script::number::Arithmetic;
 use crate::script::verb::Verb;
 use crate::types::SharedBytes;
 
-/// A script that was read and checked, to be run by the lease machine.
+/// A compiled and validated script that the state machine can run.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Program {
     /// The script itself at 0, then its local functions.

@@ -7,20 +7,20 @@ use crate::limits::SCRIPT_REPLY_DEPTH_MAX;
 use crate::types::SharedBytes;
 use crate::wire::{ErrorReply, Line, Reply};
 
-/// An answer, as Redis's commands and scripts give them.
+/// A reply from a Redis command or a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ScriptReply {
     /// No value.
     Nil,
-    /// A whole number.
+    /// An integer.
     Integer(i64),
-    /// Bytes of any kind.
+    /// A binary-safe string.
     Bulk(SharedBytes),
     /// A short status, such as `OK`.
     Status(SharedBytes),
-    /// An error, its word first.
+    /// An error, starting with its code.
     Error(SharedBytes),
-    /// Values in order.
+    /// An array of values.
     Array(Vec<Self>),
 }
 
@@ -151,6 +151,6 @@ impl<'de> Deserialize<'de> for ScriptReply {
         let reply = Self::read(&mut rest, 0);
         reply
             .filter(|_| rest.is_empty())
-            .ok_or_else(|| de::Error::custom("this is no script's reply"))
+            .ok_or_else(|| de::Error::custom("invalid script reply"))
     }
 }

@@ -2,10 +2,10 @@
 
 use crate::redis::{Arity, KeyVerb};
 
-/// One command.
+/// A command that scripts can call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verb {
-    /// One of Redis's commands on keys.
+    /// A Redis key command.
     Key(KeyVerb),
     /// `SELECT database`: for the rest of the script.
     Select,
@@ -49,13 +49,13 @@ impl Verb {
         NUMBERS.into_iter().map(|(verb, _)| verb)
     }
 
-    /// The command of that name, in letters of either case.
+    /// Looks up a command by case-insensitive name.
     #[must_use]
     pub fn named(name: &[u8]) -> Option<Self> {
         Self::all().find(|verb| name.eq_ignore_ascii_case(verb.name().as_bytes()))
     }
 
-    /// The name in small letters.
+    /// Returns the lowercase name.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -75,7 +75,7 @@ impl Verb {
         found.map(|(verb, _)| *verb)
     }
 
-    /// Whether it takes so many arguments, its name not counted.
+    /// Returns whether the command accepts this many arguments, excluding its name.
     #[must_use]
     pub fn takes(self, arguments: usize) -> bool {
         match self {
@@ -84,7 +84,7 @@ impl Verb {
         }
     }
 
-    /// Whether a read-only script may not call it.
+    /// Returns whether the command writes, which read-only scripts may not do.
     #[must_use]
     pub const fn writes(self) -> bool {
         match self {

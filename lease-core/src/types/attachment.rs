@@ -2,17 +2,17 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Ties a waiting caller to the process that will answer it.
+/// Associates a waiter with the process that will reply to it.
 ///
-/// A caller that comes back gets a new attachment and keeps its place in the queue; whatever still names the old
-/// attachment (a late cancel) then touches nothing.
+/// A waiter that reconnects gets a new attachment and keeps its queue position. Commands that refer to the old
+/// attachment, such as a late cancel, have no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Attachment {
-    /// The node that parks the caller.
+    /// The node on which the caller is blocked.
     pub node: u64,
-    /// Which life of that node: raised on disk before each start serves.
+    /// The node's incarnation, incremented on disk at every start before the node serves requests.
     pub incarnation: u64,
-    /// Counts the callers parked in that life.
+    /// The waiter's sequence number within that incarnation.
     pub number: u64,
 }
 

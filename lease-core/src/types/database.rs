@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::invalid::{InvalidValue, check_range};
 use crate::limits::DATABASES_MAX;
 
-/// A numbered name space, as Redis's `SELECT` knows it: the same name in two databases is two leases.
+/// A numbered namespace, as in Redis `SELECT`. The same name in two databases refers to two leases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "u64", into = "u64")]
 pub struct Database(u8);

@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{FenceToken, LeaseName};
 
-/// What a writer shows to the resource it writes to: under which lease, and with which token.
+/// The lease name and token that a writer presents to a protected resource.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Fence {
-    /// The exact name of the lease that issued the token. Tokens of different names do not compare.
+    /// The exact name of the lease that issued the token. Tokens for different names are not comparable.
     pub resource: LeaseName,
     /// The token of the grant.
     pub token: FenceToken,

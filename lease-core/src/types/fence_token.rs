@@ -6,11 +6,12 @@ use serde::{Deserialize, Serialize};
 use super::invalid::{InvalidValue, check_range};
 use crate::limits::{FENCE_TOKEN_MAX, ISSUED_TOKEN_MAX};
 
-/// A fencing token: the version of an authority. It grows with every grant, and a guarded resource refuses whoever
-/// shows a lower one than it has seen.
+/// A fencing token. It increases with every grant, and a protected resource rejects any token lower than the highest it
+/// has seen.
 ///
-/// 1 to 2^63 - 1, so that it fits a signed 64-bit column; tokens of this store stay below 2^53. Zero is refused,
-/// since it is what an unset variable holds. There is no default and no arithmetic but [`FenceToken::next`].
+/// The range is 1 to 2^63 - 1, which fits a signed 64-bit column; lease-store issues tokens below 2^53. Zero is
+/// rejected because it usually means an unset variable. There is no default value and no arithmetic other than
+/// [`FenceToken::next`].
 ///
 /// Source: M. Kleppmann, "How to do distributed locking" (2016), section "Making the lock safe with fencing".
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -33,7 +34,8 @@ impl FenceToken {
         self.0
     }
 
-    /// The token after the last one issued (`None`: none yet); `None` when the store's range is used up.
+    /// Returns the successor of the last issued token (pass `None` for the first), or `None` if the store's range is
+    /// exhausted.
     #[must_use]
     pub fn next(last: Option<Self>) -> Option<Self> {
         let value = last.map_or(0, Self::get).checked_add(1)?;

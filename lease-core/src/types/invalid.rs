@@ -1,37 +1,37 @@
 use thiserror::Error;
 
-/// A value that breaks the rule of its type. Nothing was applied.
+/// A value that failed validation. Nothing was applied.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum InvalidValue {
     /// A byte string is shorter or longer than its type allows.
     #[error("{what} must have {min} to {max} bytes, this one has {len}")]
     Length {
-        /// The type's name as users know it.
+        /// The user-facing name of the type.
         what: &'static str,
-        /// Fewest bytes allowed.
+        /// The minimum length in bytes.
         min: usize,
-        /// Most bytes allowed.
+        /// The maximum length in bytes.
         max: usize,
-        /// Bytes found.
+        /// The actual length in bytes.
         len: usize,
     },
-    /// A number lies outside its type's range.
+    /// A number is out of range.
     #[error("{what} must be {min} to {max}, not {value}")]
     Range {
-        /// The type's name as users know it.
+        /// The user-facing name of the type.
         what: &'static str,
-        /// Least value allowed.
+        /// The minimum value.
         min: u64,
-        /// Greatest value allowed.
+        /// The maximum value.
         max: u64,
-        /// Value found.
+        /// The actual value.
         value: u64,
     },
-    /// A text is not a number at all.
+    /// The input is not a number.
     #[error("{what} must be a decimal number")]
     NotANumber {
-        /// The type's name as users know it.
+        /// The user-facing name of the type.
         what: &'static str,
     },
 }

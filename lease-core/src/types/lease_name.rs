@@ -6,13 +6,13 @@ use super::SharedBytes;
 use super::invalid::{InvalidValue, check_length};
 use crate::limits::{NAME_BYTES_MAX, VALUE_BYTES_MAX};
 
-/// What a lease guards: the name that every contender and the guarded resource agree on. Any bytes.
+/// The binary-safe name of a lease, shared by all contenders and the protected resource.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "SharedBytes", into = "SharedBytes")]
 pub struct LeaseName(SharedBytes);
 
 impl LeaseName {
-    /// A name as `LEASE.*` takes it.
+    /// Creates a name that is valid in `LEASE.*` commands.
     ///
     /// # Errors
     /// [`InvalidValue::Length`] outside 1 to [`NAME_BYTES_MAX`] bytes.
@@ -22,7 +22,7 @@ impl LeaseName {
         Ok(Self(SharedBytes::from(bytes)))
     }
 
-    /// A Redis key: 0 to [`VALUE_BYTES_MAX`] bytes of anything, as `SET` takes them.
+    /// Creates a name from a Redis key: 0 to [`VALUE_BYTES_MAX`] arbitrary bytes, as accepted by `SET`.
     ///
     /// # Errors
     /// [`InvalidValue::Length`] above the limit.

@@ -6,7 +6,7 @@ use super::SharedBytes;
 use super::invalid::{InvalidValue, check_length};
 use crate::limits::METADATA_BYTES_MAX;
 
-/// What a holder wants others to see beside its lease (a host, a build, a trace id). Any bytes.
+/// Binary-safe data that a holder attaches to its lease for others to read, such as a host, build or trace id.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "SharedBytes", into = "SharedBytes")]
 pub struct Metadata(SharedBytes);

@@ -1,4 +1,4 @@
-//! The vocabulary: one word a file. Each type checks its value where it is made, and again where it is decoded.
+//! Value types. Each is validated on construction and again when decoded.
 
 mod attachment;
 mod database;

@@ -6,13 +6,14 @@ use super::SharedBytes;
 use super::invalid::{InvalidValue, check_length};
 use crate::limits::{OWNER_BYTES_MAX, VALUE_BYTES_MAX};
 
-/// Who asks for a lease. Two workers never share one; a Redis client's lock value is its owner. Any bytes.
+/// The binary-safe id of a lease holder or requester. Two workers must never share one. For Redis clients, the lock
+/// value is the owner id.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "SharedBytes", into = "SharedBytes")]
 pub struct OwnerId(SharedBytes);
 
 impl OwnerId {
-    /// An owner as `LEASE.*` takes it.
+    /// Creates an owner id that is valid in `LEASE.*` commands.
     ///
     /// # Errors
     /// [`InvalidValue::Length`] outside 1 to [`OWNER_BYTES_MAX`] bytes.
@@ -22,7 +23,7 @@ impl OwnerId {
         Ok(Self(SharedBytes::from(bytes)))
     }
 
-    /// A Redis value, which names the owner of a key taken by `SET`: 0 to [`VALUE_BYTES_MAX`] bytes of anything.
+    /// Creates an owner id from the value of a Redis `SET`: 0 to [`VALUE_BYTES_MAX`] arbitrary bytes.
     ///
     /// # Errors
     /// [`InvalidValue::Length`] above the limit.

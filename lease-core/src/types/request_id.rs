@@ -6,7 +6,8 @@ use super::SharedBytes;
 use super::invalid::{InvalidValue, check_length};
 use crate::limits::REQUEST_ID_BYTES_MAX;
 
-/// Names one attempt to acquire, so that its retry after a lost answer gets the same token. Scoped by database, name and owner. Any bytes.
+/// The binary-safe idempotency key of an acquire: a retry after a lost reply returns the same token. It is scoped by
+/// database, name and owner.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "SharedBytes", into = "SharedBytes")]
 pub struct RequestId(SharedBytes);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Immutable bytes that many holders share: cloning copies a pointer, never the bytes.
+/// Immutable shared bytes. Cloning copies only a pointer.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SharedBytes(Arc<[u8]>);
 
@@ -21,7 +21,7 @@ impl SharedBytes {
         self.0.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether the length is zero.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

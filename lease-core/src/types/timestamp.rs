@@ -4,20 +4,20 @@ use serde::{Deserialize, Serialize};
 
 use super::Ttl;
 
-/// A point on the cluster's own clock, in milliseconds since the cluster began. It is no wall-clock time: the leader
-/// stamps it on log entries, and it stands still while nobody leads.
+/// A point in cluster time, in milliseconds since the cluster was created. This is not wall-clock time: the leader
+/// assigns it to log entries, and it does not advance while there is no leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Timestamp(u64);
 
 impl Timestamp {
-    /// The beginning of the cluster's time.
+    /// The start of cluster time.
     pub const ZERO: Self = Self(0);
-    /// A point that never comes.
+    /// A time that is never reached.
     pub const NEVER: Self = Self(u64::MAX);
-    /// The last point before [`Timestamp::NEVER`].
+    /// The last timestamp before [`Timestamp::NEVER`].
     pub const LAST: Self = Self(u64::MAX - 1);
 
-    /// A point from its milliseconds.
+    /// Creates a timestamp from milliseconds.
     #[must_use]
     pub const fn from_millis(millis: u64) -> Self {
         Self(millis)
@@ -29,20 +29,20 @@ impl Timestamp {
         self.0
     }
 
-    /// This much later; stays at [`Timestamp::LAST`] where the sum would pass it.
+    /// Adds milliseconds, saturating at [`Timestamp::LAST`].
     #[must_use]
     pub const fn after_millis(self, millis: u64) -> Self {
         let sum = self.0.saturating_add(millis);
         if sum == u64::MAX { Self::LAST } else { Self(sum) }
     }
 
-    /// `ttl` later, saturating as [`Timestamp::after_millis`].
+    /// Adds `ttl`, saturating like [`Timestamp::after_millis`].
     #[must_use]
     pub const fn after(self, ttl: Ttl) -> Self {
         self.after_millis(ttl.as_millis())
     }
 
-    /// Milliseconds from `earlier` to this point; 0 if it is not later.
+    /// Returns the milliseconds elapsed since `earlier`, saturating at 0.
     #[must_use]
     pub const fn millis_since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)

@@ -29,13 +29,13 @@ impl Ttl {
         Self::from_millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Milliseconds.
+    /// Returns the TTL in milliseconds.
     #[must_use]
     pub const fn as_millis(self) -> u64 {
         self.0
     }
 
-    /// The same as a duration.
+    /// Returns the TTL as a duration.
     #[must_use]
     pub const fn as_duration(self) -> Duration {
         Duration::from_millis(self.0)

@@ -9,22 +9,22 @@ use crate::types::{InvalidValue, SharedBytes};
 /// Bytes of a caller's own text that a message repeats at the most.
 const QUOTED_BYTES_MAX: usize = 64;
 
-/// A `LEASE.*` request that says nothing that could be done. Nothing was applied; the connection goes on.
+/// An invalid `LEASE.*` request. Nothing was applied, and the connection stays open.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CommandError {
-    /// Too few arguments, or too many.
+    /// The number of arguments is wrong.
     #[error("wrong number of arguments for '{}' command; use {verb}", Lower(verb.name()))]
     WrongArity {
         /// The command.
         verb: LeaseVerb,
     },
-    /// A word stands where an option should.
-    #[error("syntax error: '{option}' is no option here; use {verb}")]
+    /// An option is not recognized.
+    #[error("syntax error: unknown option '{option}'; use {verb}")]
     UnknownOption {
         /// The command.
         verb: LeaseVerb,
-        /// The word, cut off if it is long.
+        /// The option, truncated if it is long.
         option: SharedBytes,
     },
     /// An option is given twice.
@@ -43,36 +43,36 @@ pub enum CommandError {
         /// The option.
         option: &'static str,
     },
-    /// A name or an owner breaks its rule.
+    /// A name or owner id is invalid.
     #[error("{invalid}")]
     Name {
-        /// Which rule.
+        /// The validation error.
         invalid: InvalidValue,
     },
-    /// A time to live is no number in its range.
+    /// A TTL is not an integer or is out of range.
     #[error("ttl must be a decimal number of milliseconds, 1 to {TTL_MS_MAX}")]
     Ttl,
-    /// A number is none, or outside its range.
+    /// A numeric argument is not an integer or is out of range.
     #[error("{what} must be a decimal number, {min} to {max}")]
     Number {
-        /// What the number means.
+        /// The argument's name.
         what: &'static str,
-        /// Least value.
+        /// The minimum value.
         min: u64,
-        /// Greatest value.
+        /// The maximum value.
         max: u64,
     },
-    /// Another value breaks its rule.
+    /// Another argument is invalid.
     #[error("{invalid}")]
     Value {
-        /// Which rule.
+        /// The validation error.
         invalid: InvalidValue,
     },
-    /// A cursor was not given out by this store.
-    #[error("CURSOR must be 0, or what the last LEASE.LIST answered")]
+    /// The cursor was not issued by this store.
+    #[error("invalid CURSOR; use 0 or the cursor from the previous LEASE.LIST reply")]
     Cursor,
     /// Too many leases in one renewal.
-    #[error("one LEASE.MRENEW takes at most {RENEW_MANY_MAX} names; send several")]
+    #[error("LEASE.MRENEW accepts at most {RENEW_MANY_MAX} names; split the request")]
     TooManyRenewals,
 }
 
@@ -85,7 +85,7 @@ impl CommandError {
         }
     }
 
-    /// The word that stands before the message.
+    /// Returns the error code that precedes the message.
     #[must_use]
     pub const fn word(&self) -> ErrorWord {
         match self {
@@ -102,19 +102,19 @@ impl CommandError {
         }
     }
 
-    /// The reply that the caller gets.
+    /// Converts the error into a reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         Reply::Error(ErrorReply::new(self.word(), self))
     }
 
-    /// Whether sending the same request again can help: never.
+    /// Always `false`: the same request would be rejected again.
     #[must_use]
     pub const fn is_retryable(&self) -> bool {
         false
     }
 
-    /// Whether the request may have been applied: never.
+    /// Always `false`: nothing was applied.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         false

@@ -2,7 +2,7 @@ use bytes::{BufMut as _, BytesMut};
 
 use super::decimal::write_header;
 
-/// Appends one request: an array of its arguments, the command's name first. Any bytes may stand in an argument.
+/// Appends a request as an array of binary-safe arguments, starting with the command name.
 ///
 /// A server refuses requests above its limits ([`crate::wire::RequestLimits`]); this does not check them.
 pub fn encode_request<A: AsRef<[u8]>>(args: &[A], out: &mut BytesMut) {

@@ -1,47 +1,47 @@
 use std::fmt;
 
-/// The first word of an error reply: what a program switches on.
+/// The machine-readable code at the start of an error reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ErrorWord {
-    /// The request is wrong in itself.
+    /// The request is invalid.
     Err,
     /// No leader can be reached.
     ClusterDown,
-    /// The request may have been applied; its answer is not known.
+    /// The outcome is unknown: the request may have been applied.
     Unknown,
-    /// A total bound is reached.
+    /// A store-wide limit was reached.
     Limit,
-    /// A name or an owner breaks its rule.
+    /// A name or owner id is invalid.
     BadName,
-    /// A time to live breaks its rule.
+    /// A TTL is invalid.
     BadTtl,
-    /// The caller may not do this.
+    /// Permission is denied.
     NoPerm,
-    /// The caller has not shown a password yet.
+    /// The client has not authenticated.
     NoAuth,
     /// The password is wrong.
     WrongPass,
-    /// The key holds another kind of value.
+    /// The key holds the wrong type of value.
     WrongType,
-    /// No script of that digest is loaded.
+    /// No script with this digest is cached.
     NoScript,
-    /// `HELLO` asked for a protocol that is not spoken here.
+    /// `HELLO` requested an unsupported protocol version.
     NoProto,
     /// A command of the transaction was refused before `EXEC`.
     ExecAbort,
-    /// Nothing is granted yet: the store was restored from a backup.
+    /// Grants are suspended because the store was restored from a backup.
     HoldOff,
 }
 
-/// Whether to send the request once more.
+/// Whether and how to retry a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retry {
-    /// The same request would meet the same refusal.
+    /// Do not retry: the request would fail the same way.
     Never,
-    /// After a pause, at any node.
+    /// Retry after a delay, on any node.
     AfterPause,
-    /// After a pause, with the same request id, since it may have been applied.
+    /// Retry after a delay with the same request id, because the request may have been applied.
     SameRequest,
 }
 
@@ -53,7 +53,7 @@ struct Meaning {
 }
 
 impl ErrorWord {
-    /// All words.
+    /// All error codes.
     pub const ALL: [Self; 14] = [
         Self::Err,
         Self::ClusterDown,
@@ -95,31 +95,31 @@ impl ErrorWord {
         }
     }
 
-    /// The word as it is sent.
+    /// Returns the wire representation.
     #[must_use]
     pub const fn text(self) -> &'static str {
         self.meaning().text
     }
 
-    /// The word that is spelled so, in capitals; `None` for a word of another or a newer server.
+    /// Parses an uppercase error code. Returns `None` for an unknown code from a different or newer server.
     #[must_use]
     pub fn parse(text: &[u8]) -> Option<Self> {
         Self::ALL.into_iter().find(|word| word.text().as_bytes() == text)
     }
 
-    /// Whether to send the request once more.
+    /// Whether and how to retry a request.
     #[must_use]
     pub const fn retry(self) -> Retry {
         self.meaning().retry
     }
 
-    /// Whether sending the same request again can help.
+    /// Returns whether retrying the request can succeed.
     #[must_use]
     pub const fn is_retryable(self) -> bool {
         !matches!(self.retry(), Retry::Never)
     }
 
-    /// Whether the request may have been applied all the same.
+    /// Returns whether the request may have been applied despite the error.
     #[must_use]
     pub const fn may_have_applied(self) -> bool {
         self.meaning().may_have_applied

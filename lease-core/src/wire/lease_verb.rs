@@ -3,27 +3,27 @@ use std::fmt;
 /// The commands of the lease protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LeaseVerb {
-    /// Takes a lease, or waits for it.
+    /// Acquires a lease or waits for it.
     Acquire,
-    /// Extends a lease.
+    /// Renews a lease.
     Renew,
-    /// Extends several leases.
+    /// Renews several leases.
     RenewMany,
-    /// Ends a lease by its token.
+    /// Releases a lease by token.
     Release,
-    /// Gives an acquire up.
+    /// Cancels an acquire.
     Cancel,
-    /// Shows one lease.
+    /// Returns one lease.
     Get,
-    /// Shows many leases, page by page.
+    /// Lists leases, with pagination.
     List,
-    /// The token of a lease that was taken by a plain `SET`.
+    /// Returns the token of a lease acquired with `SET`.
     Token,
-    /// Ends a lease against its holder's will.
+    /// Revokes a lease.
     Force,
-    /// What happened to a name of late.
+    /// Returns the recent events for a name.
     History,
-    /// Which node answers, and who leads.
+    /// Returns the responding node and the leader.
     Leader,
 }
 
@@ -43,7 +43,7 @@ impl LeaseVerb {
         Self::Leader,
     ];
 
-    /// The command's name, in capitals.
+    /// Returns the uppercase command name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -61,7 +61,7 @@ impl LeaseVerb {
         }
     }
 
-    /// The command's arguments, as its documentation writes them.
+    /// Returns the documented argument syntax.
     #[must_use]
     pub const fn arguments(self) -> &'static str {
         match self {
@@ -79,7 +79,7 @@ impl LeaseVerb {
         }
     }
 
-    /// The command of this name, in letters of either case.
+    /// Looks up a command by case-insensitive name.
     #[must_use]
     pub fn parse(name: &[u8]) -> Option<Self> {
         // Every request passes here: most are told apart by their first six letters.

@@ -4,27 +4,30 @@ use bytes::Bytes;
 
 use crate::types::SharedBytes;
 
-/// A text that fits one protocol line: it holds no CR and no LF, so that it can never forge a second reply.
+/// A single protocol line. It contains no CR or LF, so it cannot inject a second reply.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Line(Bytes);
 
 impl Line {
-    /// The line of a constant text.
+    /// Creates a line from a static string.
     ///
     /// # Panics
-    /// At compile time, when used in a constant: if the text holds CR or LF.
+    /// If the text contains CR or LF. In a constant, this is a compile-time error.
     #[must_use]
     pub const fn from_static(text: &'static str) -> Self {
         let bytes = text.as_bytes();
         let mut rest = bytes;
         while let [first, tail @ ..] = rest {
-            assert!(*first != b'\r' && *first != b'\n', "a line has no line break");
+            assert!(
+                *first != b'\r' && *first != b'\n',
+                "a protocol line must not contain CR or LF"
+            );
             rest = tail;
         }
         Self(Bytes::from_static(bytes))
     }
 
-    /// The line of `text`; each CR and LF becomes a space, as in Redis.
+    /// Creates a line from `text`, replacing each CR and LF with a space as Redis does.
     #[must_use]
     pub fn new(text: Bytes) -> Self {
         if !text.iter().any(|byte| matches!(byte, b'\r' | b'\n')) {
@@ -37,7 +40,7 @@ impl Line {
         Self(clean.collect())
     }
 
-    /// The bytes, without the line's end.
+    /// Returns the bytes without the line terminator.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0

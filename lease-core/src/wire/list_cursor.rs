@@ -5,12 +5,12 @@ const EDGE: &[u8] = b"0";
 /// Before the bytes of a place in between, so that none can look like the edge.
 const PLACE: u8 = b':';
 
-/// Where a listing goes on. Its bytes mean something to the server alone.
+/// An opaque pagination cursor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListCursor(SharedBytes);
 
 impl ListCursor {
-    /// The place that `bytes` stand for.
+    /// Creates a cursor from `bytes`.
     #[must_use]
     pub fn new(bytes: impl AsRef<[u8]>) -> Self {
         Self(SharedBytes::from(bytes.as_ref()))
@@ -22,16 +22,16 @@ impl ListCursor {
         self.0.as_slice()
     }
 
-    /// The text of this place, or of the edge: the beginning in a request, the end in an answer.
+    /// Encodes a cursor. `None` means the start of the listing in a request and its end in a reply.
     #[must_use]
     pub fn write(cursor: Option<&Self>) -> Vec<u8> {
         cursor.map_or_else(|| EDGE.to_vec(), |cursor| [&[PLACE], cursor.as_bytes()].concat())
     }
 
-    /// Reads a text; `Ok(None)` is the edge.
+    /// Parses a cursor. `Ok(None)` means the start or end of the listing.
     ///
     /// # Errors
-    /// [`NotACursor`] if no server of this kind writes such a text.
+    /// [`NotACursor`] if the input is not in the server's cursor format.
     pub fn read(text: &[u8]) -> Result<Option<Self>, NotACursor> {
         match text {
             [PLACE, place @ ..] => Ok(Some(Self::new(place))),
@@ -41,7 +41,7 @@ impl ListCursor {
     }
 }
 
-/// A text that is no cursor of this store.
+/// An invalid cursor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not a cursor of this store")]
+#[error("invalid list cursor")]
 pub struct NotACursor;

@@ -7,28 +7,28 @@ use crate::types::SharedBytes;
 /// Before an operator's words.
 const FORCED_PREFIX: &[u8] = b"forced:";
 
-/// Why a lease is over, as clients are told: one word, and behind `forced:` an operator's reason.
+/// Why a lease ended, as reported to clients: a single word, or `forced:` followed by the operator's reason.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum LossReason {
-    /// Its time ran out.
+    /// The TTL expired.
     Expired,
     /// Its holder released it.
     Released,
-    /// An operator ended it.
+    /// An operator revoked it.
     Forced {
-        /// Why, in the operator's words; empty if none were given.
+        /// The operator-supplied reason, which may be empty.
         reason: SharedBytes,
     },
-    /// Another `SET` took the key over.
+    /// Another `SET` overwrote the key.
     Superseded,
-    /// `DEL` ended it, or it ran out after somebody had shortened it.
+    /// `DEL` deleted it, or it expired after its TTL was shortened.
     Overridden,
-    /// Its answer could not be delivered.
+    /// The grant could not be delivered to the caller.
     Orphaned,
-    /// Its request was given up.
+    /// The request was cancelled.
     Cancelled,
-    /// Not remembered; also what a newer server says with a word that is not known here.
+    /// The reason is no longer retained, or is an unrecognized one from a newer server.
     Unknown,
 }
 
@@ -46,7 +46,7 @@ impl LossReason {
         }
     }
 
-    /// The text as it is sent.
+    /// Returns the wire representation.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         if let Self::Forced { reason } = self
@@ -57,7 +57,7 @@ impl LossReason {
         Bytes::from_static(self.word().as_bytes())
     }
 
-    /// The reason that a server gives with this text.
+    /// Parses the wire representation.
     #[must_use]
     pub fn parse(text: &[u8]) -> Self {
         if let Some(reason) = text.strip_prefix(FORCED_PREFIX) {

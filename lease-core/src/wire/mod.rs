@@ -1,7 +1,7 @@
-//! The wire: requests and replies of Redis's protocol, and the `LEASE.*` commands and answers within them.
+//! The Redis protocol (RESP), and the `LEASE.*` commands and replies built on it.
 //!
-//! Everything here turns bytes into data and back. Both directions of each form stand side by side, the server's half
-//! and the client's. It leaves to others what the commands do, and every socket.
+//! This module encodes and decodes each message for both the server and the client. It executes no commands and
+//! performs no I/O.
 //!
 //! Reading order: [`RequestDecoder`], [`Reply`], [`LeaseCommand`], [`AcquireReply`].
 //!

@@ -1,17 +1,17 @@
 use std::fmt;
 
-/// Which of Redis's two protocols a connection speaks.
+/// The RESP version of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Protocol {
-    /// What a connection starts with.
+    /// The default for new connections.
     #[default]
     Resp2,
-    /// What `HELLO 3` asks for.
+    /// Selected by `HELLO 3`.
     Resp3,
 }
 
 impl Protocol {
-    /// The protocol that `HELLO` names by this number.
+    /// Returns the protocol for a `HELLO` version number.
     #[must_use]
     pub const fn from_number(number: i64) -> Option<Self> {
         match number {
@@ -21,7 +21,7 @@ impl Protocol {
         }
     }
 
-    /// Its number.
+    /// Returns the version number.
     #[must_use]
     pub const fn number(self) -> i64 {
         match self {

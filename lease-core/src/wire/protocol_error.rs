@@ -4,21 +4,21 @@ use thiserror::Error;
 
 use super::{ErrorReply, ErrorWord, Reply};
 
-/// A request stream that cannot be read on. The connection is told why and closed; nothing of the broken request was
-/// applied.
+/// An unrecoverable error in the request stream. The server sends the error and closes the connection. The malformed
+/// request was not applied.
 ///
 /// Source: the texts of redis-server's `networking.c`, which clients and Redis's own protocol tests match on. Redis
 /// has none for the last four.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ProtocolError {
-    /// The count of arguments is no number, or above the limit.
+    /// The argument count is not a number or exceeds the limit.
     #[error("Protocol error: invalid multibulk length")]
     InvalidMultibulkLength,
-    /// More arguments than a caller without password may send.
+    /// The argument count exceeds the limit for unauthenticated clients.
     #[error("Protocol error: unauthenticated multibulk length")]
     UnauthenticatedMultibulkLength,
-    /// The line with the count of arguments does not end.
+    /// The argument count line is too long.
     #[error("Protocol error: too big mbulk count string")]
     TooBigMultibulkCount,
     /// An argument does not begin with its length.
@@ -27,31 +27,31 @@ pub enum ProtocolError {
         /// The byte found instead.
         got: u8,
     },
-    /// The length of an argument is no number, negative, or above the limit.
+    /// An argument length is not a number, is negative, or exceeds the limit.
     #[error("Protocol error: invalid bulk length")]
     InvalidBulkLength,
-    /// A longer argument than a caller without password may send.
+    /// An argument length exceeds the limit for unauthenticated clients.
     #[error("Protocol error: unauthenticated bulk length")]
     UnauthenticatedBulkLength,
-    /// The line with the length of an argument does not end.
+    /// An argument length line is too long.
     #[error("Protocol error: too big bulk count string")]
     TooBigBulkCount,
-    /// An inline request does not end.
+    /// An inline request is too long.
     #[error("Protocol error: too big inline request")]
     TooBigInline,
-    /// A quote of an inline request is not closed, or something follows it without a space.
+    /// An inline request has an unclosed quote, or a closing quote that is not followed by a space.
     #[error("Protocol error: unbalanced quotes in request")]
     UnbalancedQuotes,
-    /// An inline request holds a zero byte. Redis never finds the end of such a line.
+    /// An inline request contains a NUL byte. Redis never finds the end of such a line.
     #[error("Protocol error: zero byte in inline request")]
     ZeroByteInline,
     /// An inline request has more arguments than the limit.
     #[error("Protocol error: too many arguments in inline request")]
     TooManyInlineArguments,
-    /// An argument is longer than its length says: client and server no longer agree where it ends.
+    /// An argument is longer than its declared length, so the stream is out of sync.
     #[error("Protocol error: bulk is not followed by CRLF")]
     BulkNotTerminated,
-    /// The arguments together are above the limit.
+    /// The total size of the arguments exceeds the limit.
     #[error("Protocol error: too big request")]
     TooBigRequest,
 }
@@ -63,13 +63,14 @@ impl ProtocolError {
         Reply::Error(ErrorReply::new(ErrorWord::Err, self))
     }
 
-    /// Whether sending the same bytes again can help: never.
+    /// Always `false`: the same bytes would be rejected again.
     #[must_use]
     pub const fn is_retryable(self) -> bool {
         false
     }
 
-    /// Whether the broken request may have been applied: never. Whole requests before it are answered before.
+    /// Always `false`: the malformed request was not applied. Complete requests that precede it receive their replies
+    /// first.
     #[must_use]
     pub const fn may_have_applied(self) -> bool {
         false

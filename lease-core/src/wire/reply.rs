@@ -5,35 +5,35 @@ use bytes::Bytes;
 use super::{ErrorWord, Line};
 use crate::limits::ERROR_TEXT_BYTES_MAX;
 
-/// One answer of the server, the same for both protocols; [`Reply::encode`] knows their differences.
+/// A server reply, independent of the RESP version. [`Reply::encode`] handles the differences.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Reply {
     /// A short status, such as `OK`.
     Simple(Line),
-    /// A refusal or a failure.
+    /// An error.
     Error(ErrorReply),
-    /// A whole number.
+    /// An integer.
     Integer(i64),
-    /// Bytes of any kind.
+    /// A binary-safe string.
     Bulk(Bytes),
     /// No value.
     Nil,
-    /// No array: what `EXEC` and blocking commands answer in place of one. The same as `Nil` in RESP3.
+    /// A null array, as returned by `EXEC` and blocking commands. Identical to `Nil` in RESP3.
     NilArray,
-    /// Values in order.
+    /// An array of values.
     Array(Vec<Self>),
     /// Keys and values; a flat array in RESP2.
     Map(Vec<(Self, Self)>),
     /// Distinct values; an array in RESP2.
     Set(Vec<Self>),
-    /// A message that answers no request; an array in RESP2.
+    /// An out-of-band message; an array in RESP2.
     Push(Vec<Self>),
-    /// Text for people; a bulk in RESP2.
+    /// Human-readable text; a bulk string in RESP2.
     Verbatim(Bytes),
-    /// A number with a fraction; a bulk in RESP2.
+    /// A floating-point number; a bulk string in RESP2.
     Double(f64),
-    /// Yes or no; 1 or 0 in RESP2.
+    /// A boolean; 1 or 0 in RESP2.
     Boolean(bool),
 }
 
@@ -41,25 +41,25 @@ impl Reply {
     /// `+OK`.
     pub const OK: Self = Self::Simple(Line::from_static("OK"));
 
-    /// A bulk of a constant text, without allocation.
+    /// Creates a bulk string from static text without allocating.
     #[must_use]
     pub const fn word(text: &'static str) -> Self {
         Self::Bulk(Bytes::from_static(text.as_bytes()))
     }
 
-    /// A bulk with a copy of `bytes`.
+    /// Creates a bulk string by copying `bytes`.
     #[must_use]
     pub fn bulk(bytes: impl AsRef<[u8]>) -> Self {
         Self::Bulk(Bytes::copy_from_slice(bytes.as_ref()))
     }
 
-    /// An error reply, `word` first.
+    /// Creates an error reply with the code `word`.
     #[must_use]
     pub fn error(word: ErrorWord, message: impl fmt::Display) -> Self {
         Self::Error(ErrorReply::new(word, message))
     }
 
-    /// An integer; values above 2^63 - 1, which a reply cannot hold, become that.
+    /// Creates an integer reply, saturating at 2^63 - 1.
     #[must_use]
     pub fn count(value: u64) -> Self {
         Self::Integer(i64::try_from(value).unwrap_or(i64::MAX))
@@ -72,12 +72,12 @@ impl From<ErrorReply> for Reply {
     }
 }
 
-/// An error reply: a word for programs, and a text for people.
+/// An error reply: a machine-readable code and a human-readable message.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ErrorReply(Line);
 
 impl ErrorReply {
-    /// The error `word message`, cut off at [`ERROR_TEXT_BYTES_MAX`].
+    /// Creates the error `word message`, truncated to [`ERROR_TEXT_BYTES_MAX`].
     #[must_use]
     pub fn new(word: ErrorWord, message: impl fmt::Display) -> Self {
         let mut text = format!("{word} {message}");
@@ -85,7 +85,8 @@ impl ErrorReply {
         Self(Line::from(text))
     }
 
-    /// The error `word` with a text that repeats bytes of a request as they are, cut off at [`ERROR_TEXT_BYTES_MAX`].
+    /// Creates an error with the code `word` and a message that quotes raw request bytes, truncated to
+    /// [`ERROR_TEXT_BYTES_MAX`].
     #[must_use]
     pub fn quoting(word: ErrorWord, parts: &[&[u8]]) -> Self {
         let mut text = [word.text().as_bytes(), b" "].concat();
@@ -96,37 +97,37 @@ impl ErrorReply {
         Self(Line::new(Bytes::from(text)))
     }
 
-    /// An error with a word of its own choice, as scripts may give.
+    /// Creates an error with an arbitrary code, as scripts can return.
     #[must_use]
     pub const fn from_line(line: Line) -> Self {
         Self(line)
     }
 
-    /// The whole text, its word first.
+    /// Returns the full text, starting with the code.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         self.0.as_bytes()
     }
 
-    /// The first word; `None` if it is none of ours.
+    /// Returns the error code, or `None` if it is not recognized.
     #[must_use]
     pub fn word(&self) -> Option<ErrorWord> {
         ErrorWord::parse(self.split().0)
     }
 
-    /// The text behind the first word.
+    /// Returns the message after the code.
     #[must_use]
     pub fn message(&self) -> &[u8] {
         self.split().1
     }
 
-    /// Whether sending the same request again can help; not for an unknown word.
+    /// Returns whether retrying the request can succeed. `false` for an unrecognized code.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         self.word().is_some_and(ErrorWord::is_retryable)
     }
 
-    /// Whether the request may have been applied all the same; yes for an unknown word.
+    /// Returns whether the request may have been applied despite the error. `true` for an unrecognized code.
     #[must_use]
     pub fn may_have_applied(&self) -> bool {
         self.word().is_none_or(ErrorWord::may_have_applied)

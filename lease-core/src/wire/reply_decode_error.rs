@@ -1,58 +1,59 @@
 use thiserror::Error;
 
-/// A reply stream that cannot be read on. The connection must be closed; what its unanswered requests did is unknown.
+/// An unrecoverable error in the reply stream. The connection must be closed, and the outcome of its pending requests
+/// is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ReplyDecodeError {
-    /// No kind of reply begins with this byte.
-    #[error("no reply begins with byte 0x{got:02x}")]
+    /// The type byte is not recognized.
+    #[error("unknown reply type byte 0x{got:02x}")]
     UnknownKind {
         /// The byte.
         got: u8,
     },
-    /// A line is longer than a text or count may be.
-    #[error("a line of a reply is longer than {max} bytes")]
+    /// A text or count line is too long.
+    #[error("a reply line exceeds {max} bytes")]
     LineTooLong {
-        /// Most bytes.
+        /// The maximum length in bytes.
         max: usize,
     },
-    /// A line or bulk does not end in CRLF where it should.
+    /// A line or bulk string is not terminated by CRLF.
     #[error("a reply is not followed by CRLF")]
     NotTerminated,
-    /// A count, length, number or truth value does not read as one.
-    #[error("a reply of kind '{}' holds no valid value", char::from(*kind))]
+    /// A count, length, number or boolean is malformed.
+    #[error("invalid value in a reply of type '{}'", char::from(*kind))]
     InvalidValue {
-        /// Its first byte.
+        /// The type byte.
         kind: u8,
     },
-    /// A reply is larger than this client takes.
+    /// A reply exceeds the client's size limit.
     #[error("a reply is longer than {max} bytes")]
     TooLong {
-        /// Most bytes.
+        /// The maximum length in bytes.
         max: usize,
     },
-    /// A reply has more elements than this client takes.
+    /// A reply exceeds the client's element limit.
     #[error("a reply has more than {max} elements")]
     TooManyElements {
-        /// Most elements, at all levels.
+        /// The maximum number of elements across all levels.
         max: usize,
     },
-    /// Arrays within arrays, deeper than this client takes.
+    /// A reply exceeds the client's nesting limit.
     #[error("a reply is nested deeper than {max} levels")]
     TooDeep {
-        /// Most levels.
+        /// The maximum depth.
         max: usize,
     },
 }
 
 impl ReplyDecodeError {
-    /// Whether asking again can help: no, the peer does not speak this protocol.
+    /// Always `false`: the peer does not follow the protocol.
     #[must_use]
     pub const fn is_retryable(self) -> bool {
         false
     }
 
-    /// Whether the unanswered requests may have been applied: yes.
+    /// Always `true`: pending requests may have been applied.
     #[must_use]
     pub const fn may_have_applied(self) -> bool {
         true

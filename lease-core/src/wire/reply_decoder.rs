@@ -19,7 +19,7 @@ const SPACE_BYTES_MIN: usize = READ_BYTES / 4;
 /// Longest line of a reply, in bytes with its first: texts and counts.
 const LINE_BYTES_MAX: usize = INLINE_BYTES_MAX;
 
-/// Turns the bytes of one connection into replies.
+/// Decodes replies from a connection's byte stream.
 pub struct ReplyDecoder {
     buffer: BytesMut,
     state: State,
@@ -67,8 +67,8 @@ impl ReplyDecoder {
         Self::with_reply_bytes_max(REPLY_BYTES_MAX)
     }
 
-    /// A decoder for replies of at most `bytes` bytes with their framing. Too small: large listings break the
-    /// connection. Too large: a hostile server takes that much memory, and some 50 bytes an element more.
+    /// Creates a decoder for replies of at most `bytes` bytes, including framing. If the limit is too low, large
+    /// listings fail the connection. A malicious server can consume this much memory plus about 50 bytes per element.
     #[must_use]
     pub fn with_reply_bytes_max(bytes: usize) -> Self {
         Self {
@@ -85,8 +85,8 @@ impl ReplyDecoder {
         }
     }
 
-    /// Room for one read from a socket; whatever is written there is fed. At most [`READ_BYTES`], or what the current
-    /// bulk lacks if that room is there already.
+    /// Returns buffer space for one socket read; bytes written to it become decoder input. The size is at most
+    /// [`READ_BYTES`], or the rest of the current bulk string if that is already allocated.
     pub fn space(&mut self) -> Limit<&mut BytesMut> {
         self.make_room(SPACE_BYTES_MIN, READ_BYTES);
         let spare = self.buffer.capacity().saturating_sub(self.buffer.len());
@@ -97,17 +97,17 @@ impl ReplyDecoder {
         (&mut self.buffer).limit(lacking.max(READ_BYTES).min(spare))
     }
 
-    /// Takes bytes that were read elsewhere. Ask for the replies after each call.
+    /// Appends bytes that were read elsewhere. Drain the replies after each call.
     pub fn feed(&mut self, bytes: &[u8]) {
         self.make_room(bytes.len(), bytes.len());
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// The next whole reply; `None` if more bytes are needed. A null array of RESP2 is [`Reply::NilArray`].
+    /// Returns the next complete reply, or `None` if more bytes are needed. A RESP2 null array is [`Reply::NilArray`].
     ///
     /// # Errors
-    /// [`ReplyDecodeError`] once the stream cannot be read on, and at every later call. Requests without an answer
-    /// may have been applied; the connection must be closed.
+    /// [`ReplyDecodeError`] if the stream is invalid, and on every later call. Pending requests may have been applied.
+    /// The connection must be closed.
     pub fn next_reply(&mut self) -> Result<Option<Reply>, ReplyDecodeError> {
         loop {
             let element = match self.step() {
@@ -127,13 +127,13 @@ impl ReplyDecoder {
         }
     }
 
-    /// Whether the stream stands between two replies, with nothing read ahead.
+    /// Returns whether the decoder is between replies with no buffered input.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         matches!(self.state, State::Element) && self.open.is_empty() && self.buffer.is_empty()
     }
 
-    /// Bytes of the read buffer in use or at hand.
+    /// Returns the capacity of the read buffer, in bytes.
     #[must_use]
     pub fn capacity_bytes(&self) -> usize {
         self.buffer.capacity()

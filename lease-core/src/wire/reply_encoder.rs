@@ -9,9 +9,9 @@ use crate::limits::REPLY_DEPTH_MAX;
 /// Stands in for whatever lies deeper than [`REPLY_DEPTH_MAX`].
 const TOO_DEEP: Line = Line::from_static("ERR the reply is nested too deeply");
 
-/// Appends replies to a connection's output, piece by piece. Only a double allocates.
+/// Incrementally appends replies to an output buffer. Only writing a double allocates.
 ///
-/// Whoever writes an aggregate's header owes as many elements.
+/// After writing an aggregate header, the caller must write that many elements.
 #[derive(Debug)]
 pub struct ReplyWriter<'a> {
     out: &'a mut BytesMut,
@@ -40,14 +40,14 @@ impl<'a> ReplyWriter<'a> {
         self.line(b'-', error.as_bytes());
     }
 
-    /// A whole number.
+    /// An integer.
     pub fn integer(&mut self, value: i64) {
         self.out.put_u8(b':');
         write_i64(value, self.out);
         self.out.put_slice(b"\r\n");
     }
 
-    /// Bytes of any kind.
+    /// A binary-safe string.
     pub fn bulk(&mut self, bytes: &[u8]) {
         self.out.reserve(bytes.len().saturating_add(32));
         write_header(b'$', bytes.len(), self.out);
@@ -63,7 +63,7 @@ impl<'a> ReplyWriter<'a> {
         });
     }
 
-    /// No array.
+    /// A null array.
     pub fn nil_array(&mut self) {
         self.out.extend_from_slice(match self.protocol {
             Protocol::Resp2 => b"*-1\r\n",
@@ -89,12 +89,12 @@ impl<'a> ReplyWriter<'a> {
         self.resp3_header(b'~', len);
     }
 
-    /// The header of a message of `len` values that answers no request.
+    /// The header of an out-of-band message with `len` values.
     pub fn push(&mut self, len: usize) {
         self.resp3_header(b'>', len);
     }
 
-    /// Text for people.
+    /// Human-readable text.
     pub fn verbatim(&mut self, text: &[u8]) {
         if self.protocol == Protocol::Resp2 {
             return self.bulk(text);
@@ -106,7 +106,7 @@ impl<'a> ReplyWriter<'a> {
         self.out.put_slice(b"\r\n");
     }
 
-    /// A number with a fraction.
+    /// A floating-point number.
     pub fn double(&mut self, value: f64) {
         let text = double_text(value);
         match self.protocol {
@@ -115,7 +115,7 @@ impl<'a> ReplyWriter<'a> {
         }
     }
 
-    /// Yes or no.
+    /// A boolean.
     #[expect(
         clippy::fn_params_excessive_bools,
         reason = "the value that is sent, not a mode"
@@ -129,8 +129,8 @@ impl<'a> ReplyWriter<'a> {
         });
     }
 
-    /// A whole reply. Below [`REPLY_DEPTH_MAX`] levels an error stands in its place, so that no client is sent what it
-    /// would refuse, and the stack is bounded.
+    /// Writes a complete reply. Values nested deeper than [`REPLY_DEPTH_MAX`] are replaced with an error, which bounds
+    /// stack use and keeps the reply acceptable to clients.
     pub fn reply(&mut self, reply: &Reply) {
         self.reply_at(reply, 0);
     }
@@ -194,7 +194,7 @@ impl<'a> ReplyWriter<'a> {
 }
 
 impl Reply {
-    /// Appends this reply as `protocol` spells it.
+    /// Appends this reply, encoded for `protocol`.
     pub fn encode(&self, protocol: Protocol, out: &mut BytesMut) {
         ReplyWriter::new(protocol, out).reply(self);
     }

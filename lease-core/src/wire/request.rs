@@ -61,8 +61,8 @@ impl Spans {
 
 /// One request: its command and arguments, never empty.
 ///
-/// The arguments are slices of the bytes that were read, so a request holds on to its connection's read buffer: copy
-/// what must outlive the answer.
+/// The arguments are slices of the connection's read buffer and keep it alive. Copy any data that must outlive the
+/// reply.
 #[derive(Clone)]
 pub struct Request {
     bytes: Bytes,
@@ -74,7 +74,7 @@ impl Request {
         Self { bytes, spans }
     }
 
-    /// The same request in memory of its own, for whoever keeps it beyond its answer.
+    /// Returns a copy that owns its memory, for keeping the request after the reply.
     #[must_use]
     pub fn copied(&self) -> Self {
         let mut bytes = Vec::with_capacity(self.args().map(<[u8]>::len).fold(0, usize::saturating_add));
@@ -86,19 +86,19 @@ impl Request {
         Self::new(Bytes::from(bytes), spans)
     }
 
-    /// Bytes of all arguments.
+    /// Returns the total size of the arguments, in bytes.
     #[must_use]
     pub fn arg_bytes(&self) -> usize {
         self.args().map(<[u8]>::len).fold(0, usize::saturating_add)
     }
 
-    /// The command's name as it was sent; letters of either case.
+    /// Returns the command name in its original case.
     #[must_use]
     pub fn command(&self) -> &[u8] {
         self.arg(0).unwrap_or_default()
     }
 
-    /// Number of arguments, the command's name among them.
+    /// Returns the number of arguments, including the command name.
     #[must_use]
     #[expect(clippy::len_without_is_empty, reason = "a request is never empty")]
     pub const fn len(&self) -> usize {

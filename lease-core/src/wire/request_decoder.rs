@@ -20,7 +20,7 @@ use crate::limits::{
 /// A read of less than this is not worth a system call, in bytes.
 const SPACE_BYTES_MIN: usize = READ_BYTES / 4;
 
-/// Turns the bytes of one connection into requests.
+/// Decodes requests from a connection's byte stream.
 ///
 /// ```
 /// use lease_core::wire::{Access, RequestDecoder, RequestLimits};
@@ -89,14 +89,15 @@ impl RequestDecoder {
         }
     }
 
-    /// Takes over what the connection may send from its next request on. Requests that were read already keep theirs,
-    /// so a connection without a password answers `AUTH` before it asks for the next request.
+    /// Sets the access level for subsequent requests. Requests that are already decoded are unaffected, so an
+    /// unauthenticated connection must handle `AUTH` before decoding the next one.
     pub const fn set_access(&mut self, access: Access) {
         self.access = access;
     }
 
-    /// Room for one read from a socket; whatever is written there is fed. At most [`READ_BYTES`], or what the current
-    /// argument lacks if that room is there already: memory follows what came, never what was announced.
+    /// Returns buffer space for one socket read; bytes written to it become decoder input. The size is at most
+    /// [`READ_BYTES`], or the rest of the current argument if that is already allocated. Memory grows with the bytes
+    /// received, never with declared lengths.
     pub fn space(&mut self) -> Limit<&mut BytesMut> {
         self.make_room(SPACE_BYTES_MIN, READ_BYTES);
         let spare = self.buffer.capacity().saturating_sub(self.buffer.len());
@@ -108,18 +109,18 @@ impl RequestDecoder {
         (&mut self.buffer).limit(room)
     }
 
-    /// Takes bytes that were read elsewhere. Ask for the requests after each call: the decoder bounds the request it
-    /// reads, and not what its caller heaps up.
+    /// Appends bytes that were read elsewhere. Drain the requests after each call: the decoder limits the size of a
+    /// request, not the amount of buffered input.
     pub fn feed(&mut self, bytes: &[u8]) {
         self.make_room(bytes.len(), bytes.len());
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// The next whole request; `None` if more bytes are needed.
+    /// Returns the next complete request, or `None` if more bytes are needed.
     ///
     /// # Errors
-    /// [`ProtocolError`] once the stream cannot be read on, and at every later call. The broken request was not
-    /// applied; the connection must be closed.
+    /// [`ProtocolError`] if the stream is invalid, and on every later call. The malformed request was not applied. The
+    /// connection must be closed.
     pub fn next_request(&mut self) -> Result<Option<Request>, ProtocolError> {
         loop {
             match self.step() {
@@ -137,13 +138,13 @@ impl RequestDecoder {
         }
     }
 
-    /// Whether the stream stands between two requests, with nothing read ahead.
+    /// Returns whether the decoder is between requests with no buffered input.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         matches!(self.state, State::Start) && self.buffer.is_empty()
     }
 
-    /// Bytes of the read buffer in use or at hand.
+    /// Returns the capacity of the read buffer, in bytes.
     #[must_use]
     pub const fn capacity_bytes(&self) -> usize {
         self.allocated

@@ -3,16 +3,16 @@ use crate::limits::{
     VALUE_BYTES_MAX,
 };
 
-/// Whether a connection has shown its password. Before that it may send little.
+/// Whether a connection has authenticated. Unauthenticated connections have tighter limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
-    /// A password is asked for and not shown yet.
+    /// A password is required and has not been supplied.
     Unauthenticated,
-    /// The password was shown, or none is asked for.
+    /// The client has authenticated, or no password is required.
     Authenticated,
 }
 
-/// What one connection may send. Before `AUTH` the tighter bounds of [`crate::limits`] hold as well.
+/// Request size limits for a connection. Before `AUTH`, the tighter limits in [`crate::limits`] also apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestLimits {
     pub(super) arguments_max: usize,
@@ -22,10 +22,10 @@ pub struct RequestLimits {
 }
 
 impl RequestLimits {
-    /// Bounds for a server that stores values of at most `value_bytes_max` bytes.
+    /// Returns the limits for a server that stores values of at most `value_bytes_max` bytes.
     ///
-    /// An argument may be a little longer, so that the refusal can name the rule, and a whole request holds four such
-    /// values and a megabyte of small ones.
+    /// An argument may be slightly longer, so that an oversized value gets a specific error. A request can hold four
+    /// such values plus a megabyte of small ones.
     #[must_use]
     pub const fn for_values(value_bytes_max: usize) -> Self {
         let value_bytes_max = if value_bytes_max > VALUE_BYTES_MAX {
@@ -43,22 +43,22 @@ impl RequestLimits {
         .request_bytes_max(bulk_bytes_max.saturating_mul(4).saturating_add(1_024 * 1_024))
     }
 
-    /// Arguments of one request at the most. Too small: large renewals of many are refused and their connections
-    /// closed. Too large: one request takes the table of its spans, 8 bytes each.
+    /// Maximum number of arguments per request. If it is too low, large batch renewals are rejected and their
+    /// connections closed. Each argument uses 8 bytes in the span table.
     #[must_use]
     pub const fn arguments_max(mut self, count: usize) -> Self {
         self.arguments_max = count;
         self
     }
 
-    /// Longest argument, in bytes.
+    /// Maximum argument length, in bytes.
     #[must_use]
     pub const fn bulk_bytes_max(mut self, bytes: usize) -> Self {
         self.bulk_bytes_max = bytes;
         self
     }
 
-    /// Longest inline request, and longest line with a count or length, in bytes. At most Redis's 64 KiB.
+    /// Maximum length of an inline request or of a count or length line, in bytes. At most 64 KiB, as in Redis.
     #[must_use]
     pub const fn inline_bytes_max(mut self, bytes: usize) -> Self {
         self.inline_bytes_max = if bytes > INLINE_BYTES_MAX {
@@ -69,8 +69,8 @@ impl RequestLimits {
         self
     }
 
-    /// Longest request with its framing, in bytes; at most [`REQUEST_BYTES_MAX`]. This bounds a connection's memory:
-    /// its buffer stays below about twice this.
+    /// Maximum request size including framing, in bytes; at most [`REQUEST_BYTES_MAX`]. A connection's buffer stays
+    /// below about twice this size.
     #[must_use]
     pub const fn request_bytes_max(mut self, bytes: usize) -> Self {
         self.request_bytes_max = if bytes > REQUEST_BYTES_MAX {

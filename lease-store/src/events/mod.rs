@@ -19,29 +19,29 @@ const EVENTS_MAX: usize = 65_536;
 /// owner too, and its key a name, of a megabyte each.
 const EVENTS_BYTES_MAX: usize = 64 * 1_024 * 1_024;
 
-/// One thing that happened to a lease.
+/// A change to a lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaseEvent {
     /// The lease.
     pub key: LeaseKey,
-    /// Whose it is, or was.
+    /// The current or former holder.
     pub owner: OwnerId,
     /// The token of the grant.
     pub token: FenceToken,
-    /// When, on the cluster's clock.
+    /// The time of the event, in cluster time.
     pub at: Timestamp,
-    /// What happened.
+    /// The event type.
     pub kind: LeaseEventKind,
 }
 
-/// What happened to a lease.
+/// The type of a lease event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LeaseEventKind {
-    /// It was granted.
+    /// The lease was granted.
     Granted,
-    /// It is over.
+    /// The lease ended.
     Ended {
-        /// Why.
+        /// The cause.
         reason: EndReason,
     },
 }

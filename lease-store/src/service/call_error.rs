@@ -6,32 +6,32 @@ use thiserror::Error;
 
 use crate::error::StoreError;
 
-/// Why a call has no answer of its own kind.
+/// An error from a store operation.
 #[derive(Debug, Clone, Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// The store could not decide it.
+    /// The store could not process the command.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The machine refused it. Nothing was applied.
+    /// The state machine rejected the command. Nothing was applied.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// A value is not allowed. Nothing was applied.
+    /// An argument is invalid. Nothing was applied.
     #[error(transparent)]
     Invalid(#[from] InvalidValue),
-    /// The same request came again elsewhere, and waits there.
+    /// A retry of this request elsewhere took over the wait.
     #[error("the same request came again on another connection, which will get the answer")]
     Moved,
-    /// The wait ended while nobody held the lease, and it was not granted.
+    /// The wait ended without a grant although the lease was free.
     #[error("the wait is over without a grant: try again")]
     WaitOver,
-    /// No script of that digest is held. Nothing was applied.
+    /// No script with this digest is cached. Nothing was applied.
     #[error("No matching script. Please use EVAL.")]
     NoScript,
-    /// A script is not taken. Nothing was applied.
+    /// The script could not be loaded. Nothing was applied.
     #[error(transparent)]
     Script(#[from] LoadError),
-    /// The machine answered what no command of this kind is answered: a bug of ours.
+    /// The state machine returned an outcome that is invalid for this command, which indicates a bug.
     #[error("unexpected outcome of {command}")]
     Unexpected {
         /// The command.
@@ -40,7 +40,7 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// The word that programs switch on.
+    /// Returns the machine-readable error code.
     #[must_use]
     pub const fn word(&self) -> ErrorWord {
         match self {
@@ -56,7 +56,7 @@ impl CallError {
         }
     }
 
-    /// The error as it is sent.
+    /// Converts the error into a RESP reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         Reply::error(self.word(), self)

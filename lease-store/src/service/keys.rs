@@ -14,45 +14,46 @@ use crate::orphans::IfUndelivered;
 use crate::runtime::Rt;
 use crate::store::{Seen, Store};
 
-/// What `SET` did.
+/// The result of `SET`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stored {
     /// It stored the value.
     Yes {
         /// The token under which the key is held now.
         token: FenceToken,
-        /// The value before, if any.
+        /// The previous value, if any.
         previous: Option<OwnerId>,
     },
-    /// Its condition did not hold.
+    /// The condition was not met.
     No {
-        /// The value that stands, if any.
+        /// The current value, if any.
         current: Option<OwnerId>,
     },
 }
 
-/// What is left of a key's time.
+/// The remaining TTL of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TtlAnswer {
     /// There is no such key.
     NoKey,
-    /// It has no deadline.
+    /// The key does not expire.
     NoDeadline,
-    /// Milliseconds.
+    /// The remaining time in milliseconds.
     Remaining(u64),
 }
 
 impl<R: Rt> Store<R> {
-    /// Stores a value, as Redis's `SET`.
+    /// Stores a value, like Redis `SET`.
     ///
-    /// A key that `NX` took for a caller that is gone before its answer is released; any other `SET` stays, as it
-    /// would with Redis.
+    /// A key acquired with `NX` is released if the caller goes away before the reply. Any other `SET` persists, as in
+    /// Redis.
     ///
     /// # Errors
-    /// [`CallError`] says whether it may have been applied.
+    /// [`CallError`], which reports whether the command may have been applied.
     ///
     /// # Cancel safety
-    /// Dropped, it may or may not be applied. What `NX` took is released then; any other `SET` stays.
+    /// If the future is dropped, the command may or may not be applied. A key acquired with `NX` is then released; any
+    /// other `SET` persists.
     pub async fn set(&self, set: Set) -> Result<Stored, CallError> {
         match self.change(KeyCommand::Set(set)).await? {
             Outcome::Stored { token, previous } => Ok(Stored::Yes { token, previous }),
@@ -63,13 +64,13 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// Applies one of Redis's commands on keys, and gives its outcome. One that changes nothing costs no entry of the log.
+    /// Applies a Redis key command and returns its outcome. A no-op writes no log entry.
     ///
     /// # Errors
-    /// [`CallError`] says whether it may have been applied.
+    /// [`CallError`], which reports whether the command may have been applied.
     ///
     /// # Cancel safety
-    /// As [`Store::set`], where it is a `SET NX`; else dropped, it may or may not be applied.
+    /// For `SET NX`, see [`Store::set`]. Other commands may or may not be applied if the future is dropped.
     pub async fn change(&self, command: KeyCommand) -> Result<Outcome, CallError> {
         let if_undelivered = if_undelivered(&command);
         done(self.settle(&command.into(), if_undelivered).await?)
@@ -81,14 +82,14 @@ impl<R: Rt> Store<R> {
         done(self.submit(&command.into(), if_undelivered).await?)
     }
 
-    /// Applies several commands with nothing in between; `None` if a watched key was changed, and nothing was applied. If
-    /// none of them changes anything, they cost no entry of the log.
+    /// Applies several commands atomically. Returns `None`, and applies nothing, if a watched key changed. No log entry
+    /// is written if all commands are no-ops.
     ///
     /// # Errors
-    /// [`CallError`] says whether it may have been applied.
+    /// [`CallError`], which reports whether the command may have been applied.
     ///
     /// # Cancel safety
-    /// Dropped, it may or may not be applied.
+    /// If the future is dropped, the command may or may not be applied.
     pub async fn transaction(
         &self,
         watched: Vec<Watched>,
@@ -102,13 +103,13 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// Keys as they are now, to find out later whether they were changed. Linearizable.
+    /// Reads the current versions of keys, for detecting later changes. Linearizable.
     ///
     /// # Errors
     /// [`CallError`]; nothing was applied.
     ///
     /// # Cancel safety
-    /// Cancel safe: it only reads.
+    /// Cancel safe: the call is read-only.
     pub async fn sight(&self, keys: Vec<LeaseKey>) -> Result<Vec<Watched>, CallError> {
         let seen = self.see_all(&keys).await?;
         Ok(keys
@@ -118,25 +119,25 @@ impl<R: Rt> Store<R> {
             .collect())
     }
 
-    /// Who holds each of these keys, as of one moment. Linearizable.
+    /// Atomically reads the holders of these keys. Linearizable.
     ///
     /// # Errors
     /// [`CallError`]; nothing was applied.
     ///
     /// # Cancel safety
-    /// Cancel safe: it only reads.
+    /// Cancel safe: the call is read-only.
     pub async fn look(&self, keys: &[LeaseKey]) -> Result<Vec<Option<Holder>>, CallError> {
         let seen = self.see_all(keys).await?;
         Ok(seen.into_iter().map(|seen| seen.map(holder)).collect())
     }
 
-    /// What each of these keys holds, as of one moment. Linearizable.
+    /// Atomically reads the contents of these keys. Linearizable.
     ///
     /// # Errors
     /// [`CallError`]; nothing was applied.
     ///
     /// # Cancel safety
-    /// Cancel safe: it only reads.
+    /// Cancel safe: the call is read-only.
     pub async fn find(&self, keys: &[LeaseKey]) -> Result<Vec<Found>, CallError> {
         let found = |seen: Option<Seen>| Found::of(seen.map(|seen| (seen.lease.kind, holder(seen))));
         Ok(self.see_all(keys).await?.into_iter().map(found).collect())
@@ -148,20 +149,20 @@ impl<R: Rt> Store<R> {
     /// [`CallError`]; nothing was applied.
     ///
     /// # Cancel safety
-    /// Cancel safe: it only reads.
+    /// Cancel safe: the call is read-only.
     pub async fn value(&self, key: &LeaseKey) -> Result<Option<OwnerId>, CallError> {
         let lease = self.see(key).await?.map(|seen| seen.lease);
         let string = lease.filter(|lease| lease.kind == ValueKind::String);
         Ok(string.map(|lease| lease.owner))
     }
 
-    /// What is left of a key's time. Linearizable.
+    /// Returns a key's remaining TTL. Linearizable.
     ///
     /// # Errors
     /// [`CallError`]; nothing was applied.
     ///
     /// # Cancel safety
-    /// Cancel safe: it only reads.
+    /// Cancel safe: the call is read-only.
     pub async fn ttl(&self, key: &LeaseKey) -> Result<TtlAnswer, CallError> {
         Ok(self.see(key).await?.map_or(TtlAnswer::NoKey, |seen| {
             seen.remaining_ms()
@@ -169,13 +170,14 @@ impl<R: Rt> Store<R> {
         }))
     }
 
-    /// Ends a key, whoever holds it, and says whether there was one.
+    /// Deletes a key regardless of its holder and returns whether it existed.
     ///
     /// # Errors
-    /// [`CallError`] says whether it may have been applied.
+    /// [`CallError`], which reports whether the command may have been applied.
     ///
     /// # Cancel safety
-    /// Not cancel safe: dropped, it may or may not be applied, and asking again could end the next holder's key.
+    /// Not cancel safe: if the future is dropped, the command may or may not be applied, and a retry could delete the
+    /// next holder's key.
     pub async fn delete(&self, key: LeaseKey) -> Result<bool, CallError> {
         match self.change(KeyCommand::Delete { keys: vec![key] }).await? {
             Outcome::Count(ended) => Ok(ended > 0),
@@ -183,13 +185,14 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// Sets a key's deadline, whoever holds it (`None` takes it away), and says whether it was set.
+    /// Sets a key's TTL regardless of its holder and returns whether it was set. `None` removes the expiry.
     ///
     /// # Errors
-    /// [`CallError`] says whether it may have been applied.
+    /// [`CallError`], which reports whether the command may have been applied.
     ///
     /// # Cancel safety
-    /// Not cancel safe: dropped, it may or may not be applied, and asking again could hit the next holder's key.
+    /// Not cancel safe: if the future is dropped, the command may or may not be applied, and a retry could change the
+    /// next holder's key.
     pub async fn set_ttl(
         &self,
         key: LeaseKey,

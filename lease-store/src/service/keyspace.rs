@@ -12,24 +12,24 @@ use crate::store::Store;
 const PAGE: usize = 1_000;
 
 impl<R: Rt> Store<R> {
-    /// How many keys a database has. Linearizable.
+    /// Returns the number of keys in a database. Linearizable.
     ///
     /// # Errors
     /// [`CallError`]; nothing was applied.
     ///
     /// # Cancel safety
-    /// Cancel safe: it only reads.
+    /// Cancel safe: the call is read-only.
     pub async fn count_keys(&self, database: Database) -> Result<u64, CallError> {
         Ok(self.survey(|machine, _| machine.held_in(database)).await?)
     }
 
-    /// One page of the keys of a database, from `cursor` on, and the cursor of the next one.
+    /// Returns one page of a database's keys, starting at `cursor`, and the next cursor.
     ///
     /// # Errors
     /// [`CallError`]; nothing was applied.
     ///
     /// # Cancel safety
-    /// Cancel safe: it only reads.
+    /// Cancel safe: the call is read-only.
     pub async fn scan_keys(
         &self,
         database: Database,
@@ -42,13 +42,13 @@ impl<R: Rt> Store<R> {
             .await?)
     }
 
-    /// The keys of a database that `wanted` takes: at most `max`, or `None` if there are more.
+    /// Returns the keys in a database that satisfy `wanted`, or `None` if there are more than `max`.
     ///
     /// # Errors
     /// [`CallError`]; nothing was applied.
     ///
     /// # Cancel safety
-    /// Cancel safe: it only reads.
+    /// Cancel safe: the call is read-only.
     pub async fn find_keys(
         &self,
         database: Database,
@@ -77,14 +77,14 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// Ends the keys of a database, some at a time: all that were there at the call, and of those that come meanwhile
-    /// some may stay. Says how many it ended.
+    /// Deletes a database's keys in batches and returns the count. All keys that existed at the call are deleted; keys
+    /// created concurrently may remain.
     ///
     /// # Errors
-    /// [`CallError`] says whether some may have been ended.
+    /// [`CallError`], which reports whether some keys may have been deleted.
     ///
     /// # Cancel safety
-    /// Dropped, some keys are ended and others are not.
+    /// If the future is dropped, the database may be partially flushed.
     pub async fn flush_database(&self, database: Database) -> Result<u64, CallError> {
         let mut ended = 0_u64;
         let mut page = self.scan_keys(database, 0, PAGE as u64).await?;

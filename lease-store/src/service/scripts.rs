@@ -19,29 +19,29 @@ use crate::orphans::IfUndelivered;
 use crate::runtime::Rt;
 use crate::store::Store;
 
-/// What a script is called with.
+/// The arguments and context of a script call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScriptCall {
-    /// The database that is selected when it begins.
+    /// The initially selected database.
     pub database: Database,
-    /// How many databases `SELECT` reaches within it.
+    /// The number of databases available to `SELECT` in the script.
     pub databases: u8,
-    /// Longest key and value that it may store, in bytes.
+    /// Maximum size of a key or value that the script may store, in bytes.
     pub value_bytes_max: u32,
     /// `KEYS`
     pub keys: Vec<SharedBytes>,
     /// `ARGV`
     pub arguments: Vec<SharedBytes>,
-    /// What the caller may touch; `None` is everything.
+    /// The caller's key and channel permissions. `None` is unrestricted.
     pub reach: Option<Reach>,
 }
 
-/// A script as its caller names it.
+/// A reference to a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NamedScript {
-    /// By its text, which is held from then on.
+    /// The script's source, which is also added to the cache.
     Text(SharedBytes),
-    /// By the digest of a text that is held.
+    /// The digest of a cached script.
     Digest(ScriptDigest),
 }
 
@@ -82,14 +82,14 @@ fn compile(text: &SharedBytes) -> Result<Arc<Program>, CallError> {
 }
 
 impl<R: Rt> Store<R> {
-    /// Runs a script: `EVAL`, `EVALSHA` and their read-only forms. What it answers may be an error of its own, after
-    /// changes that stay.
+    /// Runs a script (`EVAL`, `EVALSHA` or their read-only forms). The reply may be an error raised by the script, in
+    /// which case its earlier writes persist.
     ///
     /// # Errors
-    /// [`CallError`] says whether it may have been applied: as a whole, or not at all.
+    /// [`CallError`], which reports whether the script may have been applied. It is applied atomically.
     ///
     /// # Cancel safety
-    /// Dropped, it may or may not be applied. What it stored stays.
+    /// If the future is dropped, the script may or may not be applied. Its writes persist.
     pub async fn run_script(
         &self,
         named: NamedScript,
@@ -150,13 +150,13 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// Holds a script for those who name it by its digest; one that is held already needs no entry.
+    /// Caches a script so that it can be run by digest. No log entry is written if it is already cached.
     ///
     /// # Errors
-    /// [`CallError`] says whether it may have been applied; asking again does no harm.
+    /// [`CallError`], which reports whether the command may have been applied. Retrying is safe.
     ///
     /// # Cancel safety
-    /// Dropped, it may or may not be applied. Asking again does no harm.
+    /// If the future is dropped, the command may or may not be applied. Retrying is safe.
     pub async fn load_script(&self, text: &SharedBytes) -> Result<ScriptDigest, CallError> {
         let digest = digest(text.as_slice());
         self.proven_time().await?;
@@ -171,13 +171,13 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// Which of these scripts are held. Linearizable.
+    /// Returns which of these scripts are cached. Linearizable.
     ///
     /// # Errors
     /// [`CallError`]; nothing was applied.
     ///
     /// # Cancel safety
-    /// Cancel safe: it only reads.
+    /// Cancel safe: the call is read-only.
     pub async fn scripts_exist(&self, digests: &[Option<ScriptDigest>]) -> Result<Vec<bool>, CallError> {
         self.proven_time().await?;
         Ok(self.glance(|machine| {
@@ -187,13 +187,13 @@ impl<R: Rt> Store<R> {
         }))
     }
 
-    /// Forgets all scripts that are held.
+    /// Clears the script cache.
     ///
     /// # Errors
-    /// [`CallError`] says whether it may have been applied; asking again does no harm.
+    /// [`CallError`], which reports whether the command may have been applied. Retrying is safe.
     ///
     /// # Cancel safety
-    /// Dropped, it may or may not be applied. Asking again does no harm.
+    /// If the future is dropped, the command may or may not be applied. Retrying is safe.
     pub async fn flush_scripts(&self) -> Result<(), CallError> {
         match self.submit(&Command::FlushScripts, IfUndelivered::Keep).await? {
             Outcome::Done => Ok(()),
@@ -201,7 +201,7 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// How many scripts this node holds.
+    /// Returns the number of scripts cached on this node.
     #[must_use]
     pub fn scripts_held(&self) -> usize {
         self.glance(lease_core::machine::LeaseMachine::scripts_held)

@@ -1,21 +1,21 @@
 //! Which protections are in force: all of them, save in a test's negative control.
 
-/// One protection that a negative control may switch off.
+/// A protection that a negative-control test can disable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Protection {
     /// Tokens below the highest seen are refused.
     Fencing,
     /// A player is granted an event once.
     UniqueEvent,
-    /// An answer waits until what it rests on is durable.
+    /// Results are returned only after the data they depend on is durable.
     #[cfg(feature = "sled")]
     DurabilityBarrier,
-    /// Between two barriers sled counts nothing as stable, and writes over nothing.
+    /// Between durability barriers, sled neither treats data as stable nor overwrites it.
     #[cfg(feature = "sled")]
     LogHold,
 }
 
-/// The protections in force. Only tests can build a set that lacks one.
+/// The enabled protections. Only tests can disable one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Protections {
     off: u8,
@@ -23,13 +23,13 @@ pub struct Protections {
 }
 
 impl Protections {
-    /// All of them: what every ledger runs with.
+    /// All protections, as used by every production ledger.
     pub const ALL: Self = Self {
         off: 0,
         decide_rounds: 1,
     };
 
-    /// All but one. For negative controls only: a ledger without it pays twice or forgets.
+    /// All protections except one. For negative controls only: the ledger may pay twice or lose data.
     #[cfg(any(test, feature = "test-util"))]
     #[must_use]
     pub const fn all_without(protection: Protection) -> Self {
@@ -39,7 +39,8 @@ impl Protections {
         }
     }
 
-    /// All of them, each decision made twice: a store may run its transaction again, so both must agree.
+    /// All protections, with each decision evaluated twice. A store may retry a transaction, so both results must
+    /// agree.
     #[cfg(any(test, feature = "test-util"))]
     #[must_use]
     pub const fn all_deciding_twice() -> Self {

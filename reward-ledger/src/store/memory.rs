@@ -16,7 +16,7 @@ use crate::core::Protections;
 use crate::error::{StorageFailure, StoreError};
 use crate::limits::{MEMORY_ROWS_MAX, PAGE_ROWS_MAX};
 
-/// Keeps claims in memory and loses them with the process. Every other rule holds as in the other stores.
+/// An in-memory store whose claims are lost when the process exits. All other guarantees match the durable stores.
 #[derive(Debug)]
 pub struct MemoryStore {
     rows: Mutex<MemoryRows>,
@@ -26,22 +26,22 @@ pub struct MemoryStore {
 }
 
 impl MemoryStore {
-    /// An empty one.
+    /// Creates an empty store.
     #[must_use]
     pub fn new() -> Self {
         Self::with(Protections::ALL)
     }
 
-    /// An empty one, for a negative control.
+    /// Creates an empty store for a negative-control test.
     #[cfg(any(test, feature = "test-util"))]
     #[must_use]
     pub fn with_protections(protections: Protections) -> Self {
         Self::with(protections)
     }
 
-    /// It holds no more than this many rows, about ten a claim; 20 million unless said.
+    /// Sets the maximum number of rows. A claim uses about ten. Default: 20 million.
     ///
-    /// Too small: claims are refused as full. Too large: the process runs out of memory first.
+    /// Claims are rejected at the limit. If it is too high, the process runs out of memory first.
     #[must_use]
     pub const fn rows_max(mut self, rows_max: usize) -> Self {
         self.rows_max = rows_max;

@@ -2,8 +2,8 @@ use std::fmt;
 
 use super::InvalidField;
 
-/// How much is granted, in units of the item: 1 to 2^63 - 1. Taking something back is another event, never a
-/// negative amount.
+/// The quantity granted, in units of the item: 1 to 2^63 - 1. A reversal is recorded separately, never as a negative
+/// amount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Amount(i64);
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use super::{InvalidClaim, InvalidField, check_text};
 use crate::limits::ATTEMPT_ID_BYTES_MAX;
 
-/// One try to claim one event. A retry of the same try carries the same id and gets the first answer again; a
-/// message id is a good one.
+/// The idempotency key of a claim attempt. A retry with the same id returns the original result. A message id is a good
+/// choice.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AttemptId(Arc<str>);
 
@@ -28,7 +28,7 @@ impl AttemptId {
         Ok(Self(Arc::from(format!("{:032x}", u128::from_be_bytes(bits)))))
     }
 
-    /// The text.
+    /// Returns the id as a string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0

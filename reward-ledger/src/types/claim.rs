@@ -6,18 +6,19 @@ use super::{Amount, AttemptId, ClaimBuilder, Item, PlayerId};
 use crate::event_id::RewardEventId;
 use crate::types::InvalidField;
 
-/// Under which authority a claim is made.
+/// Whether a claim is fenced by a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Authority {
     /// Under a lease: the ledger compares the token with the highest it has seen for the resource.
     Fenced(Fence),
-    /// Under none: only the unique event key protects. Asked for by name, where the ledger was opened to allow it.
+    /// Without a lease: only the unique event key protects the claim. It must be requested explicitly and allowed by
+    /// the ledger.
     Unfenced,
 }
 
-/// One try to grant one reward to one player. A clone is the same try: keep it, and send it again for as long as
-/// the answer is unknown.
+/// An attempt to grant one reward to one player. A clone is the same attempt: keep it and resend it while the outcome
+/// is unknown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claim {
     pub(super) authority: Authority,
@@ -29,7 +30,7 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// A claim made under a lease: `amount` for `player` for `event`, with the token of `fence`.
+    /// Starts building a claim that grants `amount` to `player` for `event`, fenced by `fence`.
     pub fn builder(
         fence: Fence,
         player: impl Into<PlayerId>,
@@ -44,8 +45,8 @@ impl Claim {
         )
     }
 
-    /// A claim made without a lease, protected by its event key alone. Only a ledger that was opened with
-    /// [`allow_unfenced`](crate::LedgerBuilder::allow_unfenced) takes it.
+    /// Starts building a claim without a lease, protected only by its event key. The ledger must be opened with
+    /// [`allow_unfenced`](crate::LedgerBuilder::allow_unfenced).
     pub fn unfenced_builder(
         player: impl Into<PlayerId>,
         event: RewardEventId,
@@ -59,13 +60,13 @@ impl Claim {
         )
     }
 
-    /// Under which authority it is made.
+    /// Returns whether and how the claim is fenced.
     #[must_use]
     pub const fn authority(&self) -> &Authority {
         &self.authority
     }
 
-    /// The token shown, if any.
+    /// The fencing token, if any.
     #[must_use]
     pub const fn token(&self) -> Option<FenceToken> {
         match &self.authority {
@@ -74,7 +75,7 @@ impl Claim {
         }
     }
 
-    /// The resource whose fence it passes, if any.
+    /// The fenced resource, if any.
     #[must_use]
     pub const fn resource(&self) -> Option<&LeaseName> {
         match &self.authority {
@@ -83,31 +84,31 @@ impl Claim {
         }
     }
 
-    /// Who is rewarded.
+    /// The player who receives the reward.
     #[must_use]
     pub const fn player(&self) -> PlayerId {
         self.player
     }
 
-    /// What for.
+    /// The reward event id.
     #[must_use]
     pub const fn event(&self) -> &RewardEventId {
         &self.event
     }
 
-    /// With what; may be empty.
+    /// The item, which may be empty.
     #[must_use]
     pub const fn item(&self) -> &Item {
         &self.item
     }
 
-    /// With how much.
+    /// The amount.
     #[must_use]
     pub const fn amount(&self) -> Amount {
         self.amount
     }
 
-    /// Which try this is.
+    /// The attempt id.
     #[must_use]
     pub const fn attempt(&self) -> &AttemptId {
         &self.attempt
@@ -155,15 +156,15 @@ impl ClaimBody {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum ClaimField {
-    /// The resource whose fence it passes.
+    /// The fenced resource.
     Resource,
-    /// Who is rewarded.
+    /// The player who receives the reward.
     Player,
-    /// What for.
+    /// The reward event id.
     Event,
-    /// With what.
+    /// The item.
     Item,
-    /// With how much.
+    /// The amount.
     Amount,
 }
 

@@ -31,28 +31,27 @@ impl ClaimBuilder {
         }
     }
 
-    /// What is granted, such as `gold`; empty unless said.
+    /// Sets the item to grant, such as `gold`. Default: empty.
     pub fn item(mut self, item: impl AsRef<str>) -> Self {
         self.item = Item::new(item);
         self
     }
 
-    /// Which try this is, such as the id of the message that asked for it.
+    /// Sets the attempt id, such as the id of the message that triggered the claim.
     ///
-    /// Without it `build` draws a random one. Such a claim, and its clones, still get their first answer again for as
-    /// long as the value is kept. What is lost with the value is only the right of an *accepted* try to be answered
-    /// after a newer token was seen: a claim that is built anew for an event that was already granted is answered
-    /// `Replayed` while its token is good, and `Stale` with the receipt shown when it is not. So name the attempt where a
-    /// message may be delivered again to a process that has forgotten the first delivery.
+    /// By default `build` generates a random id, so resending this value or a clone returns the original result. A
+    /// rebuilt claim is a new attempt: for an event that was already granted, it returns `Replayed` while its token is
+    /// current, but `Stale` (with the receipt) once a newer token has been seen. Set the id explicitly if a message can
+    /// be redelivered to a process that no longer has the original claim.
     pub fn attempt(mut self, attempt: impl AsRef<str>) -> Self {
         self.attempt = Some(AttemptId::new(attempt));
         self
     }
 
-    /// The claim.
+    /// Builds the claim.
     ///
     /// # Errors
-    /// [`InvalidClaim`] where a value breaks its rule, or a typed event id names another player. Nothing was applied.
+    /// [`InvalidClaim`] if a value is invalid or a typed event id names a different player. Nothing was applied.
     pub fn build(self) -> Result<Claim, InvalidClaim> {
         let amount = self.amount?;
         let item = self.item?;

@@ -1,6 +1,6 @@
 use std::fmt;
 
-/// The number of a claim in this ledger, from 1 up. A later claim has a higher one.
+/// A claim's sequence number in the ledger. Numbers start at 1 and increase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClaimId(u64);
 

@@ -4,11 +4,11 @@ use lease_core::FenceToken;
 
 use super::UnixMillis;
 
-/// What the ledger knows of a resource's tokens.
+/// The fence state of a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FenceState {
-    /// Highest token that a claim has shown; `None` after a reset to nothing.
+    /// The highest token presented by a claim, or `None` after the fence was cleared.
     pub seen: Option<FenceToken>,
     /// The last reset by an operator, if there was one.
     pub last_reset: Option<FenceReset>,
@@ -26,9 +26,9 @@ impl FenceState {
 pub struct FenceReset {
     /// Highest token seen before the reset.
     pub from: Option<FenceToken>,
-    /// When, by the ledger's wall clock.
+    /// The time, by the ledger's wall clock.
     pub at: UnixMillis,
-    /// Why, in the operator's words.
+    /// The operator-supplied reason.
     pub reason: Arc<str>,
 }
 

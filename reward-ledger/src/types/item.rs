@@ -4,7 +4,7 @@ use std::sync::Arc;
 use super::{InvalidField, check_text};
 use crate::limits::ITEM_BYTES_MAX;
 
-/// What is granted, such as `gold`. May be empty, where the event says it all.
+/// The item granted, such as `gold`. It may be empty if the event implies it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Item(Arc<str>);
 
@@ -19,13 +19,13 @@ impl Item {
         Ok(Self(Arc::from(name)))
     }
 
-    /// No name.
+    /// Returns the empty item.
     #[must_use]
     pub fn none() -> Self {
         Self(Arc::from(""))
     }
 
-    /// The name.
+    /// Returns the item name.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0

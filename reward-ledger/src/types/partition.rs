@@ -3,8 +3,8 @@ use std::fmt;
 use super::PlayerId;
 use crate::limits::PARTITIONS;
 
-/// A share of the players, which one publisher works on at a time. All rows of a player are in one partition, so their
-/// order is one publisher's business.
+/// A subset of players, processed by one publisher at a time. All of a player's rows are in one partition, so one
+/// publisher controls their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Partition(u16);
 
@@ -12,7 +12,7 @@ pub struct Partition(u16);
 const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 
 impl Partition {
-    /// The partition of this number; `None` from [`PARTITIONS`] on.
+    /// Returns the partition with this number, or `None` if it is not below [`PARTITIONS`].
     #[must_use]
     pub const fn new(number: u16) -> Option<Self> {
         if number < PARTITIONS {
@@ -22,7 +22,7 @@ impl Partition {
         }
     }
 
-    /// The partition that a player's rows are in, for ever: it is part of what is stored.
+    /// Returns a player's partition. The mapping is part of the storage format and never changes.
     #[must_use]
     pub fn of(player: PlayerId) -> Self {
         let spread = player.get().cast_unsigned().wrapping_mul(SPREAD);
@@ -30,12 +30,12 @@ impl Partition {
         Self(high % PARTITIONS)
     }
 
-    /// All of them.
+    /// Returns all partitions.
     pub fn all() -> impl Iterator<Item = Self> {
         (0..PARTITIONS).map(Self)
     }
 
-    /// Its number, from 0.
+    /// Returns the zero-based partition number.
     #[must_use]
     pub const fn get(self) -> u16 {
         self.0

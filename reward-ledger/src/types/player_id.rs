@@ -1,11 +1,11 @@
 use std::fmt;
 
-/// Who is rewarded. Any 64-bit number; as text in decimal.
+/// A player id: any 64-bit number, written in decimal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PlayerId(i64);
 
 impl PlayerId {
-    /// The player of this number.
+    /// Creates a player id.
     #[must_use]
     pub const fn new(value: i64) -> Self {
         Self(value)

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::event_id::RewardEventId;
 
-/// Proof that a reward was granted: the same bytes for everybody who ever asks for this event again.
+/// Proof that a reward was granted. Every later request for the same event returns identical bytes.
 ///
 /// Cloning copies a pointer.
 #[derive(Clone)]
@@ -53,10 +53,10 @@ impl Receipt {
         Self(Arc::new(Sealed { grant, bytes }))
     }
 
-    /// Reads a receipt back; it keeps these very bytes.
+    /// Decodes a receipt, retaining its exact bytes.
     ///
     /// # Errors
-    /// [`InvalidReceipt`] where they are not the bytes of a receipt.
+    /// [`InvalidReceipt`] if the bytes are not a valid receipt.
     pub fn from_bytes(bytes: impl AsRef<[u8]>) -> Result<Self, InvalidReceipt> {
         let bytes = bytes.as_ref();
         let grant = receipt_bytes::decode(bytes)?;
@@ -66,25 +66,25 @@ impl Receipt {
         })))
     }
 
-    /// The receipt as it was first written; two answers to one event compare equal here, byte for byte.
+    /// Returns the original encoding, which is identical in every response for the same event.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0.bytes
     }
 
-    /// Its number in this ledger; a later claim has a higher one.
+    /// The claim's sequence number. Later claims have higher numbers.
     #[must_use]
     pub fn claim_id(&self) -> ClaimId {
         self.0.grant.claim_id
     }
 
-    /// When the ledger took it, by the ledger's wall clock.
+    /// When the claim was recorded, by the ledger's wall clock.
     #[must_use]
     pub fn recorded_at(&self) -> UnixMillis {
         self.0.grant.recorded_at
     }
 
-    /// Under which authority it was granted.
+    /// Whether and how the claim was fenced.
     #[must_use]
     pub fn authority(&self) -> &Authority {
         &self.0.grant.authority
@@ -99,31 +99,31 @@ impl Receipt {
         }
     }
 
-    /// Who was rewarded.
+    /// The player who received the reward.
     #[must_use]
     pub fn player(&self) -> PlayerId {
         self.0.grant.player
     }
 
-    /// What for.
+    /// The reward event id.
     #[must_use]
     pub fn event(&self) -> &RewardEventId {
         &self.0.grant.event
     }
 
-    /// With what.
+    /// The item.
     #[must_use]
     pub fn item(&self) -> &Item {
         &self.0.grant.item
     }
 
-    /// With how much.
+    /// The amount.
     #[must_use]
     pub fn amount(&self) -> Amount {
         self.0.grant.amount
     }
 
-    /// The try that was granted.
+    /// The id of the attempt that was granted.
     #[must_use]
     pub fn attempt(&self) -> &AttemptId {
         &self.0.grant.attempt

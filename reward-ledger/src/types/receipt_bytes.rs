@@ -15,43 +15,43 @@ const VERSION: u8 = 1;
 /// What stands in the token's place where there is none: no issuer gives out token 0.
 const NO_TOKEN: u64 = 0;
 
-/// Bytes that are not those of a receipt.
+/// An error decoding a receipt.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum InvalidReceipt {
-    /// A version that this code does not know.
+    /// The format version is not supported.
     #[error("receipt version {found} is unknown")]
     Version {
         /// Version found.
         found: u8,
     },
-    /// The bytes end too early.
+    /// The input is truncated.
     #[error("the receipt is cut short")]
     Short,
-    /// Bytes follow after the end.
+    /// The input has trailing bytes.
     #[error("{bytes} bytes follow after the receipt")]
     Trailing {
-        /// How many.
+        /// The number of trailing bytes.
         bytes: usize,
     },
-    /// More bytes than any receipt has.
+    /// The input exceeds the maximum receipt size.
     #[error("a receipt has at most {max} bytes, this one has {len}")]
     Long {
-        /// Most bytes allowed.
+        /// The maximum length in bytes.
         max: usize,
-        /// Bytes found.
+        /// The actual length in bytes.
         len: usize,
     },
-    /// A text is not UTF-8.
+    /// A string field is not valid UTF-8.
     #[error("the receipt's {what} is not UTF-8")]
     Text {
-        /// Which one.
+        /// The field's name.
         what: &'static str,
     },
-    /// A value breaks the rule of its type.
+    /// A field is invalid.
     #[error("a value of the receipt breaks its rule")]
     Field(#[from] InvalidField),
-    /// The token or the resource breaks its rule, or only one of them is there.
+    /// The token or resource is invalid, or only one of them is present.
     #[error("the receipt's fence is not valid")]
     Fence,
 }

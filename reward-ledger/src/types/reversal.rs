@@ -1,21 +1,21 @@
 use super::{ClaimId, PlayerId, Reason, UnixMillis};
 use crate::event_id::RewardEventId;
 
-/// A grant that was taken back: a row of its own, linked to its claim, at most one a claim. The claim stays, and its event
+/// The reversal of a grant: a separate row linked to its claim, at most one per claim. The claim remains, so its event
 /// is never granted again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Reversal {
-    /// Its own number, in one sequence with claims.
+    /// The reversal's id, from the same sequence as claim ids.
     pub id: ClaimId,
     /// The claim that it reverses.
     pub claim_id: ClaimId,
-    /// Whose.
+    /// The player.
     pub player: PlayerId,
-    /// What for.
+    /// The reward event id.
     pub event: RewardEventId,
-    /// When, by the ledger's wall clock.
+    /// The time, by the ledger's wall clock.
     pub recorded_at: UnixMillis,
-    /// Why, in a person's words.
+    /// The operator-supplied reason.
     pub reason: Reason,
 }

@@ -1,8 +1,8 @@
 use std::fmt;
 use std::time::Duration;
 
-/// A wall-clock time, in milliseconds since 1970-01-01 UTC. For people, for forgetting old refusals, and for how long an
-/// outside server knows a key; whether a claim is granted never depends on it.
+/// A wall-clock time in milliseconds since 1970-01-01 UTC. It is used for display, for expiring stored rejections and
+/// for deduplication windows, never for deciding whether a claim is granted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UnixMillis(u64);
 
@@ -24,7 +24,7 @@ impl UnixMillis {
         Self(self.0.saturating_add(1))
     }
 
-    /// This much later.
+    /// Adds a duration.
     #[must_use]
     pub fn after(self, span: Duration) -> Self {
         Self(
@@ -33,7 +33,7 @@ impl UnixMillis {
         )
     }
 
-    /// This much earlier; 1970 at the earliest.
+    /// Subtracts a duration, saturating at the Unix epoch.
     #[must_use]
     pub fn before(self, span: Duration) -> Self {
         Self(

@@ -20,16 +20,16 @@ use super::{LeaseKey, LeaseMachine, RunScript, ScriptSource};
 use crate::script::{Ended, Invocation, Program, ScriptBound, ScriptDigest, ScriptReply, StepsLeft, run};
 use crate::types::Timestamp;
 
-/// What running a script would do, as of a moment.
+/// The result of a script dry run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Preview {
-    /// It changes nothing, and answers so.
+    /// The script writes nothing and returns this reply.
     Replied(ScriptReply),
-    /// It changes something, or takes more steps than a look may: it must go through the log.
+    /// The script writes or exceeds the dry-run step budget, so it must go through the log.
     Changes,
-    /// The time of a key that it touches has passed, and the log has not ended it yet.
+    /// The script accesses a key that is past its deadline but has not yet been expired through the log.
     Due(LeaseKey),
-    /// No script of that digest is held.
+    /// No script with this digest is cached.
     NotHeld,
 }
 
@@ -40,16 +40,17 @@ impl LeaseMachine {
         self.scripts.get(digest).is_some()
     }
 
-    /// How many scripts are held.
+    /// Returns the number of cached scripts.
     #[must_use]
     pub fn scripts_held(&self) -> usize {
         self.scripts.len()
     }
 
-    /// Runs a script at a moment that is not before the last entry, and changes nothing, not even the order in which
-    /// scripts were used.
+    /// Dry-runs a script at a time no earlier than the last entry. Nothing changes, including the script cache's LRU
+    /// order.
     ///
-    /// It takes no more steps than every script may: whoever looks holds up the machine, and no entry bounds how many look.
+    /// The run gets only the steps guaranteed to every script, because dry runs block the state machine and no
+    /// per-entry budget limits them.
     #[must_use]
     pub fn preview(&self, at: Timestamp, script: &RunScript) -> Preview {
         let digest = script.source.digest();

@@ -34,38 +34,39 @@ const MAGIC: [u8; 4] = *b"LSM\n";
 /// The format that this build writes.
 const FORMAT: u8 = 1;
 
-/// Bytes that are no snapshot of this machine. The node must not serve from them.
+/// An error decoding a snapshot. The node must not serve from it.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SnapshotError {
-    /// Reading failed, or the snapshot is cut off.
+    /// Reading failed, or the snapshot is truncated.
     #[error("cannot read the snapshot")]
     Read(#[source] io::Error),
-    /// It is something else.
-    #[error("this is no snapshot of a lease machine")]
+    /// The data is not a snapshot.
+    #[error("not a lease-store snapshot")]
     NotASnapshot,
-    /// An item makes no sense, or comes from a newer build.
-    #[error("a snapshot item cannot be read")]
+    /// An item is invalid or was written by a newer build.
+    #[error("cannot decode a snapshot item")]
     Item(#[source] CodecError),
-    /// Items are missing or double.
+    /// Items are missing or duplicated.
     #[error("the snapshot is inconsistent: {detail}")]
     Inconsistent {
-        /// What is wrong with it.
+        /// The cause.
         detail: String,
     },
-    /// It was written under rules that this build does not know.
+    /// The snapshot has a state machine version that this build does not support.
     #[error(
-        "the snapshot has machine version {found}, this build knows up to {known}: install a newer build"
+        "the snapshot has state machine version {found}, but this build supports up to {known}; install a \
+         newer build"
     )]
     UnsupportedVersion {
         /// The version found.
         found: MachineVersion,
-        /// The highest version known.
+        /// The highest supported version.
         known: MachineVersion,
     },
 }
 
-/// The state of a machine at one moment, which stays as it is while the machine goes on.
+/// An immutable point-in-time view of the state machine.
 #[derive(Debug, Clone)]
 pub struct View {
     header: Header,
@@ -194,7 +195,8 @@ struct StoredScript {
 }
 
 impl LeaseMachine {
-    /// The state as it is now, in some hundred microseconds for a million leases: nothing is copied but pointers.
+    /// Captures the current state. Only pointers are copied, which takes a few hundred microseconds for a million
+    /// leases.
     #[must_use]
     pub fn view(&self) -> View {
         View {
@@ -230,10 +232,10 @@ impl View {
 
     /// Writes the state. Replicas that applied the same log write the same bytes.
     ///
-    /// Takes about a second for a million leases, so it belongs on a thread that serves nobody.
+    /// This takes about a second for a million leases, so run it on a thread that does not serve requests.
     ///
     /// # Errors
-    /// Whatever `out` answers.
+    /// Any error from `out`.
     pub fn encode(&self, out: &mut impl Write) -> io::Result<()> {
         out.write_all(&MAGIC)?;
         out.write_all(&[FORMAT])?;

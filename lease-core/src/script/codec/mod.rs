@@ -16,9 +16,9 @@ use crate::types::SharedBytes;
 /// The format that this build writes and reads.
 pub const PROGRAM_FORMAT: u8 = 1;
 
-/// Bytes that are no program of this build.
+/// The bytes are not a compiled script that this build supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("these bytes are no script program: {what}")]
+#[error("invalid compiled script: {what}")]
 pub struct NotAProgram {
     what: &'static str,
 }
@@ -30,13 +30,13 @@ impl NotAProgram {
 }
 
 impl Program {
-    /// The bytes of this program.
+    /// Encodes the program.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         write::program(self)
     }
 
-    /// Reads back what [`Program::to_bytes`] wrote.
+    /// Decodes the output of [`Program::to_bytes`].
     ///
     /// # Errors
     /// [`NotAProgram`] for anything else.

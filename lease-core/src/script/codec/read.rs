@@ -14,11 +14,11 @@ use crate::types::SharedBytes;
 /// A reader sees each level of blocks and of expressions once.
 const LEVELS_MAX: usize = 2 * SCRIPT_DEPTH_MAX;
 
-const CUT_OFF: NotAProgram = NotAProgram::new("they are cut off");
+const CUT_OFF: NotAProgram = NotAProgram::new("truncated input");
 
 pub(super) fn program(bytes: &[u8]) -> Result<Program, NotAProgram> {
     if bytes.len() > PROGRAM_BYTES_MAX {
-        return Err(NotAProgram::new("they are too many"));
+        return Err(NotAProgram::new("input too large"));
     }
     let mut reader = Reader {
         rest: bytes,
@@ -28,16 +28,16 @@ pub(super) fn program(bytes: &[u8]) -> Result<Program, NotAProgram> {
         slots: 0,
     };
     if reader.byte()? != PROGRAM_FORMAT {
-        return Err(NotAProgram::new("their format is not known to this build"));
+        return Err(NotAProgram::new("unsupported format version"));
     }
     reader.functions = reader.count()?;
     if reader.functions == 0 || reader.functions > SCRIPT_FUNCTIONS_MAX {
-        return Err(NotAProgram::new("the number of functions cannot be"));
+        return Err(NotAProgram::new("invalid function count"));
     }
     let functions = (0..reader.functions).map(|_| reader.function());
     let functions = functions.collect::<Result<_, _>>()?;
     if !reader.rest.is_empty() {
-        return Err(NotAProgram::new("bytes are left over"));
+        return Err(NotAProgram::new("trailing bytes"));
     }
     Ok(Program { functions })
 }
@@ -79,7 +79,7 @@ impl Reader<'_> {
 
     fn level<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, NotAProgram>) -> Result<T, NotAProgram> {
         if self.levels >= LEVELS_MAX {
-            return Err(NotAProgram::new("they are nested too deeply"));
+            return Err(NotAProgram::new("nested too deeply"));
         }
         self.levels = self.levels.saturating_add(1);
         let result = read(self);
@@ -166,8 +166,8 @@ impl Reader<'_> {
             }
             act::RETURN => Act::Return(self.expressions()?),
             act::BREAK if self.loops > 0 => Act::Break,
-            act::BREAK => return Err(NotAProgram::new("there is no loop to break")),
-            _ => return Err(NotAProgram::new("a statement is not known to this build")),
+            act::BREAK => return Err(NotAProgram::new("break outside a loop")),
+            _ => return Err(NotAProgram::new("unknown statement type")),
         })
     }
 
@@ -181,7 +181,7 @@ impl Reader<'_> {
     fn check_slots(&self, first: u8, count: u8) -> Result<(), NotAProgram> {
         match first.checked_add(count) {
             Some(end) if end <= self.slots => Ok(()),
-            _ => Err(NotAProgram::new("a variable lies outside of its frame")),
+            _ => Err(NotAProgram::new("variable outside its frame")),
         }
     }
 
@@ -192,7 +192,7 @@ impl Reader<'_> {
                 table: self.expression()?,
                 key: self.expression()?,
             }),
-            _ => Err(NotAProgram::new("what is assigned to is not known to this build")),
+            _ => Err(NotAProgram::new("unknown assignment target")),
         }
     }
 
@@ -212,18 +212,16 @@ impl Reader<'_> {
             part::FUNCTION => {
                 let (up, number) = (self.byte()?, self.byte()?);
                 if usize::from(number) >= self.functions {
-                    return Err(NotAProgram::new("a function is not there"));
+                    return Err(NotAProgram::new("undefined function"));
                 }
                 Callee::Function { up, number }
             }
             part::LIBRARY => Library::numbered(self.byte()?)
                 .map(Callee::Library)
-                .ok_or(NotAProgram::new(
-                    "a library's function is not known to this build",
-                ))?,
+                .ok_or(NotAProgram::new("unknown library function"))?,
             part::COMMAND => Callee::Command(self.verb()?),
             part::PROTECTED_COMMAND => Callee::ProtectedCommand(self.verb()?),
-            _ => return Err(NotAProgram::new("what is called is not known to this build")),
+            _ => return Err(NotAProgram::new("unknown call target")),
         };
         let arguments = self.expressions()?;
         Ok(Call {
@@ -235,7 +233,7 @@ impl Reader<'_> {
 
     fn verb(&mut self) -> Result<Verb, NotAProgram> {
         let verb = Verb::numbered(self.byte()?);
-        verb.ok_or(NotAProgram::new("a command is not known to this build"))
+        verb.ok_or(NotAProgram::new("unknown command"))
     }
 
     fn expressions(&mut self) -> Result<Vec<Expression>, NotAProgram> {
@@ -255,7 +253,7 @@ impl Reader<'_> {
                 let bits = self.rest.try_get_u64_le().map_err(|_| CUT_OFF)?;
                 let number = f64::from_bits(bits);
                 if number.is_nan() {
-                    return Err(NotAProgram::new("a number is none"));
+                    return Err(NotAProgram::new("invalid number"));
                 }
                 Expression::Number(number)
             }
@@ -273,7 +271,7 @@ impl Reader<'_> {
             value::JOIN => Expression::Join(self.operator()?, self.pair()?),
             value::CALL => Expression::Call(Box::new(self.call()?)),
             value::FIRST => Expression::First(self.wrapped()?),
-            _ => return Err(NotAProgram::new("an expression is not known to this build")),
+            _ => return Err(NotAProgram::new("unknown expression type")),
         })
     }
 
@@ -297,7 +295,7 @@ impl Reader<'_> {
         let found = operator::ALL.iter().find(|(_, known)| *known == number);
         found
             .map(|(operator, _)| *operator)
-            .ok_or(NotAProgram::new("an operator is not known to this build"))
+            .ok_or(NotAProgram::new("unknown operator"))
     }
 
     fn entry(&mut self) -> Result<Entry, NotAProgram> {
@@ -307,7 +305,7 @@ impl Reader<'_> {
                 key: self.expression()?,
                 value: self.expression()?,
             }),
-            _ => Err(NotAProgram::new("a table's entry is not known to this build")),
+            _ => Err(NotAProgram::new("unknown table entry type")),
         }
     }
 }

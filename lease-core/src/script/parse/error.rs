@@ -1,33 +1,35 @@
 use thiserror::Error;
 
-/// Why a script is not taken. Nothing was applied.
+/// An error loading a script. Nothing was applied.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum LoadError {
-    /// It is no Lua.
+    /// The script is not valid Lua.
     #[error("Error compiling script (new function): user_script:{line}: {what}")]
     Syntax {
-        /// What is wrong, in the words of Lua's compiler where they are short.
+        /// The cause, using the Lua compiler's message where that is short.
         what: String,
-        /// Where.
+        /// The line number.
         line: u32,
     },
-    /// It is Lua, but not of the part that is served here.
-    #[error("unsupported script: {construct} at line {line} (docs/protocol.md lists what scripts may hold)")]
+    /// The script uses Lua outside the supported subset.
+    #[error(
+        "unsupported script: {construct} at line {line} (docs/protocol.md lists the supported Lua subset)"
+    )]
     Unsupported {
-        /// Which construct.
+        /// The unsupported construct.
         construct: String,
-        /// Where.
+        /// The line number.
         line: u32,
     },
-    /// It is larger than any script that is taken.
-    #[error("unsupported script: {found} {what}, at most {max} are taken")]
+    /// The script exceeds a size limit.
+    #[error("unsupported script: {found} {what}, the limit is {max}")]
     TooLarge {
-        /// What there is too much of.
+        /// The quantity that exceeds the limit.
         what: &'static str,
-        /// How much.
+        /// The actual amount.
         found: usize,
-        /// The bound.
+        /// The limit.
         max: usize,
     },
 }
@@ -40,13 +42,13 @@ impl LoadError {
         }
     }
 
-    /// Whether the same script may be taken later: never.
+    /// Always `false`: the same script would be rejected again.
     #[must_use]
     pub const fn is_retryable(&self) -> bool {
         false
     }
 
-    /// Whether anything may have been applied: never.
+    /// Always `false`: nothing was applied.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         false

@@ -160,7 +160,7 @@ impl Parser {
                 Prefix::Function(function) if calls => Prefix::Value(self.call(function)?),
                 Prefix::Function(function) => return Err(self.function_as_value(function)),
                 Prefix::Value(_) if calls => {
-                    return Err(self.unsupported("a call of a value that is no function's name"));
+                    return Err(self.unsupported("an indirect function call"));
                 }
                 Prefix::Value(table) if self.is(".") || self.is("[") => Prefix::Value(self.field(table)?),
                 Prefix::Value(tree) => return Ok(tree),
@@ -400,7 +400,7 @@ fn given_name(given: Given) -> &'static str {
 /// The command that the first argument names.
 fn take_verb(how: &str, arguments: &mut Vec<Expression>, line: u32) -> Result<Verb, LoadError> {
     let Some(Expression::Text(name)) = arguments.first() else {
-        let construct = format!("{how} of a command that is not written out");
+        let construct = format!("{how} with a non-literal command name");
         return Err(LoadError::unsupported(construct, line));
     };
     let verb = Verb::named(name.as_slice());

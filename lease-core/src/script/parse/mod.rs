@@ -17,10 +17,10 @@ use super::program::{Block, Function, Program};
 use crate::limits::{PROGRAM_BYTES_MAX, SCRIPT_DEPTH_MAX, SCRIPT_FUNCTIONS_MAX, SCRIPT_TEXT_BYTES_MAX};
 
 impl Program {
-    /// Reads a script.
+    /// Compiles a script.
     ///
     /// # Errors
-    /// [`LoadError`] names what is wrong or not served, and the line.
+    /// [`LoadError`] with the invalid or unsupported construct and its line.
     pub fn parse(text: &[u8]) -> Result<Self, LoadError> {
         if text.len() > SCRIPT_TEXT_BYTES_MAX {
             return Err(LoadError::TooLarge {
@@ -171,7 +171,7 @@ impl Parser {
     }
 
     fn too_deep(&self) -> LoadError {
-        self.unsupported(format!("more than {SCRIPT_DEPTH_MAX} levels within one another"))
+        self.unsupported(format!("more than {SCRIPT_DEPTH_MAX} levels of nesting"))
     }
 
     /// A number for a function that is about to be read.

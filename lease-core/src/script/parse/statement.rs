@@ -121,7 +121,7 @@ impl Parser {
         let is_assigned = matches!(self.peek_ahead(1), Token::Word("=" | ","));
         let is_variable = matches!(self.scopes.find(name), Some(super::scope::Found::Variable(_)));
         (is_assigned && !is_variable)
-            .then(|| self.unsupported(format!("a new value for '{name}', which is no local variable")))
+            .then(|| self.unsupported(format!("assignment to '{name}', which is not a local variable")))
     }
 
     fn place(&self, tree: Tree) -> Result<Place, LoadError> {
@@ -338,7 +338,7 @@ impl Parser {
             self.given()?
         };
         self.refuse_ambiguous_call()?;
-        let something_else = || LoadError::unsupported("a 'for' over something else than ipairs", line);
+        let something_else = || LoadError::unsupported("a 'for' iterator other than ipairs", line);
         if given != Given::EachPair || names.len() > 2 || !self.take("(") || self.is(")") {
             return Err(something_else());
         }

@@ -8,25 +8,25 @@ use crate::limits::{
     SCRIPT_STEPS_PER_ENTRY_MAX,
 };
 
-/// A bound that a script has reached. Nothing that it did is kept.
+/// A limit that a script exceeded. All of its writes are discarded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ScriptBound {
-    /// It takes too long.
+    /// The script ran too many steps.
     #[error("the script takes more than {SCRIPT_STEPS_MAX} steps")]
     Steps,
-    /// It takes more than the scripts that were run right before it have left. Alone it may get through.
+    /// The script exceeded the shared step budget left by the preceding scripts. It may succeed on its own.
     #[error(
         "the scripts of this moment take too many steps together, and this one more than {SCRIPT_STEPS_ALWAYS}; try again"
     )]
     StepsTogether,
-    /// It makes too many texts and tables.
+    /// The script allocated too much memory for strings and tables.
     #[error("the script makes more than {SCRIPT_BYTES_MAX} bytes of texts and tables")]
     Bytes,
     /// Its calls are nested too deeply.
     #[error("the script is nested too deeply (stack overflow)")]
     Depth,
-    /// What it answers is too large or too deep.
+    /// The reply is too large or too deeply nested.
     #[error(
         "the script's reply has more than {SCRIPT_REPLY_BYTES_MAX} bytes or {SCRIPT_REPLY_DEPTH_MAX} levels"
     )]
@@ -38,18 +38,18 @@ const STEP_BYTES: usize = 64;
 /// Steps of a number that is written out.
 const SHOWN_NUMBER_STEPS: usize = 10;
 
-/// What scripts that run one after the other, as those of one log entry do, may take together.
+/// The step budget shared by consecutive scripts, such as those in one log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StepsLeft(usize);
 
 impl StepsLeft {
-    /// Before the first script of an entry.
+    /// Returns the budget at the start of an entry.
     #[must_use]
     pub const fn full() -> Self {
         Self(SCRIPT_STEPS_PER_ENTRY_MAX)
     }
 
-    /// To a script that is only tried: what every script may take.
+    /// Returns the budget for a dry run: only the steps guaranteed to every script.
     #[must_use]
     pub const fn of_a_look() -> Self {
         Self(SCRIPT_STEPS_ALWAYS)

@@ -18,24 +18,24 @@ use super::{ScriptDigest, Verb};
 use crate::limits::SCRIPT_NEST_MAX;
 use crate::types::SharedBytes;
 
-/// What carries out a script's commands.
+/// Executes the commands that a script calls.
 pub trait Host {
-    /// Why it goes no further, whatever the script would do next.
+    /// The reason for which the host aborts a script.
     type Stop;
 
-    /// Carries out one command; its arguments are as many as it takes. An error is an answer.
+    /// Executes one command whose arity is already validated. Command errors are returned as replies.
     ///
     /// # Errors
-    /// The script ends here, and the host knows why.
+    /// The host's reason for aborting the script.
     fn call(&mut self, verb: Verb, arguments: &[SharedBytes]) -> Result<Called, Self::Stop>;
 }
 
-/// What a command did for a script.
+/// The result of a command called by a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Called {
-    /// Its answer.
+    /// The command's reply.
     pub reply: ScriptReply,
-    /// Bytes of stored values that it walked through or copied: they are steps of the script.
+    /// Bytes of stored values scanned or copied, which count towards the script's steps.
     pub walked_bytes: usize,
 }
 
@@ -47,21 +47,21 @@ impl From<ScriptReply> for Called {
     }
 }
 
-/// Why a script has no answer.
+/// Why a script ended without a reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ended<S> {
-    /// It has reached a bound: nothing that it did may be kept.
+    /// The script exceeded a limit, and its writes must be discarded.
     Bound(ScriptBound),
-    /// Its host went no further.
+    /// The host aborted the script.
     Stopped(S),
 }
 
-/// A script and what it is called with.
+/// A script and its arguments.
 #[derive(Debug, Clone, Copy)]
 pub struct Invocation<'a> {
-    /// What it does.
+    /// The compiled script.
     pub program: &'a Program,
-    /// Its name, which errors show.
+    /// The script's digest, which appears in error messages.
     pub digest: ScriptDigest,
     /// `KEYS`
     pub keys: &'a [SharedBytes],
@@ -69,11 +69,11 @@ pub struct Invocation<'a> {
     pub arguments: &'a [SharedBytes],
 }
 
-/// Runs a script, which takes of the steps that are `left`. An error that it raises is its answer, and names the script and
-/// the line as Redis does.
+/// Runs a script and deducts its steps from `left`. An error raised by the script becomes its reply and identifies the
+/// script and line, as in Redis.
 ///
 /// # Errors
-/// [`Ended`] if it has no answer.
+/// [`Ended`] if the script was aborted without a reply.
 pub fn run<H: Host>(
     invocation: &Invocation<'_>,
     left: &mut StepsLeft,

@@ -14,7 +14,7 @@ fn refused(text: &str) -> String {
 fn a_construct_outside_the_subset_is_named_with_its_line() {
     for (text, construct, line) in [
         ("return 2 ^ 2", "the operator '^'", 1),
-        ("\nx = 1", "a new value for 'x', which is no local variable", 2),
+        ("\nx = 1", "assignment to 'x', which is not a local variable", 2),
         ("return x", "the global 'x'", 1),
         ("return redis", "the global 'redis'", 1),
         ("for k, v in pairs(KEYS) do end", "the global 'pairs'", 1),
@@ -42,28 +42,24 @@ fn a_construct_outside_the_subset_is_named_with_its_line() {
         ),
         (
             "return redis.call(ARGV[1])",
-            "redis.call of a command that is not written out",
+            "redis.call with a non-literal command name",
             1,
         ),
         (
             "return redis.call()",
-            "redis.call of a command that is not written out",
+            "redis.call with a non-literal command name",
             1,
         ),
-        (
-            "local t = {} return t()",
-            "a call of a value that is no function's name",
-            1,
-        ),
+        ("local t = {} return t()", "an indirect function call", 1),
         ("#!lua\nreturn 1", "a line that starts with '#'", 1),
         (
             "local function f() end f = 1",
-            "a new value for 'f', which is no local variable",
+            "assignment to 'f', which is not a local variable",
             1,
         ),
     ] {
         let expected = format!(
-            "unsupported script: {construct} at line {line} (docs/protocol.md lists what scripts may hold)"
+            "unsupported script: {construct} at line {line} (docs/protocol.md lists the supported Lua subset)"
         );
         assert_eq!(refused(text), expected, "{text}");
     }
@@ -78,9 +74,9 @@ fn what_lua_takes_behind_ipairs_and_is_not_served_is_no_mistake() {
         "for i in ipairs() do end",
         "for i in ipairs{1} do end",
     ] {
-        let construct = "a 'for' over something else than ipairs";
+        let construct = "a 'for' iterator other than ipairs";
         let expected = format!(
-            "unsupported script: {construct} at line 1 (docs/protocol.md lists what scripts may hold)"
+            "unsupported script: {construct} at line 1 (docs/protocol.md lists the supported Lua subset)"
         );
         assert_eq!(refused(text), expected, "{text}");
     }
@@ -141,7 +137,7 @@ fn depth_and_size_are_bounded_whatever_is_nested() {
         }
     }
     let long = format!("return '{}'", "x".repeat(SCRIPT_TEXT_BYTES_MAX));
-    assert!(refused(&long).contains("bytes of text, at most"));
+    assert!(refused(&long).contains("bytes of text, the limit is"));
 }
 
 #[test]

@@ -10,15 +10,15 @@ use crate::wire::CommandError;
 pub struct AcquireCommand {
     /// The lease.
     pub name: LeaseName,
-    /// Who asks.
+    /// The requester's owner id.
     pub owner: OwnerId,
-    /// How long the lease lasts from its grant.
+    /// The TTL, measured from the grant.
     pub ttl: Ttl,
-    /// How long to stand in the queue while it is held, in milliseconds; 0 answers at once.
+    /// How long to wait in the queue if the lease is held, in milliseconds. 0 returns immediately.
     pub wait_ms: u64,
-    /// Makes a retry of this request get the same token.
+    /// The request id. A retry with the same id returns the same token.
     pub request: Option<RequestId>,
-    /// What others shall see beside the lease.
+    /// Metadata that other clients can read.
     pub metadata: Option<Metadata>,
 }
 

@@ -8,11 +8,11 @@ use crate::wire::{CommandError, ListCursor};
 /// `LEASE.LIST [PREFIX p] [CURSOR c] [COUNT n]`
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListCommand {
-    /// What the names must begin with, at most [`NAME_BYTES_MAX`] bytes; empty for all names.
+    /// The name prefix, at most [`NAME_BYTES_MAX`] bytes. An empty prefix matches all names.
     pub prefix: SharedBytes,
-    /// Where to go on; `None` begins.
+    /// The position to resume from, or `None` for the first page.
     pub cursor: Option<ListCursor>,
-    /// Most leases to answer, 1 to [`LIST_COUNT_MAX`]; `None` leaves it to the server.
+    /// Maximum number of leases to return, 1 to [`LIST_COUNT_MAX`]. `None` uses the server default.
     pub count: Option<u64>,
 }
 

@@ -20,7 +20,7 @@ use crate::limits::{HISTORY_COUNT_MAX, REASON_BYTES_MAX};
 use crate::types::{FenceToken, InvalidValue, LeaseName, OwnerId, RequestId, SharedBytes};
 use arguments::{Arguments, decimal, set_once};
 
-/// One `LEASE.*` request whose values are all checked.
+/// A validated `LEASE.*` request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LeaseCommand {
     /// `LEASE.ACQUIRE`
@@ -33,21 +33,21 @@ pub enum LeaseCommand {
     Release {
         /// The lease.
         name: LeaseName,
-        /// The token of the grant to end.
+        /// The token of the grant to release.
         token: FenceToken,
     },
     /// `LEASE.CANCEL`
     Cancel {
         /// The lease.
         name: LeaseName,
-        /// The owner that the request named.
+        /// The owner id in the original request.
         owner: OwnerId,
-        /// The request to give up.
+        /// The request to cancel.
         request: RequestId,
     },
     /// `LEASE.GET`
     Get {
-        /// The lease, which may be a key that `SET` took.
+        /// The lease name, which may be a key created by `SET`.
         name: LeaseName,
     },
     /// `LEASE.LIST`
@@ -56,23 +56,23 @@ pub enum LeaseCommand {
     Token {
         /// The lease.
         name: LeaseName,
-        /// Who must hold it: the value that `SET` stored.
+        /// The expected owner: the value that `SET` stored.
         owner: OwnerId,
     },
     /// `LEASE.FORCE`
     Force {
         /// The lease.
         name: LeaseName,
-        /// Why, in the operator's words; empty if none are given. At most [`REASON_BYTES_MAX`] bytes.
+        /// The operator-supplied reason, which may be empty. At most [`REASON_BYTES_MAX`] bytes.
         reason: SharedBytes,
-        /// Only this grant; `None` ends any.
+        /// The token to revoke. `None` matches any grant.
         token: Option<FenceToken>,
     },
     /// `LEASE.HISTORY`
     History {
         /// The lease.
         name: LeaseName,
-        /// Most events to answer, 1 to [`HISTORY_COUNT_MAX`]; `None` leaves it to the server.
+        /// Maximum number of events to return, 1 to [`HISTORY_COUNT_MAX`]. `None` uses the server default.
         count: Option<u64>,
     },
     /// `LEASE.LEADER`
@@ -80,7 +80,7 @@ pub enum LeaseCommand {
 }
 
 impl LeaseCommand {
-    /// The names that it is about. A list is about those with its prefix.
+    /// Returns the names that the command accesses. A listing accesses all names with its prefix.
     #[must_use]
     pub fn names(&self) -> Vec<&LeaseName> {
         match self {
@@ -97,10 +97,10 @@ impl LeaseCommand {
         }
     }
 
-    /// Reads the arguments of a request whose command is `verb`.
+    /// Parses the arguments of a `verb` request.
     ///
     /// # Errors
-    /// [`CommandError`] if they do not say what to do. Nothing was applied.
+    /// [`CommandError`] if the arguments are invalid. Nothing was applied.
     pub fn parse(verb: LeaseVerb, request: &Request) -> Result<Self, CommandError> {
         let mut arguments = Arguments::of(verb, request);
         let command = match verb {
@@ -146,7 +146,7 @@ impl LeaseCommand {
         }
     }
 
-    /// The whole request as arguments, the command's name first.
+    /// Returns the request's arguments, starting with the command name.
     #[must_use]
     pub fn to_arguments(&self) -> Vec<Cow<'_, [u8]>> {
         let mut out = vec![Cow::Borrowed(self.verb().name().as_bytes())];
@@ -184,7 +184,7 @@ impl LeaseCommand {
         out
     }
 
-    /// Appends the request as it goes over the wire.
+    /// Appends the request in wire format.
     pub fn encode(&self, out: &mut BytesMut) {
         encode_request(&self.to_arguments(), out);
     }

@@ -10,9 +10,9 @@ use crate::wire::CommandError;
 pub struct RenewCommand {
     /// The lease.
     pub name: LeaseName,
-    /// The token of the grant to extend.
+    /// The token of the grant to renew.
     pub token: FenceToken,
-    /// From now on; `None` takes the last one given.
+    /// The new TTL, measured from now. `None` reuses the previous TTL.
     pub ttl: Option<Ttl>,
 }
 
@@ -33,10 +33,10 @@ impl RenewCommand {
     }
 }
 
-/// `LEASE.MRENEW name token [name token ...]`: each lease keeps its own last time to live.
+/// `LEASE.MRENEW name token [name token ...]`: each lease is renewed with its previous TTL.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RenewManyCommand {
-    /// The leases and the tokens of the grants to extend, 1 to [`RENEW_MANY_MAX`].
+    /// The names and tokens of the leases to renew, 1 to [`RENEW_MANY_MAX`].
     pub leases: Vec<(LeaseName, FenceToken)>,
 }
 

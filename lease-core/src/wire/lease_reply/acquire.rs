@@ -3,42 +3,42 @@ use super::fields::{Fields, write_reason, write_remaining, write_token};
 use crate::types::{FenceToken, OwnerId};
 use crate::wire::{LeaseVerb, LossReason, Reply};
 
-/// The answer to `LEASE.ACQUIRE`.
+/// The reply to `LEASE.ACQUIRE`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AcquireReply {
-    /// The lease is the caller's.
+    /// The lease was granted to the caller.
     Granted {
-        /// The token of this grant; the same at each retry.
+        /// The fencing token, which is the same for every retry.
         token: FenceToken,
-        /// Milliseconds left, as of the answer's log entry; `None` without a deadline.
+        /// The remaining TTL in milliseconds as of the reply's log entry, or `None` if the lease does not expire.
         remaining_ms: Option<u64>,
-        /// Milliseconds from the entry that carried the attempt being answered to the grant.
+        /// Milliseconds between this attempt's log entry and the grant.
         waited_ms: u64,
     },
-    /// Somebody else holds the lease.
+    /// Another caller holds the lease.
     Held {
         /// The token of the holder's grant.
         token: FenceToken,
-        /// Milliseconds left; `None` without a deadline.
+        /// The remaining TTL in milliseconds, or `None` if the lease does not expire.
         remaining_ms: Option<u64>,
-        /// Who holds it.
+        /// The holder's owner id.
         owner: OwnerId,
         /// Milliseconds since the grant.
         held_for_ms: u64,
-        /// How many stand in the queue.
+        /// The number of queued waiters.
         waiters: u64,
     },
-    /// What this request was granted is over, or the request was given up; it is never granted again.
+    /// This request's lease has ended, or the request was cancelled. It is never granted again.
     Ended {
-        /// The token it had; `None` if it never had one.
+        /// The token, or `None` if the request was never granted.
         token: Option<FenceToken>,
-        /// Why it is over.
+        /// Why the lease ended.
         reason: LossReason,
     },
 }
 
 impl AcquireReply {
-    /// The answer as it is sent.
+    /// Converts this value into a RESP reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         Reply::Array(match self {
@@ -72,10 +72,11 @@ impl AcquireReply {
         })
     }
 
-    /// Reads an answer.
+    /// Parses a RESP reply.
     ///
     /// # Errors
-    /// [`AnswerError`] if it is an error, which says whether the request may have been applied, or of another form.
+    /// [`AnswerError`] for an error reply or an unexpected format. It reports whether the request may have been
+    /// applied.
     pub fn from_reply(reply: Reply) -> Result<Self, AnswerError> {
         let mut fields = Fields::of(LeaseVerb::Acquire, reply)?;
         match &*fields.bytes()? {

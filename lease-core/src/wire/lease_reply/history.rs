@@ -3,7 +3,7 @@ use super::fields::{Fields, write_reason, write_token};
 use crate::types::{FenceToken, OwnerId, Timestamp};
 use crate::wire::{LeaseVerb, LossReason, Reply};
 
-/// What happened to a name.
+/// The type of a lease event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum HistoryEvent {
@@ -11,12 +11,12 @@ pub enum HistoryEvent {
     Granted,
     /// A lease ended; the entry has its reason.
     Ended,
-    /// What a newer server says with a word that is not known here.
+    /// An unrecognized event type from a newer server.
     Unknown,
 }
 
 impl HistoryEvent {
-    /// The word as it is sent.
+    /// Returns the wire representation.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -26,7 +26,7 @@ impl HistoryEvent {
         }
     }
 
-    /// The event that a server gives with this word.
+    /// Parses the wire representation.
     #[must_use]
     pub fn parse(word: &[u8]) -> Self {
         match word {
@@ -40,27 +40,27 @@ impl HistoryEvent {
 /// One event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HistoryEntry {
-    /// What happened.
+    /// The event type.
     pub event: HistoryEvent,
-    /// To the grant with this token.
+    /// The token of the affected grant.
     pub token: FenceToken,
-    /// Whose it was.
+    /// The holder's owner id.
     pub owner: OwnerId,
-    /// When, on the cluster's clock.
+    /// The time of the event, in cluster time.
     pub at: Timestamp,
-    /// Why; `None` where nothing ended.
+    /// Why the lease ended, or `None` for other events.
     pub reason: Option<LossReason>,
 }
 
-/// The answer to `LEASE.HISTORY`: the newest event first.
+/// The reply to `LEASE.HISTORY`, newest event first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HistoryReply {
-    /// The events that the answering node remembers.
+    /// The events that the responding node retains.
     pub events: Vec<HistoryEntry>,
 }
 
 impl HistoryReply {
-    /// The answer as it is sent.
+    /// Converts this value into a RESP reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         Reply::Array(
@@ -79,10 +79,10 @@ impl HistoryReply {
         )
     }
 
-    /// Reads an answer.
+    /// Parses a RESP reply.
     ///
     /// # Errors
-    /// [`AnswerError`] if it is an error, or of another form. Nothing was applied: this only reads.
+    /// [`AnswerError`] for an error reply or an unexpected format. The command is read-only, so nothing was applied.
     pub fn from_reply(reply: Reply) -> Result<Self, AnswerError> {
         let fields = Fields::of(LeaseVerb::History, reply)?;
         let events = fields.rest().map(read_entry).collect::<Result<_, _>>()?;

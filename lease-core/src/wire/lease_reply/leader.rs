@@ -2,30 +2,29 @@ use super::AnswerError;
 use super::fields::Fields;
 use crate::wire::{LeaseVerb, Reply};
 
-/// The answer to `LEASE.LEADER`: what one node knows, which may be out of date. It says where requests take the
-/// shortest way, and nothing else may rest on it.
+/// The reply to `LEASE.LEADER`. It is one node's view and may be stale, so use it only as a routing hint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderReply {
-    /// The node that answers.
+    /// The responding node.
     pub node: u64,
-    /// The node that leads; `None` if none is known.
+    /// The leader, or `None` if unknown.
     pub leader: Option<u64>,
-    /// The election that the answering node knows of. Of two that say that they lead, the one of the higher term does.
+    /// The responding node's Raft term. If two nodes claim leadership, the one with the higher term is the leader.
     pub term: u64,
 }
 
 impl LeaderReply {
-    /// The answer as it is sent.
+    /// Converts this value into a RESP reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         let leader = self.leader.map_or(Reply::Nil, Reply::count);
         Reply::Array(vec![Reply::count(self.node), leader, Reply::count(self.term)])
     }
 
-    /// Reads an answer.
+    /// Parses a RESP reply.
     ///
     /// # Errors
-    /// [`AnswerError`] if it is an error, or of another form. Nothing was applied: this only reads.
+    /// [`AnswerError`] for an error reply or an unexpected format. The command is read-only, so nothing was applied.
     pub fn from_reply(reply: Reply) -> Result<Self, AnswerError> {
         let mut fields = Fields::of(LeaseVerb::Leader, reply)?;
         Ok(Self {

@@ -22,20 +22,20 @@ use thiserror::Error;
 
 use super::{ErrorReply, LeaseVerb};
 
-/// No answer came of a request.
+/// A reply that does not contain a result.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum AnswerError {
-    /// The server refused, or does not know what became of the request.
+    /// The server rejected the request or reported an unknown outcome.
     #[error("{} failed: {reply}", verb.name())]
     Refused {
         /// The request.
         verb: LeaseVerb,
-        /// What the server said.
+        /// The server's reply.
         reply: ErrorReply,
     },
-    /// The server answered something that is no answer to this request.
-    #[error("the answer to {} is not of its form", verb.name())]
+    /// The reply has an unexpected format for this request.
+    #[error("unexpected reply format for {}", verb.name())]
     Unexpected {
         /// The request.
         verb: LeaseVerb,
@@ -43,7 +43,7 @@ pub enum AnswerError {
 }
 
 impl AnswerError {
-    /// Whether sending the same request again can help.
+    /// Returns whether retrying the request can succeed.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -52,7 +52,7 @@ impl AnswerError {
         }
     }
 
-    /// Whether the request may have been applied all the same.
+    /// Returns whether the request may have been applied despite the error.
     #[must_use]
     pub fn may_have_applied(&self) -> bool {
         match self {

@@ -3,20 +3,20 @@ use super::fields::{Fields, token_or_nil, write_reason, write_token};
 use crate::types::FenceToken;
 use crate::wire::{LeaseVerb, LossReason, Reply};
 
-/// The answer to `LEASE.RELEASE`.
+/// The reply to `LEASE.RELEASE`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReleaseReply {
-    /// The lease is over by this request.
+    /// This request released the lease.
     Released,
-    /// The grant that was named was over before.
+    /// The specified grant had already ended.
     Lost {
-        /// Why.
+        /// The cause.
         reason: LossReason,
     },
 }
 
 impl ReleaseReply {
-    /// The answer as it is sent.
+    /// Converts this value into a RESP reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         Reply::Array(match self {
@@ -25,10 +25,11 @@ impl ReleaseReply {
         })
     }
 
-    /// Reads an answer.
+    /// Parses a RESP reply.
     ///
     /// # Errors
-    /// [`AnswerError`] if it is an error, which says whether the request may have been applied, or of another form.
+    /// [`AnswerError`] for an error reply or an unexpected format. It reports whether the request may have been
+    /// applied.
     pub fn from_reply(reply: Reply) -> Result<Self, AnswerError> {
         let mut fields = Fields::of(LeaseVerb::Release, reply)?;
         match &*fields.bytes()? {
@@ -41,22 +42,22 @@ impl ReleaseReply {
     }
 }
 
-/// The answer to `LEASE.CANCEL`.
+/// The reply to `LEASE.CANCEL`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CancelReply {
-    /// The wait is over.
+    /// The wait was cancelled.
     Cancelled,
-    /// The request had been granted; its lease is over.
+    /// The request had been granted, and its lease was released.
     Released {
         /// The token of that grant.
         token: FenceToken,
     },
-    /// No such request waits or holds.
+    /// No waiter or holder has this request id.
     NotFound,
 }
 
 impl CancelReply {
-    /// The answer as it is sent.
+    /// Converts this value into a RESP reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         match self {
@@ -66,10 +67,11 @@ impl CancelReply {
         }
     }
 
-    /// Reads an answer.
+    /// Parses a RESP reply.
     ///
     /// # Errors
-    /// [`AnswerError`] if it is an error, which says whether the request may have been applied, or of another form.
+    /// [`AnswerError`] for an error reply or an unexpected format. It reports whether the request may have been
+    /// applied.
     pub fn from_reply(reply: Reply) -> Result<Self, AnswerError> {
         let Some(mut fields) = Fields::of_nullable(LeaseVerb::Cancel, reply)? else {
             return Ok(Self::NotFound);
@@ -84,20 +86,20 @@ impl CancelReply {
     }
 }
 
-/// The answer to `LEASE.FORCE`.
+/// The reply to `LEASE.FORCE`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ForceReply {
-    /// The lease is over by this request.
+    /// This request released the lease.
     Released {
         /// The token of its grant.
         token: FenceToken,
     },
-    /// Nobody held the name.
+    /// The lease was not held.
     NotHeld,
 }
 
 impl ForceReply {
-    /// The answer as it is sent.
+    /// Converts this value into a RESP reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         match self {
@@ -106,10 +108,11 @@ impl ForceReply {
         }
     }
 
-    /// Reads an answer.
+    /// Parses a RESP reply.
     ///
     /// # Errors
-    /// [`AnswerError`] if it is an error, which says whether the request may have been applied, or of another form.
+    /// [`AnswerError`] for an error reply or an unexpected format. It reports whether the request may have been
+    /// applied.
     pub fn from_reply(reply: Reply) -> Result<Self, AnswerError> {
         let Some(mut fields) = Fields::of_nullable(LeaseVerb::Force, reply)? else {
             return Ok(Self::NotHeld);
@@ -123,7 +126,7 @@ impl ForceReply {
     }
 }
 
-/// The answer to `LEASE.TOKEN`.
+/// The reply to `LEASE.TOKEN`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TokenReply {
     /// The token of the lease that the owner holds; `None` if it does not hold it.
@@ -131,16 +134,16 @@ pub struct TokenReply {
 }
 
 impl TokenReply {
-    /// The answer as it is sent.
+    /// Converts this value into a RESP reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         write_token(self.token)
     }
 
-    /// Reads an answer.
+    /// Parses a RESP reply.
     ///
     /// # Errors
-    /// [`AnswerError`] if it is an error, or of another form. Nothing was applied: this only reads.
+    /// [`AnswerError`] for an error reply or an unexpected format. The command is read-only, so nothing was applied.
     pub fn from_reply(reply: Reply) -> Result<Self, AnswerError> {
         let token = token_or_nil(LeaseVerb::Token, reply)?;
         Ok(Self { token })

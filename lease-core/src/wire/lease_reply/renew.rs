@@ -2,23 +2,23 @@ use super::AnswerError;
 use super::fields::{Fields, write_reason, write_remaining};
 use crate::wire::{LeaseVerb, LossReason, Reply};
 
-/// The answer to `LEASE.RENEW`.
+/// The reply to `LEASE.RENEW`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RenewReply {
-    /// The lease stands.
+    /// The lease was renewed.
     Renewed {
-        /// Milliseconds left, as of the answer's log entry; `None` without a deadline.
+        /// The remaining TTL in milliseconds as of the reply's log entry, or `None` if the lease does not expire.
         remaining_ms: Option<u64>,
     },
-    /// The grant that was named is over.
+    /// The specified grant has ended.
     Lost {
-        /// Why.
+        /// The cause.
         reason: LossReason,
     },
 }
 
 impl RenewReply {
-    /// The answer as it is sent.
+    /// Converts this value into a RESP reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         Reply::Array(match self {
@@ -27,10 +27,11 @@ impl RenewReply {
         })
     }
 
-    /// Reads an answer.
+    /// Parses a RESP reply.
     ///
     /// # Errors
-    /// [`AnswerError`] if it is an error, which says whether the request may have been applied, or of another form.
+    /// [`AnswerError`] for an error reply or an unexpected format. It reports whether the request may have been
+    /// applied.
     pub fn from_reply(reply: Reply) -> Result<Self, AnswerError> {
         Self::read(Fields::of(LeaseVerb::Renew, reply)?)
     }
@@ -48,25 +49,25 @@ impl RenewReply {
     }
 }
 
-/// The answer to `LEASE.MRENEW`: one for each lease that was named, in order.
+/// The reply to `LEASE.MRENEW`: one result per lease, in request order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RenewManyReply {
-    /// The answers.
+    /// The results.
     pub answers: Vec<RenewReply>,
 }
 
 impl RenewManyReply {
-    /// The answer as it is sent.
+    /// Converts this value into a RESP reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         Reply::Array(self.answers.iter().map(RenewReply::to_reply).collect())
     }
 
-    /// Reads the answer to a renewal of `asked` leases.
+    /// Parses the reply to a renewal of `asked` leases.
     ///
     /// # Errors
-    /// [`AnswerError`] if it is an error, which says whether the request may have been applied, or of another form;
-    /// another number of answers is of another form, since nobody could tell whose they are.
+    /// [`AnswerError`] for an error reply or an unexpected format, including a wrong number of results, which could not
+    /// be matched to their leases. It reports whether the request may have been applied.
     pub fn from_reply(asked: usize, reply: Reply) -> Result<Self, AnswerError> {
         let verb = LeaseVerb::RenewMany;
         let answers: Vec<_> = Fields::of(verb, reply)?

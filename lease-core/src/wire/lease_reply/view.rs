@@ -3,32 +3,32 @@ use super::fields::{Fields, write_remaining, write_token};
 use crate::types::{FenceToken, LeaseName, Metadata, OwnerId};
 use crate::wire::{LeaseVerb, ListCursor, Reply};
 
-/// What `LEASE.GET` shows of a lease.
+/// A lease as returned by `LEASE.GET`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaseView {
-    /// Who holds it.
+    /// The holder's owner id.
     pub owner: OwnerId,
     /// The token of the grant.
     pub token: FenceToken,
-    /// Milliseconds left; `None` without a deadline.
+    /// The remaining TTL in milliseconds, or `None` if the lease does not expire.
     pub remaining_ms: Option<u64>,
     /// Milliseconds since the grant.
     pub held_for_ms: u64,
-    /// How many stand in the queue.
+    /// The number of queued waiters.
     pub waiters: u64,
-    /// What the holder wants others to see.
+    /// The holder's metadata.
     pub metadata: Option<Metadata>,
 }
 
-/// The answer to `LEASE.GET`.
+/// The reply to `LEASE.GET`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GetReply {
-    /// The lease; `None` if nobody holds the name.
+    /// The lease, or `None` if it is not held.
     pub lease: Option<LeaseView>,
 }
 
 impl GetReply {
-    /// The answer as it is sent.
+    /// Converts this value into a RESP reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         self.lease.as_ref().map_or(Reply::Nil, |lease| {
@@ -46,10 +46,10 @@ impl GetReply {
         })
     }
 
-    /// Reads an answer.
+    /// Parses a RESP reply.
     ///
     /// # Errors
-    /// [`AnswerError`] if it is an error, or of another form. Nothing was applied: this only reads.
+    /// [`AnswerError`] for an error reply or an unexpected format. The command is read-only, so nothing was applied.
     pub fn from_reply(reply: Reply) -> Result<Self, AnswerError> {
         let Some(mut fields) = Fields::of_nullable(LeaseVerb::Get, reply)? else {
             return Ok(Self { lease: None });
@@ -72,29 +72,29 @@ impl GetReply {
 /// One lease of a listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListEntry {
-    /// The name.
+    /// The lease name.
     pub name: LeaseName,
-    /// Who holds it.
+    /// The holder's owner id.
     pub owner: OwnerId,
     /// The token of the grant.
     pub token: FenceToken,
-    /// Milliseconds left; `None` without a deadline.
+    /// The remaining TTL in milliseconds, or `None` if the lease does not expire.
     pub remaining_ms: Option<u64>,
-    /// How many stand in the queue.
+    /// The number of queued waiters.
     pub waiters: u64,
 }
 
-/// The answer to `LEASE.LIST`: one page.
+/// The reply to `LEASE.LIST`: one page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListReply {
-    /// Where the next page begins; `None` after the last one.
+    /// The cursor for the next page, or `None` after the last page.
     pub next: Option<ListCursor>,
     /// The leases of this page.
     pub leases: Vec<ListEntry>,
 }
 
 impl ListReply {
-    /// The answer as it is sent.
+    /// Converts this value into a RESP reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {
         let mut items = Vec::with_capacity(self.leases.len().saturating_add(1));
@@ -111,10 +111,10 @@ impl ListReply {
         Reply::Array(items)
     }
 
-    /// Reads an answer.
+    /// Parses a RESP reply.
     ///
     /// # Errors
-    /// [`AnswerError`] if it is an error, or of another form. Nothing was applied: this only reads.
+    /// [`AnswerError`] for an error reply or an unexpected format. The command is read-only, so nothing was applied.
     pub fn from_reply(reply: Reply) -> Result<Self, AnswerError> {
         let mut fields = Fields::of(LeaseVerb::List, reply)?;
         let next = ListCursor::read(&fields.bytes()?).map_err(|_| fields.unexpected())?;

@@ -153,7 +153,7 @@ fn an_option_that_is_unknown_doubled_or_without_value_is_a_syntax_error() {
     for (line, text) in [
         (
             "LEASE.ACQUIRE n o 5 NX",
-            format!("'NX' is no option here; use {acquire}"),
+            format!("unknown option 'NX'; use {acquire}"),
         ),
         (
             "LEASE.ACQUIRE n o 5 WAIT 1 wait 2",
@@ -173,7 +173,7 @@ fn an_option_that_is_unknown_doubled_or_without_value_is_a_syntax_error() {
         ),
         (
             "LEASE.CANCEL n o ID x",
-            format!("'ID' is no option here; use {}", LeaseVerb::Cancel),
+            format!("unknown option 'ID'; use {}", LeaseVerb::Cancel),
         ),
         (
             "LEASE.LIST COUNT 1 COUNT 1",
@@ -181,11 +181,11 @@ fn an_option_that_is_unknown_doubled_or_without_value_is_a_syntax_error() {
         ),
         (
             "LEASE.LIST p",
-            format!("'p' is no option here; use {}", LeaseVerb::List),
+            format!("unknown option 'p'; use {}", LeaseVerb::List),
         ),
         (
             "LEASE.HISTORY n 5",
-            format!("'5' is no option here; use {}", LeaseVerb::History),
+            format!("unknown option '5'; use {}", LeaseVerb::History),
         ),
     ] {
         assert_refused(line, &format!("ERR syntax error: {text}"));
@@ -254,7 +254,7 @@ fn every_other_value_out_of_its_range_is_told_its_range() {
         ),
         (
             "LEASE.LIST CURSOR 1",
-            "ERR CURSOR must be 0, or what the last LEASE.LIST answered",
+            "ERR invalid CURSOR; use 0 or the cursor from the previous LEASE.LIST reply",
         ),
         ("LEASE.LIST COUNT 0", count),
         ("LEASE.HISTORY n COUNT 1001", count),
@@ -285,7 +285,7 @@ fn a_renewal_of_many_is_bounded() {
     let error = parse(&args).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "one LEASE.MRENEW takes at most 1024 names; send several"
+        "LEASE.MRENEW accepts at most 1024 names; split the request"
     );
 }
 

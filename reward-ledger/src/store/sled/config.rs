@@ -30,7 +30,7 @@ const _: () = assert!(KEY_BYTES_MAX >= EVENT_ID_BYTES_MAX + ATTEMPT_ID_BYTES_MAX
 const _: () = assert!(LEAF_ROWS_MAX * (RECORD_BYTES_MAX + KEY_BYTES_MAX + 16) < SEGMENT_BYTES / 4 - 64);
 const _: () = assert!(INDEX_KEYS_MAX * (KEY_BYTES_MAX + 24) < SEGMENT_BYTES / 4 - 64);
 
-/// How a [`SledStore`](super::SledStore) is opened.
+/// The configuration of a [`SledStore`](super::SledStore).
 #[derive(Debug, Clone)]
 pub struct SledConfig {
     dir: PathBuf,
@@ -42,7 +42,7 @@ pub struct SledConfig {
 }
 
 impl SledConfig {
-    /// The usual configuration of the ledger in `dir`, to be changed.
+    /// Returns a builder with the default settings for a ledger in `dir`.
     pub fn builder(dir: impl Into<PathBuf>) -> SledConfigBuilder {
         SledConfigBuilder {
             config: Self::of(dir.into()),
@@ -94,19 +94,19 @@ pub struct SledConfigBuilder {
 }
 
 impl SledConfigBuilder {
-    /// Bytes of database pages kept in memory; 256 MiB unless said, 1 MiB at the least. Beside them sled keeps where each page
-    /// lies: some 400 bytes a claim.
+    /// Sets the page cache size in bytes. Default: 256 MiB. Minimum: 1 MiB. sled's page table uses about 400 more bytes
+    /// per claim.
     ///
-    /// Too small: old events are read from the disk. Too large: memory is missing elsewhere.
+    /// A smaller cache saves memory but reads old events from disk more often.
     pub const fn cache_bytes(mut self, bytes: u64) -> Self {
         self.config.cache_bytes = bytes;
         self
     }
 
-    /// How long one step of the writer may take before it is reported as stuck, and callers are answered with
-    /// [`StoreError::Stalled`](crate::StoreError::Stalled); 5 s unless said, 0.1 s to 10 min.
+    /// Sets how long a writer step may take before the writer is reported as stalled and calls fail with
+    /// [`StoreError::Stalled`](crate::StoreError::Stalled). Range: 0.1 s to 10 min. Default: 5 s.
     ///
-    /// Too short: a slow disk is called stuck. Too long: callers wait for a dead one.
+    /// Low values report a slow disk as stalled; high values keep callers waiting on a failed disk.
     pub const fn stuck_after(mut self, time: Duration) -> Self {
         self.config.stuck_after = time;
         self
@@ -119,25 +119,25 @@ impl SledConfigBuilder {
         self
     }
 
-    /// Runs without a protection, for a negative control.
+    /// Disables a protection for a negative-control test.
     #[cfg(any(test, feature = "test-util"))]
     pub const fn protections(mut self, protections: Protections) -> Self {
         self.config.protections = protections;
         self
     }
 
-    /// Calls `hook` on the writer's thread at the start of every stage. It may end the process there (a crash point), wait
-    /// (a stuck writer), or fail the stage as the disk would.
+    /// Calls `hook` on the writer thread at the start of every stage. The hook can exit the process (a crash), block (a
+    /// stall) or return an error (a disk failure).
     #[cfg(any(test, feature = "test-util"))]
     pub fn on_stage(mut self, hook: impl Fn(Stage) -> std::io::Result<()> + Send + Sync + 'static) -> Self {
         self.config.hook = Hook::calling(hook);
         self
     }
 
-    /// The configuration.
+    /// Builds the configuration.
     ///
     /// # Errors
-    /// [`InvalidConfig`] where a value is out of its range.
+    /// [`InvalidConfig`] if a value is out of range.
     pub fn build(self) -> Result<SledConfig, InvalidConfig> {
         let SledConfig {
             cache_bytes,

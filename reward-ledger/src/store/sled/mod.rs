@@ -51,10 +51,10 @@ use crate::error::{OpenError, StorageFailure};
 use mailbox::{Message, WriterHandle};
 use past::{Asked, Reader};
 
-/// Keeps claims in a directory of this process, on sled, behind a durability barrier of its own.
+/// An embedded store that keeps claims in a local sled database, with its own durability barrier.
 ///
-/// The directory holds `sled/` (the database), `lock` (who has it open) and `witness` (how far it had come, to notice a
-/// log that was cut short).
+/// The directory contains `sled/` (the database), `lock` (the process that has it open) and `witness` (commit progress,
+/// used to detect a truncated log).
 #[derive(Debug)]
 pub struct SledStore {
     writer: WriterHandle,
@@ -63,7 +63,7 @@ pub struct SledStore {
 }
 
 impl SledStore {
-    /// Opens the ledger in `dir`, making it if there is none. Blocks while it recovers.
+    /// Opens the ledger in `dir`, creating it if necessary. Blocks during recovery.
     ///
     /// # Errors
     /// [`OpenError`]: open elsewhere, not readable, corrupt, cut short, of another format. No claim was applied.
@@ -78,10 +78,10 @@ impl SledStore {
         dir.join(directory::DATABASE).try_exists()
     }
 
-    /// As [`SledStore::open`], configured otherwise.
+    /// Like [`SledStore::open`], with a custom configuration.
     ///
     /// # Errors
-    /// As [`SledStore::open`].
+    /// See [`SledStore::open`].
     pub fn open_with(config: SledConfig) -> Result<Self, OpenError> {
         let opened = directory::open(&config)?;
         let writer = writer::spawn(opened, &config)?;

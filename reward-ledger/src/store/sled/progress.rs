@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::clock::monotonic_now;
 
-/// The stages of a group, in their order.
+/// The stages of a group commit, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Stage {
@@ -20,9 +20,9 @@ pub enum Stage {
     Flushing,
     /// Waits until the files are on the disk.
     Syncing,
-    /// Notes how far it came, and answers.
+    /// Records progress and returns the results.
     Answering,
-    /// Lets go of the files.
+    /// Closes the files.
     Closing,
 }
 
