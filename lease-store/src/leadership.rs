@@ -158,6 +158,11 @@ impl<R: Rt> Leadership<R> {
         if !self.replica.look(|machine| machine.quotas().eq(&self.quotas)) {
             commands.push(Command::SetQuotas(self.quotas.clone()));
         }
+        // With other members, the steward activates a version once all of them support it.
+        let version = MachineVersion::needed_for(self.quotas.len());
+        if self.node.status().members.len() == 1 && version > self.replica.look(LeaseMachine::version) {
+            commands.push(Command::Activate { version });
+        }
         let body = encode(&commands)?;
         let pending = self.node.propose(clock.at(R::now()), body, elected.id).await?;
         pending.await?;

@@ -41,8 +41,8 @@ impl LeaseMachine {
         request: Option<RequestKey>,
         effects: &mut Vec<Effect>,
     ) -> Outcome {
-        if request.is_some()
-            && let Err(refusal) = self.check_limit(LimitKind::Requests, self.requests.len(), 1)
+        if let Some(request) = &request
+            && let Err(refusal) = self.check_request_id(request)
         {
             return Outcome::Refused(refusal);
         }
@@ -105,9 +105,9 @@ impl LeaseMachine {
     }
 
     /// The bounds that one more remembered request must fit.
-    pub(super) fn admit_request(&self, bytes: usize) -> Result<(), Refusal> {
-        self.check_limit(LimitKind::Requests, self.requests.len(), 1)?;
-        self.check_limit(LimitKind::Bytes, self.bytes(), bytes)
+    pub(super) fn admit_request(&self, request: &RequestKey) -> Result<(), Refusal> {
+        self.check_request_id(request)?;
+        self.check_limit(LimitKind::Bytes, self.bytes(), request.bytes())
     }
 
     /// Bytes that count towards [`super::Limits::bytes_max`].

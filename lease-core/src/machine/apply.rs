@@ -98,6 +98,7 @@ impl LeaseMachine {
             Command::Activate { version } => self.activate(*version),
             Command::SetQuotas(quotas) => {
                 self.leases.set_quotas(quotas);
+                self.requests.set_quotas(quotas);
                 Outcome::Done
             }
             Command::SetLimits(limits) => {

@@ -40,6 +40,7 @@ impl LeaseMachine {
         holds!(
             "quotas count what there is",
             *self.leases.quotas() == self.leases.counted(&quotas)
+                && *self.requests.shares() == self.requests.counted(&quotas)
         );
         self.check_waits()?;
         self.check_requests()?;

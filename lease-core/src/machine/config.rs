@@ -11,8 +11,21 @@ pub struct MachineVersion(u16);
 impl MachineVersion {
     /// The rules of the first release.
     pub const FIRST: Self = Self(1);
+    /// Limits each prefix that has a quota to a share of the request ids.
+    pub const REQUEST_SHARES: Self = Self(2);
     /// The latest rules that this build knows.
-    pub const LATEST: Self = Self::FIRST;
+    pub const LATEST: Self = Self::REQUEST_SHARES;
+
+    /// Returns the version to activate for a store with this many quotas. A store without quotas stays on the first
+    /// version, so older builds can still join it and open its data.
+    #[must_use]
+    pub const fn needed_for(quotas: usize) -> Self {
+        if quotas == 0 {
+            Self::FIRST
+        } else {
+            Self::REQUEST_SHARES
+        }
+    }
 
     /// A version from its number.
     #[must_use]

@@ -250,7 +250,7 @@ impl LeaseMachine {
 
     /// The cancel came before its request did.
     fn remember_cancelled(&mut self, request: RequestKey) -> Outcome {
-        if let Err(refusal) = self.admit_request(request.bytes()) {
+        if let Err(refusal) = self.admit_request(&request) {
             return Outcome::Refused(refusal);
         }
         let request = self.requests.insert(request, RequestState::Waiting(Slot::FIRST));

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{LeaseKey, LimitKind, Refusal};
+use super::{LeaseKey, LimitKind, QuotaUsage, Refusal};
 use crate::types::SharedBytes;
 
 /// A bound on all names that begin alike, in every database. A name may be under several.
@@ -55,6 +55,25 @@ impl Quotas {
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Quota> {
         self.0.iter().map(|counted| &counted.quota)
+    }
+
+    pub(super) fn usage(&self) -> impl Iterator<Item = QuotaUsage> {
+        let usage = self.0.iter().flat_map(|counted| {
+            let usage = |resource, used, max: Option<u64>| {
+                let prefix = counted.quota.prefix.clone();
+                max.map(|max| QuotaUsage {
+                    prefix,
+                    resource,
+                    used,
+                    max,
+                })
+            };
+            [
+                usage("leases", counted.leases, counted.quota.leases_max),
+                usage("waiters", counted.waiters, counted.quota.waiters_max),
+            ]
+        });
+        usage.flatten()
     }
 
     pub(super) fn add(&mut self, key: &LeaseKey, used: Used, more: u64) {

@@ -75,6 +75,16 @@ impl LeaseMachine {
         self.leases.quotas().iter()
     }
 
+    /// Returns the number of waiters in the longest queue. Takes time proportional to the number of waiters.
+    #[must_use]
+    pub fn longest_queue(&self) -> u64 {
+        let queues = self
+            .waits
+            .iter()
+            .filter_map(|(_, wait)| self.leases.get(wait.record));
+        queues.map(|record| u64::from(record.waiters)).max().unwrap_or(0)
+    }
+
     /// The time of the last entry.
     #[must_use]
     pub const fn now(&self) -> Timestamp {

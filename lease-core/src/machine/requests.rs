@@ -5,10 +5,11 @@
 
 use std::collections::VecDeque;
 
-use super::LeaseKey;
 use super::index::Index;
 use super::outcome::EndReason;
+use super::shares::Shares;
 use super::slab::{Slab, SlabView, Slot};
+use super::{LeaseKey, Quota};
 use crate::types::{FenceToken, OwnerId, RequestId, Timestamp};
 
 /// What a request id is scoped by.
@@ -65,6 +66,7 @@ pub(super) struct Requests {
     over: VecDeque<Slot>,
     last_sequence: u64,
     bytes: usize,
+    shares: Shares,
 }
 
 impl Requests {
@@ -75,6 +77,7 @@ impl Requests {
             over: VecDeque::new(),
             last_sequence: 0,
             bytes: 0,
+            shares: Shares::default(),
         }
     }
 
@@ -84,6 +87,18 @@ impl Requests {
 
     pub(super) const fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub(super) const fn shares(&self) -> &Shares {
+        &self.shares
+    }
+
+    pub(super) fn set_quotas(&mut self, quotas: &[Quota]) {
+        self.shares = self.counted(quotas);
+    }
+
+    pub(super) fn counted(&self, quotas: &[Quota]) -> Shares {
+        Shares::count(quotas, self.iter().map(|(_, request)| &request.key))
     }
 
     pub(super) fn find(&self, key: &RequestKey) -> Option<Slot> {
@@ -101,6 +116,7 @@ impl Requests {
 
     pub(super) fn insert(&mut self, key: RequestKey, state: RequestState) -> Slot {
         self.bytes = self.bytes.saturating_add(key.bytes());
+        self.shares.adjust(&key, u64::saturating_add);
         let hash = self.by_key.hash(&key);
         let slot = self.requests.insert(Request { key, state });
         self.by_key.insert(hash, slot);
@@ -145,6 +161,7 @@ impl Requests {
             let hash = self.by_key.hash(&request.key);
             self.by_key.remove(hash, slot);
             self.bytes = self.bytes.saturating_sub(request.key.bytes());
+            self.shares.adjust(&request.key, u64::saturating_sub);
         }
     }
 

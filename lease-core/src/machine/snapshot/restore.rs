@@ -88,6 +88,7 @@ impl LeaseMachine {
         }
         machine.restore_header(header);
         machine.leases.set_quotas(&quotas);
+        machine.requests.set_quotas(&quotas);
         machine
             .check()
             .map_err(|broken| inconsistent(broken.to_string()))?;

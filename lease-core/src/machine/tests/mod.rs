@@ -24,6 +24,7 @@ mod script_commands;
 mod script_values;
 mod scripts;
 mod sets;
+mod shares;
 mod snapshots;
 mod steps;
 mod words;
