@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::orphans::Orphans;
 use crate::raft::failure::NodeFailure;
 use crate::replica::Node;
-use crate::runtime::{Rt, Tasks};
+use crate::runtime::{Rt, TaskEnd, Tasks};
 use crate::waiters::Waiters;
 
 /// Each shutdown is one message; a second one finds the store stopped.
@@ -25,6 +25,8 @@ const ACTORS_END_WITHIN: Duration = Duration::from_secs(10);
 const UNDONE_WITHIN: Duration = Duration::from_secs(1);
 /// How often it is looked whether it is.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
+/// How long to wait for the underlying cause after a task ends.
+const CAUSE_WITHIN: Duration = Duration::from_millis(100);
 
 type Reply = oneshot::Sender<Result<(), Arc<NodeFailure>>>;
 
@@ -60,7 +62,7 @@ impl<R: Rt> PeerServing<R> {
         self.stop.send_replace(());
         let late = self.tasks.join_all(ACTORS_END_WITHIN).await;
         if !late.is_empty() {
-            tracing::error!(?late, "peers are still served");
+            tracing::error!(?late, "peer listener did not stop in time");
         }
         (self.hang_up)();
     }
@@ -106,6 +108,12 @@ impl<R: Rt> Keeper<R> {
                     tracing::error!(error = &failure as &dyn std::error::Error, "the node has stopped");
                     self.waiters.close();
                 }
+                Some(end) = next_end(&mut self.tasks, self.peers.as_mut()), if self.waiters.is_open() => {
+                    // Tasks also end when Raft fails or the last handle is dropped. Let those causes show first.
+                    if R::timeout(CAUSE_WITHIN, self.node.failed()).await.is_err() && !inbox.is_closed() {
+                        self.node.task_ended(end.name);
+                    }
+                }
             }
         };
         undo_what_is_left(&self.node, &self.orphans).await;
@@ -116,7 +124,7 @@ impl<R: Rt> Keeper<R> {
         self.waiters.close();
         let late = self.tasks.join_all(ACTORS_END_WITHIN).await;
         if !late.is_empty() {
-            tracing::error!(?late, "some tasks did not end");
+            tracing::error!(?late, "tasks did not stop in time");
         }
         inbox.close();
         for reply in reply
@@ -129,15 +137,52 @@ impl<R: Rt> Keeper<R> {
     }
 }
 
+async fn next_end<R: Rt>(actors: &mut Tasks<R>, peers: Option<&mut PeerServing<R>>) -> Option<TaskEnd> {
+    tokio::select! {
+        biased;
+        end = actors.next_end() => end,
+        Some(end) = async { peers?.tasks.next_end().await } => Some(end),
+    }
+}
+
 /// Grants that nobody can learn of any more are released while there is still a log to write to.
 async fn undo_what_is_left<R: Rt>(node: &Node<R>, orphans: &Orphans) {
     let deadline = R::now() + UNDONE_WITHIN;
     while orphans.open() > 0 && node.failure().is_none() {
         if R::now() >= deadline {
             let left = orphans.open();
-            tracing::warn!(left, "grants without a caller last until their ttl is over");
+            tracing::warn!(
+                left,
+                "could not release undelivered grants; they expire with their TTL"
+            );
             return;
         }
         R::sleep(LOOK_EVERY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::Tokio;
+
+    #[tokio::test]
+    async fn a_task_that_returns_or_panics_fails_the_node() {
+        for panics in [false, true] {
+            let store = crate::tests::in_memory().await;
+            let mut tasks = Tasks::<Tokio>::new(1);
+            tasks.spawn("timers", async move { assert!(!panics, "injected") });
+            let keeper = Keeper {
+                peers: None,
+                node: store.parts().node.clone(),
+                waiters: Arc::clone(&store.parts().waiters),
+                orphans: Arc::default(),
+                tasks,
+            };
+            let (_handle, run) = keeper.with_mailbox();
+            drop(Tokio::spawn_on(1, run));
+            let failure = tokio::time::timeout(Duration::from_secs(30), store.failed()).await;
+            assert!(matches!(failure, Ok(NodeFailure::Task { name: "timers" })));
+        }
     }
 }

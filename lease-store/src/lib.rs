@@ -69,6 +69,7 @@ mod raft;
 #[doc(hidden)]
 pub mod raft;
 mod reader;
+mod readiness;
 mod replica;
 mod resp;
 mod role;

@@ -144,7 +144,7 @@ impl<R: Rt> Reader<R> {
 }
 
 /// Proves it here, or has the leader prove it and waits until this node has applied as far.
-async fn try_to_prove<R: Rt>(
+pub(crate) async fn try_to_prove<R: Rt>(
     node: &Node<R>,
     role: Role<R::Instant>,
     forward: &dyn Forward,

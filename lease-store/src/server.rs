@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use lease_core::limits::{DATABASES_MAX, VALUE_BYTES_DEFAULT, VALUE_BYTES_MAX};
+use lease_process::descriptors;
 use lease_tls::{Identity, TlsError};
 use thiserror::Error;
 use tokio::sync::{Mutex, Notify, watch};
@@ -87,6 +88,11 @@ impl ServerConfig {
             databases: 16,
             flushing: Flushing::Refused,
         }
+    }
+
+    /// Descriptors that clients may not use: 64 for storage, 64 for the admin listener and 192 for peers.
+    const fn reserved_descriptors(&self) -> usize {
+        if self.store.cluster.is_some() { 320 } else { 128 }
     }
 
     fn check(&self) -> Result<(), ServerError> {
@@ -279,12 +285,13 @@ impl Server {
             tls,
             rates: Arc::new(Rates::new(rates, Tokio::now())),
             accounts,
-            connections_max: config.connections_max,
+            connections_max: descriptors::for_clients(config.connections_max, config.reserved_descriptors()),
+            auth_timeout: config.store.auth_timeout,
             max_value: config.max_value,
             databases: config.databases,
             flushing: config.flushing,
         };
-        match Self::listen(&config, store.clone(), resp).await {
+        match Self::listen(&config, store.clone(), resp) {
             Ok(mut server) => {
                 if let Some(Watched { keeper, look_now }) = users {
                     server
@@ -315,24 +322,24 @@ impl Server {
         Ok((accounts, Some(Watched { keeper, look_now })))
     }
 
-    async fn listen(config: &ServerConfig, store: LeaseStore, resp: RespConfig) -> Result<Self, ServerError> {
+    fn listen(config: &ServerConfig, store: LeaseStore, resp: RespConfig) -> Result<Self, ServerError> {
         let cannot = |address| move |source| ServerError::Listen { address, source };
         let (tls, permission) = (resp.tls.clone(), Permission::new(resp.accounts.clone()));
         let encryption = match tls {
             Some(_) => Encryption::Tls,
             None => Encryption::Plain,
         };
+        let connections_max = resp.connections_max;
         let (listener, announcer) =
             Listener::bind(config.listen, store.clone(), resp).map_err(cannot(config.listen))?;
         let connections = listener.connections();
         let state = AdminState {
             store: store.clone(),
             connections: Arc::clone(&connections),
+            connections_max,
             permission,
         };
-        let admin = Admin::bind(config.admin, tls, state)
-            .await
-            .map_err(cannot(config.admin))?;
+        let admin = Admin::bind(config.admin, tls, state).map_err(cannot(config.admin))?;
         let ready = Ready {
             resp: listener.local_addr().map_err(cannot(config.listen))?,
             admin: admin.local_addr().map_err(cannot(config.admin))?,
@@ -343,6 +350,7 @@ impl Server {
         let mut tasks = Tasks::new(config.store.node);
         tasks.spawn("listener", listener.run(stopped.clone()));
         tasks.spawn("announcer", announcer.run(stopped.clone()));
+        tasks.spawn("readiness", store.clone().monitor_readiness(stopped.clone()));
         tasks.spawn("admin", admin.run(stopped));
         Ok(Self {
             store,

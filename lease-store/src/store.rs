@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use crate::error::StoreError;
 use crate::events::{Events, Feed, LeaseEvent, Listened};
+use crate::forward::Forward;
 use crate::keeper::KeeperHandle;
 use crate::members::StewardHandle;
 use crate::metrics::Metrics;
@@ -22,6 +23,7 @@ use crate::orphans::{IfUndelivered, Orphans};
 use crate::proposer::{ProposerHandle, Request};
 use crate::raft::failure::NodeFailure;
 use crate::reader::ReaderHandle;
+use crate::readiness::LastContact;
 use crate::replica::{Node, Replica};
 use crate::role::Role;
 use crate::runtime::{Rt, Tokio};
@@ -52,6 +54,8 @@ pub(crate) struct Parts<R: Rt> {
     pub(crate) node: Node<R>,
     pub(crate) keeper: KeeperHandle,
     pub(crate) steward: StewardHandle,
+    pub(crate) forward: Arc<dyn Forward>,
+    pub(crate) last_contact: LastContact<R::Instant>,
     pub(crate) role: watch::Receiver<Role<R::Instant>>,
 }
 

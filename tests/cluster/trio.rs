@@ -268,6 +268,10 @@ impl Trio {
         self.place(id).resp
     }
 
+    pub(crate) fn peer_listener(&self, id: u64) -> SocketAddr {
+        self.place(id).peer
+    }
+
     /// Where all of them serve clients, or will again.
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
         self.places.iter().map(|place| place.resp).collect()

@@ -164,31 +164,19 @@ fn whoever_changes_something_shows_the_password_and_is_no_foreign_page() {
 
 #[test]
 fn peers_that_send_nothing_take_few_connections_and_hold_up_no_shutdown() {
-    use std::io::{Read as _, Write as _};
+    use std::io::Write as _;
     let node = Launch::in_memory().start();
     let connect = || std::net::TcpStream::connect(node.admin()).unwrap();
     let mut half: Vec<_> = (0..32).map(|_| connect()).collect();
     for socket in &mut half {
         socket.write_all(b"GET /healthz HT").unwrap();
     }
-    let silent: Vec<_> = (0..32).map(|_| connect()).collect();
-    // There is no room for another one, which is closed unanswered.
-    wait_until("the connections are full", || {
-        let mut socket = connect();
-        let _ = socket.write_all(b"GET /healthz HTTP/1.1\r\nhost: x\r\n\r\n");
-        let mut answer = Vec::new();
-        matches!(socket.read_to_end(&mut answer), Ok(0) | Err(_)).then_some(())
-    });
-    drop(silent);
-    wait_until("there is room again", || {
-        let mut socket = connect();
-        socket
-            .write_all(b"GET /healthz HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n")
-            .unwrap();
-        let mut answer = String::new();
-        let read = socket.read_to_string(&mut answer);
-        (read.is_ok() && answer.starts_with("HTTP/1.1 200 ")).then_some(())
-    });
+    let _silent: Vec<_> = (0..40).map(|_| connect()).collect();
+    assert_eq!(
+        http::get(node.admin(), "/healthz").status,
+        200,
+        "a probe replaces the oldest connection"
+    );
     let deadline = Deadline::after(Duration::from_secs(4));
     node.stop();
     assert!(deadline.left().is_some(), "half a request holds the shutdown up");

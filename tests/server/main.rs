@@ -12,6 +12,7 @@
 mod access;
 mod admin;
 mod cases;
+mod connections;
 mod damage;
 mod dashboard;
 mod decoder;
@@ -23,6 +24,7 @@ mod keys;
 mod keyspace;
 mod kills;
 mod leases;
+mod limits;
 mod overload;
 mod pipelines;
 mod pubsub;

@@ -90,10 +90,9 @@ fn a_server_without_descriptors_goes_on_with_those_it_has() {
         assert_eq!(client.say("GET a"), "\"b\"");
     }
     drop(crowd);
-    assert_eq!(
-        node.client().say("GET a"),
-        "\"b\"",
-        "whoever comes later waits for a place"
-    );
+    wait_until("a new client is admitted", || {
+        let reply = node.client().try_call(&["GET", "a"]).ok()?;
+        (tests::show::show(&reply) == "\"b\"").then_some(())
+    });
     node.stop();
 }

@@ -23,7 +23,10 @@ pub fn run_command<A: AsRef<OsStr>>(arguments: impl IntoIterator<Item = A>) -> E
 /// What the person who runs the tests has set for a server of theirs is not meant for these.
 pub fn without_settings(command: &mut Command) {
     for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("LEASE_STORE_") {
+        if ["LEASE_STORE_", "REWARD_LEDGER_"]
+            .iter()
+            .any(|prefix| name.to_string_lossy().starts_with(prefix))
+        {
             command.env_remove(name);
         }
     }
@@ -37,6 +40,7 @@ pub struct Launch {
     listen: Option<String>,
     admin: Option<String>,
     shell: Option<String>,
+    binary: fn() -> &'static Path,
 }
 
 impl Launch {
@@ -72,6 +76,16 @@ impl Launch {
         }
     }
 
+    /// Runs `reward-ledger serve` in memory instead of a node. Use [`Launch::spawn`] to start it.
+    #[must_use]
+    pub fn ledger(listen: &str) -> Self {
+        let launch = Self {
+            binary: artifact::ledger_binary,
+            ..Self::from_environment()
+        };
+        launch.args(["serve", "--store", "memory:", "--listen", listen])
+    }
+
     fn with<'a>(arguments: impl IntoIterator<Item = &'a OsStr>) -> Self {
         Self {
             arguments: arguments.into_iter().map(OsStr::to_owned).collect(),
@@ -79,6 +93,7 @@ impl Launch {
             listen: Some("127.0.0.1:0".to_owned()),
             admin: Some("127.0.0.1:0".to_owned()),
             shell: None,
+            binary: artifact::server_binary,
         }
     }
 
@@ -125,7 +140,9 @@ impl Launch {
         self.shell(&format!("ulimit -n {count}"))
     }
 
-    fn shell(mut self, setup: &str) -> Self {
+    /// Runs these shell commands first, to set limits or redirect output.
+    #[must_use]
+    pub fn shell(mut self, setup: &str) -> Self {
         self.shell = Some(setup.to_owned());
         self
     }
@@ -159,7 +176,7 @@ impl Launch {
     }
 
     fn command(&self) -> Command {
-        let binary = artifact::server_binary();
+        let binary = (self.binary)();
         let mut command = match &self.shell {
             None => Command::new(binary),
             Some(setup) => {

@@ -8,7 +8,7 @@ use crate::finding::{Finding, expect_none};
 use crate::workspace::{Dependency, METADATA, PRODUCTS, Package, must_read};
 
 /// An arrow between two products, and the only feature that may draw it.
-const ARROWS: [(&str, &str, Option<&str>); 9] = [
+const ARROWS: [(&str, &str, Option<&str>); 11] = [
     ("lease-tls", "lease-core", None),
     ("lease-store", "lease-core", None),
     ("fence-client", "lease-core", None),
@@ -16,6 +16,8 @@ const ARROWS: [(&str, &str, Option<&str>); 9] = [
     ("lease-store", "lease-tls", None),
     ("fence-client", "lease-tls", None),
     ("reward-ledger", "lease-tls", None),
+    ("lease-store", "lease-process", None),
+    ("reward-ledger", "lease-process", None),
     ("fence-client", "lease-store", Some("embedded")),
     ("reward-ledger", "fence-client", Some("lease-guard")),
 ];

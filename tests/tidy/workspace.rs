@@ -22,9 +22,10 @@ const TEXT_ENDINGS: [&str; 11] = [
 const TEXT_WITHOUT_ENDING: [&str; 4] = ["Makefile", "Dockerfile", "scripts/", ".ci/"];
 
 /// The three products, their core and their TLS. Only packages that are never published may see two products at once.
-pub(crate) const PRODUCTS: [&str; 5] = [
+pub(crate) const PRODUCTS: [&str; 6] = [
     "lease-core",
     "lease-tls",
+    "lease-process",
     "lease-store",
     "fence-client",
     "reward-ledger",

@@ -75,11 +75,14 @@ pub(super) async fn live(
 
 async fn look(state: &AdminState, database: Database, prefix: &str, asker: &Asker) -> Live {
     let store = &state.store;
-    let proven = store.proven_time().await;
-    let at = proven.clone().unwrap_or_else(|_| store.glance(LeaseMachine::now));
+    let proven = match store.confirmed_leader() {
+        Some(_) => store.proven_time().await.ok(),
+        None => None,
+    };
+    let at = proven.unwrap_or_else(|| store.glance(LeaseMachine::now));
     let (stats, metrics) = (store.stats(), store.metrics());
     Live {
-        proven: proven.is_ok(),
+        proven: proven.is_some(),
         cluster: Cluster::of(store),
         held: stats.leases,
         waiting: stats.waiters,

@@ -21,17 +21,22 @@ use std::time::Duration;
 
 use axum::{Extension, Router};
 use hyper::server::conn::http1;
+use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use lease_process::connections::{self, Slot, Slots};
+use lease_process::{descriptors, panics};
 use lease_tls::{Server, Stream};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
 
 pub(crate) use self::permission::Permission;
-use crate::runtime::{AsyncRuntime as _, Rt as _, Tokio};
+use crate::runtime::{AsyncRuntime as _, Tokio};
 use crate::store::LeaseStore;
 
-/// Connections at once: people, probes and a scraper or two. More are closed unanswered.
+/// Connections at once: people, probes and a scraper or two. A further one replaces the oldest, so a health check
+/// always gets through.
 const CONNECTIONS_MAX: usize = 64;
 /// How long a peer may take to send the head of a request, and how long it may be idle before one.
 const HEAD_WITHIN: Duration = Duration::from_secs(5);
@@ -51,6 +56,8 @@ pub(crate) struct AdminState {
     pub(crate) store: LeaseStore,
     /// Clients that are connected.
     pub(crate) connections: Arc<AtomicUsize>,
+    /// The effective limit on client connections.
+    pub(crate) connections_max: usize,
     /// What is asked of whoever changes something.
     pub(crate) permission: Permission,
 }
@@ -89,13 +96,9 @@ pub(crate) struct Admin {
 
 impl Admin {
     /// Takes the address; without `tls` it speaks plain HTTP.
-    pub(crate) async fn bind(
-        address: SocketAddr,
-        tls: Option<Server>,
-        state: AdminState,
-    ) -> io::Result<Self> {
+    pub(crate) fn bind(address: SocketAddr, tls: Option<Server>, state: AdminState) -> io::Result<Self> {
         Ok(Self {
-            socket: TcpListener::bind(address).await?,
+            socket: connections::listen(address)?,
             tls,
             state,
         })
@@ -108,32 +111,35 @@ impl Admin {
     /// Serves until `stop` is closed or set, and then ends what it has begun, within a second.
     pub(crate) async fn run(self, mut stop: watch::Receiver<()>) {
         let routes = routes::routes(self.state);
-        let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let mut slots = Slots::new(descriptors::for_internal_listener(CONNECTIONS_MAX));
+        let mut open = JoinSet::new();
         loop {
             let accepted = tokio::select! {
                 biased;
                 // A change or a closed channel: the server stops.
                 _ = stop.changed() => break,
+                Some(_) = open.join_next() => continue,
                 accepted = self.socket.accept() => accepted,
             };
-            match (accepted, Arc::clone(&room).try_acquire_owned()) {
-                (Ok((socket, peer)), Ok(place)) => {
+            match accepted {
+                Ok((socket, peer)) => {
+                    let Some(slot) = slots.admit().await else {
+                        tracing::debug!(%peer, "refused: too many admin connections");
+                        continue;
+                    };
+                    connections::configure(&socket);
                     let socket = encrypted(socket, self.tls.clone(), peer);
-                    drop(Tokio::spawn_on(
-                        0,
-                        serve(socket, routes.clone(), stop.clone(), place),
-                    ));
+                    let served = Box::pin(serve(socket, routes.clone(), stop.clone(), Arc::clone(&slot)));
+                    open.spawn(panics::contained(slot.run(served)));
                 }
-                (Ok((_, peer)), Err(_)) => tracing::debug!(%peer, "refused: too many admin connections"),
-                (Err(error), _) => {
+                Err(error) => {
                     tracing::warn!(%error, "cannot accept an admin connection");
                     Tokio::sleep(PAUSE_AFTER_FAILURE).await;
                 }
             }
         }
-        let all = u32::try_from(CONNECTIONS_MAX).unwrap_or(u32::MAX);
-        // Whoever is not done by then is cut off with the process.
-        let _ = Tokio::timeout(2 * END_WITHIN, room.acquire_many(all)).await;
+        let ended = async { while open.join_next().await.is_some() {} };
+        let _ = Tokio::timeout(2 * END_WITHIN, ended).await;
     }
 }
 
@@ -145,7 +151,7 @@ async fn encrypted(socket: TcpStream, tls: Option<Server>, peer: SocketAddr) -> 
     match Tokio::timeout(HEAD_WITHIN, tls.accept(socket)).await {
         Ok(Ok(socket)) => Some(socket),
         Ok(Err(error)) => {
-            tracing::warn!(%peer, %error, "an admin connection was refused: it comes to no TLS");
+            tracing::warn!(%peer, %error, "admin connection refused: TLS handshake failed");
             None
         }
         Err(_) => None,
@@ -157,24 +163,31 @@ async fn serve(
     socket: impl Future<Output = Option<Stream<TcpStream>>>,
     routes: Router,
     mut stop: watch::Receiver<()>,
-    place: OwnedSemaphorePermit,
+    slot: Arc<Slot>,
 ) {
     let Some(socket) = socket.await else {
         return;
     };
     let progress = Progress::default();
-    let routes = routes.layer(Extension(progress.clone()));
+    let routes = TowerToHyperService::new(routes.layer(Extension(progress.clone())));
+    let service = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
+        // A backup is the only long request that is expensive to repeat.
+        if request.uri().path() == "/v1/backup" {
+            slot.protect();
+        }
+        routes.call(request)
+    });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_WITHIN)
         .max_buf_size(HEAD_BYTES_MAX)
-        .serve_connection(TokioIo::new(socket), TowerToHyperService::new(routes));
+        .serve_connection(TokioIo::new(socket), service);
     let mut connection = std::pin::pin!(connection);
     tokio::select! {
         biased;
         served = connection.as_mut() => {
             if let Err(error) = served {
-                tracing::debug!(%error, "an admin connection broke");
+                tracing::debug!(%error, "admin connection failed");
             }
         }
         _ = stop.changed() => {
@@ -183,5 +196,4 @@ async fn serve(
         }
         () = progress.ends() => {}
     }
-    drop(place);
 }

@@ -10,11 +10,12 @@ use axum::{Json, Router};
 use serde::Serialize;
 
 use super::{AdminState, backup, dashboard, leases, members};
-use crate::metrics::Gauges;
+use crate::metrics::{Gauges, health};
 use crate::store::{LeaseStore, MemberStatus, NodeStatus, Standing};
 
 /// The content type of Prometheus's text format.
 const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
+const NOT_READY: &str = "no leader: this node has no contact with a quorum, or its log is stalled\n";
 
 pub(super) fn routes(state: AdminState) -> Router {
     Router::new()
@@ -37,11 +38,11 @@ async fn healthz(State(state): State<AdminState>) -> Response {
     }
 }
 
-/// Whether requests are served: 200 while a leader is known.
+/// Whether requests are served: 200 while this node has recent contact with a quorum.
 async fn readyz(State(state): State<AdminState>) -> Response {
-    match (state.store.failure(), state.store.leader()) {
+    match (state.store.failure(), state.store.confirmed_leader()) {
         (None, Some(_)) => (StatusCode::OK, "ready\n").into_response(),
-        (None, None) => (StatusCode::SERVICE_UNAVAILABLE, "no leader\n").into_response(),
+        (None, None) => (StatusCode::SERVICE_UNAVAILABLE, NOT_READY).into_response(),
         (Some(failure), _) => (StatusCode::SERVICE_UNAVAILABLE, format!("{failure}\n")).into_response(),
     }
 }
@@ -54,11 +55,11 @@ async fn metrics(State(state): State<AdminState>) -> Response {
         connections: state.connections.load(Ordering::Relaxed) as u64,
         applied_index: status.applied_index.unwrap_or(0),
         term: status.term,
-        leading: u64::from(store.leader() == Some(status.node)),
+        leading: u64::from(store.confirmed_leader() == Some(status.node)),
     };
     (
         [(header::CONTENT_TYPE, PROMETHEUS_TEXT)],
-        store.metrics().render(&gauges),
+        store.metrics().render(&gauges) + &health::render(store, state.connections_max),
     )
         .into_response()
 }
@@ -110,7 +111,7 @@ impl Cluster {
         Self {
             node,
             // Who serves, not who was elected a moment ago.
-            leader: store.leader(),
+            leader: store.confirmed_leader(),
             term,
             change_under_way,
             last_index,

@@ -81,3 +81,9 @@ impl Forward for NobodyElse {
         Box::pin(std::future::ready(Err(StoreError::Unavailable { leader: None })))
     }
 }
+
+impl std::fmt::Debug for dyn Forward {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Forward")
+    }
+}

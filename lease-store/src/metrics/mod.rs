@@ -1,5 +1,6 @@
-//! What the store counts, and how it is shown to Prometheus. Names and units are documented in `docs/operating.md`.
+//! Prometheus metrics, documented in `docs/monitoring.md`.
 
+pub(crate) mod health;
 mod histogram;
 
 use std::fmt::Write as _;
@@ -33,12 +34,12 @@ pub(crate) struct Counters {
     pub(crate) entries: u64,
 }
 
-/// What is true at the moment of asking.
+/// Values sampled at scrape time.
 #[derive(Debug, Clone, Copy)]
 pub struct Gauges {
-    /// What the machine holds.
+    /// State machine counts.
     pub stats: Stats,
-    /// Callers parked at this node.
+    /// Waiters connected to this node.
     pub parked: u64,
     /// Connections that are open.
     pub connections: u64,
@@ -89,14 +90,14 @@ impl Metrics {
         }
     }
 
-    /// Everything, in Prometheus's text format.
+    /// Renders the metrics in the Prometheus text format.
     #[must_use]
     pub fn render(&self, gauges: &Gauges) -> String {
         let mut text = String::new();
         for (name, help, value) in self.rows() {
             line(&mut text, name, help, "counter", value);
         }
-        let help = "From a command's arrival at this node to its outcome.";
+        let help = "Commit latency, from arrival at this node to the result.";
         self.commits.render(&mut text, "lease_commit_seconds", help);
         for (name, help, value) in gauges.rows() {
             line(&mut text, name, help, "gauge", value);
@@ -114,7 +115,7 @@ impl Metrics {
             ),
             (
                 "lease_commands_proposed_total",
-                "Commands in those entries.",
+                "Commands proposed by this node.",
                 value(&self.commands),
             ),
             (
@@ -153,10 +154,10 @@ impl Gauges {
         } = *self;
         [
             ("lease_leases_held", "Leases held.", stats.leases),
-            ("lease_waiters", "Callers in all queues.", stats.waiters),
+            ("lease_waiters", "Waiters in all queues.", stats.waiters),
             (
                 "lease_requests_remembered",
-                "Request ids remembered.",
+                "Request ids retained.",
                 stats.requests,
             ),
             (
@@ -169,7 +170,7 @@ impl Gauges {
                 "The last fencing token issued, or its floor.",
                 stats.last_token,
             ),
-            ("lease_parked_callers", "Callers parked at this node.", parked),
+            ("lease_parked_callers", "Waiters connected to this node.", parked),
             ("lease_connections", "Client connections open.", connections),
             (
                 "lease_raft_applied_index",
@@ -177,7 +178,11 @@ impl Gauges {
                 applied_index,
             ),
             ("lease_raft_term", "Raft term.", term),
-            ("lease_raft_leading", "1 if this node leads.", leading),
+            (
+                "lease_raft_leading",
+                "1 if this node is the leader and is ready.",
+                leading,
+            ),
         ]
     }
 }
@@ -185,7 +190,7 @@ impl Gauges {
 /// Name, help, value.
 type Row = (&'static str, &'static str, u64);
 
-fn line(text: &mut String, name: &str, help: &str, kind: &str, value: u64) {
+fn line(text: &mut String, name: &str, help: &str, kind: &str, value: impl std::fmt::Display) {
     // Writing to a string cannot fail.
     let _ = write!(
         text,

@@ -3,11 +3,13 @@
 use lease_core::redis::{shown, syntax_error};
 use lease_core::wire::{ErrorReply, ErrorWord, Reply, Request};
 
+use super::client_admin;
+use super::registry::Registration;
 use super::session::Session;
 use super::verb::{unknown_subcommand, wrong_arity};
 
 /// Answers `CLIENT subcommand ..`.
-pub(super) fn client(session: &mut Session, request: &Request) -> Reply {
+pub(super) fn client(own: &mut Registration, session: &mut Session, request: &Request) -> Reply {
     let subcommand = request.arg(1).unwrap_or_default();
     let is = |name: &[u8]| subcommand.eq_ignore_ascii_case(name);
     let arguments = request.len().saturating_sub(2);
@@ -25,6 +27,17 @@ pub(super) fn client(session: &mut Session, request: &Request) -> Reply {
     if is(b"ID") && arguments == 0 {
         return Reply::count(session.id);
     }
+    if is(b"INFO") && arguments == 0 {
+        own.update(session);
+        return Reply::Verbatim(client_admin::describe(&own.client).into());
+    }
+    // Reached only from EXEC, which evaluates this before it knows whether the transaction commits.
+    if client_admin::handles(request) {
+        return Reply::error(
+            ErrorWord::Err,
+            "CLIENT LIST and CLIENT KILL are not allowed inside a transaction",
+        );
+    }
     if is(b"SETINFO") && arguments == 2 {
         return set_info(request);
     }
@@ -34,7 +47,7 @@ pub(super) fn client(session: &mut Session, request: &Request) -> Reply {
     if is(b"NO-EVICT") || is(b"NO-TOUCH") {
         return Reply::OK;
     }
-    let known: [&[u8]; 5] = [b"SETNAME", b"GETNAME", b"ID", b"SETINFO", b"TRACKING"];
+    let known: [&[u8]; 6] = [b"INFO", b"SETNAME", b"GETNAME", b"ID", b"SETINFO", b"TRACKING"];
     if known.iter().any(|name| is(name)) {
         let name = String::from_utf8_lossy(subcommand).to_ascii_lowercase();
         return wrong_arity(&format!("client|{name}"));
@@ -82,7 +95,7 @@ fn tracking(request: &Request) -> Reply {
     } else {
         Reply::error(
             ErrorWord::Err,
-            "no key is followed here: CLIENT TRACKING takes ON OPTIN, with or without NOLOOP, and OFF",
+            "client-side caching is not supported: CLIENT TRACKING accepts only ON OPTIN [NOLOOP] and OFF",
         )
     }
 }

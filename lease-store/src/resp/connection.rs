@@ -29,6 +29,7 @@ use super::listener::Flushing;
 use super::plan::{Call, Plan};
 use super::pubsub::{Message, Pubsub, Subscriber};
 use super::rates::Rates;
+use super::registry::{Registration, State};
 use super::rights::dismissed;
 use super::session::{Session, Standing};
 use crate::access::User;
@@ -54,6 +55,7 @@ const READ_AHEAD_BYTES_MAX: usize = 64 * 1_024;
 pub(super) struct Connection {
     pub(super) store: LeaseStore,
     pub(super) session: Session,
+    pub(super) registration: Registration,
     pub(super) max_value: usize,
     pub(super) socket: Stream<TcpStream>,
     pub(super) decoder: RequestDecoder,
@@ -83,6 +85,7 @@ pub(super) struct Facts {
     pub(super) port: u16,
     pub(super) started_at: <Tokio as AsyncRuntime>::Instant,
     pub(super) connections: Arc<AtomicUsize>,
+    pub(super) connections_max: usize,
     pub(super) pubsub: Arc<Pubsub>,
     pub(super) flushing: Flushing,
     pub(super) denials: Arc<Denials>,
@@ -106,6 +109,7 @@ impl Connection {
                 biased;
                 // A change or a closed channel: the server stops.
                 _ = stop.changed() => break End::Closing,
+                () = self.registration.evicted() => break End::Gone,
                 read = read(&mut self.socket, &mut self.decoder) => match read {
                     Ok(0) | Err(_) => break End::Gone,
                     Ok(_) => {
@@ -118,6 +122,7 @@ impl Connection {
                     if self.session.must_leave() {
                         break End::Closing;
                     }
+                    self.registration.update_user(&self.session);
                 }
                 message = heard(self.session.subscriber.as_mut()) => {
                     if let Err(end) = self.pass_on(message).await {
@@ -140,6 +145,7 @@ impl Connection {
             port: self.facts.port,
             uptime_s: (Tokio::now() - self.facts.started_at).as_secs(),
             connections: self.facts.connections.load(Ordering::Relaxed) as u64,
+            connections_max: self.facts.connections_max,
         }
     }
 
@@ -264,11 +270,13 @@ impl Connection {
 
     /// Waits in a queue. A client that leaves meanwhile gives its place up: the call is dropped.
     async fn wait(&mut self, mut call: Call, stop: &mut watch::Receiver<()>) -> Result<Answer, End> {
+        self.registration.client.details().state = State::Waiting;
         let mut ahead = 0_usize;
         loop {
             tokio::select! {
                 biased;
                 answer = &mut call => return Ok(answer),
+                () = self.registration.evicted() => return Err(End::Gone),
                 _ = stop.changed() => {
                     let text = "the server is stopping: try again with the same request id";
                     self.answer(Reply::error(ErrorWord::Unknown, text).into());
@@ -334,7 +342,7 @@ impl Connection {
             tracing::warn!(
                 client = self.session.id,
                 bytes,
-                "cut off: the buffers of all clients together are too large"
+                "closing client connection: total client buffer limit reached"
             );
             End::Gone
         })
@@ -342,6 +350,7 @@ impl Connection {
 
     /// Writes the answers. Once they are written, their grants are the caller's, who may disconnect and keep them.
     async fn flush(&mut self) -> Result<(), End> {
+        self.registration.update(&self.session);
         self.weigh()?;
         if self.out.is_empty() {
             return Ok(());
@@ -354,6 +363,7 @@ impl Connection {
             biased;
             () = cut_off(self.session.subscriber.as_ref()) => Err(End::Gone),
             ended = write_all(&mut self.socket, &self.out, &mut written) => ended.map_err(|_| End::Gone),
+            () = self.registration.evicted() => Err(End::Gone),
             () = too_slow(self.session.id) => Err(End::Gone),
         };
         // Whatever was written is its reader's, also when the rest was not.
@@ -399,7 +409,10 @@ async fn cut_off(subscriber: Option<&Subscriber>) {
 /// Ends when a client has had its time to read. A write that ends at once never polls it, and so sets no timer.
 async fn too_slow(client: u64) {
     Tokio::sleep(WRITE_WITHIN).await;
-    tracing::info!(client, "cut off: it does not read its answers");
+    tracing::info!(
+        client,
+        "closing client connection: the client is not reading its replies"
+    );
 }
 
 /// Writes all of it; `written` tells how much of it was, at any moment.

@@ -13,6 +13,7 @@ pub(super) struct ServerFacts {
     pub(super) port: u16,
     pub(super) uptime_s: u64,
     pub(super) connections: u64,
+    pub(super) connections_max: usize,
 }
 
 /// Answers `INFO [section ..]`; some clients refuse a server whose `INFO` fails or says that it is loading.
@@ -56,6 +57,7 @@ pub(super) fn info(store: &LeaseStore, facts: ServerFacts, request: &Request) ->
         "clients",
         &[
             ("connected_clients", facts.connections.to_string()),
+            ("maxclients", facts.connections_max.to_string()),
             ("blocked_clients", store.parked_callers().to_string()),
         ],
     );

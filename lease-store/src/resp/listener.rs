@@ -3,7 +3,7 @@
 //! Owns: the listening socket. Asks: nobody. Asked by: nobody. Stops: when the server stops; its connections finish
 //! what they have begun.
 
-use std::io;
+use std::io::{self, Read as _, Write as _};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -11,15 +11,16 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use lease_core::wire::{ErrorWord, Protocol, Reply, RequestDecoder, RequestLimits};
+use lease_process::{connections, panics};
 use lease_tls::Stream;
-use tokio::io::AsyncWriteExt;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use super::buffers::Buffers;
 use super::connection::{Connection, Facts, Pipeline};
 use super::pubsub::{Announcer, Pubsub};
 use super::rates::Rates;
+use super::registry::Registry;
 use super::session::Session;
 use crate::access::Accounts;
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
@@ -27,10 +28,6 @@ use crate::store::LeaseStore;
 
 /// Pause after the system refused to accept: it is out of file descriptors or memory, and says so at once.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
-
-/// Connections that wait to be accepted; the system may allow fewer. One too many waits a whole second for its next try,
-/// and the default of 128 is full when the clients of a lost node come all at once.
-const BACKLOG: u32 = 4_096;
 
 /// How clients are served.
 #[derive(Debug, Clone)]
@@ -43,6 +40,8 @@ pub(crate) struct RespConfig {
     pub(crate) accounts: Accounts,
     /// Connections at once. Too low: clients are refused. Too high: file descriptors and memory.
     pub(crate) connections_max: usize,
+    /// How long a connection may stay unauthenticated; zero disables the timeout.
+    pub(crate) auth_timeout: Duration,
     /// Longest key or value of `SET`, in bytes.
     pub(crate) max_value: usize,
     /// Databases that `SELECT` reaches.
@@ -51,12 +50,12 @@ pub(crate) struct RespConfig {
     pub(crate) flushing: Flushing,
 }
 
-/// Whether a client may end all leases at once.
+/// Whether `FLUSHDB` and `FLUSHALL` are enabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Flushing {
-    /// It may, as test suites of Redis clients do.
+    /// Enabled, for test suites.
     Allowed,
-    /// It may not.
+    /// Disabled.
     Refused,
 }
 
@@ -67,6 +66,7 @@ pub(crate) struct Listener {
     config: RespConfig,
     facts: Facts,
     buffers: Buffers,
+    registry: Arc<Registry>,
     next_id: AtomicU64,
 }
 
@@ -77,7 +77,7 @@ impl Listener {
         store: LeaseStore,
         config: RespConfig,
     ) -> io::Result<(Self, Announcer)> {
-        let socket = listen(address)?;
+        let socket = connections::listen(address)?;
         let port = socket.local_addr()?.port();
         let (feed, listened) = store.feed();
         let pubsub = Arc::new(Pubsub::new(listened));
@@ -85,6 +85,7 @@ impl Listener {
             port,
             started_at: Tokio::now(),
             connections: Arc::new(AtomicUsize::new(0)),
+            connections_max: config.connections_max,
             pubsub: Arc::clone(&pubsub),
             flushing: config.flushing,
             denials: Arc::default(),
@@ -96,6 +97,7 @@ impl Listener {
             config,
             facts,
             buffers: Buffers::new(),
+            registry: Arc::default(),
             next_id: AtomicU64::new(1),
         };
         Ok((listener, Announcer { feed, pubsub }))
@@ -120,7 +122,7 @@ impl Listener {
                 accepted = self.socket.accept() => accepted,
             };
             match accepted {
-                Ok((socket, peer)) => self.admit(socket, peer, stop.clone()),
+                Ok((socket, peer)) => self.admit(socket, peer, stop.clone()).await,
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
                     Tokio::sleep(PAUSE_AFTER_FAILURE).await;
@@ -129,31 +131,39 @@ impl Listener {
         }
     }
 
-    fn admit(&self, socket: TcpStream, peer: SocketAddr, stop: watch::Receiver<()>) {
-        let count = self.facts.connections.fetch_add(1, Ordering::Relaxed);
-        let open = Open(Arc::clone(&self.facts.connections));
-        if count >= self.config.connections_max {
-            self.store.metrics().connection_refused();
-            drop(Tokio::spawn_on(0, refuse(socket, open)));
-            return;
+    fn is_full(&self) -> bool {
+        self.facts.connections.load(Ordering::Relaxed) >= self.config.connections_max
+    }
+
+    async fn admit(&self, socket: TcpStream, peer: SocketAddr, stop: watch::Receiver<()>) {
+        if self.is_full() {
+            // Connections whose clients have already left get a chance to end.
+            tokio::task::yield_now().await;
         }
+        if self.is_full() {
+            self.store.metrics().connection_refused();
+            return refuse(socket);
+        }
+        let Ok(local) = socket.local_addr() else { return };
+        self.facts.connections.fetch_add(1, Ordering::Relaxed);
+        let open = Open(Arc::clone(&self.facts.connections));
         self.store.metrics().connection_accepted();
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         tracing::debug!(client = id, %peer, "connected");
-        // Answers are whole batches; waiting to fill a packet would only delay them.
-        let _ = socket.set_nodelay(true);
-        let connection = self.connection(id, socket);
+        connections::configure(&socket);
+        let connection = self.connection(id, socket, peer, local);
         let tls = self.config.tls.clone();
-        drop(Tokio::spawn_on(0, async move {
+        let served = async move {
             if let Some(connection) = connection.encrypted(tls, peer).await {
                 connection.run(stop).await;
             }
             drop(open);
             tracing::debug!(client = id, "disconnected");
-        }));
+        };
+        drop(Tokio::spawn_on(0, panics::contained(served)));
     }
 
-    fn connection(&self, id: u64, socket: TcpStream) -> Connection {
+    fn connection(&self, id: u64, socket: TcpStream, peer: SocketAddr, local: SocketAddr) -> Connection {
         let RespConfig {
             accounts,
             max_value,
@@ -166,6 +176,9 @@ impl Listener {
             max_value,
             socket: Stream::Plain(socket),
             decoder: RequestDecoder::new(RequestLimits::for_values(max_value), session.access),
+            registration: self
+                .registry
+                .register(&session, peer, local, self.config.auth_timeout),
             session,
             facts: self.facts.clone(),
             out: BytesMut::new(),
@@ -178,18 +191,6 @@ impl Listener {
     }
 }
 
-fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = match address {
-        SocketAddr::V4(_) => TcpSocket::new_v4()?,
-        SocketAddr::V6(_) => TcpSocket::new_v6()?,
-    };
-    // A server that is started again takes its port although old connections linger. On Windows it would share the port.
-    #[cfg(not(windows))]
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
-}
-
 /// Counts a connection as long as it is open.
 struct Open(Arc<AtomicUsize>);
 
@@ -199,10 +200,12 @@ impl Drop for Open {
     }
 }
 
-/// Says why, as Redis does, to a client that may not be reading.
-async fn refuse(mut socket: TcpStream, open: Open) {
+/// Sends Redis's error and closes the socket without waiting, so refused clients hold no descriptors.
+fn refuse(socket: TcpStream) {
+    let Ok(mut socket) = socket.into_std() else { return };
     let mut out = BytesMut::new();
     Reply::error(ErrorWord::Err, "max number of clients reached").encode(Protocol::Resp2, &mut out);
-    let _ = Tokio::timeout(Duration::from_secs(1), socket.write_all(&out)).await;
-    drop(open);
+    let _ = socket.write(&out);
+    // Closing with unread data resets the connection, which can discard the error.
+    let _ = socket.read(&mut [0; 4_096]);
 }

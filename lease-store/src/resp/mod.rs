@@ -7,6 +7,7 @@
 mod answer;
 mod buffers;
 mod client;
+mod client_admin;
 mod connection;
 mod encryption;
 mod hello;
@@ -18,6 +19,7 @@ mod plan;
 mod pubsub;
 mod questions;
 mod rates;
+mod registry;
 mod rights;
 mod scripts;
 mod session;

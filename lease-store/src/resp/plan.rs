@@ -12,6 +12,7 @@ use lease_core::{Database, LeaseName, SharedBytes};
 
 use super::answer::{Answer, Unclaimed};
 use super::client::client;
+use super::client_admin;
 use super::connection::Connection;
 use super::hello::{auth, hello};
 use super::info::{command, info};
@@ -72,6 +73,9 @@ impl Connection {
                 "this port speaks RESP, not HTTP: the dashboard and the metrics are at the admin address";
             return Plan::Last(Reply::error(ErrorWord::Err, text));
         }
+        if verb.is_ok() {
+            request.command().clone_into(&mut self.session.last_command);
+        }
         let needs_no_password = verb.as_ref().is_ok_and(|verb| verb.needs_no_password());
         if self.session.access == Access::Unauthenticated && verb.is_ok() && !needs_no_password {
             return Plan::Now(Reply::error(ErrorWord::NoAuth, "Authentication required."));
@@ -122,6 +126,9 @@ impl Connection {
             Verb::Dbsize => keyspace::size(self),
             Verb::Flushdb => keyspace::flush(self, Databases::Selected, request),
             Verb::Flushall => keyspace::flush(self, Databases::All, request),
+            Verb::Ask(Question::Client) if client_admin::handles(request) => {
+                client_admin::plan(&mut self.registration, &self.session, request)
+            }
             Verb::Ask(question) => Plan::Now(self.tell(question, request)),
         }
     }
@@ -131,7 +138,7 @@ impl Connection {
         match question {
             Question::Auth => auth(&mut self.session, request),
             Question::Hello => hello(&mut self.session, request),
-            Question::Client => client(&mut self.session, request),
+            Question::Client => client(&mut self.registration, &mut self.session, request),
             Question::Cluster => questions::cluster(),
             Question::Command => command(request),
             Question::Config => questions::config(self.session.databases, request),

@@ -15,7 +15,7 @@ const SHOWN_BYTES_MAX: usize = 128;
 
 /// The last words to a connection whose user may do something else now, while it waits or listens.
 pub(super) fn dismissed() -> Reply {
-    let text = "what this user may do was changed meanwhile: connect again";
+    let text = "this user's permissions have changed: connect again";
     Reply::error(ErrorWord::NoAuth, text)
 }
 
@@ -149,6 +149,7 @@ fn group(verb: Verb, request: &Request) -> Option<Group> {
         }
         Verb::Script => Some(Group::Hold),
         Verb::Flushall | Verb::Flushdb => Some(Group::Admin),
+        Verb::Ask(Question::Client) if super::client_admin::handles(request) => Some(Group::Admin),
         Verb::Dbsize
         | Verb::Keys
         | Verb::Psubscribe

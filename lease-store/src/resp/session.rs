@@ -21,6 +21,8 @@ pub(super) struct Session {
     pub(super) databases: u8,
     pub(super) access: Access,
     pub(super) name: Vec<u8>,
+    /// The name of the last known command, for `CLIENT LIST`.
+    pub(super) last_command: Vec<u8>,
     /// Begun by `MULTI`.
     pub(super) transaction: Option<Transaction>,
     /// By `WATCH`.
@@ -57,6 +59,7 @@ impl Session {
             databases,
             access: access(login.as_ref()),
             name: Vec::new(),
+            last_command: Vec::new(),
             transaction: None,
             watched: Vec::new(),
             subscriber: None,

@@ -326,7 +326,7 @@ impl<R: Rt> Store<R> {
         let status = self.status();
         LeaderReply {
             node: status.node,
-            leader: self.leader(),
+            leader: self.confirmed_leader(),
             term: status.term,
         }
     }

@@ -15,6 +15,7 @@ use crate::metrics::Metrics;
 use crate::orphans::Orphans;
 use crate::proposer::{Life, Proposer};
 use crate::reader::Reader;
+use crate::readiness::LastContact;
 use crate::replica::{LeaseApplier, Node, Replica, Schedule};
 use crate::role::Role;
 use crate::runtime::{Rt, Tasks};
@@ -98,6 +99,7 @@ impl<R: Rt> Assembly<R> {
             config,
             node,
             shared,
+            forward,
             peers,
             ..
         } = self;
@@ -129,6 +131,8 @@ impl<R: Rt> Assembly<R> {
             node,
             keeper,
             steward,
+            forward,
+            last_contact: LastContact::default(),
             role,
         })
     }

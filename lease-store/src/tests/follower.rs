@@ -150,7 +150,7 @@ async fn follower() -> LeaseStore {
         role_since: Tokio::now(),
         role: role.clone(),
         replica: replica.clone(),
-        forward: leader,
+        forward: Arc::clone(&leader) as Arc<dyn Forward>,
         listens: Listens::Not,
     }
     .with_mailbox();
@@ -178,6 +178,8 @@ async fn follower() -> LeaseStore {
         node,
         keeper,
         steward,
+        forward: leader,
+        last_contact: std::sync::Mutex::default(),
         role,
     })
 }

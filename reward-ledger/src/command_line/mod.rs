@@ -121,9 +121,10 @@ pub fn run() -> ExitCode {
         .unwrap_or_else(|_| EnvFilter::new("warn,reward_ledger=info"));
     tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(std::io::stderr)
+        .with_writer(|| lease_process::output::Log::Queued)
         .with_ansi(std::io::stderr().is_terminal())
         .init();
+    let _serving = matches!(cli.command, Command::Serve(_)).then(lease_process::serve);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let ended = match runtime {
         Ok(runtime) => runtime.block_on(carry_out(cli.command)),

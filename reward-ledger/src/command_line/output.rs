@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::io::{self, Write as _};
 
+use lease_process::output::{self, Log};
 use serde_json::Value;
 
 /// How answers are written.
@@ -15,18 +16,17 @@ pub(super) enum Format {
 impl Format {
     /// Writes one answer.
     pub(super) fn say(self, words: &str, json: &Value) -> io::Result<()> {
-        let mut out = io::stdout().lock();
-        match self {
-            Self::Words => writeln!(out, "{words}"),
-            Self::Json => writeln!(out, "{json}"),
-        }
+        output::print(match self {
+            Self::Words => words.to_owned(),
+            Self::Json => json.to_string(),
+        })
     }
 }
 
 /// A line for people who wait: on the error output, so that it is not in anybody's JSON.
 pub(super) fn say_progress(line: &str) {
     // Nobody may be there to read it.
-    let _gone = writeln!(io::stderr().lock(), "{line}");
+    let _gone = Log::Queued.write(format!("{line}\n").as_bytes());
 }
 
 /// An error with its causes.

@@ -9,8 +9,11 @@ use std::time::Duration;
 
 use axum::Router;
 use hyper::server::conn::http1;
+use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use lease_process::connections::{Slot, Slots, configure};
+use lease_process::{descriptors, panics};
 use lease_tls::{Server, Stream};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -28,10 +31,13 @@ const HEAD_BYTES_MAX: usize = 32 * 1_024;
 /// How long a peer may take to make its handshake. A stop waits for it.
 const HANDSHAKE_WITHIN: Duration = Duration::from_secs(5);
 
+/// Descriptors that HTTP clients may not use: for storage, database connections and outbox deliveries.
+const RESERVED_DESCRIPTORS: usize = 512;
+
 /// How patient the service is with its peers.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Patience {
-    /// Connections at once. More are closed unanswered.
+    /// Connections at once. A further one replaces the oldest that has sent no request, or is closed.
     pub(super) connections_max: usize,
     /// How long a peer may take to send the head of a request, and how long it may be idle before one.
     pub(super) head_within: Duration,
@@ -69,6 +75,9 @@ pub(super) async fn serve(
     patience: Patience,
     mut stop: watch::Receiver<()>,
 ) {
+    let max = descriptors::for_clients(patience.connections_max, RESERVED_DESCRIPTORS);
+    metrics.connections_max.store(max, Ordering::Relaxed);
+    let mut slots = Slots::new(max);
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -86,18 +95,20 @@ pub(super) async fn serve(
             accepted = socket.accept() => accepted,
         };
         match accepted {
-            Ok((peer, _)) if connections.len() < patience.connections_max => {
+            Ok((peer, address)) => {
+                let Some(slot) = slots.admit().await else {
+                    metrics.connections_refused.fetch_add(1, Ordering::Relaxed);
+                    tracing::debug!(peer = %address, "refused: too many connections");
+                    continue;
+                };
                 let (tls, routes, stop) = (tls.clone(), routes.clone(), stop.clone());
-                connections.spawn(async move {
+                let served = Arc::clone(&slot).run(Box::pin(async move {
                     if let Some(peer) = encrypted(peer, tls).await {
-                        connection(peer, routes, patience, stop).await;
+                        connection(peer, routes, patience, slot, stop).await;
                     }
-                });
+                }));
+                connections.spawn(panics::contained(served));
                 metrics.connections.store(connections.len(), Ordering::Relaxed);
-            }
-            Ok((_, peer)) => {
-                metrics.connections_refused.fetch_add(1, Ordering::Relaxed);
-                tracing::debug!(%peer, "refused: too many connections");
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");
@@ -112,8 +123,7 @@ pub(super) async fn serve(
 
 /// Makes the handshake, if there is one to be made; `None` if it does not come about in time.
 async fn encrypted(peer: TcpStream, tls: Option<Server>) -> Option<Stream<TcpStream>> {
-    // An answer is one write; waiting for more would only delay it. A socket that is gone shows itself soon enough.
-    let _gone = peer.set_nodelay(true);
+    configure(&peer);
     let Some(tls) = tls else {
         return Some(Stream::Plain(peer));
     };
@@ -121,7 +131,7 @@ async fn encrypted(peer: TcpStream, tls: Option<Server>) -> Option<Stream<TcpStr
     match tokio::time::timeout(HANDSHAKE_WITHIN, tls.accept(peer)).await {
         Ok(Ok(peer)) => Some(peer),
         Ok(Err(error)) => {
-            tracing::warn!(?from, %error, "a connection was refused: it comes to no TLS");
+            tracing::warn!(?from, %error, "connection refused: TLS handshake failed");
             None
         }
         Err(_) => None,
@@ -133,14 +143,20 @@ async fn connection(
     peer: Stream<TcpStream>,
     routes: Router,
     patience: Patience,
+    slot: Arc<Slot>,
     mut stop: watch::Receiver<()>,
 ) {
     let peer = TokioIo::new(Moving::new(peer, patience.read_within));
+    let routes = TowerToHyperService::new(routes);
+    let service = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
+        slot.protect();
+        routes.call(request)
+    });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(patience.head_within)
         .max_buf_size(HEAD_BYTES_MAX)
-        .serve_connection(peer, TowerToHyperService::new(routes));
+        .serve_connection(peer, service);
     let mut served = std::pin::pin!(served);
     let ended = tokio::select! {
         biased;
@@ -150,13 +166,13 @@ async fn connection(
             match tokio::time::timeout(patience.end_within, served).await {
                 Ok(ended) => ended,
                 Err(_) => {
-                    tracing::warn!("a request was cut off: the service stops");
+                    tracing::warn!("request aborted: shutdown timed out");
                     Ok(())
                 }
             }
         }
     };
     if let Err(error) = ended {
-        tracing::debug!(%error, "a connection broke");
+        tracing::debug!(%error, "connection failed");
     }
 }

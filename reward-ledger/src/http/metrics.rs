@@ -5,6 +5,8 @@
 //! | `reward_ledger_claims_total{outcome}` | counter | claims answered, by outcome |
 //! | `reward_ledger_http_responses_total{class}` | counter | answers, by the first digit of their status |
 //! | `reward_ledger_http_connections` | gauge | connections that are open |
+//! | `reward_ledger_http_connections_max` | gauge | effective connection limit |
+//! | `reward_ledger_log_lines_dropped_total` | counter | log lines lost because standard error was blocked or failed |
 //! | `reward_ledger_http_connections_refused_total` | counter | connections beyond the bound, closed unanswered |
 //! | `reward_ledger_store_answers` | gauge | 1, or 0 while the store does not say how far it has come; then the following are missing |
 //! | `reward_ledger_last_number` | gauge | number of the last claim or reversal |
@@ -35,6 +37,8 @@ pub(super) struct Metrics {
     pub(super) room: Semaphore,
     /// Connections that are open.
     pub(super) connections: AtomicUsize,
+    /// The effective connection limit.
+    pub(super) connections_max: AtomicUsize,
     /// Connections that were closed unanswered.
     pub(super) connections_refused: AtomicU64,
     applied: AtomicU64,
@@ -50,6 +54,7 @@ impl Metrics {
         Self {
             room: Semaphore::new(requests_max),
             connections: AtomicUsize::new(0),
+            connections_max: AtomicUsize::new(0),
             connections_refused: AtomicU64::new(0),
             applied: AtomicU64::new(0),
             replayed: AtomicU64::new(0),
@@ -130,15 +135,23 @@ pub(super) async fn metrics(Shared(state): Shared<State>) -> Response {
             read(counter)
         );
     }
-    let _ = writeln!(
-        text,
-        "# TYPE reward_ledger_http_connections_refused_total counter\n\
-         reward_ledger_http_connections_refused_total {}",
-        read(&metrics.connections_refused)
-    );
+    for (name, value) in [
+        (
+            "http_connections_refused_total",
+            read(&metrics.connections_refused),
+        ),
+        ("log_lines_dropped_total", lease_process::output::dropped_lines()),
+    ] {
+        let _ = writeln!(
+            text,
+            "# TYPE reward_ledger_{name} counter\nreward_ledger_{name} {value}"
+        );
+    }
+    let connections_max = metrics.connections_max.load(Ordering::Relaxed);
     let connections = metrics.connections.load(Ordering::Relaxed);
     let mut gauges = vec![
         ("http_connections", u64::try_from(connections).unwrap_or(u64::MAX)),
+        ("http_connections_max", connections_max as u64),
         ("store_answers", u64::from(standing.is_some())),
     ];
     if let Some(standing) = standing {

@@ -104,7 +104,7 @@ impl Service {
             return Err(ServiceError::Open { address });
         }
         let listen = |source| ServiceError::Listen { address, source };
-        let socket = TcpListener::bind(address).await.map_err(listen)?;
+        let socket = lease_process::connections::listen(address).map_err(listen)?;
         Ok(Self {
             address: socket.local_addr().map_err(listen)?,
             socket,

@@ -10,9 +10,10 @@ mod logging;
 mod settings;
 mod span;
 
-use std::io::Write as _;
+use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use lease_store::{Server, ServerError};
@@ -24,6 +25,9 @@ use self::certs::CertsArgs;
 use self::cluster::{ClusterArgs, Shown};
 use self::config_file::ConfigFileError;
 use self::settings::{Keeps, Resolved, Settings, SettingsError};
+
+/// How long a failed node may take to shut down.
+const FAILED_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -40,24 +44,23 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Serves until it is stopped by SIGINT or SIGTERM; what it does without a command, too.
+    /// Run the server until SIGINT or SIGTERM (the default command)
     Serve(Box<ServeArgs>),
-    /// Shows and changes who is in the cluster, and who leads it
+    /// Show or change cluster membership and leadership
     Cluster(ClusterArgs),
-    /// Writes the state of a running store into a file; any node of a cluster may be asked
+    /// Save a backup from any running node
     Backup(BackupArgs),
-    /// Checks a backup, and says what it holds
+    /// Verify a backup and summarize its contents
     Verify(VerifyArgs),
-    /// Makes a new data directory from a backup, for a store that begins after it
+    /// Create a data directory from a backup or from a surviving node's data directory
     Restore(RestoreArgs),
-    /// Makes an authority and a certificate for each node, to try TLS with
+    /// Generate a CA and node certificates
     Certs(CertsArgs),
 }
 
 #[derive(Debug, Args)]
 struct ServeArgs {
-    /// A TOML file with a key for each option, without its dashes in front, and a section [cluster]. What is said here or in
-    /// the environment holds, then what the file says, then the defaults
+    /// TOML configuration file. Flags and environment variables override the file
     #[arg(long, env = "LEASE_STORE_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
     #[command(flatten)]
@@ -72,7 +75,7 @@ enum SetupError {
     #[error(transparent)]
     Settings(#[from] SettingsError),
     #[error("cannot start the runtime")]
-    Runtime(#[source] std::io::Error),
+    Runtime(#[source] io::Error),
 }
 
 impl ServeArgs {
@@ -98,6 +101,7 @@ fn main() -> ExitCode {
         Some(Command::Certs(args)) => return show(certs::make(&args)),
         None => cli.serve,
     };
+    let _serving = lease_process::serve();
     let set_up = args.resolve().and_then(|resolved| {
         let runtime = runtime(resolved.workers).map_err(SetupError::Runtime)?;
         Ok((resolved, runtime))
@@ -126,28 +130,28 @@ fn restore(args: RestoreArgs) -> ExitCode {
 }
 
 /// Shows what a command gave: its result on standard output, the rest beside it.
-#[expect(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "the answer to a command"
-)]
 fn show<E: std::error::Error>(done: Result<Shown, E>) -> ExitCode {
-    match done {
-        Ok(Shown { output, note }) => {
-            print!("{output}");
-            if let Some(note) = note {
-                eprintln!("{note}");
-            }
-            ExitCode::SUCCESS
-        }
-        Err(error) => {
-            eprintln!("lease-store: {}", chain(&error));
-            ExitCode::FAILURE
-        }
+    let printed = done
+        .map_err(|error| chain(&error))
+        .and_then(
+            |Shown { output, note }| match io::stdout().write_all(output.as_bytes()) {
+                Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(format!(
+                    "the command succeeded, but its output could not be written: {error}"
+                )),
+                _ => Ok(note),
+            },
+        );
+    let (note, code) = match printed {
+        Ok(note) => (note, ExitCode::SUCCESS),
+        Err(error) => (Some(format!("lease-store: {error}")), ExitCode::FAILURE),
+    };
+    if let Some(note) = note {
+        let _ = writeln!(io::stderr(), "{note}");
     }
+    code
 }
 
-fn runtime(workers: u16) -> std::io::Result<tokio::runtime::Runtime> {
+fn runtime(workers: u16) -> io::Result<tokio::runtime::Runtime> {
     if workers == 1 {
         return tokio::runtime::Builder::new_current_thread().enable_all().build();
     }
@@ -168,17 +172,20 @@ async fn serve(resolved: Resolved) -> Result<(), ServerError> {
         biased;
         // A node of a cluster may wait for the others for long.
         name = signals.next() => {
-            tracing::info!(signal = name, "stopping before it serves");
+            tracing::info!(signal = name, "stopping during startup");
             return Ok(());
         }
         server = Server::start(resolved.config) => server?,
     };
-    announce(&server);
+    if let Err(error) = lease_process::output::print(server.ready().to_string()) {
+        tracing::warn!(%error, "cannot print the ready line");
+    }
     loop {
         tokio::select! {
             biased;
             failed = server.failed() => {
                 tracing::error!("{}", chain(&failed));
+                lease_process::panics::exit_within(FAILED_EXIT_TIMEOUT);
                 // What can still be answered and closed is; the failure is what counts.
                 let _ = server.shutdown().await;
                 return Err(failed);
@@ -190,16 +197,6 @@ async fn serve(resolved: Resolved) -> Result<(), ServerError> {
             () = received(hangup.as_mut()) => server.reload(),
         }
     }
-}
-
-#[expect(
-    clippy::print_stdout,
-    reason = "the one line that tells scripts and people that it serves"
-)]
-fn announce(server: &Server) {
-    println!("{}", server.ready());
-    // A closed standard output is no reason to stop.
-    let _ = std::io::stdout().flush();
 }
 
 /// An error and its causes in one line.
@@ -239,7 +236,7 @@ impl Signals {
 
 fn listen(kind: SignalKind) -> Option<tokio::signal::unix::Signal> {
     signal(kind)
-        .inspect_err(|error| tracing::warn!(%error, "a signal cannot be listened for"))
+        .inspect_err(|error| tracing::warn!(%error, "cannot install a signal handler"))
         .ok()
 }
 

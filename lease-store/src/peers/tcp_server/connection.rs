@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use lease_process::connections::Slot;
 use lease_tls::Stream;
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
@@ -53,11 +54,21 @@ struct Served {
 }
 
 impl<H: PeerHandler> Connection<H> {
-    pub(super) async fn run(self, stream: TcpStream, room: Room, mut stop: watch::Receiver<()>) {
+    pub(super) async fn run(
+        self,
+        stream: TcpStream,
+        room: Room,
+        slot: Arc<Slot>,
+        mut stop: watch::Receiver<()>,
+    ) {
         let introduced = tokio::select! {
             biased;
             _ = stop.changed() => return,
-            introduced = Tokio::timeout(HANDSHAKE_WITHIN, self.meet(stream, room)) => introduced,
+            introduced = Tokio::timeout(HANDSHAKE_WITHIN, slot.run(Box::pin(self.meet(stream, room)))) => introduced,
+        };
+        // Evicted by a newer connection.
+        let Some(introduced) = introduced.transpose() else {
+            return;
         };
         let (caller, stream) = match introduced {
             Ok(Ok(introduced)) => introduced,

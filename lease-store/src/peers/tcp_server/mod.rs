@@ -14,7 +14,9 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use tokio::net::{TcpListener, TcpStream};
+use lease_process::connections::{self, Slots};
+use lease_process::{descriptors, panics};
+use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 
 use self::connection::Connection;
@@ -27,6 +29,8 @@ use crate::runtime::{AsyncRuntime, Rt, Tokio};
 const CONNECTIONS_MAX: usize = 128;
 /// Beyond that, connections that are still told that there is no room.
 const TURNED_AWAY_MAX: usize = 32;
+/// Connections that have not completed the handshake. A further one replaces the oldest.
+const HANDSHAKES_MAX: usize = 64;
 /// Pause after the system refused to accept: it is out of file descriptors or memory, and says so at once.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 
@@ -46,7 +50,7 @@ impl TcpServer {
     /// # Cancel safety
     /// Cancel safe: a socket that was not returned is closed.
     pub async fn bind(address: SocketAddr, identity: PeerIdentity) -> io::Result<Self> {
-        let socket = TcpListener::bind(address).await?;
+        let socket = connections::listen(address)?;
         Ok(Self { socket, identity })
     }
 
@@ -64,6 +68,7 @@ impl TcpServer {
     /// Not cancel safe: connections go on until `stop` is set or closed.
     pub async fn run<H: PeerHandler>(self, handler: Arc<H>, mut stop: watch::Receiver<()>) {
         let known = Arc::new(Known::default());
+        let mut handshakes = Slots::new(descriptors::for_internal_listener(HANDSHAKES_MAX));
         let mut open = FuturesUnordered::new();
         loop {
             let accepted = tokio::select! {
@@ -98,24 +103,17 @@ impl TcpServer {
                 known: Arc::clone(&known),
                 address,
             };
-            open.push(self.start(connection, stream, room, stop.clone()));
+            let Some(slot) = handshakes.admit().await else {
+                continue;
+            };
+            connections::configure(&stream);
+            let served = panics::contained(connection.run(stream, room, slot, stop.clone()));
+            open.push(Tokio::spawn_on(self.identity.node(), served));
         }
         drop(self.socket);
         while let Some(ended) = open.next().await {
             tell_panic(ended);
         }
-    }
-
-    fn start<H: PeerHandler>(
-        &self,
-        connection: Connection<H>,
-        stream: TcpStream,
-        room: Room,
-        stop: watch::Receiver<()>,
-    ) -> <Tokio as AsyncRuntime>::JoinHandle<()> {
-        // Answers are whole messages; waiting to fill a packet would only delay them.
-        let _ = stream.set_nodelay(true);
-        Tokio::spawn_on(self.identity.node(), connection.run(stream, room, stop))
     }
 }
 

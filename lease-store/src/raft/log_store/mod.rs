@@ -115,6 +115,20 @@ impl LogStore {
         self.window().purged
     }
 
+    /// Waits for pending writes. The writer syncs before any read, even an empty one.
+    pub(super) async fn wait_synced(&self) -> io::Result<()> {
+        if let Backing::Disk(mailbox) = &self.backing {
+            ask(mailbox, |reply| Message::Read {
+                start: 0,
+                end: 0,
+                bytes_max: 0,
+                reply,
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
     /// Syncs and closes the log. Whatever is asked of it later fails.
     ///
     /// # Errors

@@ -237,6 +237,11 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         self.shared.failure.get()
     }
 
+    /// Waits until every entry appended so far is on this node's disk.
+    pub(crate) async fn wait_synced(&self) -> std::io::Result<()> {
+        self.shared.log.wait_synced().await
+    }
+
     /// Fails the node because an essential task ended.
     pub(crate) fn task_ended(&self, name: &'static str) {
         self.shared.failure.set(NodeFailure::Task { name });

@@ -1,0 +1,83 @@
+//! Checks continuously whether this node can serve.
+//!
+//! Raft keeps naming the last leader after quorum is lost, and a stalled disk reports no error. A server therefore probes
+//! the path that commands take, and is ready while its last successful probe is recent. Probes append nothing to the log,
+//! so a stalled disk is detected from the first write that reaches it.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::reader::try_to_prove;
+use crate::role::Role;
+use crate::runtime::Rt;
+use crate::store::Store;
+
+const PROBE_INTERVAL: Duration = Duration::from_millis(250);
+/// Commands time out after the same interval.
+const CONTACT_AGE_MAX: Duration = Duration::from_secs(2);
+
+/// The time of the last successful probe; `None` in an embedded store, which does not probe.
+pub(crate) type LastContact<I> = Mutex<Option<I>>;
+
+impl<R: Rt> Store<R> {
+    /// Returns the leader, provided that this node can serve through it.
+    pub(crate) fn confirmed_leader(&self) -> Option<u64> {
+        self.leader()
+            .filter(|_| self.contact_age() < CONTACT_AGE_MAX && self.failure().is_none())
+    }
+
+    /// Returns the time since the last successful probe.
+    pub(crate) fn contact_age(&self) -> Duration {
+        self.last_contact().map_or(Duration::ZERO, |at| R::now() - at)
+    }
+
+    /// Probes until `stop` is set or closed.
+    pub(crate) async fn monitor_readiness(self, mut stop: watch::Receiver<()>) {
+        // Startup has just committed an entry.
+        *self.last_contact() = Some(R::now());
+        let mut roles = self.role();
+        let mut was_stale = false;
+        loop {
+            let role = *roles.borrow_and_update();
+            let round = async {
+                if let Ok(Some(())) = R::timeout(CONTACT_AGE_MAX, self.probe(role)).await {
+                    *self.last_contact() = Some(R::now());
+                }
+                R::sleep(PROBE_INTERVAL).await;
+            };
+            tokio::select! {
+                biased;
+                _ = stop.changed() => return,
+                Ok(()) = roles.changed() => {}
+                () = round => {}
+            }
+            let is_stale = self.contact_age() >= CONTACT_AGE_MAX;
+            match (std::mem::replace(&mut was_stale, is_stale), is_stale) {
+                (false, true) => tracing::warn!(
+                    "node is not ready: no quorum contact, or the log is stalled; check the peers, network and disk"
+                ),
+                (true, false) => tracing::info!("node is ready again"),
+                _ => {}
+            }
+        }
+    }
+
+    async fn probe(&self, role: Role<R::Instant>) -> Option<()> {
+        let node = &self.parts().node;
+        let appended = node.status().last_index?;
+        // Bypasses the reader's queue, where a probe in flight would delay client reads by a round trip.
+        try_to_prove::<R>(node, role, &*self.parts().forward).await.ok()?;
+        // Heartbeats can succeed while a majority of disks is stalled, and a majority can commit without this node's disk.
+        node.wait_applied(appended).await;
+        node.wait_synced().await.ok()
+    }
+
+    fn last_contact(&self) -> MutexGuard<'_, Option<R::Instant>> {
+        self.parts()
+            .last_contact
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
