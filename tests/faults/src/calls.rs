@@ -57,10 +57,20 @@ pub(crate) extern "C" fn fdatasync(descriptor: c_int) -> c_int {
 /// `write(2)`.
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn write(descriptor: c_int, bytes: *const c_void, len: usize) -> isize {
-    static REAL: OnceLock<Write> = OnceLock::new();
-    if let Some(error) = fault(Operation::Write, descriptor) {
-        return fail(error) as isize;
+    let operation = if descriptor == libc::STDERR_FILENO {
+        Operation::Log
+    } else {
+        Operation::Write
+    };
+    match fault(operation, descriptor) {
+        Some(error) => fail(error) as isize,
+        None => write_through(descriptor, bytes, len),
     }
+}
+
+/// Writes without meeting a fault.
+pub(crate) fn write_through(descriptor: c_int, bytes: *const c_void, len: usize) -> isize {
+    static REAL: OnceLock<Write> = OnceLock::new();
     // SAFETY: libc defines it so.
     let real = REAL.get_or_init(|| unsafe { std::mem::transmute::<*mut c_void, Write>(next(c"write")) });
     // SAFETY: as the caller called it.

@@ -11,6 +11,8 @@ pub(crate) enum Operation {
     Sync,
     /// Whatever writes data.
     Write,
+    /// Writes to standard error.
+    Log,
 }
 
 /// Where the faults of this process come from.
@@ -35,7 +37,10 @@ const LOOK_EVERY_MICROS: libc::useconds_t = 2_000;
 
 /// The error that `operation` on this file descriptor shall fail with, if any. Comes back once it is not ordered to hang.
 pub(crate) fn fault(operation: Operation, descriptor: libc::c_int) -> Option<libc::c_int> {
-    let source = source_of(descriptor)?;
+    let (source, device) = match operation {
+        Operation::Log => (source()?, "log"),
+        Operation::Sync | Operation::Write => (source_of(descriptor)?, "disk"),
+    };
     let mut confirmed = None;
     loop {
         // Not there: no fault is in force.
@@ -45,7 +50,7 @@ pub(crate) fn fault(operation: Operation, descriptor: libc::c_int) -> Option<lib
             return None;
         }
         if confirmed.replace(fault) != Some(fault) {
-            confirm(&format!("the disk meets {operation:?} with {fault:?}"));
+            confirm(&format!("the {device} meets {operation:?} with {fault:?}"));
         }
         match fault {
             Fault::Error(error) => return Some(error),
@@ -84,7 +89,7 @@ pub(crate) fn clock_offset_seconds() -> i64 {
 pub(crate) fn confirm(what: &str) {
     if std::env::var_os("FAULTS_CONFIRM").is_some() {
         let line = format!("faults: {what}\n");
-        crate::calls::write(libc::STDERR_FILENO, line.as_ptr().cast(), line.len());
+        crate::calls::write_through(libc::STDERR_FILENO, line.as_ptr().cast(), line.len());
     }
 }
 
@@ -127,6 +132,7 @@ fn ordered(orders: &str, operation: Operation) -> Option<Fault> {
 fn parse_operation(word: &str) -> Option<Operation> {
     match word {
         "sync" => Some(Operation::Sync),
+        "log" => Some(Operation::Log),
         "write" => Some(Operation::Write),
         _ => None,
     }
@@ -137,6 +143,7 @@ fn parse_fault(name: &str) -> Option<Fault> {
         "EIO" => Some(Fault::Error(libc::EIO)),
         "ENOSPC" => Some(Fault::Error(libc::ENOSPC)),
         "EDQUOT" => Some(Fault::Error(libc::EDQUOT)),
+        "EPIPE" => Some(Fault::Error(libc::EPIPE)),
         "hangs" => Some(Fault::Hang),
         _ => None,
     }

@@ -25,6 +25,10 @@ pub enum Kind {
     CrashPostgres,
     /// An item server is stopped, slow or busy, or loses answers
     ItemServer,
+    /// Writes to a node's standard error fail or block
+    BrokenLog,
+    /// Silent connections crowd every port of a node and the sled ledger
+    SilentConnections,
     /// A node is cut off from one of the others, or from all
     Partition,
     /// The same, in one direction
@@ -97,6 +101,8 @@ impl Kind {
             | Self::PauseWorker
             | Self::PauseLedger
             | Self::CrashPostgres
+            | Self::BrokenLog
+            | Self::SilentConnections
             | Self::ItemServer => Family::Process,
             Self::Partition
             | Self::OneWayPartition

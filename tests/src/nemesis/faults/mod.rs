@@ -2,6 +2,7 @@
 
 mod bit_flips;
 mod cluster;
+mod environment;
 mod kind;
 mod machines;
 mod network;
@@ -140,6 +141,8 @@ impl Fault<'_> {
             Kind::PauseWorker => self.pause(Self::take_worker, 3_001..6_000),
             Kind::PauseLedger => self.pause(Self::take_service, 1_000..13_000),
             Kind::CrashPostgres => crash_postgres(self.system, self.pace).map(|()| true),
+            Kind::BrokenLog => self.break_log(),
+            Kind::SilentConnections => self.crowd_ports(),
             Kind::ItemServer => self.upset_item_server(),
             Kind::Partition => self.partition(),
             Kind::OneWayPartition => self.partition_one_way(),

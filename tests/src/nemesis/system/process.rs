@@ -27,6 +27,7 @@ pub(crate) enum Subject {
     BrokenDisk,
     SlowDisk,
     LyingDisk,
+    Log,
     Clock,
 }
 
