@@ -24,7 +24,7 @@ const ask = async (path, options = {}) => {
   const answer = await fetch(path, { ...options, headers, cache: "no-store" });
   if (answer.status !== 401) return answer;
   // Another request may have asked for it meanwhile.
-  if (shown === password) await askForPassword(shown ? "That was not it." : "");
+  if (shown === password) await askForPassword(shown ? "Incorrect password." : "");
   return ask(path, options);
 };
 
@@ -79,7 +79,7 @@ const listen = async (path, tell) => {
     const heard = () => {
       clearTimeout(silence);
       silence = setTimeout(() => {
-        if (!asking) say("bad", "This node is silent");
+        if (!asking) say("bad", "Node not responding");
         restart();
       }, SILENT_AFTER_MS);
     };
@@ -99,7 +99,7 @@ const listen = async (path, tell) => {
       }
     } catch (error) {
       if (!signal.aborted) {
-        say("bad", error instanceof Refused ? error.message : "This node does not answer");
+        say("bad", error instanceof Refused ? error.message : "Node unreachable");
         await new Promise((resolve) => setTimeout(resolve, AGAIN_AFTER_MS));
       }
     } finally {

@@ -34,7 +34,7 @@ const atMost = (part) => {
   const all = grown.at(-1);
   if (!all) return "–";
   const { within_ms: bound } = last[grown.findIndex((below) => below >= part * all)];
-  return bound === null ? "over 2 s" : `≤ ${bound} ms`;
+  return bound === null ? "> 2 s" : `≤ ${bound} ms`;
 };
 
 const line = (values) => {
@@ -50,12 +50,12 @@ const rates = (name) => samples.slice(1).map((sample, index) => rate(samples[ind
 const showFigures = (live) => {
   remember(live);
   const figures = [
-    ["leases held", count.format(live.held), line(samples.map((sample) => sample.held))],
-    ["callers waiting", count.format(live.waiting)],
-    ["requests a second", rounded(rateNow("requests")), line(rates("requests"))],
-    ["refused or failed a second", rounded(rateNow("request_errors")), line(rates("request_errors"))],
-    ["half of the commits took", atMost(0.5)],
-    ["99 of 100 commits took", atMost(0.99)],
+    ["Leases held", count.format(live.held), line(samples.map((sample) => sample.held))],
+    ["Waiters", count.format(live.waiting)],
+    ["Requests/s", rounded(rateNow("requests")), line(rates("requests"))],
+    ["Errors/s", rounded(rateNow("request_errors")), line(rates("request_errors"))],
+    ["p50 commit latency", atMost(0.5)],
+    ["p99 commit latency", atMost(0.99)],
   ];
   find("figures").replaceChildren(
     ...figures.map(([name, value, drawn]) => make("div", {}, make("strong", {}, value), make("span", {}, name), drawn ?? "")),
@@ -69,20 +69,20 @@ const showNodes = (live) => {
   const cards = cluster.members.map((member) => {
     const leads = member.node === cluster.leader;
     const here = member.node === cluster.node;
-    const role = leads ? "leads" : { voter: "follows", learner: "learns", leaving: "leaves" }[member.role];
+    const role = leads ? "Leader" : { voter: cluster.leader ? "Follower" : "Voter", learner: "Learner", leaving: "Leaving" }[member.role];
     const facts = [];
-    if (member.address) facts.push(...fact("address", member.address));
-    if (member.lacks != null) facts.push(...fact("behind", `${count.format(member.lacks)} entries`));
+    if (member.address) facts.push(...fact("Peer address", member.address));
+    if (member.lacks != null) facts.push(...fact("Replication lag", `${count.format(member.lacks)} entries`));
     const heard = member.heard_ms_ago;
-    if (heard != null) facts.push(...fact("heard", heard < 1000 ? "now" : `${span(heard)} ago`));
-    if (here) facts.push(...fact("applied", `to entry ${count.format(cluster.applied_index ?? 0)}`), ...fact("term", cluster.term));
-    const title = make("h3", {}, `Node ${member.node}${here ? ", this one" : ""}`, make("span", {}, role));
+    if (heard != null) facts.push(...fact("Last contact", heard < 1000 ? "< 1 s ago" : `${span(heard)} ago`));
+    if (here) facts.push(...fact("Applied index", count.format(cluster.applied_index ?? 0)), ...fact("Term", cluster.term));
+    const title = make("h3", {}, `Node ${member.node}${here ? " (this node)" : ""}`, make("span", {}, role));
     return make("div", leads ? { class: "leads" } : {}, title, make("dl", {}, ...facts));
   });
   find("nodes").replaceChildren(...cards);
   const note = find("nodes-note");
-  note.hidden = cluster.members.length < 2 || cluster.leader === cluster.node;
+  note.hidden = cluster.leader === cluster.node;
   note.textContent = cluster.leader
-    ? `How far the others are is known at the leader: see the admin address of node ${cluster.leader}.`
-    : "Nobody leads: nothing is granted or renewed until a majority of the nodes reach each other.";
+    ? `Replication lag is shown on the dashboard of the leader, node ${cluster.leader}.`
+    : "This node has no contact with a quorum, or its log is stalled. The data shown may be stale. Check the peers, network and disk.";
 };

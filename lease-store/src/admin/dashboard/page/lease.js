@@ -1,14 +1,14 @@
 let shown = null;
 
 const causes = {
-  expired: "ran out: it was not renewed in time",
+  expired: "expired",
   released: "released by its holder",
-  forced: "ended by force",
-  superseded: "taken over by a newer request of its holder",
+  forced: "force-released",
+  superseded: "superseded by a newer request",
   overridden: "overwritten by another SET",
-  orphaned: "released: its holder was gone before it heard of the grant",
-  cancelled: "given up by its holder",
-  unknown: "over; this node does not know why",
+  orphaned: "released because the client disconnected before the reply",
+  cancelled: "cancelled by its holder",
+  unknown: "ended for an unknown reason",
 };
 const losses = ["expired", "forced", "overridden"];
 
@@ -25,7 +25,7 @@ const holdsOf = (events) => {
 };
 
 const drawHistory = ({ events, cluster_ms: now }) => {
-  if (events.length === 0) return make("p", { class: "note" }, "Nothing is remembered.");
+  if (events.length === 0) return make("p", { class: "note" }, "No events recorded.");
   const first = Math.min(...events.map((event) => event.cluster_ms));
   const length = Math.max(now - first, 1);
   const place = (at) => (100 * (at - first)) / length;
@@ -54,9 +54,9 @@ const showLease = (lease) => {
   shown = lease;
   find("lease-name").textContent = lease.name;
   find("lease-facts").replaceChildren(
-    ...fact("held by", lease.owner), ...fact("token", lease.token), ...fact("for", span(lease.held_for_ms)),
-    ...fact("time left", span(lease.remaining_ms)), ...fact("waiting", lease.waiters),
-    ...(lease.metadata ? fact("says", lease.metadata) : []),
+    ...fact("Holder", lease.owner), ...fact("Token", lease.token), ...fact("Held for", span(lease.held_for_ms)),
+    ...fact("TTL", span(lease.remaining_ms)), ...fact("Waiters", lease.waiters),
+    ...(lease.metadata ? fact("Metadata", lease.metadata) : []),
   );
   find("forced").textContent = "";
   find("reason").value = "";
@@ -74,12 +74,12 @@ find("force").addEventListener("submit", async (event) => {
   const answer = await ask("/v1/force", { method: "POST", body });
   find("forced").textContent = answer.ok ? "Released." : await problem(answer);
   if (!answer.ok || shown !== lease) return;
-  find("lease-facts").replaceChildren(...fact("was held by", lease.owner), ...fact("token", lease.token));
+  find("lease-facts").replaceChildren(...fact("Previous holder", lease.owner), ...fact("Token", lease.token));
   showHistory(lease);
 });
 
 listen(livePath, (live) => {
-  say(live.proven ? "good" : "bad", live.proven ? "Serving" : "No majority: nothing is granted");
+  say(live.proven ? "good" : "bad", live.proven ? "Ready" : "Not ready");
   showFigures(live);
   showNodes(live);
   showLeases(live);

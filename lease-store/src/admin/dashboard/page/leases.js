@@ -1,5 +1,5 @@
 const span = (millis) => {
-  if (millis == null) return "no end";
+  if (millis == null) return "no expiry";
   const seconds = millis / 1000;
   if (seconds < 60) return `${seconds.toFixed(seconds < 10 ? 1 : 0)} s`;
   if (seconds < 5400) return `${Math.floor(seconds / 60)} min ${Math.floor(seconds % 60)} s`;
@@ -23,10 +23,10 @@ const rowOf = (lease) => {
   const open = make("button", { type: "button" }, lease.name);
   const cells = [
     make("td", {}, open),
-    make("td", { "data-says": "held by" }, lease.owner),
-    make("td", { class: "number", "data-says": "token" }, String(lease.token)),
-    make("td", { class: "number", "data-says": "left" }),
-    make("td", { class: "number", "data-says": "waiting" }),
+    make("td", { "data-says": "Holder" }, lease.owner),
+    make("td", { class: "number", "data-says": "Token" }, String(lease.token)),
+    make("td", { class: "number", "data-says": "TTL" }),
+    make("td", { class: "number", "data-says": "Waiters" }),
   ];
   const row = { element: make("tr", {}, ...cells), left: cells[3], waiting: cells[4], lease };
   open.onclick = () => showLease(row.lease);
@@ -52,8 +52,8 @@ const showLeases = (live) => {
   });
   const filtered = find("filter").value !== "";
   const note = find("leases-note");
-  if (live.more) note.textContent = `${sorted.length} of them are shown. Type more of the name to find one.`;
-  else if (sorted.length === 0) note.textContent = filtered ? "No lease is held whose name begins so." : "No lease is held in this database.";
+  if (live.more) note.textContent = `Showing ${sorted.length} leases. Enter a longer prefix to find others.`;
+  else if (sorted.length === 0) note.textContent = filtered ? "No leases match this prefix." : "No leases in this database.";
   else note.textContent = "";
 };
 
