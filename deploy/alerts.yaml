@@ -1,40 +1,133 @@
-# Rules for Prometheus; `job` is whatever your scrape configuration calls the nodes.
+# Prometheus alerting rules. Test them with: promtool test rules alerts.test.yaml
+#
+# Use one scrape job per cluster and one per ledger. If the job name contains "lease-store" or "reward-ledger", the Down
+# alerts fire for as long as its targets are down. Any other job, or one without targets, is tracked for a day after its
+# last successful scrape.
 groups:
   - name: lease-store
     rules:
+      - alert: LeaseStoreDown
+        expr: |
+          group by (job) (last_over_time(lease_raft_term[1d]) or up{job=~".*lease-store.*"})
+          unless on (job) lease_raft_term
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} can be scraped. Check the processes and the network."
       - alert: LeaseStoreWithoutLeader
         expr: sum by (job) (lease_raft_leading) == 0
         for: 30s
+        labels: {severity: critical}
         annotations:
-          summary: No node leads, so nothing is granted or renewed. Are two of three nodes up, and do they reach each other?
+          summary: "{{ $labels.job }} has no ready leader. Check that a majority of nodes is up and connected."
       - alert: LeaseStoreNodeGone
         expr: count by (job) (up == 0) and on (job) lease_raft_term
         for: 2m
+        labels: {severity: warning}
         annotations:
-          summary: A node does not answer. The cluster goes on, and must not lose another one.
+          summary: "A node of {{ $labels.job }} is down. Restart or replace it before another fails."
+      - alert: LeaseStoreNodeNotReady
+        expr: lease_ready == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no quorum contact, or its log is stalled. Check its network and disk."
       - alert: LeaseStoreNodeBehind
         expr: lease_raft_applied_index < on (job) group_left max by (job) (lease_raft_applied_index) - 20000
         for: 5m
+        labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not catch up: its disk or its network is too slow."
+          summary: "{{ $labels.instance }} lags by more than 20,000 entries. Check its network and disk."
       - alert: LeaseStoreSlowCommits
         expr: histogram_quantile(0.99, sum by (job, le) (rate(lease_commit_seconds_bucket[5m]))) > 0.5
         for: 5m
+        labels: {severity: warning}
         annotations:
-          summary: One command in a hundred takes more than half a second. Short leases may be lost.
+          summary: "p99 commit latency is above 500 ms, so short leases may expire. Check disk and network latency."
       - alert: LeaseStoreNearlyFull
-        expr: lease_leases_held > 3200000 or lease_state_bytes > 1.7e9
-        for: 5m
+        expr: |
+          max by (job, limit) (
+            label_replace(lease_leases_held / lease_leases_held_max, "limit", "max-leases", "", "")
+            or label_replace(lease_state_bytes / lease_state_bytes_max, "limit", "max-state-bytes", "", "")
+            or label_replace(lease_waiters / lease_waiters_max, "limit", "max-waiters", "", "")
+            or label_replace(lease_longest_queue / lease_longest_queue_max, "limit", "max-waiters-per-name", "", "")
+            or label_replace(lease_requests_remembered / lease_requests_remembered_max, "limit", "max-request-ids", "", "")
+          ) > 0.8
+        for: 1m
+        labels: {severity: warning}
         annotations:
-          summary: Above 80 % of a bound, at which new leases are refused with LIMIT.
+          summary: "Over 80% of --{{ $labels.limit }} is used. Raise it or reduce the load before requests get LIMIT."
+      - alert: LeaseStoreQuotaNearlyFull
+        expr: max by (job, prefix, resource) (lease_quota_used / (lease_quota_max > 0)) > 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prefix {{ $labels.prefix }} uses over 80% of its {{ $labels.resource }} quota."
+      - alert: LeaseStoreConnectionsNearlyFull
+        expr: lease_connections / lease_connections_max > 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses over 80% of its connections. Check CLIENT LIST, --max-connections and ulimit -n."
   - name: reward-ledger
     rules:
+      - alert: RewardLedgerDown
+        expr: |
+          group by (job) (last_over_time(reward_ledger_store_answers[1d]) or up{job=~".*reward-ledger.*"})
+          unless on (job) reward_ledger_store_answers
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No instance of {{ $labels.job }} can be scraped. Check the processes and the network."
+      - alert: RewardLedgerInstanceDown
+        expr: up == 0 and on (job) reward_ledger_store_answers
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is down. Restart or replace it."
       - alert: RewardLedgerStoreSilent
         expr: reward_ledger_store_answers == 0
         for: 1m
+        labels: {severity: critical}
         annotations:
-          summary: The store behind {{ $labels.instance }} does not answer; no claim is decided.
+          summary: "{{ $labels.instance }} cannot reach its store, so claims fail. Check the database or disk."
+      - alert: RewardLedgerOutboxBacklog
+        expr: max by (job) (reward_ledger_outbox_open) > 1000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Over 1,000 deliveries are pending. Check the publishers and the downstream service."
+      - alert: RewardLedgerOutboxStalled
+        expr: max by (job) (reward_ledger_outbox_open > 0 and resets(reward_ledger_outbox_open[15m]) == 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The outbox has not shrunk for 15 minutes. Check the publishers and the downstream service."
       - alert: RewardLedgerDeliveriesGivenUp
         expr: reward_ledger_outbox_dead > 0
+        labels: {severity: warning}
         annotations:
-          summary: "Deliveries were given up and wait for a person: reward-ledger outbox list"
+          summary: "The outbox has dead letters. Review them with: reward-ledger outbox list"
+      - alert: RewardLedgerConnectionsNearlyFull
+        expr: reward_ledger_http_connections / reward_ledger_http_connections_max > 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses over 80% of its connections. Check client pool sizes and ulimit -n."
+  - name: lease-servers
+    rules:
+      - alert: LeaseCertificateExpiresSoon
+        expr: lease_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has less than 14 days left. Renew it."
+      - alert: LeaseCertificateExpired
+        expr: lease_tls_certificate_expiry_timestamp_seconds <= time()
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired. Renew it."
+      - alert: LeaseLogLinesDropped
+        expr: increase(lease_log_lines_dropped_total[10m]) > 0 or increase(reward_ledger_log_lines_dropped_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is dropping log lines. Check the log collector and its disk."

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use tests::service::Service;
+use tests::tunnel::{Certificates, Tunnel};
 use tests::{Launch, artifact, http, run_command};
 
 /// Every file of `deploy/`, with its name.
@@ -78,9 +79,13 @@ fn the_settings_files_of_the_deployments_are_understood() {
 
 #[test]
 fn every_metric_of_the_dashboard_and_of_the_alerts_is_told() {
-    let (node, ledger) = (Launch::in_memory().start(), Service::start("memory:", &[]));
+    // With TLS, for the certificate metric.
+    let certificates = Certificates::new();
+    let node = Launch::in_memory().args(certificates.of_node(1)).start();
+    let admin = Tunnel::to(node.admin(), &certificates.authority());
+    let ledger = Service::start("memory:", &[]);
     let told = [
-        http::get(node.admin(), "/metrics").body,
+        http::get(admin.address(), "/metrics").body,
         http::get(ledger.address(), "/metrics").body,
     ];
     for (beginning, told) in ["lease_", "reward_ledger_"].into_iter().zip(&told) {
@@ -92,4 +97,36 @@ fn every_metric_of_the_dashboard_and_of_the_alerts_is_told() {
         }
     }
     node.stop();
+}
+
+#[test]
+fn the_alert_rules_pass_their_promtool_tests() {
+    let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy");
+    let read = |name| std::fs::read_to_string(deploy.join(name)).unwrap();
+    let (rules, cases) = (read("alerts.yaml"), read("alerts.test.yaml"));
+    for alert in rules
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("- alert: "))
+    {
+        assert!(
+            cases.contains(&format!("alertname=\"{alert}\"")),
+            "{alert} is not tested"
+        );
+    }
+    match Command::new("promtool")
+        .args(["test", "rules", "alerts.test.yaml"])
+        .current_dir(&deploy)
+        .output()
+    {
+        Ok(output) => assert!(output.status.success(), "{output:?}"),
+        Err(error) => {
+            assert_ne!(
+                std::env::var("CI").as_deref(),
+                Ok("true"),
+                "cannot run promtool: {error}"
+            );
+            let text = b"\n!!! SKIPPED: alert rules (install promtool, Debian package prometheus)\n";
+            std::io::Write::write_all(&mut std::io::stderr(), text).unwrap();
+        }
+    }
 }

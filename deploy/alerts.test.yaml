@@ -1,0 +1,193 @@
+# Run with: promtool test rules alerts.test.yaml
+# Each case is healthy at minute 4 and faulty from minute 5. It lists every alert that fires.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: all targets down, under any job name
+    interval: 1m
+    input_series:
+      - {series: 'up{job="a"}', values: 1x4 0x30}
+      - {series: 'lease_raft_term{job="a"}', values: 1x4 stale}
+      - {series: 'up{job="b"}', values: 1x4 0x30}
+      - {series: 'reward_ledger_store_answers{job="b"}', values: 1x4 stale}
+      - {series: 'up{job="unrelated"}', values: 0x30}
+    promql_expr_test:
+      - &healthy {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
+      - expr: &firing count by (alertname, limit) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="LeaseStoreDown"}', value: 1}
+          - {labels: '{alertname="RewardLedgerDown"}', value: 1}
+
+  - name: targets that never came up
+    interval: 1m
+    input_series:
+      - {series: 'up{job="lease-store"}', values: _x5 0x9}
+      - {series: 'up{job="reward-ledger"}', values: _x5 0x9}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="LeaseStoreDown"}', value: 1}
+          - {labels: '{alertname="RewardLedgerDown"}', value: 1}
+
+  - name: targets removed by service discovery
+    interval: 1m
+    input_series:
+      - {series: 'lease_raft_term{job="a"}', values: 1x4 stale}
+      - {series: 'reward_ledger_store_answers{job="b"}', values: 1x4 stale}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="LeaseStoreDown"}', value: 1}
+          - {labels: '{alertname="RewardLedgerDown"}', value: 1}
+
+  - name: quorum lost
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="2"}', values: 1x4 0x30}
+      - {series: 'lease_raft_term{instance="1"}', values: 1x30}
+      - {series: 'lease_raft_leading{instance="1"}', values: 1x4 0x30}
+      - {series: 'lease_ready{instance="1"}', values: 1x4 0x30}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="LeaseStoreWithoutLeader"}', value: 1}
+          - {labels: '{alertname="LeaseStoreNodeGone"}', value: 1}
+          - {labels: '{alertname="LeaseStoreNodeNotReady"}', value: 1}
+
+  - name: slow nodes
+    interval: 1m
+    input_series:
+      - {series: 'lease_raft_applied_index{instance="1"}', values: 100x4 30000x30}
+      - {series: 'lease_raft_applied_index{instance="2"}', values: 100x30}
+      - {series: 'lease_commit_seconds_bucket{le="0.1"}', values: 0+10x4 40x30}
+      - {series: 'lease_commit_seconds_bucket{le="1"}', values: 0+10x30}
+      - {series: 'lease_commit_seconds_bucket{le="+Inf"}', values: 0+10x30}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="LeaseStoreNodeBehind"}', value: 1}
+          - {labels: '{alertname="LeaseStoreSlowCommits"}', value: 1}
+
+  - name: every limit near full
+    interval: 1m
+    input_series:
+      - {series: 'lease_leases_held', values: 80x4 81x30}
+      - {series: 'lease_leases_held_max', values: 100x30}
+      - {series: 'lease_state_bytes', values: 80x4 81x30}
+      - {series: 'lease_state_bytes_max', values: 100x30}
+      - {series: 'lease_waiters', values: 80x4 81x30}
+      - {series: 'lease_waiters_max', values: 100x30}
+      - {series: 'lease_longest_queue', values: 80x4 81x30}
+      - {series: 'lease_longest_queue_max', values: 100x30}
+      - {series: 'lease_requests_remembered', values: 80x4 81x30}
+      - {series: 'lease_requests_remembered_max', values: 100x30}
+      - {series: 'lease_connections', values: 80x4 81x30}
+      - {series: 'lease_connections_max', values: 100x30}
+      - {series: 'reward_ledger_http_connections', values: 80x4 81x30}
+      - {series: 'reward_ledger_http_connections_max', values: 100x30}
+      - {series: 'lease_quota_used{prefix="a"}', values: 80x4 81x30}
+      - {series: 'lease_quota_max{prefix="a"}', values: 100x30}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="LeaseStoreNearlyFull", limit="max-leases"}', value: 1}
+          - {labels: '{alertname="LeaseStoreNearlyFull", limit="max-state-bytes"}', value: 1}
+          - {labels: '{alertname="LeaseStoreNearlyFull", limit="max-waiters"}', value: 1}
+          - {labels: '{alertname="LeaseStoreNearlyFull", limit="max-waiters-per-name"}', value: 1}
+          - {labels: '{alertname="LeaseStoreNearlyFull", limit="max-request-ids"}', value: 1}
+          - {labels: '{alertname="LeaseStoreQuotaNearlyFull"}', value: 1}
+          - {labels: '{alertname="LeaseStoreConnectionsNearlyFull"}', value: 1}
+          - {labels: '{alertname="RewardLedgerConnectionsNearlyFull"}', value: 1}
+
+  - name: one ledger down and one without its store
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="2"}', values: 1x4 0x30}
+      - {series: 'reward_ledger_store_answers{instance="1"}', values: 1x4 0x30}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="RewardLedgerInstanceDown"}', value: 1}
+          - {labels: '{alertname="RewardLedgerStoreSilent"}', value: 1}
+
+  - name: a large backlog that drains slowly
+    interval: 1m
+    input_series:
+      - {series: 'reward_ledger_outbox_open', values: 0x4 5000-1x30}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="RewardLedgerOutboxBacklog"}', value: 1}
+
+  - name: a small backlog that does not drain
+    interval: 1m
+    input_series:
+      - {series: 'reward_ledger_outbox_open', values: 0x4 3x30}
+      - {series: 'reward_ledger_outbox_dead', values: 0x4 1x30}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="RewardLedgerOutboxStalled"}', value: 1}
+          - {labels: '{alertname="RewardLedgerDeliveriesGivenUp"}', value: 1}
+
+  - name: a certificate enters its last 14 days
+    interval: 1m
+    input_series:
+      - {series: 'lease_tls_certificate_expiry_timestamp_seconds', values: 1209870x30}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="LeaseCertificateExpiresSoon"}', value: 1}
+
+  - name: an expired certificate
+    interval: 1m
+    input_series:
+      - {series: 'lease_tls_certificate_expiry_timestamp_seconds', values: _x5 1x9}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="LeaseCertificateExpiresSoon"}', value: 1}
+          - {labels: '{alertname="LeaseCertificateExpired"}', value: 1}
+
+  - name: a node drops log lines
+    interval: 1m
+    input_series:
+      - {series: 'lease_log_lines_dropped_total', values: 0x4 9x30}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="LeaseLogLinesDropped"}', value: 1}
+
+  - name: a ledger drops log lines
+    interval: 1m
+    input_series:
+      - {series: 'reward_ledger_log_lines_dropped_total', values: 0x4 9x30}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="LeaseLogLinesDropped"}', value: 1}
