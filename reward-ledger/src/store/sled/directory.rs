@@ -50,12 +50,16 @@ impl Drop for Lock {
 pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
     let dir = config.dir();
     let database = dir.join(DATABASE);
-    fs::create_dir_all(&database).map_err(files(dir, "make the directory"))?;
+    create_private(&database).map_err(files(dir, "create the directory"))?;
     let lock = lock(dir)?;
     Barrier::settle(&database).map_err(files(dir, "sync the database"))?;
     let (witness, acknowledged) =
         Witness::open(&dir.join("witness")).map_err(files(dir, "open the witness"))?;
     let rows = SledRows::new(open_sled(config, &database)?);
+    #[cfg(unix)]
+    if let Err(error) = restrict(dir) {
+        tracing::warn!(dir = %dir.display(), %error, "cannot restrict permissions; other users may read the ledger");
+    }
     match check_and_sync(dir, &database, &rows, acknowledged) {
         Ok(barrier) => Ok(Opened {
             rows,
@@ -70,6 +74,28 @@ pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
         }
         Err(error) => Err(error),
     }
+}
+
+fn create_private(database: &Path) -> io::Result<()> {
+    let mut builder = fs::DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.recursive(true).create(database)
+}
+
+/// Removes group and other access from the ledger's files. sled has no setting for file modes, so files that it creates
+/// later are protected by their directory.
+#[cfg(unix)]
+fn restrict(dir: &Path) -> io::Result<()> {
+    use std::os::unix::fs::PermissionsExt as _;
+    let ours = [DATABASE, "lock", "witness"].map(|name| Ok(dir.join(name)));
+    let sleds = fs::read_dir(dir.join(DATABASE))?.map(|entry| entry.map(|entry| entry.path()));
+    for path in ours.into_iter().chain(sleds) {
+        let path = path?;
+        let mode = fs::metadata(&path)?.permissions().mode();
+        fs::set_permissions(path, fs::Permissions::from_mode(mode & !0o077))?;
+    }
+    Ok(())
 }
 
 /// Checks what recovery found, and makes it durable: it is about to be answered with.
