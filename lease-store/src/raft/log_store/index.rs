@@ -6,7 +6,7 @@ use std::io;
 use super::super::records::{LogEndsRecord, LogRecord};
 use super::super::types::{LogId, next_index};
 use super::scan::damaged;
-use super::window::Ends;
+use super::window::{Ends, further};
 
 /// Where a record stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,14 +59,14 @@ impl Index {
                 let gone = next_index(ends.last.as_ref()).saturating_sub(next_index(keep.as_ref()));
                 let kept = self.places.len().saturating_sub(as_count(gone));
                 self.places.truncate(kept);
-                ends.last = keep.max(ends.purged);
+                ends.last = further(keep, ends.purged);
             }
             LogRecord::Purged(upto) => {
                 let upto: LogId = upto.into();
                 let gone = next_index(Some(&upto)).saturating_sub(first);
                 self.places.drain(..as_count(gone).min(self.places.len()));
                 ends.purged = ends.purged.max(Some(upto));
-                ends.last = ends.last.max(ends.purged);
+                ends.last = further(ends.last, ends.purged);
             }
             LogRecord::Committed(id) => ends.committed = ends.committed.max(Some(id.into())),
         }

@@ -40,6 +40,12 @@ pub(in crate::raft) struct Ends {
     pub(in crate::raft) committed: Option<LogId>,
 }
 
+/// The end of a log, chosen by index. Log ids compare by term first, but an uncommitted tail may have a higher term than
+/// the snapshot that supersedes it.
+pub(super) fn further(last: Option<LogId>, purged: Option<LogId>) -> Option<LogId> {
+    std::cmp::max_by_key(last, purged, |id| next_index(id.as_ref()))
+}
+
 impl Window {
     pub(super) fn new(ends: Ends, bytes_max: usize) -> Self {
         Self {
@@ -78,7 +84,7 @@ impl Window {
         if self.entries.is_empty() {
             self.first = end;
         }
-        self.last = keep.max(self.purged);
+        self.last = further(keep, self.purged);
     }
 
     pub(super) fn purge(&mut self, upto: LogId) {
@@ -90,7 +96,7 @@ impl Window {
             self.drop_first();
         }
         self.purged = self.purged.max(Some(upto));
-        self.last = self.last.max(self.purged);
+        self.last = further(self.last, self.purged);
         if self.entries.is_empty() {
             self.first = next_index(self.last.as_ref());
         }
