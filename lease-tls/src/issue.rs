@@ -1,6 +1,4 @@
-//! An authority of one's own, and the certificates that it vouches for: to try TLS out, and for tests.
-//!
-//! Nothing here asks the clock: who issues says when it is.
+//! A minimal certificate authority (CA). The caller supplies the time.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
@@ -18,13 +16,13 @@ use crate::identity::Identity;
 /// Clocks differ: what is issued now holds for those that are an hour behind too.
 const BEFORE: Duration = Duration::from_secs(3_600);
 
-/// An authority. Its key is not kept: what it has not issued by then, nobody issues in its name.
+/// A certificate authority.
 pub struct Issuer {
     issuer: CertifiedIssuer<'static, KeyPair>,
     times: Times,
 }
 
-/// From when to when certificates hold.
+/// A validity period.
 #[derive(Debug, Clone, Copy)]
 pub struct Times {
     from: Duration,
@@ -32,7 +30,7 @@ pub struct Times {
 }
 
 impl Times {
-    /// From `now` on, for so long.
+    /// Valid from `now` for `lasting`.
     #[must_use]
     pub fn beginning(now: SystemTime, lasting: Duration) -> Self {
         let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -57,13 +55,32 @@ pub struct Issued {
 }
 
 impl Issuer {
-    /// A new authority, which vouches for these times.
+    /// Creates a CA with a new key and the given validity period.
     ///
     /// # Errors
-    /// The system gives no random numbers.
+    /// Key generation failed.
     pub fn new(times: Times) -> Result<Self, TlsError> {
+        Self::with_key(KeyPair::generate(), times)
+    }
+
+    /// Loads a CA saved with [`Issuer::key`]. Its name derives from the key, so the certificates it issues verify
+    /// against the original CA certificate.
+    ///
+    /// # Errors
+    /// `pem` is not a supported private key.
+    pub fn from_key(pem: &str, times: Times) -> Result<Self, TlsError> {
+        Self::with_key(KeyPair::from_pem(pem), times)
+    }
+
+    /// The CA's private key, in PEM.
+    #[must_use]
+    pub fn key(&self) -> String {
+        self.issuer.key().serialize_pem()
+    }
+
+    fn with_key(key: Result<KeyPair, rcgen::Error>, times: Times) -> Result<Self, TlsError> {
         let setup = |error: rcgen::Error| TlsError::setup(&error);
-        let key = KeyPair::generate().map_err(setup)?;
+        let key = key.map_err(setup)?;
         // Two authorities of one name would be taken for one another, and their signatures for forged ones.
         let number = key.public_key_raw().iter().rev().take(4);
         let number: String = number.map(|byte| format!("{byte:02x}")).collect();
@@ -75,7 +92,7 @@ impl Issuer {
         Ok(Self { issuer, times })
     }
 
-    /// The certificate of the authority, in PEM: what those are given who shall believe it.
+    /// The CA certificate, in PEM.
     #[must_use]
     pub fn certificate(&self) -> String {
         self.issuer.pem()
@@ -84,15 +101,15 @@ impl Issuer {
     /// A certificate for these host names and addresses.
     ///
     /// # Errors
-    /// One of them cannot stand in a certificate.
+    /// A name is invalid.
     pub fn issue(&self, names: Vec<String>) -> Result<Issued, TlsError> {
         self.issue_for(names, self.times)
     }
 
-    /// As [`Issuer::issue`], for other times than the authority's own.
+    /// As [`Issuer::issue`], with its own validity period.
     ///
     /// # Errors
-    /// One of the names cannot stand in a certificate.
+    /// A name is invalid.
     pub fn issue_for(&self, names: Vec<String>, times: Times) -> Result<Issued, TlsError> {
         let setup = |error: rcgen::Error| TlsError::setup(&error);
         let common = names.first().cloned().unwrap_or_default();
@@ -127,8 +144,7 @@ impl std::fmt::Debug for Issuer {
 }
 
 impl Issued {
-    /// Writes `NAME.pem` and `NAME.key` into a folder; only their owner may read the key. What is there is replaced, as one
-    /// who renews a certificate does: each file whole, under another name first.
+    /// Writes `NAME.pem` and `NAME.key` with mode 0600, replacing each file atomically.
     ///
     /// # Errors
     /// A file cannot be written.

@@ -171,6 +171,6 @@ fn certificates_are_made_once_and_their_keys_are_their_owners() {
     assert!(
         String::from_utf8(again.stderr)
             .unwrap()
-            .contains("is there already")
+            .contains("already exists")
     );
 }

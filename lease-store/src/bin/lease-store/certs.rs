@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -15,30 +16,41 @@ use crate::cluster::Shown;
 
 /// Names under which every node is reached on its own machine.
 const LOCAL: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+/// In a subdirectory, which `kubectl create secret --from-file=DIR` skips.
+const CA_KEY: &str = "private/ca.key";
 const DAY: Duration = Duration::from_secs(86_400);
 
 #[derive(Debug, Args)]
 pub(crate) struct CertsArgs {
-    /// Where they are written; made if it is not there
+    /// Output directory; created if missing
     #[arg(long, value_name = "DIR", default_value = "./lease-certs")]
     dir: PathBuf,
-    /// For how many nodes, from 1 up. More than there are does no harm: the authority's key is not kept
+    /// Create a CA and certificates for node ids 1 to N
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=99))]
     nodes: u64,
-    /// Names and addresses under which clients reach the nodes, besides localhost
+    /// Issue or replace the certificate of one node, using the CA already in --dir
+    #[arg(long, value_name = "ID", conflicts_with = "nodes", value_parser = clap::value_parser!(u64).range(1..))]
+    node: Option<u64>,
+    /// Host names and IP addresses that clients connect to, besides localhost
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     hosts: Vec<String>,
-    /// For how many days they hold
-    #[arg(long, value_name = "N", default_value_t = 365)]
+    /// Validity in days
+    #[arg(long, value_name = "N", default_value_t = 365, value_parser = clap::value_parser!(u32).range(..=2_900_000))]
     days: u32,
 }
 
 /// Why there are no certificates.
 #[derive(Debug, Error)]
 pub(crate) enum CertsError {
-    #[error("{} is there already: certificates of two authorities do not go together. Name another --dir", .0.display())]
+    #[error("{} already exists; use --node ID to issue a certificate from this CA, or another --dir", .0.display())]
     Exists(PathBuf),
-    #[error("cannot write into {}", directory.display())]
+    #[error("cannot load the CA from {} (if its key is lost, replace the CA: see docs/runbooks.md)", path.display())]
+    Load {
+        path: PathBuf,
+        #[source]
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
+    #[error("cannot write to {}", directory.display())]
     Write {
         directory: PathBuf,
         #[source]
@@ -55,28 +67,55 @@ pub(crate) enum CertsError {
 pub(crate) fn make(args: &CertsArgs) -> Result<Shown, CertsError> {
     let directory = &args.dir;
     let authority = directory.join("ca.pem");
-    if authority.exists() {
-        return Err(CertsError::Exists(authority));
-    }
     let cannot = |source| CertsError::Write {
         directory: directory.clone(),
         source,
     };
     let lasting = DAY.saturating_mul(args.days);
-    let issuer = Issuer::new(Times::beginning(Tokio::wall_clock(), lasting))?;
-    fs::create_dir_all(directory).map_err(cannot)?;
-    for node in 1..=args.nodes {
+    let times = Times::beginning(Tokio::wall_clock(), lasting);
+    let issue = |issuer: &Issuer, node| {
         let local = LOCAL.map(str::to_owned);
         let names = [&[node_name(node)][..], &local, args.hosts.as_slice()].concat();
-        let issued = issuer.issue(names)?;
-        issued.write(directory, &format!("node-{node}")).map_err(cannot)?;
+        issuer
+            .issue(names)?
+            .write(directory, &format!("node-{node}"))
+            .map_err(cannot)
+    };
+    let key = directory.join(CA_KEY);
+    if let Some(node) = args.node {
+        let issuer = load(&key, times).map_err(|source| CertsError::Load { path: key, source })?;
+        let files = issue(&issuer, node)?;
+        let output = format!(
+            "wrote {} and {}\n",
+            files.certificate.display(),
+            files.key.display()
+        );
+        return Ok(Shown { output, note: None });
     }
+    if authority.exists() {
+        return Err(CertsError::Exists(authority));
+    }
+    if key.exists() {
+        return Err(CertsError::Exists(key));
+    }
+    let issuer = Issuer::new(times)?;
+    fs::create_dir_all(directory).map_err(cannot)?;
+    for node in 1..=args.nodes {
+        issue(&issuer, node)?;
+    }
+    let private = key.parent().unwrap_or(directory);
+    fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(private)
+        .map_err(cannot)?;
+    write_new(&key, &issuer.key(), 0o600).map_err(cannot)?;
     // Last: whoever finds it finds the others too.
-    write_new(&authority, &issuer.certificate()).map_err(cannot)?;
+    write_new(&authority, &issuer.certificate(), 0o666).map_err(cannot)?;
     let (at, nodes, days) = (directory.display(), args.nodes, args.days);
     let output = format!(
-        "{at}: ca.pem, and node-N.pem with node-N.key for the nodes 1 to {nodes}, for {days} days. For trying out: a \
-         certificate that others shall trust comes from an authority of yours.\n\n\
+        "wrote ca.pem, and node-N.pem and node-N.key for nodes 1 to {nodes}, to {at}; valid for {days} days.\n\
+         Keep {at}/{CA_KEY} off the nodes; `certs --node ID` needs it to issue further certificates.\n\n\
          lease-store --tls-cert {at}/node-1.pem --tls-key {at}/node-1.key --tls-ca {at}/ca.pem\n\
          redis-cli --tls --cacert {at}/ca.pem -p 7420 PING\n\
          curl --cacert {at}/ca.pem https://localhost:7421/v1/cluster\n"
@@ -84,6 +123,16 @@ pub(crate) fn make(args: &CertsArgs) -> Result<Shown, CertsError> {
     Ok(Shown { output, note: None })
 }
 
-fn write_new(file: &Path, text: &str) -> io::Result<()> {
-    fs::File::create_new(file)?.write_all(text.as_bytes())
+fn load(key: &Path, times: Times) -> Result<Issuer, Box<dyn std::error::Error + Send + Sync>> {
+    let bytes = fs::read(key)?;
+    Ok(Issuer::from_key(&lease_core::text::decode(&bytes)?, times)?)
+}
+
+fn write_new(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+    let mut file = fs::File::options()
+        .write(true)
+        .create_new(true)
+        .mode(mode)
+        .open(path)?;
+    file.write_all(text.as_bytes())
 }
