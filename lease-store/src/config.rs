@@ -10,6 +10,7 @@ use lease_core::machine::{Limits, Quota};
 use lease_tls::Identity;
 use thiserror::Error;
 
+use crate::timeouts::RaftTimeouts;
 use crate::token_floor::TokenFloor;
 
 /// The node id of a store that is alone and was given none.
@@ -221,6 +222,7 @@ pub struct StoreConfig {
     pub(crate) quotas: Vec<Quota>,
     pub(crate) auth_timeout: Duration,
     pub(crate) lead_within: Duration,
+    pub(crate) timeouts: RaftTimeouts,
     pub(crate) cluster: Option<ClusterConfig>,
     pub(crate) peer_tls: Option<PeerTls>,
     pub(crate) snapshots: SnapshotCadence,
@@ -248,6 +250,7 @@ impl StoreConfig {
             quotas: Vec::new(),
             auth_timeout: AUTH_TIMEOUT_DEFAULT,
             lead_within: LEAD_WITHIN_DEFAULT,
+            timeouts: RaftTimeouts::DEFAULT,
             cluster: None,
             peer_tls: None,
             snapshots: SnapshotCadence {
@@ -298,6 +301,13 @@ impl StoreConfig {
     #[must_use]
     pub fn cluster(mut self, cluster: ClusterConfig) -> Self {
         self.cluster = Some(cluster);
+        self
+    }
+
+    /// Sets the heartbeat interval and election timeout of a cluster node.
+    #[must_use]
+    pub const fn raft_timeouts(mut self, timeouts: RaftTimeouts) -> Self {
+        self.timeouts = timeouts;
         self
     }
 

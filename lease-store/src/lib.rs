@@ -59,6 +59,7 @@ mod peers;
 #[cfg(feature = "test-util")]
 #[doc(hidden)]
 pub mod peers;
+mod private_files;
 mod proposer;
 mod quotas;
 #[cfg(not(feature = "test-util"))]
@@ -87,6 +88,7 @@ mod service;
 pub mod simulation;
 mod start;
 mod store;
+mod timeouts;
 mod timers;
 mod token_floor;
 mod waiters;
@@ -114,6 +116,7 @@ pub use server::{Encryption, Exposure, Ready, Server, ServerConfig, ServerError}
 pub use service::{CallError, NamedScript, ScriptCall, Stored, TtlAnswer};
 pub use start::StartError;
 pub use store::{LeaseStore, MemberStatus, NodeStatus, PeerProgress, Standing, Store};
+pub use timeouts::{RaftTimeouts, RaftTimeoutsError};
 pub use token_floor::{FloorError, TokenFloor};
 
 /// The runtime that a [`Store`] runs on; a [`LeaseStore`] runs on tokio. For generic code and the simulation.

@@ -11,6 +11,7 @@
     reason = "the times that were measured, with --nocapture"
 )]
 
+mod addresses;
 mod callers;
 mod channels;
 mod client;
@@ -26,6 +27,7 @@ mod kills;
 mod latency;
 mod libraries;
 mod limits;
+mod links;
 mod load;
 mod log_output;
 mod members;
@@ -36,10 +38,12 @@ mod readiness;
 mod recovery;
 mod restore;
 mod rolling;
+mod runbooks;
 mod scale;
 mod scripts;
 mod silent_connections;
 mod stale;
+mod survivor;
 mod tls;
 mod trio;
 mod waits;

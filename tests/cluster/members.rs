@@ -108,7 +108,7 @@ fn what_would_stop_the_cluster_is_refused_and_says_what_to_do() {
     let leader = trio.leader();
     let [silent, other] = crate::trio::others(leader);
     let unknown = trio.ask(other, &["remove", "9"]);
-    unknown.expect_failure(&["node 9 is no member", "[1, 2, 3]"]);
+    unknown.expect_failure(&["node 9 is not a member", "[1, 2, 3]"]);
     trio.kill(silent);
     wait_until("the leader notices the silence", || {
         let cluster = http::get(trio.node(leader).admin(), "/v1/cluster").body;
@@ -118,7 +118,7 @@ fn what_would_stop_the_cluster_is_refused_and_says_what_to_do() {
         (silence? > 2_500).then_some(())
     });
     let stuck = trio.ask(leader, &["remove", &other.to_string()]);
-    stuck.expect_failure(&["too few of the others", &format!("[{silent}]")]);
+    stuck.expect_failure(&["would lose the quorum", &format!("[{silent}]")]);
     // The silent one may go, and its callers and its id with it.
     let gone = trio.ask(other, &["remove", &silent.to_string(), "--json"]);
     assert_eq!(voters(&done(&gone)).len(), 2);
@@ -140,7 +140,7 @@ fn a_removal_that_is_asked_for_again_finds_itself_done() {
         assert!(!voters(&done(&removed)).contains(&gone), "{removed:#?}");
     }
     trio.ask(other, &["transfer", &gone.to_string()])
-        .expect_failure(&["is no member"]);
+        .expect_failure(&["is not a member"]);
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn a_change_that_is_not_committed_is_not_said_to_be_done() {
     let add = Request::new("POST", "/v1/cluster/add").json(r#"{"node": 4, "address": "127.0.0.1:1"}"#);
     let ask = || add.send(trio.node(leader).admin()).unwrap();
     let answer = ask();
-    assert!(answer.body.contains("nobody knows"), "{answer:?}");
+    assert!(answer.body.contains("may still commit"), "{answer:?}");
     followers.into_iter().for_each(|id| disks.go_on(id));
     wait_until("it is done", || (ask().status == 200).then_some(()));
 }

@@ -49,13 +49,20 @@ impl Trio {
 
     /// As [`Trio::form`], with wires between the nodes that can be cut.
     pub(crate) fn form_on_wires() -> Self {
+        Self::form_on_wires_with(&[])
+    }
+
+    /// As [`Trio::form_on_wires`], with extra arguments for each node.
+    pub(crate) fn form_on_wires_with(arguments: &[&str]) -> Self {
         let on_wires = || {
             let mut trio = Self::prepare();
             let nodes = trio.places.iter().map(|place| (place.id, place.peer));
             trio.wires = Some(Wires::before(nodes));
             trio
         };
-        Self::form_from(NODES, on_wires, Self::spawn)
+        Self::form_from(NODES, on_wires, |trio, id| {
+            trio.spawn_as(id, trio.launch(id).args(arguments))
+        })
     }
 
     fn form_from(order: [u64; 3], prepare: impl Fn() -> Self, spawn: impl Fn(&mut Self, u64)) -> Self {
@@ -108,6 +115,20 @@ impl Trio {
         format!("{id}={}", self.place(id).peer)
     }
 
+    /// Sets the peer address for a node's next start.
+    pub(crate) fn relocate(&mut self, id: u64, change: impl FnOnce(SocketAddr) -> SocketAddr) {
+        let place = self.place_mut(id);
+        place.peer = change(place.peer);
+    }
+
+    /// Waits until a write through this node succeeds.
+    pub(crate) fn wait_for_write(&self, id: u64) {
+        let mut client = self.client(id);
+        wait_until("a write succeeds", || {
+            (client.say("SET probe 1") == "+OK").then_some(())
+        });
+    }
+
     /// Asks a node to change the cluster, by the command line.
     pub(crate) fn ask(&self, asked: u64, words: &[&str]) -> Exit {
         let admin = format!("http://{}", self.node(asked).admin());
@@ -135,7 +156,7 @@ impl Trio {
         self.launch_with_list(id, &self.members())
     }
 
-    fn launch_with_list(&self, id: u64, members: &str) -> Launch {
+    pub(crate) fn launch_with_list(&self, id: u64, members: &str) -> Launch {
         let place = self.place(id);
         let (number, peer) = (id.to_string(), place.peer.to_string());
         let launch = Launch::in_directory(&self.directory(id))

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use tests::proxy::{Direction, Proxy};
+use tests::proxy::{Direction, Flow, Impaired, Impairment, Proxy};
 
 use crate::trio::{NODES, others};
 
@@ -56,6 +56,18 @@ impl Wires {
     pub(crate) fn isolate(&self, id: u64) {
         self.silence(id);
         self.deafen(id);
+    }
+
+    /// Impairs both directions of every link until the result is dropped.
+    pub(crate) fn impair(&self, impairment: Impairment) -> Vec<Impaired> {
+        let flows = [Direction::ToServer, Direction::FromServer].map(|direction| Flow {
+            caller: None,
+            direction,
+        });
+        let proxies = self.proxies.iter();
+        proxies
+            .flat_map(|(_, proxy)| flows.map(|flow| proxy.impair(flow, impairment, 0)))
+            .collect()
     }
 
     /// Everything passes again, also what was held up.

@@ -141,7 +141,7 @@ fn a_directory_that_holds_something_else_is_left_alone() {
     exit.expect_failure(&[
         directory.path().to_str().unwrap(),
         "thesis.tex",
-        "no data directory",
+        "not a lease-store data directory",
     ]);
     let left: Vec<_> = std::fs::read_dir(directory.path()).unwrap().collect();
     assert_eq!(left.len(), 1, "{left:?}");

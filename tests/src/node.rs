@@ -80,7 +80,8 @@ impl Exit {
 }
 
 impl Node {
-    pub(crate) fn spawn(command: &mut Command) -> Self {
+    /// Starts `command`, whose output streams should be piped.
+    pub fn spawn(command: &mut Command) -> Self {
         let spawned = command.spawn();
         let mut child = spawned.unwrap_or_else(|error| panic!("harness: cannot start {command:?}: {error}"));
         let stdout = child.stdout.take().map(Output::follow).unwrap_or_default();

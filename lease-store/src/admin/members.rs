@@ -25,6 +25,7 @@ const WAIT_MAX: Duration = Duration::from_secs(90);
 pub(super) fn routes(permission: Permission) -> Router<AdminState> {
     Router::new()
         .route("/v1/cluster/add", post(add))
+        .route("/v1/cluster/update", post(update))
         .route("/v1/cluster/remove", post(remove))
         .route("/v1/cluster/transfer", post(transfer))
         .route_layer(from_fn_with_state((permission, Group::Admin), required))
@@ -38,6 +39,13 @@ struct Add {
     /// How long to wait until it has its vote; it gets it in any case.
     #[serde(default)]
     wait_ms: u64,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Update {
+    node: u64,
+    address: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -67,6 +75,12 @@ async fn add(state: State<AdminState>, body: Body<Add>) -> Answer {
         .await?;
     let within = Duration::from_millis(wait_ms).min(WAIT_MAX);
     state.store.wait_for_vote(node, within).await;
+    Ok(cluster(state).await)
+}
+
+async fn update(state: State<AdminState>, body: Body<Update>) -> Answer {
+    let Json(Update { node, address }) = body?;
+    state.store.update_member(node, &address).await?;
     Ok(cluster(state).await)
 }
 

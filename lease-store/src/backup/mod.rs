@@ -7,6 +7,7 @@ mod head;
 mod restore;
 #[cfg(any(test, feature = "test-util"))]
 mod simulated;
+mod survivor;
 #[cfg(test)]
 mod tests;
 
@@ -25,23 +26,23 @@ use crate::error::StoreError;
 use crate::runtime::{Rt, unix_time};
 use crate::store::Store;
 
-/// The state of a store at one moment, to be written down.
+/// A point-in-time copy of a store.
 #[derive(Debug)]
 pub struct Backup {
     head: Head,
     view: View,
 }
 
-/// What a backup holds.
+/// A summary of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupSummary {
-    /// When it was taken, since 1970, by the clock of the node that took it.
+    /// When it was taken, as Unix time, by the clock of the node that took it.
     pub taken_at: Duration,
     /// The node that took it.
     pub node: u64,
-    /// Leases that stood.
+    /// The number of leases held.
     pub leases: u64,
-    /// Those of them without a deadline.
+    /// The number of leases without a TTL.
     pub endless_leases: u64,
     /// The last token that was issued.
     pub last_token: u64,
@@ -49,7 +50,7 @@ pub struct BackupSummary {
     pub longest_ttl: Duration,
 }
 
-/// Why a file is no backup that this build can use. Nothing was changed.
+/// Why a backup cannot be read. Nothing was changed.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum BackupError {
@@ -62,28 +63,37 @@ pub enum BackupError {
         #[source]
         source: io::Error,
     },
-    /// It is cut off, changed, or something else.
-    #[error("{} is no whole backup: {reason}. Use another one", path.display())]
+    /// The directory is not an intact data directory of a stopped node.
+    #[error("cannot read {} as the data directory of a stopped node", path.display())]
+    Directory {
+        /// The directory.
+        path: PathBuf,
+        /// The cause.
+        #[source]
+        source: io::Error,
+    },
+    /// The file is truncated, corrupt or not a backup.
+    #[error("backup {} is incomplete or corrupt: {reason}; use another backup", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
         /// What is wrong with it.
         reason: String,
     },
-    /// It is whole, and comes from another build.
-    #[error("{} is a backup that this build cannot read: use the build that wrote it, or a newer one", path.display())]
+    /// The file is intact, but its format is unsupported.
+    #[error("backup {} has an unsupported format: use the version that wrote it, or a newer one", path.display())]
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// What the machine said.
+        /// The decoding error.
         #[source]
         source: lease_core::machine::SnapshotError,
     },
 }
 
 impl<R: Rt> Store<R> {
-    /// The whole state as of a moment after the call: everything that was acknowledged before is in it. Any node may be asked.
-    /// Callers are not held up.
+    /// Takes a backup that includes every write acknowledged before the call. It works on any node and does not block
+    /// clients.
     ///
     /// # Errors
     /// [`StoreError::Unavailable`] without a leader.
@@ -104,10 +114,10 @@ impl<R: Rt> Store<R> {
 }
 
 impl Backup {
-    /// Writes it down. It blocks, and takes about a second for a million leases.
+    /// Writes the backup. This blocks for about a second for a million leases.
     ///
     /// # Errors
-    /// Whatever `out` answers; what was written then is no whole backup.
+    /// Writing to `out` failed; the output is incomplete.
     pub fn write(&self, out: impl Write) -> io::Result<()> {
         let mut writer = BlockWriter::begin(out, MAGIC, self.head.to_bytes())?;
         self.view.encode(&mut writer)?;
@@ -116,7 +126,7 @@ impl Backup {
     }
 }
 
-/// Reads a backup to its end and says what it holds. It blocks.
+/// Checks and summarizes a backup file or a stopped node's data directory. This blocks.
 ///
 /// # Errors
 /// [`BackupError`]: it cannot be restored.
@@ -125,6 +135,12 @@ pub fn verify(path: &Path) -> Result<BackupSummary, BackupError> {
 }
 
 fn read(path: &Path) -> Result<(BackupSummary, LeaseMachine), BackupError> {
+    if path.is_dir() {
+        return survivor::read(path).map_err(|source| BackupError::Directory {
+            path: path.to_owned(),
+            source,
+        });
+    }
     let file = File::open(path).map_err(|source| BackupError::Read {
         path: path.to_owned(),
         source,
@@ -139,7 +155,7 @@ fn decode(from: impl Read, path: &Path) -> Result<(BackupSummary, LeaseMachine),
         reason,
     };
     let (head, mut reader) = BlockReader::begin(from, MAGIC).map_err(|error| damaged(error.to_string()))?;
-    let head = Head::from_bytes(&head).ok_or_else(|| damaged("its head makes no sense".to_owned()))?;
+    let head = Head::from_bytes(&head).ok_or_else(|| damaged("invalid header".to_owned()))?;
     let machine = match LeaseMachine::decode(&mut reader) {
         Ok(machine) => machine,
         Err(source) => {

@@ -30,84 +30,84 @@ const LOST_AND_FOUND: &str = "lost+found";
 /// Longest time for which grants are held off by itself: whoever was asked for longer leases says so.
 const HOLD_OFF_MAX: Duration = Duration::from_secs(300);
 
-/// For how long a restored store grants nothing, from its first start on.
+/// How long a restored store refuses grants after its first start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HoldOff {
     /// For the longest time to live among the leases of the backup, at most five minutes.
     ByBackup,
-    /// For this long. Nothing, if it is sure that nobody is at work under an older lease.
+    /// For this long. Use zero only if no earlier lease holder is still running.
     For(Duration),
 }
 
-/// What a restore makes.
+/// Settings for [`restore`].
 #[derive(Debug, Clone)]
 pub struct RestoreConfig {
-    /// The new data directory: it is not there yet, or is empty.
+    /// The new data directory: it must be absent or empty.
     pub directory: PathBuf,
     /// The id of the new node.
     pub node: u64,
-    /// For how long nothing is granted.
+    /// How long grants are refused.
     pub hold_off: HoldOff,
-    /// Where tokens go on, if that lies above the last one of the backup.
+    /// The token floor, used if it exceeds the backup's last token.
     pub floor: TokenFloor,
 }
 
-/// What was made.
+/// The result of [`restore`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restored {
     /// What the backup held.
     pub backup: BackupSummary,
-    /// For how long nothing is granted, from the first start on.
+    /// How long grants are refused after the first start.
     pub hold_off: Duration,
-    /// Every token of the new store lies above this one.
+    /// Every token of the new store is greater than this.
     pub floor: u64,
 }
 
-/// Why nothing was restored. The directory is to be emptied before it is tried again.
+/// Why a restore failed. Empty the target directory before retrying.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum RestoreError {
     /// The backup cannot be used.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// The directory holds something.
-    #[error("{} holds {found:?}: a backup is restored into a new or an empty directory", directory.display())]
+    /// The target directory is not empty.
+    #[error("{} is not empty (found {found:?}); restore into a new or an empty directory", directory.display())]
     NotEmpty {
         /// The directory.
         directory: PathBuf,
         /// One name found in it.
         found: String,
     },
-    /// The operating system refused.
+    /// A file operation failed.
     #[error("cannot {operation} {}", path.display())]
     Io {
-        /// What was being done.
+        /// The operation.
         operation: &'static str,
-        /// With what.
+        /// Its path.
         path: PathBuf,
         /// Its error.
         #[source]
         source: io::Error,
     },
     /// The new store does not start.
-    #[error("the new store does not start")]
+    #[error("cannot start the restored store")]
     Start(#[from] StartError),
-    /// The new store does not take what the backup says.
-    #[error("the new store failed while the backup was written into it")]
+    /// Writing to the new store failed.
+    #[error("cannot write the backup to the new store")]
     Store(#[from] StoreError),
-    /// The machine refuses something of the backup.
-    #[error("the new store refuses a part of the backup")]
+    /// The state machine rejected part of the backup.
+    #[error("the new store rejected part of the backup")]
     Refused(#[from] Refusal),
 }
 
-/// Makes a new data directory from a backup. A store that starts there is ready at once, has no leases, and grants above every
-/// token of the one before, once the holders of that one must have given up.
+/// Creates a data directory from a backup file or a stopped node's data directory. The new store is a single node
+/// without leases. After the hold-off it grants tokens greater than those of the old store.
 ///
 /// # Errors
 /// [`RestoreError`] says what is wrong. The backup is left as it is.
 ///
 /// # Cancel safety
-/// Not cancel safe: what is left half-way is refused by every start, and is to be deleted.
+/// Not cancel safe: a partly restored directory cannot be started and must be deleted.
 pub async fn restore(backup: &Path, config: RestoreConfig) -> Result<Restored, RestoreError> {
     let RestoreConfig {
         directory,
@@ -169,7 +169,10 @@ fn prepare(directory: &Path) -> Result<(), RestoreError> {
             source,
         }
     };
-    fs::create_dir_all(directory).map_err(io("create"))?;
+    crate::private_files::directory()
+        .recursive(true)
+        .create(directory)
+        .map_err(io("create"))?;
     let mut left = false;
     for entry in fs::read_dir(directory).map_err(io("list"))? {
         let found = entry

@@ -21,7 +21,7 @@ use lease_core::machine::Outcome;
 use lease_core::machine::codec::EncodedCommand;
 
 use crate::error::StoreError;
-use crate::members::{Attempt, MemberChange};
+use crate::members::{Attempt, Change};
 
 pub(crate) use handler::RequestHandler;
 pub(crate) use peer::OverPeers;
@@ -45,7 +45,7 @@ pub(crate) trait Forward: Send + Sync + 'static {
     fn submit(&self, leader: u64, commands: Vec<Forwarded>) -> Answer<'_, Outcomes>;
 
     /// Has the leader change the members of the cluster.
-    fn change_members<'a>(&'a self, leader: u64, change: &'a MemberChange) -> Answer<'a, Attempt>;
+    fn change_members<'a>(&'a self, leader: u64, change: &'a Change) -> Answer<'a, Attempt>;
 
     /// Has the leader prove that it leads.
     fn barrier(&self, leader: u64) -> Answer<'_, Result<Barrier, StoreError>>;
@@ -73,7 +73,7 @@ impl Forward for NobodyElse {
         Box::pin(std::future::ready(refused))
     }
 
-    fn change_members<'a>(&'a self, _leader: u64, _change: &'a MemberChange) -> Answer<'a, Attempt> {
+    fn change_members<'a>(&'a self, _leader: u64, _change: &'a Change) -> Answer<'a, Attempt> {
         Box::pin(std::future::ready(Attempt::Again))
     }
 

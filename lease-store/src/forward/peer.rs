@@ -8,74 +8,61 @@ use super::wire::{Request, decode_barrier, decode_outcomes};
 use super::wire_members::decode_attempt;
 use super::{Answer, Barrier, Forward, Forwarded, Outcomes};
 use crate::error::StoreError;
-use crate::members::{Attempt, MemberChange};
-use crate::peers::{Kind, Lane, NotSent, PeerError, PeerTransport};
-use crate::replica::Node;
-use crate::runtime::Rt;
+use crate::members::{Attempt, Change};
+use crate::peers::{Kind, Lane, PeerError, PeerTransport, Refusal};
 
 /// How long a leader may take. Shorter than its callers wait here, so that they are told what is known.
 const ANSWER_WITHIN: Duration = Duration::from_millis(1_800);
 
 /// Forwards over a transport.
-pub(crate) struct OverPeers<T, R: Rt> {
+pub(crate) struct OverPeers<T> {
     peers: T,
-    node: Node<R>,
 }
 
-impl<T: PeerTransport, R: Rt> OverPeers<T, R> {
-    pub(crate) const fn new(peers: T, node: Node<R>) -> Self {
-        Self { peers, node }
+impl<T: PeerTransport> OverPeers<T> {
+    pub(crate) const fn new(peers: T) -> Self {
+        Self { peers }
     }
 
-    async fn call(&self, leader: u64, request: Request) -> Result<Bytes, StoreError> {
-        let body = request.encode();
-        let call = |body| {
-            self.peers
-                .call(leader, Lane::Request, Kind::Request, body, ANSWER_WITHIN)
-        };
-        let called = match call(body.clone()).await {
-            // It was added after this node was told who its peers are.
-            Err(PeerError::NotSent {
-                reason: NotSent::UnknownPeer,
-                ..
-            }) => {
-                self.look_up(leader);
-                call(body).await
-            }
-            called => called,
-        };
-        called.map_err(|error| told(&error))
-    }
-
-    /// Tells the transport where a member is, as the membership has it.
-    fn look_up(&self, node: u64) {
-        let members = self.node.status().members;
-        if let Some(member) = members.iter().find(|member| member.node == node) {
-            self.peers.introduce(node, &member.address);
-        }
+    async fn call(&self, leader: u64, request: Request) -> Result<Bytes, PeerError> {
+        self.peers
+            .call(
+                leader,
+                Lane::Request,
+                Kind::Request,
+                request.encode(),
+                ANSWER_WITHIN,
+            )
+            .await
     }
 }
 
-impl<T: PeerTransport, R: Rt> Forward for OverPeers<T, R> {
+impl<T: PeerTransport> Forward for OverPeers<T> {
     fn submit(&self, leader: u64, commands: Vec<Forwarded>) -> Answer<'_, Outcomes> {
         Box::pin(async move {
             let asked = commands.len();
             let answer = match self.call(leader, Request::Submit(commands)).await {
                 Ok(answer) => answer,
-                Err(error) => return std::iter::repeat_n(Err(error), asked).collect(),
+                Err(error) => return std::iter::repeat_n(Err(told(&error)), asked).collect(),
             };
             decode_outcomes(answer, asked).unwrap_or_else(|error| {
-                tracing::error!(leader, %error, "the leader's answer cannot be read");
+                tracing::error!(leader, %error, "cannot decode the leader's response");
                 // They may have been applied.
                 std::iter::repeat_n(Err(StoreError::Unknown), asked).collect()
             })
         })
     }
 
-    fn change_members<'a>(&'a self, leader: u64, change: &'a MemberChange) -> Answer<'a, Attempt> {
+    fn change_members<'a>(&'a self, leader: u64, change: &'a Change) -> Answer<'a, Attempt> {
         Box::pin(async move {
             match self.call(leader, Request::ChangeMembers(change.clone())).await {
                 Ok(answer) => decode_attempt(answer).unwrap_or(Attempt::Again),
+                Err(PeerError::Refused {
+                    refusal: Refusal::Malformed,
+                    ..
+                }) => Attempt::Refused(format!(
+                    "the leader, node {leader}, does not support this change; upgrade all nodes first"
+                )),
                 Err(_) => Attempt::Again,
             }
         })
@@ -83,9 +70,12 @@ impl<T: PeerTransport, R: Rt> Forward for OverPeers<T, R> {
 
     fn barrier(&self, leader: u64) -> Answer<'_, Result<Barrier, StoreError>> {
         Box::pin(async move {
-            let answer = self.call(leader, Request::Barrier).await?;
+            let answer = self
+                .call(leader, Request::Barrier)
+                .await
+                .map_err(|error| told(&error))?;
             decode_barrier(answer).unwrap_or_else(|error| {
-                tracing::error!(leader, %error, "the leader's answer cannot be read");
+                tracing::error!(leader, %error, "cannot decode the leader's response");
                 Err(StoreError::Unavailable { leader: None })
             })
         })
@@ -106,7 +96,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::peers::{NotSent, Refusal};
+    use crate::peers::NotSent;
 
     #[test]
     fn what_was_sent_and_not_answered_may_have_been_applied() {

@@ -15,7 +15,7 @@ use thiserror::Error;
 use super::wire_members::{put_change, take_change};
 use super::{Barrier, Forwarded, Outcomes};
 use crate::error::StoreError;
-use crate::members::MemberChange;
+use crate::members::Change;
 
 /// The format of these messages.
 pub(super) const FORMAT: u8 = 1;
@@ -34,7 +34,7 @@ const TOO_LARGE: u8 = 4;
 pub(super) enum Request {
     Submit(Vec<Forwarded>),
     Barrier,
-    ChangeMembers(MemberChange),
+    ChangeMembers(Change),
 }
 
 /// Bytes that are no message of this build.

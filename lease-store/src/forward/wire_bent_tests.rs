@@ -12,7 +12,7 @@ use super::wire::{Request, decode_barrier, decode_outcomes, encode_barrier, enco
 use super::wire_members::{decode_attempt, encode_attempt};
 use super::{Barrier, Forwarded, Outcomes};
 use crate::error::StoreError;
-use crate::members::{Attempt, MemberChange};
+use crate::members::{Attempt, Change};
 use crate::tests::bent::{Random, cases, recorded, settles, try_readers};
 
 fn forwarded(random: &mut Random) -> Forwarded {
@@ -38,9 +38,9 @@ fn request(random: &mut Random) -> Request {
     let node = random.number();
     match random.below(5) {
         0 => Request::Barrier,
-        1 => Request::ChangeMembers(MemberChange::Remove { node }),
-        2 => Request::ChangeMembers(MemberChange::Transfer { to: node }),
-        3 => Request::ChangeMembers(MemberChange::Add {
+        1 => Request::ChangeMembers(Change::Remove { node }),
+        2 => Request::ChangeMembers(Change::Transfer { to: node }),
+        3 => Request::ChangeMembers(Change::Add {
             node,
             address: random.text(),
         }),

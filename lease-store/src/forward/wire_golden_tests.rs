@@ -11,7 +11,7 @@ use super::wire::{Request, decode_barrier, decode_outcomes, encode_barrier, enco
 use super::wire_members::{decode_attempt, encode_attempt};
 use super::{Barrier, Forwarded};
 use crate::error::StoreError;
-use crate::members::{Attempt, MemberChange};
+use crate::members::{Attempt, Change};
 use crate::tests::recorded::recorded;
 
 #[test]
@@ -28,15 +28,22 @@ fn every_request_that_is_forwarded() {
         ("barrier", Request::Barrier),
         (
             "member-add",
-            Request::ChangeMembers(MemberChange::Add { node: 4, address }),
+            Request::ChangeMembers(Change::Add { node: 4, address }),
+        ),
+        (
+            "member-update",
+            Request::ChangeMembers(Change::Update {
+                node: 4,
+                address: "10.0.0.4:7422".to_owned(),
+            }),
         ),
         (
             "member-remove",
-            Request::ChangeMembers(MemberChange::Remove { node: 300 }),
+            Request::ChangeMembers(Change::Remove { node: 300 }),
         ),
         (
             "member-transfer",
-            Request::ChangeMembers(MemberChange::Transfer { to: 2 }),
+            Request::ChangeMembers(Change::Transfer { to: 2 }),
         ),
     ] {
         let bytes = recorded(&format!("sent/forward-{name}"), &request.encode());

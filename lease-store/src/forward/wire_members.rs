@@ -6,37 +6,40 @@
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
 use super::wire::{CHANGE_MEMBERS, FORMAT, Malformed, take_head};
-use crate::members::{Attempt, MemberChange};
+use crate::members::{Attempt, Change};
 
 const ADD: u8 = 1;
 const REMOVE: u8 = 2;
 const TRANSFER: u8 = 3;
+const UPDATE: u8 = 4;
 
 const DONE: u8 = 1;
 const AGAIN: u8 = 2;
 const REFUSED: u8 = 3;
 
-pub(super) fn put_change(out: &mut BytesMut, change: &MemberChange) {
+pub(super) fn put_change(out: &mut BytesMut, change: &Change) {
     let (kind, address) = match change {
-        MemberChange::Add { address, .. } => (ADD, address.as_str()),
-        MemberChange::Remove { .. } => (REMOVE, ""),
-        MemberChange::Transfer { .. } => (TRANSFER, ""),
+        Change::Add { address, .. } => (ADD, address.as_str()),
+        Change::Update { address, .. } => (UPDATE, address.as_str()),
+        Change::Remove { .. } => (REMOVE, ""),
+        Change::Transfer { .. } => (TRANSFER, ""),
     };
     out.put_u8(kind);
     out.put_u64_le(change.node());
     out.put_slice(address.as_bytes());
 }
 
-pub(super) fn take_change(bytes: &mut Bytes) -> Result<MemberChange, Malformed> {
+pub(super) fn take_change(bytes: &mut Bytes) -> Result<Change, Malformed> {
     let kind = bytes.try_get_u8().map_err(|_| Malformed)?;
     let node = bytes.try_get_u64_le().map_err(|_| Malformed)?;
     match kind {
         ADD => {
             let address = text(bytes)?;
-            Ok(MemberChange::Add { node, address })
+            Ok(Change::Add { node, address })
         }
-        REMOVE if bytes.is_empty() => Ok(MemberChange::Remove { node }),
-        TRANSFER if bytes.is_empty() => Ok(MemberChange::Transfer { to: node }),
+        UPDATE => text(bytes).map(|address| Change::Update { node, address }),
+        REMOVE if bytes.is_empty() => Ok(Change::Remove { node }),
+        TRANSFER if bytes.is_empty() => Ok(Change::Transfer { to: node }),
         _ => Err(Malformed),
     }
 }

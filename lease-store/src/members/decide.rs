@@ -9,7 +9,7 @@ use std::time::Duration;
 use lease_core::machine::MachineVersion;
 use thiserror::Error;
 
-use super::MemberChange;
+use super::Change;
 use crate::config::{MEMBERS_MAX, is_address};
 use crate::store::{MemberStatus, MembershipStep, NodeStatus, PeerProgress, Standing};
 
@@ -17,6 +17,8 @@ use crate::store::{MemberStatus, MembershipStep, NodeStatus, PeerProgress, Stand
 const SILENT_MAX: Duration = Duration::from_secs(2);
 /// Entries that a node may lack when it gets its vote: it has them a moment later.
 const ENTRIES_LACKED_MAX: u64 = 1_000;
+/// The longest DNS name, with its trailing dot.
+const HOST_BYTES_MAX: usize = 254;
 /// Stands for the life of a node that has left: no later one begins.
 pub(super) const LEFT: u64 = u64::MAX;
 
@@ -58,47 +60,51 @@ pub(super) enum Instead {
 pub(super) enum Objection {
     #[error("node ids start at 1")]
     Zero,
-    #[error("the address must be host:port, not {address:?}")]
+    #[error("the address must be a host:port that peers can dial, not {address:?}")]
     Address { address: String },
     #[error(
-        "node id {node} was used before, and a node must never come back without what it promised: start the new node with an \
-         empty directory and --node-id {free}, and add that one"
+        "node id {node} was used before and cannot be reused; start the new node with an empty data directory and \
+         --node-id {free}"
     )]
     IdUsed { node: u64, free: u64 },
     #[error(
-        "node {node} is a member already, at {address}: another node needs another id, for instance {free}"
+        "node {node} is already a member, at {address}; use `cluster update` to change its address, or id {free} for a \
+         new node"
     )]
     OtherAddress { node: u64, address: String, free: u64 },
-    #[error("node {node} is at {address} already")]
+    #[error("address {address} is already used by node {node}")]
     AddressUsed { node: u64, address: String },
+    #[error("node {node} is not a member")]
+    NotMember { node: u64 },
     #[error("a cluster has at most {MEMBERS_MAX} nodes: remove one first")]
     Full,
     #[error(
-        "this node does not listen for peers: start it again with --peer-listen HOST:PORT, an address at which the others reach \
-         it. Its leases stay"
+        "this node does not listen for peers; restart it with --peer-listen HOST:PORT (its leases are kept)"
     )]
     ListensNot,
-    #[error(
-        "it is not known where the others reach node {own}: say so first, by adding it with its own address, as \
-         {own}=HOST:PORT"
-    )]
+    #[error("node {own} has no peer address yet; set it with `lease-store cluster update {own}=HOST:PORT`")]
     OwnAddress { own: u64 },
-    #[error("node {node} is the last one: a cluster without nodes cannot be")]
+    #[error("cannot remove node {node}: it is the last voter")]
     Last { node: u64 },
     #[error(
-        "without node {node} too few of the others would answer to go on: {silent:?} are silent. Start them, or remove them \
-         first"
+        "removing node {node} would lose the quorum: nodes {silent:?} are not responding; start or remove them first"
     )]
     NoMajority { node: u64, silent: Vec<u64> },
+    #[error(
+        "cannot update node {node}: the cluster has no quorum without it; start the other members, or transfer \
+         leadership to node {node} first"
+    )]
+    NeededForQuorum { node: u64 },
 }
 
 /// What the leader does next for `change`.
-pub(super) fn decide(change: &MemberChange, seen: Seen<'_>) -> Result<MembershipStep, Instead> {
+pub(super) fn decide(change: &Change, seen: Seen<'_>) -> Result<MembershipStep, Instead> {
     match change {
-        MemberChange::Add { node, address } => add(*node, address, seen),
-        MemberChange::Remove { node } => remove(*node, seen.status),
+        Change::Add { node, address } => add(*node, address, seen),
+        Change::Update { node, address } => update(*node, address, seen),
+        Change::Remove { node } => remove(*node, seen.status),
         // Whoever leads is asked for it directly.
-        MemberChange::Transfer { .. } => Err(Instead::Done),
+        Change::Transfer { .. } => Err(Instead::Done),
     }
 }
 
@@ -119,19 +125,7 @@ fn add(node: u64, address: &str, seen: Seen<'_>) -> Result<MembershipStep, Inste
     if node == 0 {
         return refuse(Objection::Zero);
     }
-    if !is_address(address) {
-        return refuse(Objection::Address { address: to_owned() });
-    }
-    if let Some(other) = members
-        .iter()
-        .find(|member| member.node != node && member.address == address)
-    {
-        let node = other.node;
-        return refuse(Objection::AddressUsed {
-            node,
-            address: to_owned(),
-        });
-    }
+    check_address(node, address, members)?;
     let free = free_id(seen);
     if let Some(known) = members.iter().find(|member| member.node == node) {
         return match known.address.as_str() {
@@ -173,6 +167,53 @@ fn add(node: u64, address: &str, seen: Seen<'_>) -> Result<MembershipStep, Inste
         node,
         address: to_owned(),
     })
+}
+
+fn check_address(node: u64, address: &str, members: &[MemberStatus]) -> Result<(), Instead> {
+    let other = members
+        .iter()
+        .find(|member| member.node != node && member.address == address);
+    let address = address.to_owned();
+    match other {
+        _ if !is_address(&address) => Err(Instead::Refuse(Objection::Address { address })),
+        Some(&MemberStatus { node, .. }) => Err(Instead::Refuse(Objection::AddressUsed { node, address })),
+        None => Ok(()),
+    }
+}
+
+/// Rules out URLs, wildcard addresses and port 0, which would cut a member off.
+fn is_dialable(address: &str) -> bool {
+    if let Ok(literal) = address.parse::<std::net::SocketAddr>() {
+        return literal.port() != 0 && !literal.ip().is_unspecified();
+    }
+    address.rsplit_once(':').is_some_and(|(host, port)| {
+        host.len() <= HOST_BYTES_MAX
+            && host
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
+            && port.parse::<std::num::NonZeroU16>().is_ok()
+    })
+}
+
+fn update(node: u64, address: &str, seen: Seen<'_>) -> Result<MembershipStep, Instead> {
+    let status = seen.status;
+    check_address(node, address, &status.members)?;
+    let address = address.to_owned();
+    // An address takes effect when it is appended, so the entry must be able to commit even if it is wrong.
+    let reachable =
+        voters(status).filter(|voter| voter.node == status.node || (voter.node != node && answers(voter)));
+    let keeps_quorum = reachable.count() > voters(status).count() / 2;
+    Err(Instead::Refuse(
+        match status.members.iter().find(|member| member.node == node) {
+            None => Objection::NotMember { node },
+            Some(member) if member.address == address => return done(status),
+            Some(_) if !is_dialable(&address) => Objection::Address { address },
+            Some(_) if seen.listens == Listens::Not => Objection::ListensNot,
+            Some(_) if status.change_under_way => return Ok(MembershipStep::Finish),
+            Some(_) if !keeps_quorum => Objection::NeededForQuorum { node },
+            Some(_) => return Ok(MembershipStep::Locate { node, address }),
+        },
+    ))
 }
 
 fn remove(node: u64, status: &NodeStatus) -> Result<MembershipStep, Instead> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lease_core::machine::MachineVersion;
 
-use super::MemberChange;
+use super::Change;
 use super::decide::{Instead, LEFT, Listens, Objection, Seen, decide, left_open, newer_rules, next_step};
 use crate::store::{MemberStatus, MembershipStep, NodeStatus, PeerProgress, Standing};
 
@@ -62,7 +62,7 @@ fn lives(nodes: &[u64]) -> BTreeMap<u64, u64> {
 }
 
 /// What the leader of `status` does, with every node up to 3 known.
-fn decided(change: &MemberChange, status: &NodeStatus) -> Result<MembershipStep, Instead> {
+fn decided(change: &Change, status: &NodeStatus) -> Result<MembershipStep, Instead> {
     let lives = lives(&[1, 2, 3]);
     let (lives, listens) = (&lives, HERE);
     decide(
@@ -75,12 +75,12 @@ fn decided(change: &MemberChange, status: &NodeStatus) -> Result<MembershipStep,
     )
 }
 
-fn add(node: u64) -> MemberChange {
+fn add(node: u64) -> Change {
     let address = at(node);
-    MemberChange::Add { node, address }
+    Change::Add { node, address }
 }
 
-fn refused(change: &MemberChange, status: &NodeStatus) -> Objection {
+fn refused(change: &Change, status: &NodeStatus) -> Objection {
     match decided(change, status) {
         Err(Instead::Refuse(objection)) => objection,
         other => panic!("{other:?}"),
@@ -104,7 +104,7 @@ fn a_new_node_follows_first_and_is_added_once() {
 fn a_change_that_is_not_committed_is_not_called_done() {
     let mut status = led(vec![voter(1), voter(2), member(4, Standing::Learner, 50, 0)]);
     status.change_under_way = true;
-    for change in [add(4), MemberChange::Remove { node: 3 }] {
+    for change in [add(4), Change::Remove { node: 3 }] {
         assert_eq!(decided(&change, &status), Ok(MembershipStep::Finish));
     }
 }
@@ -115,7 +115,7 @@ fn an_id_is_never_used_again_and_a_free_one_is_named() {
     let used = refused(&add(3), &status);
     assert_eq!(used, Objection::IdUsed { node: 3, free: 4 });
     assert!(used.to_string().contains("--node-id 4"), "{used}");
-    let elsewhere = MemberChange::Add {
+    let elsewhere = Change::Add {
         node: 2,
         address: at(9),
     };
@@ -123,7 +123,7 @@ fn an_id_is_never_used_again_and_a_free_one_is_named() {
         refused(&elsewhere, &status),
         Objection::OtherAddress { node: 2, free: 4, .. }
     ));
-    let taken = MemberChange::Add {
+    let taken = Change::Add {
         node: 9,
         address: at(2),
     };
@@ -133,7 +133,7 @@ fn an_id_is_never_used_again_and_a_free_one_is_named() {
     ));
     assert_eq!(refused(&add(0), &status), Objection::Zero);
     let address = "host".to_owned();
-    let nowhere = MemberChange::Add { node: 9, address };
+    let nowhere = Change::Add { node: 9, address };
     assert!(matches!(refused(&nowhere, &status), Objection::Address { .. }));
     let full = led((1..=9).map(voter).collect());
     assert_eq!(refused(&add(10), &full), Objection::Full);
@@ -147,7 +147,7 @@ fn a_node_that_was_alone_says_first_where_it_is_reached() {
     };
     let status = led(vec![alone]);
     let lives = lives(&[1]);
-    let told = |change: &MemberChange, listens| {
+    let told = |change: &Change, listens| {
         let (status, lives) = (&status, &lives);
         decide(
             change,
@@ -176,7 +176,7 @@ fn a_node_that_was_alone_says_first_where_it_is_reached() {
 
 #[test]
 fn who_is_removed_leaves_a_majority_that_answers() {
-    let remove = |node| MemberChange::Remove { node };
+    let remove = |node| Change::Remove { node };
     let well = led(vec![voter(1), voter(2), voter(3)]);
     assert_eq!(decided(&remove(3), &well), Ok(MembershipStep::Remove { node: 3 }));
     assert_eq!(decided(&remove(1), &well), Err(Instead::HandOver));
@@ -267,4 +267,46 @@ fn new_rules_come_into_force_when_every_member_knows_them() {
         Some(second),
         "one has left"
     );
+}
+
+#[test]
+fn an_address_is_updated_only_if_a_wrong_one_could_be_corrected() {
+    let update = |node, address: &str| Change::Update {
+        node,
+        address: address.to_owned(),
+    };
+    let status = led(vec![voter(1), voter(2), silent(3)]);
+    for node in [1, 3] {
+        let step = MembershipStep::Locate { node, address: at(9) };
+        assert_eq!(decided(&update(node, &at(9)), &status), Ok(step));
+    }
+    assert_eq!(decided(&update(2, &at(2)), &status), Err(Instead::Done));
+    assert_eq!(
+        refused(&update(2, &at(9)), &status),
+        Objection::NeededForQuorum { node: 2 }
+    );
+    assert_eq!(
+        refused(&update(9, &at(9)), &status),
+        Objection::NotMember { node: 9 }
+    );
+    assert!(matches!(
+        refused(&update(3, &at(2)), &status),
+        Objection::AddressUsed { node: 2, .. }
+    ));
+    for wrong in [
+        "",
+        "host",
+        ":1",
+        "host:0",
+        "0.0.0.0:1",
+        "[::]:1",
+        "http://host:1",
+        "a b:1",
+    ] {
+        let address = wrong.to_owned();
+        assert_eq!(
+            refused(&update(3, wrong), &status),
+            Objection::Address { address }
+        );
+    }
 }

@@ -22,59 +22,70 @@ const CHANGE_WITHIN: Duration = Duration::from_secs(10);
 /// How long until it is asked for again.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
-/// How the members of a cluster shall be.
+/// A change to the cluster's membership or leadership. See also [`Store::update_member`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MemberChange {
-    /// A new node is one of them. It follows at once, and gets its vote by itself when it has caught up.
+    /// Adds a learner, which is promoted to voter once it has caught up.
     Add {
-        /// Its id, which was never used before.
+        /// A node id that has never been used in this cluster.
         node: u64,
-        /// The `host:port` where its peers reach it.
+        /// Its peer address, as `host:port`.
         address: String,
     },
-    /// A node is none of them, for ever. Its id is never used again.
+    /// Removes a member permanently. Its id cannot be reused.
     Remove {
-        /// The node.
+        /// The member's id.
         node: u64,
     },
-    /// This member leads.
+    /// Transfers leadership.
     Transfer {
-        /// The node.
+        /// The id of the new leader.
         to: u64,
     },
 }
 
-impl MemberChange {
-    /// Whom it is about.
+/// Every change that a leader performs. [`MemberChange`] is exhaustive and public, so it cannot grow.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Change {
+    Add { node: u64, address: String },
+    Update { node: u64, address: String },
+    Remove { node: u64 },
+    Transfer { to: u64 },
+}
+
+impl Change {
     pub(crate) const fn node(&self) -> u64 {
         match self {
-            Self::Add { node, .. } | Self::Remove { node } | Self::Transfer { to: node } => *node,
+            Self::Add { node, .. }
+            | Self::Update { node, .. }
+            | Self::Remove { node }
+            | Self::Transfer { to: node } => *node,
         }
     }
 }
 
-/// Why the members are not as they were asked to be.
+/// Why a membership change was not confirmed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum MemberError {
-    /// It cannot be, for the reason and with the way out that are said.
+    /// The change was rejected.
     #[error("{reason}")]
     Refused {
-        /// For people.
+        /// The cause and the remedy.
         reason: String,
     },
-    /// Nobody could say in time that it is done. It may be: ask for it again.
-    #[error("it was not done within {CHANGE_WITHIN:?}, or nobody knows: {}", at(*.leader))]
+    /// The change timed out and may still commit. Retrying is safe.
+    #[error("membership change timed out after {CHANGE_WITHIN:?}; it may still commit: {}", at(*.leader))]
     NotInTime {
-        /// Who leads, as far as this node knows.
+        /// The leader known to this node.
         leader: Option<u64>,
     },
 }
 
 fn at(leader: Option<u64>) -> String {
     match leader {
-        Some(leader) => format!("node {leader} leads; ask again"),
-        None => "nobody leads. A majority of the nodes must run first".to_owned(),
+        Some(leader) => format!("retry on the leader, node {leader}"),
+        None => "there is no leader; start a majority of the nodes and retry".to_owned(),
     }
 }
 
@@ -90,14 +101,55 @@ pub(crate) enum Attempt {
 }
 
 impl<R: Rt> Store<R> {
-    /// Has the members of the cluster changed. Any node may be asked: the leader does it.
+    /// Changes the membership. A follower forwards the change to the leader.
     ///
     /// # Errors
-    /// [`MemberError`] says why not, and what to do.
+    /// The change was rejected or timed out.
     ///
     /// # Cancel safety
-    /// It may be done, or not; to ask for it again does no harm.
+    /// The change may still commit. Retrying is safe.
     pub async fn change_members(&self, change: MemberChange) -> Result<(), MemberError> {
+        let change = match change {
+            MemberChange::Add { node, address } => Change::Add { node, address },
+            MemberChange::Remove { node } => Change::Remove { node },
+            MemberChange::Transfer { to } => Change::Transfer { to },
+        };
+        self.commit_change(change).await
+    }
+
+    /// Changes a member's peer address (`host:port`). All nodes reconnect to it without a restart.
+    ///
+    /// # Errors
+    /// The change was rejected or timed out.
+    ///
+    /// # Cancel safety
+    /// The change may still commit. Retrying is safe.
+    pub async fn update_member(&self, node: u64, address: &str) -> Result<(), MemberError> {
+        let is_committed = || {
+            let status = self.status();
+            let mut members = status.members.iter();
+            !status.change_under_way && members.any(|member| member.node == node && member.address == address)
+        };
+        // Updating the leader's address closes the connection that would carry its response. A match from before
+        // the call proves nothing, since this node may be behind.
+        let matched_before = is_committed();
+        let replicated = async {
+            while !is_committed() {
+                R::sleep(ASK_AGAIN_AFTER).await;
+            }
+        };
+        let change = Change::Update {
+            node,
+            address: address.to_owned(),
+        };
+        tokio::select! {
+            biased;
+            result = self.commit_change(change) => result,
+            () = replicated, if !matched_before => Ok(()),
+        }
+    }
+
+    async fn commit_change(&self, change: Change) -> Result<(), MemberError> {
         // This node's view may be old. Where it cannot be brought up to date, nobody knows.
         if self.stranger(&change).is_some() {
             if self.proven_time().await.is_err() {
@@ -112,7 +164,7 @@ impl<R: Rt> Store<R> {
                 Attempt::Done => {
                     // So that this node's own view shows it; who has left learns nothing more.
                     if change
-                        != (MemberChange::Remove {
+                        != (Change::Remove {
                             node: self.status().node,
                         })
                     {
@@ -132,7 +184,7 @@ impl<R: Rt> Store<R> {
 
     /// The refusal of a change about a node that is not known here, as a mistyped one. One that has served and left is known
     /// to whoever asks for its removal again.
-    fn stranger(&self, change: &MemberChange) -> Option<MemberError> {
+    fn stranger(&self, change: &Change) -> Option<MemberError> {
         let node = change.node();
         let status = self.status();
         let known: Vec<u64> = status.members.iter().map(|member| member.node).collect();
@@ -140,16 +192,16 @@ impl<R: Rt> Store<R> {
         let is_known = status.change_under_way
             || known.contains(&node)
             || match change {
-                MemberChange::Add { .. } => true,
-                MemberChange::Remove { .. } => self.glance(|machine| machine.lives().contains_key(&node)),
-                MemberChange::Transfer { .. } => false,
+                Change::Add { .. } => true,
+                Change::Remove { .. } => self.glance(|machine| machine.lives().contains_key(&node)),
+                Change::Update { .. } | Change::Transfer { .. } => false,
             };
         (!is_known).then(|| MemberError::Refused {
-            reason: format!("node {node} is no member of this cluster, which has the nodes {known:?}"),
+            reason: format!("node {node} is not a member; the members are {known:?}"),
         })
     }
 
-    /// Waits until a node that was added has its vote, as far as this one knows, but no longer than this.
+    /// Waits up to `within` for this node to see `node` promoted to voter.
     ///
     /// # Cancel safety
     /// Cancel safe: nothing is changed.

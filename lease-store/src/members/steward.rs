@@ -19,7 +19,7 @@ use lease_core::machine::{Command, MachineVersion};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::decide::{self, Instead, LEFT, Listens, Objection, Seen};
-use super::{Attempt, MemberChange};
+use super::{Attempt, Change};
 use crate::forward::Forward;
 use crate::replica::{Node, Replica};
 use crate::role::{Leading, Role};
@@ -39,7 +39,7 @@ const STEPS_MAX: usize = 8;
 
 #[derive(Debug)]
 struct Asked {
-    change: MemberChange,
+    change: Change,
     origin: Origin,
     reply: oneshot::Sender<Attempt>,
 }
@@ -72,16 +72,16 @@ pub(crate) struct Steward<R: Rt> {
 
 impl StewardHandle {
     /// Tries to make the members so, or has the leader try.
-    pub(crate) async fn change(&self, change: MemberChange) -> Attempt {
+    pub(crate) async fn change(&self, change: Change) -> Attempt {
         self.ask(change, Origin::Here).await
     }
 
     /// Tries to make the members so for another node, if this one leads.
-    pub(crate) async fn change_for_peer(&self, change: MemberChange) -> Attempt {
+    pub(crate) async fn change_for_peer(&self, change: Change) -> Attempt {
         self.ask(change, Origin::Peer).await
     }
 
-    async fn ask(&self, change: MemberChange, origin: Origin) -> Attempt {
+    async fn ask(&self, change: Change, origin: Origin) -> Attempt {
         let (reply, answer) = oneshot::channel();
         let asked = Asked {
             change,
@@ -125,16 +125,14 @@ impl<R: Rt> Steward<R> {
         }
     }
 
-    async fn on_asked(&self, change: &MemberChange, origin: Origin) -> Attempt {
+    async fn on_asked(&self, change: &Change, origin: Origin) -> Attempt {
         let role = *self.role.borrow();
         match (role, change, origin) {
-            (Role::Leading(_), MemberChange::Transfer { to }, _) => self.transfer(*to).await,
-            (Role::Leading(_), MemberChange::Add { .. } | MemberChange::Remove { .. }, _) => {
+            (Role::Leading(_), Change::Transfer { to }, _) => self.transfer(*to).await,
+            (Role::Leading(_), Change::Add { .. } | Change::Update { .. } | Change::Remove { .. }, _) => {
                 self.change(change).await
             }
-            (Role::Following { leader }, MemberChange::Transfer { to }, _) if leader == Some(*to) => {
-                Attempt::Done
-            }
+            (Role::Following { leader }, Change::Transfer { to }, _) if leader == Some(*to) => Attempt::Done,
             (Role::Following { leader: Some(leader) }, _, Origin::Here) => {
                 self.forward.change_members(leader, change).await
             }
@@ -142,20 +140,22 @@ impl<R: Rt> Steward<R> {
         }
     }
 
-    async fn change(&self, change: &MemberChange) -> Attempt {
+    async fn change(&self, change: &Change) -> Attempt {
         for _ in 0..STEPS_MAX {
             let decided = |seen: Seen<'_>| decide::decide(change, seen);
             match self.step(decided).await {
                 Ok(Stepped::Done) => {}
                 Ok(Stepped::NotKnown) => return Attempt::Again,
                 Err(Instead::Done) => {
-                    tracing::info!(?change, "the members are as asked for");
+                    tracing::info!(?change, "membership change complete");
                     // Closes the id of whoever has left, before it is told that it has.
                     self.on_look().await;
                     return Attempt::Done;
                 }
                 // It may not have heard of them yet.
-                Err(Instead::Refuse(Objection::NoMajority { .. })) if self.is_new_in_its_role() => {
+                Err(Instead::Refuse(Objection::NoMajority { .. } | Objection::NeededForQuorum { .. }))
+                    if self.is_new_in_its_role() =>
+                {
                     return Attempt::Again;
                 }
                 Err(Instead::Refuse(objection)) => return Attempt::Refused(objection.to_string()),
@@ -187,7 +187,7 @@ impl<R: Rt> Steward<R> {
             )
         });
         let left = decide::left_open(&status, &lives).map(|node| {
-            tracing::info!(node, "a node has left the cluster: its id is closed");
+            tracing::info!(node, "member removed; its id is retired");
             Command::NodeStarted {
                 node,
                 incarnation: LEFT,
@@ -223,16 +223,16 @@ impl<R: Rt> Steward<R> {
             Ok(step)
         });
         let Ok(stepped) = R::timeout(STEP_WITHIN, step).await else {
-            tracing::warn!("a change of the members takes long: too few nodes answer");
+            tracing::warn!("membership change is waiting for a quorum");
             return Ok(Stepped::NotKnown);
         };
         Ok(match stepped? {
             Ok(()) => {
-                tracing::info!(step = ?taken, "the members have changed");
+                tracing::info!(step = ?taken, "membership changed");
                 Stepped::Done
             }
             Err(error) => {
-                tracing::debug!(%error, step = ?taken, "a change of the members is decided anew");
+                tracing::debug!(%error, step = ?taken, "retrying the membership change");
                 Stepped::NotKnown
             }
         })
@@ -254,13 +254,12 @@ impl<R: Rt> Steward<R> {
     async fn hand_over(&self) -> Attempt {
         match self.node.hand_over(STEP_WITHIN).await {
             Some(leader) => {
-                tracing::info!(leader, "the leadership is handed over, since this node leaves");
+                tracing::info!(leader, "transferred leadership before leaving the cluster");
                 Attempt::Again
             }
             None if self.is_new_in_its_role() => Attempt::Again,
             None => Attempt::Refused(
-                "this node leads, and no other one can take over yet: ask again once one has caught up"
-                    .to_owned(),
+                "cannot remove the leader: no other voter has caught up; retry later".to_owned(),
             ),
         }
     }

@@ -40,7 +40,7 @@ pub trait PeerTransport: Clone + Send + Sync + 'static {
         within: Duration,
     ) -> impl Future<Output = Result<Bytes, PeerError>> + Send;
 
-    /// Learns from the membership where a peer is. What the transport was told at its start stays in force.
+    /// Sets a peer's address from the membership. It takes precedence over any earlier address.
     fn introduce(&self, _peer: u64, _address: &str) {}
 }
 

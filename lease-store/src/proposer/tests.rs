@@ -17,7 +17,7 @@ use super::*;
 use crate::clock::ClusterClock;
 use crate::events::Events;
 use crate::forward::{Barrier, Outcomes};
-use crate::members::{Attempt, MemberChange};
+use crate::members::{Attempt, Change};
 use crate::orphans::IfUndelivered;
 use crate::raft::leadership::Role as RaftRole;
 use crate::raft::node::{NodeConfig, RaftNode, Storage};
@@ -115,7 +115,7 @@ impl Forward for Others {
     fn change_members<'a>(
         &'a self,
         _leader: u64,
-        _change: &'a MemberChange,
+        _change: &'a Change,
     ) -> Pin<Box<dyn Future<Output = Attempt> + Send + 'a>> {
         Box::pin(std::future::ready(Attempt::Again))
     }

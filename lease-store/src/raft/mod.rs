@@ -13,6 +13,7 @@ pub mod leadership;
 mod log_store;
 mod network;
 pub mod node;
+pub(crate) mod offline;
 mod pace;
 mod peer_network;
 mod peer_rpc;
@@ -26,5 +27,6 @@ mod snapshot;
 mod state_machine;
 #[cfg(test)]
 mod tests;
+mod throughput;
 pub mod types;
 mod work_gate;

@@ -26,18 +26,19 @@ use super::peer_rpc::{
 };
 use super::records::SnapshotRecord;
 use super::snapshot::{SnapshotData, SnapshotError};
+use super::throughput::Throughput;
 use super::types::{LeaderId, Member, Types, Vote};
 use crate::peers::{Kind, Lane, NotSent, PeerError, PeerTransport};
 use crate::runtime::Rt;
 
-/// How long entries may take to arrive and be written there. openraft hands out the time of a heartbeat, which a
-/// follower with a slow disk would miss, and be sent all again. The connection is given up after as long a silence.
+/// The shortest deadline for entries to arrive and be synced, before the allowance for their size.
 const APPEND_WITHIN: Duration = Duration::from_millis(500);
-/// What long entries, and the installation of a snapshot, may take beside that: bytes in a second, at the least.
+/// The slowest expected rate of installing a snapshot.
 const BYTES_PER_SECOND_MIN: u64 = 8 * 1_024 * 1_024;
-/// Bytes of one piece of a snapshot: some milliseconds of a network's time, so that nothing else waits for long.
-const CHUNK_BYTES: usize = 256 * 1_024;
-/// How long one piece may take.
+/// Peers decode at most 1 MiB per chunk, including its header.
+const CHUNK_BYTES_MAX: usize = 1_020 * 1_024;
+const CHUNK_HEADER_BYTES_MAX: usize = 64;
+/// The deadline for one chunk, before the allowance for its size.
 const CHUNK_WITHIN: Duration = Duration::from_secs(5);
 /// Pauses after a peer was out of reach, in milliseconds; the last one repeats. Below an election timeout, so that a
 /// peer that is back is not kept waiting until it stands for election.
@@ -62,6 +63,7 @@ pub(super) struct PeerClient<R, O, T> {
     target: u64,
     lane: Lane,
     transport: T,
+    throughput: Throughput,
     types: PhantomData<Types<R, O>>,
 }
 
@@ -73,6 +75,7 @@ impl<T: PeerTransport> PeerNetwork<T> {
             target,
             lane,
             transport: self.transport.clone(),
+            throughput: Throughput::UNKNOWN,
             types: PhantomData,
         }
     }
@@ -96,14 +99,23 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkFactory<Types
 
 impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> PeerClient<R, O, T> {
     async fn call(
-        &self,
+        &mut self,
         (lane, kind): (Lane, Kind),
         action: RPCTypes,
         body: Result<Bytes, CodecError>,
         within: Duration,
     ) -> Result<Bytes, RPCError<Types<R, O>>> {
         let body = body.map_err(|error| unreachable(&error))?;
+        let (bytes, sent_at) = (body.len(), R::now());
+        let within = match lane {
+            Lane::Append | Lane::Snapshot => within + self.throughput.allowance(bytes),
+            Lane::Heartbeat | Lane::Request | Lane::Formation => within,
+        };
         let answer = self.transport.call(self.target, lane, kind, body, within).await;
+        match answer {
+            Ok(_) => self.throughput.acknowledged(bytes, R::now() - sent_at),
+            Err(_) => self.throughput.failed(),
+        }
         answer.map_err(|error| self.error(&error, action, within))
     }
 
@@ -127,7 +139,7 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> PeerClient<R, O, T> {
     }
 
     async fn send_snapshot(
-        &self,
+        &mut self,
         vote: &Vote,
         snapshot: Snapshot<LeaderId, u64, Member, SnapshotData>,
     ) -> Result<Vote, StreamingError<Types<R, O>>> {
@@ -150,8 +162,9 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> PeerClient<R, O, T> {
         let mut sum = crc32fast::Hasher::new();
         let mut offset = 0_u64;
         loop {
+            let size = (self.throughput.budget() - CHUNK_HEADER_BYTES_MAX).min(CHUNK_BYTES_MAX);
             let reading = R::run_blocking(move || {
-                let piece = outgoing.next(CHUNK_BYTES);
+                let piece = outgoing.next(size);
                 piece.map(|piece| (outgoing, piece))
             });
             let (back, bytes) = read(reading.await)?;
@@ -180,13 +193,13 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> PeerClient<R, O, T> {
         let within = CHUNK_WITHIN + time_for(offset);
         match self.offer(Kind::SnapshotEnd, end, within).await? {
             Some(over) => Ok(over),
-            None => Err(unreachable(&"the peer does not say whether the snapshot is installed").into()),
+            None => Err(unreachable(&"the peer did not confirm the snapshot installation").into()),
         }
     }
 
     /// One step of sending a snapshot; a vote if the sending is over.
     async fn offer(
-        &self,
+        &mut self,
         kind: Kind,
         body: Result<Bytes, CodecError>,
         within: Duration,
@@ -197,7 +210,7 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> PeerClient<R, O, T> {
             SnapshotAnswer::GoOn => Ok(None),
             SnapshotAnswer::Over { vote } => Ok(Some(vote.into())),
             SnapshotAnswer::Failed { reason } => {
-                tracing::error!(peer = self.target, reason, "the peer cannot take over a snapshot");
+                tracing::error!(peer = self.target, reason, "peer rejected the snapshot");
                 Err(unreachable(&reason).into())
             }
         }
@@ -212,11 +225,12 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
         request: AppendEntriesRequest<Types<R, O>>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types<R, O>>, RPCError<Types<R, O>>> {
-        let (body, count) = encode_append(&request).map_err(|error| unreachable(&error))?;
+        let (body, count) =
+            encode_append(&request, self.throughput.budget()).map_err(|error| unreachable(&error))?;
         let within = if self.lane == Lane::Heartbeat {
-            option.soft_ttl()
+            deadline(&option)
         } else {
-            append_within(body.len()).max(option.soft_ttl())
+            APPEND_WITHIN.max(option.hard_ttl())
         };
         let path = (self.lane, Kind::Append);
         let answer = self.call(path, RPCTypes::AppendEntries, Ok(body), within).await?;
@@ -237,7 +251,7 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
         option: RPCOption,
     ) -> Result<VoteResponse<Types<R, O>>, RPCError<Types<R, O>>> {
         let (path, body) = ((Lane::Heartbeat, Kind::Vote), encode_vote(&request));
-        let answer = self.call(path, RPCTypes::Vote, body, option.soft_ttl()).await?;
+        let answer = self.call(path, RPCTypes::Vote, body, deadline(&option)).await?;
         decode_vote_answer(&answer).map_err(|error| unreachable(&error))
     }
 
@@ -247,7 +261,7 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
         option: RPCOption,
     ) -> Result<VoteResponse<Types<R, O>>, RPCError<Types<R, O>>> {
         let (path, body) = ((Lane::Heartbeat, Kind::PreVote), encode_vote(&request));
-        let answer = self.call(path, RPCTypes::Vote, body, option.soft_ttl()).await?;
+        let answer = self.call(path, RPCTypes::Vote, body, deadline(&option)).await?;
         decode_vote_answer(&answer).map_err(|error| unreachable(&error))
     }
 
@@ -273,7 +287,7 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
     ) -> Result<TransferLeaderResponse<Types<R, O>>, RPCError<Types<R, O>>> {
         let (path, body) = ((Lane::Heartbeat, Kind::TransferLeader), encode_transfer(&request));
         let answer = self
-            .call(path, RPCTypes::TransferLeader, body, option.soft_ttl())
+            .call(path, RPCTypes::TransferLeader, body, deadline(&option))
             .await?;
         decode_transfer_answer(&answer).map_err(|error| unreachable(&error))
     }
@@ -287,11 +301,12 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
     }
 }
 
-fn append_within(bytes: usize) -> Duration {
-    APPEND_WITHIN + time_for(u64::try_from(bytes).unwrap_or(u64::MAX))
+/// Just short of openraft's own deadline, so that the transport sees the timeout and can replace a dead connection.
+fn deadline(option: &RPCOption) -> Duration {
+    option.hard_ttl() * 15 / 16
 }
 
-/// What so many bytes may take, to be sent or to be installed.
+/// How long a snapshot of this size may take to install.
 const fn time_for(bytes: u64) -> Duration {
     Duration::from_millis(bytes.saturating_mul(1_000) / BYTES_PER_SECOND_MIN)
 }
@@ -310,7 +325,7 @@ fn read<C: openraft::RaftTypeConfig, V>(
         Ok(Err(error)) => {
             tracing::warn!(
                 error = &error as &dyn std::error::Error,
-                "a snapshot cannot be read to be sent"
+                "cannot read the snapshot for sending"
             );
             error.to_string()
         }

@@ -21,9 +21,7 @@ use crate::runtime::Rt;
 /// Bytes of anything but entries and pieces of a snapshot at the most. A membership fits.
 const SMALL_BYTES_MAX: usize = 1_024 * 1_024;
 /// Entries of one call at the most.
-const ENTRIES_MAX: usize = 4_096;
-/// Bytes of the entries of one call, unless the first alone is longer.
-const ENTRIES_BYTES_TARGET: usize = 8 * 1_024 * 1_024;
+pub(super) const ENTRIES_MAX: usize = 4_096;
 
 /// What comes before the entries of an AppendEntries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,6 +137,7 @@ type Append<R, O> = AppendEntriesRequest<Types<R, O>>;
 /// The bytes of as many of the entries as fit one call, and how many those are.
 pub(super) fn encode_append<R: Rt, O: Send + Sync + 'static>(
     request: &Append<R, O>,
+    budget: usize,
 ) -> Result<(Bytes, usize), CodecError> {
     let head = AppendRecord {
         vote: (&request.vote).into(),
@@ -153,7 +152,7 @@ pub(super) fn encode_append<R: Rt, O: Send + Sync + 'static>(
             id: (&entry.log_id).into(),
             payload: (&entry.payload).into(),
         })?;
-        if count > 0 && out.len().saturating_add(record.len()) > ENTRIES_BYTES_TARGET {
+        if count > 0 && out.len().saturating_add(record.len()) > budget {
             break;
         }
         put(&mut out, &record);

@@ -31,7 +31,7 @@ pub(super) async fn start(config: StoreConfig, cluster: ClusterConfig) -> Result
     let StorageConfig::Directory(directory) = &config.storage else {
         return Err(StartError::ForgetfulMember);
     };
-    let data_dir = open_directory::<Tokio>(directory, config.node).await?;
+    let data_dir = open_directory::<Tokio>(directory, config.node, DataDir::open_or_reassign).await?;
     let introduction = Introduction::new(&cluster, &data_dir)?;
     let tls = config.peer_tls.as_ref();
     let tls = tls.map(|files| lease_tls::Node::open(&files.identity, &files.authority));
@@ -40,7 +40,8 @@ pub(super) async fn start(config: StoreConfig, cluster: ClusterConfig) -> Result
     let peers = TcpPeers::new(
         identity.clone(),
         others.map(|(node, at)| (*node, at.clone())).collect(),
-    );
+    )
+    .warn_above(config.timeouts.round_trip_max());
     let handler = Arc::clone(&introduction.handler);
     let serving = serve(&cluster, identity, peers.clone(), handler).await?;
     let here = Here {
@@ -140,6 +141,7 @@ impl<R: Rt, T: PeerTransport> Here<R, T> {
         let config = NodeConfig {
             entries_kept: entries_kept.unwrap_or(usual.entries_kept),
             snapshot_after_bytes: snapshot_after_bytes.unwrap_or(usual.snapshot_after_bytes),
+            timings: self.config.timeouts.into(),
             ..usual
         };
         let node = RaftNode::start_with_peers(config, applier, self.peers.clone()).await?;
@@ -256,7 +258,7 @@ impl<R: Rt, T: PeerTransport> Joined<R, T> {
             shared,
             incarnation,
         } = self;
-        let forward = Arc::new(OverPeers::new(here.peers.clone(), node.clone()));
+        let forward = Arc::new(OverPeers::new(here.peers.clone()));
         let peers = Some(serving);
         let store = Assembly {
             config: here.config,

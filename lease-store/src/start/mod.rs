@@ -188,16 +188,20 @@ async fn open_storage<R: Rt>(config: &StoreConfig) -> Result<(Storage, u64), Sta
     match &config.storage {
         StorageConfig::Memory => Ok((Storage::Memory, FIRST_INCARNATION)),
         StorageConfig::Directory(directory) => {
-            let data_dir = open_directory::<R>(directory, config.node).await?;
+            let data_dir = open_directory::<R>(directory, config.node, DataDir::open).await?;
             let incarnation = data_dir.incarnation();
             Ok((Storage::Directory(data_dir), incarnation))
         }
     }
 }
 
-async fn open_directory<R: Rt>(directory: &Path, node: u64) -> Result<DataDir, StartError> {
+async fn open_directory<R: Rt>(
+    directory: &Path,
+    node: u64,
+    open: fn(&Path, u64) -> Result<DataDir, DataDirError>,
+) -> Result<DataDir, StartError> {
     let directory = directory.to_owned();
     let opening = directory.clone();
-    let opened = R::run_blocking(move || DataDir::open(&opening, node)).await;
+    let opened = R::run_blocking(move || open(&opening, node)).await;
     Ok(opened.map_err(|source| StartError::Open { directory, source })??)
 }

@@ -15,7 +15,7 @@ use crate::error::StoreError;
 use crate::events::Events;
 use crate::forward::{Barrier, Forward, Forwarded, Outcomes};
 use crate::keeper::Keeper;
-use crate::members::{Attempt, Listens, MemberChange, Steward};
+use crate::members::{Attempt, Change, Listens, Steward};
 use crate::metrics::Metrics;
 use crate::orphans::Orphans;
 use crate::proposer::{Life, Proposer};
@@ -73,7 +73,7 @@ impl Forward for Leader {
     fn change_members<'a>(
         &'a self,
         _leader: u64,
-        _change: &'a MemberChange,
+        _change: &'a Change,
     ) -> Pin<Box<dyn Future<Output = Attempt> + Send + 'a>> {
         Box::pin(ready(Attempt::Again))
     }

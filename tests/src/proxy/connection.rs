@@ -156,7 +156,8 @@ impl Route {
         while let Some(message) = Message::take(read, self.callers) {
             let state = self.state.borrow();
             let rules = state.rules(self.caller, direction);
-            let fate = rules.fold(Fate::UNHARMED, |fate, rule| rule.apply(fate));
+            let (Message::Frame(bytes) | Message::Segment(bytes)) = &message;
+            let fate = rules.fold(Fate::UNHARMED, |fate, rule| rule.apply(fate, bytes.len()));
             match (&message, fate.copies, direction) {
                 (Message::Segment(_), 0, _) => return false,
                 (Message::Segment(request), 2, Direction::ToServer) => self.duplicate(request.clone()),

@@ -5,11 +5,12 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
 use super::{Direction, State};
+use crate::clock::now;
 use crate::random::Random;
 
 /// What happens to messages.
@@ -19,6 +20,10 @@ pub enum Impairment {
     Partition,
     /// Each is late by up to so many milliseconds, and they keep their order.
     Delay(u64),
+    /// Each is late by exactly this many milliseconds.
+    Latency(u64),
+    /// All connections of the flow share one queue that drains at this many kbit/s.
+    Bandwidth(u64),
     /// So many of a hundred are lost: a frame alone, other bytes with their connection.
     Loss(u64),
     /// So many of a hundred arrive twice: a frame behind itself, another request on a connection of its own.
@@ -51,6 +56,8 @@ pub(super) struct Rule {
     pub(super) impairment: Impairment,
     random: Mutex<Random>,
     hits: AtomicU64,
+    /// When the queue of [`Impairment::Bandwidth`] is empty again.
+    drained_at: Mutex<Instant>,
 }
 
 /// What becomes of one message.
@@ -79,6 +86,7 @@ impl Impaired {
             impairment,
             random: Mutex::new(Random::new(seed)),
             hits: AtomicU64::new(0),
+            drained_at: Mutex::new(now()),
         });
         state.send_modify(|state| state.rules.push(Arc::clone(&rule)));
         Self { rule, state }
@@ -103,11 +111,17 @@ impl Rule {
         self.flow.direction == direction && self.flow.caller.is_none_or(|meant| meant == caller)
     }
 
-    pub(super) fn apply(&self, mut fate: Fate) -> Fate {
+    pub(super) fn apply(&self, mut fate: Fate, bytes: usize) -> Fate {
         let mut random = self.random.lock().unwrap_or_else(PoisonError::into_inner);
         match self.impairment {
             Impairment::Partition => {}
             Impairment::Delay(ms) => fate.delay += Duration::from_millis(random.below(ms + 1)),
+            Impairment::Latency(ms) => fate.delay += Duration::from_millis(ms),
+            Impairment::Bandwidth(kbit) => {
+                let mut drained_at = self.drained_at.lock().unwrap_or_else(PoisonError::into_inner);
+                *drained_at = now().max(*drained_at) + Duration::from_micros(bytes as u64 * 8_000 / kbit);
+                fate.delay += *drained_at - now();
+            }
             Impairment::Loss(share) if random.percent(share) => fate.copies = 0,
             Impairment::Duplication(share) if fate.copies == 1 && random.percent(share) => fate.copies = 2,
             Impairment::Reordering(ms) if random.percent(20) => {

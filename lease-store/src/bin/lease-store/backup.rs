@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ const PIECE_WITHIN: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupArgs {
-    /// Where to write it; a file that is there is replaced once the new one is whole
+    /// Output file; an existing file is replaced only after the new backup is verified
     #[arg(value_name = "FILE")]
     file: PathBuf,
     #[command(flatten)]
@@ -31,28 +32,27 @@ pub(crate) struct BackupArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
-    /// The backup
-    #[arg(value_name = "FILE")]
+    /// A backup file, or the data directory of a stopped node
+    #[arg(value_name = "SOURCE")]
     file: PathBuf,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
-    /// The backup
-    #[arg(value_name = "FILE")]
+    /// A backup file, or the data directory of a stopped node
+    #[arg(value_name = "SOURCE")]
     file: PathBuf,
-    /// The directory of the new store: not there yet, or empty
+    /// Data directory to create; must be absent or empty
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
     /// The id of the new node
     #[arg(long, value_name = "N", default_value_t = DEFAULT_NODE, value_parser = clap::value_parser!(u64).range(1..))]
     node_id: u64,
-    /// For how long nothing is granted after the first start, since holders from before may still be at work [default: the
-    /// longest ttl of the backup, at most 5m]
+    /// How long to refuse grants after the first start, so that earlier leases expire [default: the longest TTL in the
+    /// source, at most 5m]
     #[arg(long, value_name = "TIME")]
     hold_off: Option<Span>,
-    /// Fencing tokens go on above this number, if it lies above the last one of the backup, instead of above what the wall
-    /// clock says
+    /// Issue fencing tokens above N and above the source's last token [default: derived from the wall clock]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..ISSUED_TOKEN_MAX))]
     token_floor: Option<u64>,
 }
@@ -84,7 +84,13 @@ pub(crate) fn back_up(args: &BackupArgs) -> Result<Shown, BackupCommandError> {
         source,
     };
     let mut answer = args.admin.request("/v1/backup", Some("{}"), PIECE_WITHIN)?;
-    let taken = File::create(&unfinished)
+    // A file left by an interrupted backup would keep its permissions.
+    let _ = fs::remove_file(&unfinished);
+    let taken = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&unfinished)
         .and_then(|mut file| {
             io::copy(&mut answer.body, &mut file)?;
             file.sync_all()
@@ -123,14 +129,14 @@ pub(crate) async fn start_anew(args: RestoreArgs) -> Result<Shown, BackupCommand
         node => format!(" --node-id {node}"),
     };
     let output = format!(
-        "{} is a new store. Its tokens lie above {}, and it grants nothing for {:?} after its first start\n",
+        "restored to {}: tokens start above {}; the store grants nothing for {:?} after its first start\n",
         directory.display(),
         restored.floor,
         restored.hold_off
     );
     let note = format!(
-        "start it: lease-store --data-dir {}{node}. For a cluster give it --peer-listen HOST:PORT too, and add the other nodes, new \
-         ones, with lease-store cluster add",
+        "start it with: lease-store --data-dir {}{node}\nto rebuild a cluster, also pass --peer-listen HOST:PORT, then add \
+         empty nodes with lease-store cluster add. Never restart the old nodes",
         directory.display()
     );
     let note = Some(note);
@@ -148,8 +154,8 @@ fn shown(file: &Path, summary: &BackupSummary) -> Shown {
     } = summary;
     Shown {
         output: format!(
-            "{} is whole: taken {} s after 1970 by node {node}, last token {last_token}, {leases} leases ({endless_leases} without a \
-             deadline), longest ttl {longest_ttl:?}\n",
+            "{} is valid: node {node}, Unix time {}, last token {last_token}, {leases} leases ({endless_leases} without a \
+             TTL), longest TTL {longest_ttl:?}\n",
             file.display(),
             taken_at.as_secs()
         ),

@@ -19,30 +19,38 @@ pub(crate) struct ClusterArgs {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Shows the nodes, who leads, and how far each is
+    /// Show the members, the leader and replication lag
     Status(Asked),
-    /// Adds a node that was started with --join: it follows, and gets its vote by itself once it has caught up
+    /// Add a node started with --join; it is a learner until it has caught up
     Add {
-        /// Its id, which was never used before, and where the other nodes reach it
+        /// An unused node id and the node's peer address
         #[arg(value_name = "ID=HOST:PORT")]
         node: NewNode,
-        /// How long to wait until it has its vote, at most 90s
+        /// How long to wait for promotion to voter, at most 90s
         #[arg(long, value_name = "TIME", default_value = "60s")]
         wait: Span,
         #[command(flatten)]
         asked: Asked,
     },
-    /// Removes a node for ever; a leader hands over first. Stop its process afterwards. Its id is never used again
+    /// Change a member's peer address; the other nodes need no restart
+    Update {
+        /// The member's id and its new peer address
+        #[arg(value_name = "ID=HOST:PORT")]
+        node: NewNode,
+        #[command(flatten)]
+        asked: Asked,
+    },
+    /// Remove a member permanently; its id cannot be reused
     Remove {
-        /// Its id
+        /// The member's id
         #[arg(value_name = "ID")]
         node: u64,
         #[command(flatten)]
         asked: Asked,
     },
-    /// Has a node lead
+    /// Transfer leadership to a voter
     Transfer {
-        /// Its id
+        /// The new leader's id
         #[arg(value_name = "ID")]
         to: u64,
         #[command(flatten)]
@@ -54,7 +62,7 @@ enum Action {
 struct Asked {
     #[command(flatten)]
     admin: AdminArgs,
-    /// Shows the cluster as JSON
+    /// Print JSON
     #[arg(long)]
     json: bool,
 }
@@ -70,7 +78,7 @@ impl FromStr for NewNode {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let wanted = "a node is its id and where the others reach it, as 4=10.0.0.4:7422";
+        let wanted = "expected ID=HOST:PORT, for example 4=10.0.0.4:7422";
         let (id, address) = text.split_once('=').ok_or(wanted)?;
         Ok(Self {
             id: id.parse().map_err(|_| wanted)?,
@@ -115,12 +123,18 @@ pub(crate) fn run(args: ClusterArgs) -> Result<Shown, AskError> {
             let body = json!({"node": node.id, "address": node.address, "wait_ms": wait_ms});
             (asked, "/v1/cluster/add", Some(body))
         }
+        Action::Update { node, asked } => {
+            let body = json!({"node": node.id, "address": node.address});
+            (asked, "/v1/cluster/update", Some(body))
+        }
         Action::Remove { node, asked } => (asked, "/v1/cluster/remove", Some(json!({"node": node}))),
         Action::Transfer { to, asked } => (asked, "/v1/cluster/transfer", Some(json!({"to": to}))),
     };
     let wait = match &args.action {
         Action::Add { wait, .. } => wait.0,
-        Action::Status(_) | Action::Remove { .. } | Action::Transfer { .. } => Duration::ZERO,
+        Action::Status(_) | Action::Update { .. } | Action::Remove { .. } | Action::Transfer { .. } => {
+            Duration::ZERO
+        }
     };
     let body = body.map(|body| body.to_string());
     let answer: Value = asked.admin.ask(path, body.as_deref(), wait)?;
@@ -142,13 +156,17 @@ impl Action {
     fn note(&self, cluster: &Cluster) -> Option<String> {
         match self {
             Self::Add { node, .. } if !cluster.votes(node.id) => Some(format!(
-                "node {id} is added, and has no vote yet: it gets it by itself once it runs and has caught up. Start it with \
+                "node {id} was added as a learner and becomes a voter once it has caught up. Start it with \
                  --node-id {id} --peer-listen {address} --join and an empty data directory",
                 id = node.id,
                 address = node.address
             )),
             Self::Remove { node, .. } => Some(format!(
-                "node {node} is removed: stop its process, and delete its data directory. A new node needs another id"
+                "node {node} was removed: stop its process and delete its data directory. Its id cannot be reused"
+            )),
+            Self::Update { node, .. } => Some(format!(
+                "peers now dial node {} at {}; restart it if it does not listen there yet",
+                node.id, node.address
             )),
             Self::Status(_) | Self::Add { .. } | Self::Transfer { .. } => None,
         }
@@ -163,20 +181,22 @@ impl Cluster {
 
     fn table(&self) -> String {
         let mut text = match self.leader {
-            Some(leader) if leader == self.node => format!("node {leader} leads, in term {}\n", self.term),
+            Some(leader) if leader == self.node => format!("leader: node {leader}, term {}\n", self.term),
             Some(leader) => format!(
-                "node {leader} leads, in term {}; asked was node {}, which does not know how far the others are\n",
+                "leader: node {leader}, term {} (reported by node {}; query the leader for replication lag)\n",
                 self.term, self.node
             ),
-            None => "nobody leads: a majority of the nodes must run, and reach each other\n".to_owned(),
+            None => "no leader: a majority of the nodes must be running and connected\n".to_owned(),
         };
+        let addresses = self.members.iter().filter_map(|member| member.address.as_ref());
+        let width = addresses.map(|address| address.len() + 2).fold(28, usize::max);
         // Writing to a string cannot fail.
         let mut row = |cells: [&str; 5]| {
             let [node, role, address, lacks, heard] = cells;
-            let line = format!("{node:<6}{role:<9}{address:<28}{lacks:<10}{heard}");
+            let line = format!("{node:<6}{role:<9}{address:<width$}{lacks:<10}{heard}");
             let _ = writeln!(text, "{}", line.trim_end());
         };
-        row(["node", "role", "address", "lacks", "heard"]);
+        row(["node", "role", "address", "lag", "last contact"]);
         for member in &self.members {
             let lacks = member.lacks.map(|entries| entries.to_string());
             let heard = member.heard_ms_ago.map(|ms| format!("{ms} ms ago"));
@@ -217,7 +237,7 @@ mod tests {
         let cluster: Cluster = serde_json::from_value(cluster).unwrap();
         let table = cluster.table();
         let lines: Vec<&str> = table.lines().collect();
-        assert_eq!(lines[0], "node 1 leads, in term 3");
+        assert_eq!(lines[0], "leader: node 1, term 3");
         assert!(lines[3].starts_with("4     learner  host-4:7422"), "{table}");
         assert!(lines[3].ends_with("12        80 ms ago"), "{table}");
         assert!(!cluster.votes(4) && cluster.votes(1));

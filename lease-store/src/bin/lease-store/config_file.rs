@@ -18,9 +18,10 @@ use crate::settings::Settings;
 
 /// The section of a node of a cluster.
 const CLUSTER: &str = "cluster";
+const DURATION: &str = "a quoted duration, such as \"10s\"";
 
 /// All keys: the section, none for the ones that stand first in the file, and the name.
-const KEYS: [(Option<&str>, &str); 27] = [
+const KEYS: [(Option<&str>, &str); 29] = [
     (None, "data-dir"),
     (None, "memory"),
     (None, "listen"),
@@ -48,6 +49,8 @@ const KEYS: [(Option<&str>, &str); 27] = [
     (Some(CLUSTER), "peer-listen"),
     (Some(CLUSTER), "members"),
     (Some(CLUSTER), "join"),
+    (Some(CLUSTER), "heartbeat-interval"),
+    (Some(CLUSTER), "election-timeout"),
 ];
 
 /// A settings file that cannot be used.
@@ -183,9 +186,7 @@ impl Entry<'_> {
             "allow-flush" => settings.allow_flush = Some(self.switch()?),
             "token-floor" => settings.token_floor = Some(self.number()?),
             "max-connections" => settings.max_connections = Some(self.number()?),
-            "auth-timeout" => {
-                settings.auth_timeout = Some(self.parsed("a quoted duration, such as \"10s\"")?)
-            }
+            "auth-timeout" => settings.auth_timeout = Some(self.parsed(DURATION)?),
             "max-leases" => settings.limits.max_leases = Some(self.positive()?),
             "max-state-bytes" => settings.limits.max_state_bytes = Some(self.positive()?),
             "max-waiters" => settings.limits.max_waiters = Some(self.positive()?),
@@ -197,6 +198,8 @@ impl Entry<'_> {
             "node-id" => settings.node_id = Some(self.number()?),
             "peer-listen" => settings.peer_listen = Some(self.address()?),
             "join" => settings.join = Some(self.switch()?),
+            "heartbeat-interval" => settings.heartbeat_interval = Some(self.parsed(DURATION)?),
+            "election-timeout" => settings.election_timeout = Some(self.parsed(DURATION)?),
             "members" => settings.cluster = Some(self.members()?),
             other => unreachable!("{other} is in KEYS and has no place"),
         }

@@ -7,8 +7,8 @@ use clap::Args;
 use clap::builder::BoolishValueParser;
 use lease_core::limits::{ISSUED_TOKEN_MAX, VALUE_BYTES_DEFAULT};
 use lease_store::{
-    ClusterConfig, DEFAULT_NODE, Exposure, Flushing, Identity, PeerTls, ServerConfig, SnapshotCadence,
-    StoreConfig, TokenFloor,
+    ClusterConfig, DEFAULT_NODE, Exposure, Flushing, Identity, PeerTls, RaftTimeouts, RaftTimeoutsError,
+    ServerConfig, SnapshotCadence, StoreConfig, TokenFloor,
 };
 use thiserror::Error;
 
@@ -57,6 +57,13 @@ pub(crate) struct Settings {
     #[arg(long, env = "LEASE_STORE_JOIN", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_name = "BOOL", value_parser = BoolishValueParser::new())]
     pub(crate) join: Option<bool>,
+    /// Time between Raft heartbeats, from 10ms to 500ms [default: 100ms]
+    #[arg(long, env = "LEASE_STORE_HEARTBEAT_INTERVAL", value_name = "DURATION")]
+    pub(crate) heartbeat_interval: Option<Span>,
+    /// Raft election timeout, from 5 heartbeat intervals to 10s; keep it above 3 round trips between nodes. Failover
+    /// takes 1.5 to 2 times as long [default: 750ms]
+    #[arg(long, env = "LEASE_STORE_ELECTION_TIMEOUT", value_name = "DURATION")]
+    pub(crate) election_timeout: Option<Span>,
     /// A file with the password that clients must show (AUTH)
     #[arg(long, env = "LEASE_STORE_PASSWORD_FILE", value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
@@ -155,6 +162,8 @@ pub(crate) enum SettingsError {
     TokenFloor { asked: u64 },
     #[error("--workers must be 1 to {WORKERS_MAX}, not {asked}")]
     Workers { asked: u16 },
+    #[error(transparent)]
+    Timeouts(#[from] RaftTimeoutsError),
 }
 
 impl Settings {
@@ -180,6 +189,8 @@ impl Settings {
             cluster: self.cluster.or(beneath.cluster),
             peer_listen: self.peer_listen.or(beneath.peer_listen),
             join: self.join.or(beneath.join),
+            heartbeat_interval: self.heartbeat_interval.or(beneath.heartbeat_interval),
+            election_timeout: self.election_timeout.or(beneath.election_timeout),
             password_file: self.password_file.or(beneath.password_file),
             users_file: self.users_file.or(beneath.users_file),
             quotas_file: self.quotas_file.or(beneath.quotas_file),
@@ -206,12 +217,8 @@ impl Settings {
     /// Settings that do not go together, or lie outside their range.
     pub(crate) fn resolve(self) -> Result<Resolved, SettingsError> {
         self.check_storage()?;
-        let (keeps, store) = if self.memory == Some(true) {
-            (Keeps::Nothing, StoreConfig::in_memory())
-        } else {
-            let directory = self.data_dir.unwrap_or_else(|| DATA_DIR_DEFAULT.into());
-            (Keeps::Everything, StoreConfig::in_directory(directory))
-        };
+        let (keeps, store) = self.storage();
+        let store = store.raft_timeouts(self.timeouts()?);
         let joins = self.join == Some(true);
         let in_cluster = self.peer_listen.is_some();
         let store = match (self.cluster, self.peer_listen) {
@@ -275,6 +282,22 @@ impl Settings {
             workers,
             keeps,
         })
+    }
+
+    fn storage(&self) -> (Keeps, StoreConfig) {
+        if self.memory == Some(true) {
+            return (Keeps::Nothing, StoreConfig::in_memory());
+        }
+        let directory = self.data_dir.clone().unwrap_or_else(|| DATA_DIR_DEFAULT.into());
+        (Keeps::Everything, StoreConfig::in_directory(directory))
+    }
+
+    fn timeouts(&self) -> Result<RaftTimeouts, RaftTimeoutsError> {
+        let default = RaftTimeouts::DEFAULT;
+        RaftTimeouts::new(
+            self.heartbeat_interval.map_or(default.heartbeat(), |span| span.0),
+            self.election_timeout.map_or(default.election(), |span| span.0),
+        )
     }
 
     fn check_storage(&self) -> Result<(), SettingsError> {

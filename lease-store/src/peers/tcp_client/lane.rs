@@ -6,6 +6,7 @@
 //! once: Raft has its own patience, and must not wait here for a peer that is gone.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,16 +14,17 @@ use lease_tls::Stream;
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc};
 
-use super::AddressBook;
+use super::endpoint::{Endpoint, dial};
 use super::session::{Ended, Session};
+use super::slow_link::SlowLink;
 use super::ticket::Call;
 use crate::peers::handshake::{self, HandshakeError, HandshakeRefusal};
 use crate::peers::identity::PeerIdentity;
 use crate::peers::transport::{Lane, NotSent, PeerError};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
 
-/// How long a connection and its handshake may take.
-const CONNECT_WITHIN: Duration = Duration::from_secs(1);
+/// How long the TLS and peer handshakes may take together.
+const HANDSHAKE_WITHIN: Duration = Duration::from_secs(2);
 /// Pause after the first failed attempt.
 const PAUSE_MIN: Duration = Duration::from_millis(25);
 /// Longest pause while a peer cannot be reached: below an election timeout, so that a node that is back is heard
@@ -36,8 +38,10 @@ pub(super) struct LaneTask {
     identity: PeerIdentity,
     to: u64,
     lane: Lane,
-    addresses: Arc<AddressBook>,
+    /// In order of preference.
+    endpoints: Vec<Arc<Endpoint>>,
     overdue: Arc<Notify>,
+    slow_link: SlowLink,
     failed_in_a_row: u32,
     /// What was last said in the log, so that it is said once.
     told: Option<NotSent>,
@@ -47,15 +51,17 @@ impl LaneTask {
     pub(super) fn new(
         identity: PeerIdentity,
         (to, lane): (u64, Lane),
-        addresses: Arc<AddressBook>,
+        endpoints: Vec<Arc<Endpoint>>,
         overdue: Arc<Notify>,
+        slow_link: SlowLink,
     ) -> Self {
         Self {
             identity,
             to,
             lane,
-            addresses,
+            endpoints,
             overdue,
+            slow_link,
             failed_in_a_row: 0,
             told: None,
         }
@@ -67,15 +73,19 @@ impl LaneTask {
                 Ok(stream) => {
                     self.tell_connected();
                     let session = Session::new(self.to, self.lane, Arc::clone(&self.overdue));
-                    let ended = session.run(stream, first, &mut inbox).await;
+                    let ended = session.run(stream, first, &mut inbox, &mut self.slow_link).await;
                     tracing::debug!(peer = self.to, lane = %self.lane, ?ended, "a connection ended");
                     match ended {
                         Ended::Stopped => break,
                         Ended::Useful => self.failed_in_a_row = 0,
                         // It was taken and dropped at once: no better than none.
                         Ended::Useless => {
-                            self.pause(&mut inbox, None, &NotSent::unreachable("it hangs up"))
-                                .await
+                            self.pause(
+                                &mut inbox,
+                                None,
+                                &NotSent::unreachable("it closed the connection"),
+                            )
+                            .await
                         }
                     }
                 }
@@ -87,23 +97,61 @@ impl LaneTask {
         }
     }
 
-    async fn connect(&self) -> Result<Stream<TcpStream>, NotSent> {
+    async fn connect(&mut self) -> Result<Stream<TcpStream>, NotSent> {
         if self.identity.cluster().is_none() && self.lane != Lane::Formation {
             return Err(NotSent::NoCluster);
         }
-        let address = self.addresses.get(self.to).ok_or(NotSent::UnknownPeer)?;
+        let mut first_error = None;
+        for (rank, endpoint) in self.endpoints.clone().iter().enumerate() {
+            match self.connect_endpoint(endpoint).await {
+                Ok(stream) if rank == 0 => return Ok(stream),
+                Ok(stream) => {
+                    tracing::warn!(
+                        "peer is unreachable at its membership address, but responds at its --cluster address; run \
+                         lease-store cluster update {}={}",
+                        self.to,
+                        endpoint.address
+                    );
+                    return Ok(stream);
+                }
+                Err(error) => first_error = first_error.or(Some(error)),
+            }
+        }
+        Err(first_error.unwrap_or(NotSent::UnknownPeer))
+    }
+
+    async fn connect_endpoint(&mut self, endpoint: &Endpoint) -> Result<Stream<TcpStream>, NotSent> {
+        let mut failure = NotSent::unreachable("its host name does not resolve");
+        for address in endpoint.candidates().await {
+            match self.connect_address(address).await {
+                Ok(stream) => {
+                    endpoint.confirm(address);
+                    return Ok(stream);
+                }
+                // A refusal at one address says more than a closed port at another.
+                Err(error) if matches!(failure, NotSent::Unreachable { .. }) => failure = error,
+                Err(_) => {}
+            }
+        }
+        Err(failure)
+    }
+
+    async fn connect_address(&mut self, address: SocketAddr) -> Result<Stream<TcpStream>, NotSent> {
+        let stream = dial(address)
+            .await
+            .map_err(|error| NotSent::unreachable(&error.to_string()))?;
         let attempt = async {
-            let stream = TcpStream::connect(&address).await?;
-            // Calls are whole messages; waiting to fill a packet would only delay them.
-            stream.set_nodelay(true)?;
             let mut stream = match self.identity.tls() {
                 Some(tls) => tls.call(self.to, stream).await?,
                 None => Stream::Plain(stream),
             };
+            let began = Tokio::now();
             handshake::call(&mut stream, &self.identity, self.to, self.lane).await?;
+            // On a very slow link no call is answered in time, so this is the only sample.
+            self.slow_link.record(Tokio::now() - began);
             Ok(stream)
         };
-        match Tokio::timeout(CONNECT_WITHIN, attempt).await {
+        match Tokio::timeout(HANDSHAKE_WITHIN, attempt).await {
             Ok(Ok(stream)) => Ok(stream),
             Ok(Err(HandshakeError::Refused(refusal))) => Err(NotSent::Handshake { refusal }),
             // Of TLS: a certificate that is not believed, here or there.
@@ -112,7 +160,7 @@ impl LaneTask {
                 Err(NotSent::Untrusted { reason })
             }
             Ok(Err(HandshakeError::Io(error))) => Err(NotSent::unreachable(&error.to_string())),
-            Err(_) => Err(NotSent::unreachable("nobody answers")),
+            Err(_) => Err(NotSent::unreachable("the handshake timed out")),
         }
     }
 
@@ -137,7 +185,7 @@ impl LaneTask {
 
     fn tell_connected(&mut self) {
         if self.told.take().is_some() {
-            tracing::info!(peer = self.to, lane = %self.lane, "the peer can be reached again");
+            tracing::info!(peer = self.to, lane = %self.lane, "peer is reachable again");
         }
     }
 
@@ -154,7 +202,7 @@ impl LaneTask {
                 tracing::debug!(peer = self.to, lane = %self.lane, %reason, "no connection");
             }
             NotSent::Handshake { .. } | NotSent::Untrusted { .. } => {
-                tracing::error!(peer = self.to, lane = %self.lane, %reason, "the peer is no peer of this node");
+                tracing::error!(peer = self.to, lane = %self.lane, %reason, "peer handshake failed");
             }
             NotSent::UnknownPeer
             | NotSent::Unreachable { .. }
@@ -162,7 +210,7 @@ impl LaneTask {
             | NotSent::TooLong { .. }
             | NotSent::NoTime
             | NotSent::Stopped => {
-                tracing::warn!(peer = self.to, lane = %self.lane, %reason, "the peer cannot be reached");
+                tracing::warn!(peer = self.to, lane = %self.lane, %reason, "peer is unreachable");
             }
         }
         self.told = Some(reason.clone());

@@ -4,8 +4,10 @@
 //! in time by its caller, and the mailbox of a lane in length: a peer that is slow or gone fails calls, it never
 //! gathers them.
 
+mod endpoint;
 mod lane;
 mod session;
+mod slow_link;
 mod ticket;
 
 use std::collections::BTreeMap;
@@ -15,7 +17,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::{Notify, mpsc, oneshot};
 
+use self::endpoint::Endpoint;
 use self::lane::LaneTask;
+use self::slow_link::SlowLink;
 use self::ticket::{Answer, Call, Ticket};
 use super::identity::PeerIdentity;
 use super::transport::{Kind, Lane, NotSent, PeerError, PeerTransport};
@@ -28,19 +32,24 @@ const MAILBOX_DEPTH: usize = 256;
 #[derive(Debug, Clone)]
 pub struct TcpPeers {
     shared: Arc<Shared>,
+    round_trip_max: Duration,
 }
 
 #[derive(Debug)]
 struct Shared {
     identity: PeerIdentity,
-    addresses: Arc<AddressBook>,
-    lanes: Mutex<Lanes>,
+    /// `None` once stopped.
+    peers: Mutex<Option<BTreeMap<u64, Peer>>>,
 }
 
-#[derive(Debug)]
-enum Lanes {
-    Open(BTreeMap<(u64, Lane), LaneHandle>),
-    Stopped,
+/// Dropping it closes its connections.
+#[derive(Debug, Default)]
+struct Peer {
+    /// The address in the membership, which is always dialled first.
+    member: Option<Arc<Endpoint>>,
+    /// The address in `--cluster`. It forms the cluster, and reconnects one that moved without a quorum to record it.
+    configured: Option<Arc<Endpoint>>,
+    lanes: BTreeMap<Lane, LaneHandle>,
 }
 
 /// The way to the task of one lane.
@@ -58,53 +67,52 @@ struct Handed {
     answer: oneshot::Receiver<Answer>,
 }
 
-/// Where the peers are.
-#[derive(Debug)]
-struct AddressBook {
-    addresses: Mutex<BTreeMap<u64, String>>,
-}
-
-impl AddressBook {
-    fn get(&self, peer: u64) -> Option<String> {
-        self.lock().get(&peer).cloned()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, String>> {
-        // No code under this lock can panic half-way through a change.
-        self.addresses.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl TcpPeers {
     /// The peers at these addresses (`host:port`), called as `identity`. Nothing is connected before the first call.
     #[must_use]
     pub fn new(identity: PeerIdentity, addresses: BTreeMap<u64, String>) -> Self {
-        let addresses = Mutex::new(addresses);
+        let peers = addresses.into_iter().map(|(id, address)| {
+            let configured = Some(Endpoint::new(identity.node(), &address));
+            (
+                id,
+                Peer {
+                    configured,
+                    ..Peer::default()
+                },
+            )
+        });
+        let peers = Mutex::new(Some(peers.collect()));
         Self {
-            shared: Arc::new(Shared {
-                identity,
-                addresses: Arc::new(AddressBook { addresses }),
-                lanes: Mutex::new(Lanes::Open(BTreeMap::new())),
-            }),
+            shared: Arc::new(Shared { identity, peers }),
+            round_trip_max: Duration::MAX,
         }
     }
 
-    /// Ends all connections; calls fail from now on.
+    /// Logs a warning when heartbeat round trips exceed `limit`.
+    #[must_use]
+    pub const fn warn_above(mut self, limit: Duration) -> Self {
+        self.round_trip_max = limit;
+        self
+    }
+
+    /// Closes all connections; later calls fail.
     pub fn stop(&self) {
-        *self.lanes() = Lanes::Stopped;
+        *self.peers() = None;
     }
 
     fn lane(&self, to: u64, lane: Lane) -> Result<LaneHandle, NotSent> {
-        let mut lanes = self.lanes();
-        let Lanes::Open(open) = &mut *lanes else {
-            return Err(NotSent::Stopped);
-        };
-        if let Some(handle) = open.get(&(to, lane)) {
+        let mut peers = self.peers();
+        let peer = peers.as_mut().ok_or(NotSent::Stopped)?.get_mut(&to);
+        let peer = peer.ok_or(NotSent::UnknownPeer)?;
+        if let Some(handle) = peer.lanes.get(&lane) {
             return Ok(handle.clone());
         }
-        if self.shared.addresses.get(to).is_none() {
-            return Err(NotSent::UnknownPeer);
-        }
+        // Calls on other lanes include transfer and commit times.
+        let limit = if lane == Lane::Heartbeat {
+            self.round_trip_max
+        } else {
+            Duration::MAX
+        };
         let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
         let overdue = Arc::new(Notify::new());
         let handle = LaneHandle {
@@ -114,18 +122,19 @@ impl TcpPeers {
         let task = LaneTask::new(
             self.shared.identity.clone(),
             (to, lane),
-            Arc::clone(&self.shared.addresses),
+            peer.member.iter().chain(&peer.configured).cloned().collect(),
             overdue,
+            SlowLink::new(to, limit),
         );
         // It ends with its mailbox, and nobody waits for it: what it has not sent by then is not sent.
         drop(Tokio::spawn_on(self.shared.identity.node(), task.run(inbox)));
-        open.insert((to, lane), handle.clone());
+        peer.lanes.insert(lane, handle.clone());
         Ok(handle)
     }
 
-    fn lanes(&self) -> MutexGuard<'_, Lanes> {
+    fn peers(&self) -> MutexGuard<'_, Option<BTreeMap<u64, Peer>>> {
         // No code under this lock can panic half-way through a change.
-        self.shared.lanes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn hand_over(&self, to: u64, lane: Lane, kind: Kind, body: Bytes) -> Result<Handed, NotSent> {
@@ -184,9 +193,28 @@ impl PeerTransport for TcpPeers {
     }
 
     fn introduce(&self, peer: u64, address: &str) {
-        if !address.is_empty() {
-            let mut addresses = self.shared.addresses.lock();
-            addresses.entry(peer).or_insert_with(|| address.to_owned());
+        let mut peers = self.peers();
+        let Some(peers) = peers.as_mut().filter(|_| !address.is_empty()) else {
+            return;
+        };
+        let known = peers.entry(peer).or_default();
+        let endpoint = || Some(Endpoint::new(self.shared.identity.node(), address));
+        match (&known.member, &known.configured) {
+            (Some(member), _) if member.address == address => {}
+            (Some(_), _) => {
+                tracing::info!(peer, address, "peer address changed");
+                *known = Peer {
+                    member: endpoint(),
+                    ..Peer::default()
+                };
+            }
+            (None, Some(configured)) if configured.address == address => {
+                known.member = known.configured.take()
+            }
+            (None, _) => {
+                known.member = endpoint();
+                known.lanes.clear();
+            }
         }
     }
 }

@@ -13,6 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc, oneshot};
 
+use super::slow_link::SlowLink;
 use super::ticket::{Answer, Call};
 use crate::peers::frame::{ANSWERED, Frame, FrameError, FrameReader, FrameWriter};
 use crate::peers::transport::{Lane, PeerError, Refusal};
@@ -24,6 +25,8 @@ const SILENCE_MAX: Duration = Duration::from_millis(500);
 const IDLE_MAX: Duration = Duration::from_secs(30);
 /// How long one write may take, before the connection is given up: the other end reads nothing.
 const WRITE_WITHIN: Duration = Duration::from_secs(5);
+/// Extends that deadline for a large frame: 256 kbit/s. Its caller detects a dead connection sooner.
+const WRITE_BYTES_PER_MS_MIN: u64 = 32;
 /// Bytes that are gathered before they are written.
 const GATHER_BYTES: usize = 64 * 1_024;
 /// Calls without an answer, the given-up ones too. More than a lane's mailbox can bring within a second.
@@ -53,7 +56,7 @@ pub(super) struct Session {
 #[derive(Debug, Default)]
 struct Calls {
     next_id: u64,
-    unanswered: BTreeMap<u64, oneshot::Sender<Answer>>,
+    unanswered: BTreeMap<u64, (SessionInstant, oneshot::Sender<Answer>)>,
     /// Since when the peer owes an answer and has said nothing.
     silent_since: Option<SessionInstant>,
     answers: u64,
@@ -83,13 +86,14 @@ impl Session {
         stream: Stream<TcpStream>,
         first: Call,
         inbox: &mut mpsc::Receiver<Call>,
+        slow_link: &mut SlowLink,
     ) -> Ended {
         let (read, write) = tokio::io::split(stream);
         let frames = FrameReader::new(read, self.lane.answer_bytes_max());
         let end = tokio::select! {
             biased;
             () = self.watch_silence() => End::Broken,
-            read = self.read_answers(frames) => self.tell_read(read),
+            read = self.read_answers(frames, slow_link) => self.tell_read(read),
             end = self.write_calls(FrameWriter::new(write), first, inbox) => end,
         };
         let answered = self.lock().answers > 0;
@@ -104,9 +108,9 @@ impl Session {
 
     fn tell_read(&self, read: Result<(), FrameError>) -> End {
         match read {
-            Ok(()) => tracing::debug!(peer = self.to, lane = %self.lane, "the peer has hung up"),
+            Ok(()) => tracing::debug!(peer = self.to, lane = %self.lane, "peer closed the connection"),
             Err(error) => {
-                tracing::warn!(peer = self.to, lane = %self.lane, %error, "a connection to a peer broke");
+                tracing::warn!(peer = self.to, lane = %self.lane, %error, "peer connection failed");
             }
         }
         End::Broken
@@ -118,7 +122,7 @@ impl Session {
             self.overdue.notified().await;
             let since = self.lock().silent_since;
             if since.is_some_and(|since| since + SILENCE_MAX <= Tokio::now()) {
-                tracing::warn!(peer = self.to, lane = %self.lane, "the peer says nothing: connecting anew");
+                tracing::warn!(peer = self.to, lane = %self.lane, "peer is not responding; reconnecting");
                 return;
             }
         }
@@ -127,6 +131,7 @@ impl Session {
     async fn read_answers(
         &self,
         mut frames: FrameReader<impl AsyncRead + Unpin + Send>,
+        slow_link: &mut SlowLink,
     ) -> Result<(), FrameError> {
         while let Some(frame) = frames.next().await? {
             let mut calls = self.lock();
@@ -139,7 +144,10 @@ impl Session {
             calls.silent_since = (!calls.unanswered.is_empty()).then(Tokio::now);
             drop(calls);
             // None: it was forgotten long ago. A caller that has given up needs no answer either.
-            let _ = reply.map(|reply| reply.send(self.answer(frame)));
+            if let Some((sent_at, reply)) = reply {
+                slow_link.record(Tokio::now() - sent_at);
+                let _ = reply.send(self.answer(frame));
+            }
         }
         Ok(())
     }
@@ -174,7 +182,9 @@ impl Session {
             let Some(frame) = self.register(call) else {
                 continue;
             };
-            let written = Tokio::timeout(WRITE_WITHIN, self.write(&mut frames, &frame, inbox));
+            let within =
+                WRITE_WITHIN + Duration::from_millis(frame.body.len() as u64 / WRITE_BYTES_PER_MS_MIN);
+            let written = Tokio::timeout(within, self.write(&mut frames, &frame, inbox));
             match written.await {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) | Err(_) => return End::Broken,
@@ -205,15 +215,16 @@ impl Session {
         let mut calls = self.lock();
         if calls.unanswered.len() >= UNANSWERED_MAX {
             // Their answers may still come, and find nobody.
-            calls.unanswered.retain(|_, reply| !reply.is_closed());
+            calls.unanswered.retain(|_, (_, reply)| !reply.is_closed());
         }
         if !call.sends() {
             return None;
         }
         let id = calls.next_id;
         calls.next_id = id.saturating_add(1);
-        calls.unanswered.insert(id, call.reply);
-        calls.silent_since.get_or_insert_with(Tokio::now);
+        let now = Tokio::now();
+        calls.unanswered.insert(id, (now, call.reply));
+        calls.silent_since.get_or_insert(now);
         drop(calls);
         Some(Frame {
             id,
@@ -224,7 +235,7 @@ impl Session {
 
     fn fail_all(&self) {
         let unanswered = std::mem::take(&mut self.lock().unanswered);
-        for reply in unanswered.into_values() {
+        for (_, reply) in unanswered.into_values() {
             let _ = reply.send(Err(PeerError::Broken { to: self.to }));
         }
     }

@@ -182,7 +182,7 @@ async fn whoever_is_no_peer_is_told_so_by_every_call() {
 }
 
 #[tokio::test]
-async fn a_peer_that_nobody_introduced_is_not_called_and_the_first_address_stays() {
+async fn a_peer_that_nobody_introduced_is_not_called_and_the_latest_address_is_dialled() {
     let pair = Pair::start().await;
     let peers = TcpPeers::new(member(1), BTreeMap::new());
     let unknown = request(&peers, "hello", LONG).await.unwrap_err();
@@ -196,8 +196,8 @@ async fn a_peer_that_nobody_introduced_is_not_called_and_the_first_address_stays
         ),
         "{unknown}"
     );
-    peers.introduce(2, &pair.address.to_string());
     peers.introduce(2, "127.0.0.1:1");
+    peers.introduce(2, &pair.address.to_string());
     assert_eq!(request(&peers, "hello", LONG).await.unwrap(), "hello");
 }
 

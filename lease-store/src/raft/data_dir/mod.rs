@@ -12,6 +12,7 @@
 //! Every change is a new file, synced, renamed over the old one, and the folder synced. What this leaves to others:
 //! the contents of `log` and `snapshots`.
 
+mod error;
 #[cfg(any(test, feature = "test-util"))]
 mod simulated;
 #[cfg(test)]
@@ -22,7 +23,9 @@ use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+pub use self::error::DataDirError;
 use crate::crash_point::CrashPoint;
+use crate::private_files;
 
 /// The layout that this build reads and writes.
 const FORMAT: u64 = 1;
@@ -38,81 +41,32 @@ const SNAPSHOTS: &str = "snapshots";
 /// Bytes of a small file at the most.
 const SMALL_FILE_BYTES_MAX: u64 = 4_096;
 
-/// Why a data directory cannot be used.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum DataDirError {
-    /// Another process uses it.
-    #[error("the data directory {} is in use by {}: stop that process, or give this one another directory",
-        dir.display(), owner(*process))]
-    InUse {
-        /// The directory.
-        dir: PathBuf,
-        /// The process that uses it, if it left its number.
-        process: Option<u32>,
-    },
-    /// It holds something else.
-    #[error("{} holds {found:?} and is no data directory of a lease store: give an empty or a new directory",
-        dir.display())]
-    NotOurs {
-        /// The directory.
-        dir: PathBuf,
-        /// One name found in it.
-        found: String,
-    },
-    /// It belongs to another node.
-    #[error("the data directory {} belongs to node {stored}, this is node {asked}: ids are never reused", dir.display())]
-    OtherNode {
-        /// The directory.
-        dir: PathBuf,
-        /// The node id written in it.
-        stored: u64,
-        /// The node id asked for.
-        asked: u64,
-    },
-    /// Another version of this software wrote it.
-    #[error("the data directory {} has format {found}, this build reads {FORMAT}: start the build that wrote it, or a \
-             newer one", dir.display())]
-    OtherFormat {
-        /// The directory.
-        dir: PathBuf,
-        /// The format found.
-        found: u64,
-    },
-    /// A small file of ours is damaged.
-    #[error("{} is damaged. On a cluster, remove this node and join it again under a new id; a single node is restored \
-             from a backup", path.display())]
-    Damaged {
-        /// The file.
-        path: PathBuf,
-    },
-    /// Part of the directory is gone.
-    #[error("{} is missing from a data directory that was in use: this node must not go on, since it may forget what \
-             it promised. On a cluster, remove this node and join it again under a new id; a single node is restored \
-             from a backup",
-        path.display())]
-    Missing {
-        /// What is gone.
-        path: PathBuf,
-    },
-    /// The operating system refused.
-    #[error("cannot {operation} {}", path.display())]
-    Io {
-        /// What was being done.
-        operation: &'static str,
-        /// With what.
-        path: PathBuf,
-        /// Its error.
-        #[source]
-        source: io::Error,
-    },
+/// The directory of a stopped node, opened read-only. The node cannot start while this exists.
+#[derive(Debug)]
+pub(super) struct StoppedDir {
+    pub(super) node: u64,
+    pub(super) log: PathBuf,
+    pub(super) snapshots: PathBuf,
+    _lock: Option<File>,
 }
 
-fn owner(process: Option<u32>) -> String {
-    process.map_or_else(
-        || "another process".to_owned(),
-        |process| format!("process {process}"),
-    )
+impl StoppedDir {
+    pub(super) fn open(dir: &Path) -> Result<Self, DataDirError> {
+        let (node, _) = read_identity(dir)?;
+        let path = dir.join(LOCK);
+        let lock = match File::open(&path) {
+            Ok(lock) => check_lock(dir, &lock, lock.try_lock_shared()).map(|()| Some(lock))?,
+            // A copy may lack it.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(source) => return Err(io_error("open", &path, source)),
+        };
+        Ok(Self {
+            node,
+            log: dir.join(LOG),
+            snapshots: dir.join(SNAPSHOTS),
+            _lock: lock,
+        })
+    }
 }
 
 /// A data directory that this process alone uses, until [`DataDir::release`] or its last clone is gone.
@@ -164,6 +118,7 @@ impl DataDir {
             if !path.is_dir() {
                 return Err(DataDirError::Missing { path });
             }
+            private_files::restrict(&path);
         }
         let incarnation = raise_incarnation(&dir)?;
         let held = Held {
@@ -174,6 +129,24 @@ impl DataDir {
             place: Place::Folder { lock },
         };
         Ok(Self { held: Arc::new(held) })
+    }
+
+    /// Like [`DataDir::open`], but takes over a directory whose node never joined a cluster, such as a replacement
+    /// volume on which the old id was refused.
+    pub(crate) fn open_or_reassign(dir: &Path, node: u64) -> Result<Self, DataDirError> {
+        let refused = match Self::open(dir, node) {
+            Err(refused @ DataDirError::OtherNode { .. }) => refused,
+            opened => return opened,
+        };
+        let lock = take_lock(dir)?;
+        let is_absent = |name| matches!(dir.join(name).try_exists(), Ok(false));
+        let is_empty = |name| fs::read_dir(dir.join(name)).is_ok_and(|mut files| files.next().is_none());
+        if !(is_absent(MEMBER) && is_absent(CLUSTER) && is_empty(LOG) && is_empty(SNAPSHOTS)) {
+            return Err(refused);
+        }
+        create(dir, node)?;
+        drop(lock);
+        Self::open(dir, node)
     }
 
     /// Where it is, as an absolute path.
@@ -322,30 +295,33 @@ fn refuse_foreign(dir: &Path) -> Result<Content, DataDirError> {
 
 fn take_lock(dir: &Path) -> Result<File, DataDirError> {
     let path = dir.join(LOCK);
-    let opened = File::options()
+    let opened = private_files::options()
         .read(true)
-        .write(true)
         .create(true)
         .truncate(false)
         .open(&path);
     let mut lock = opened.map_err(|source| io_error("open", &path, source))?;
-    match lock.try_lock() {
-        Ok(()) => {}
-        Err(TryLockError::WouldBlock) => {
-            let mut text = String::new();
-            let _ = (&lock).take(SMALL_FILE_BYTES_MAX).read_to_string(&mut text);
-            let process = text.trim().parse().ok();
-            let dir = dir.to_owned();
-            return Err(DataDirError::InUse { dir, process });
-        }
-        Err(TryLockError::Error(source)) => return Err(io_error("lock", &path, source)),
-    }
+    check_lock(dir, &lock, lock.try_lock())?;
     // For the message that another process shows; the lock itself is the kernel's and ends with this process.
     let noted = lock
         .set_len(0)
         .and_then(|()| writeln!(lock, "{}", std::process::id()));
     noted.map_err(|source| io_error("write", &path, source))?;
     Ok(lock)
+}
+
+fn check_lock(dir: &Path, lock: &File, attempt: Result<(), TryLockError>) -> Result<(), DataDirError> {
+    attempt.map_err(|error| match error {
+        TryLockError::WouldBlock => {
+            let mut text = String::new();
+            let _ = lock.take(SMALL_FILE_BYTES_MAX).read_to_string(&mut text);
+            DataDirError::InUse {
+                dir: dir.to_owned(),
+                process: text.trim().parse().ok(),
+            }
+        }
+        TryLockError::Error(source) => io_error("lock", &dir.join(LOCK), source),
+    })
 }
 
 fn create(dir: &Path, node: u64) -> Result<(u64, u64), DataDirError> {
@@ -355,7 +331,7 @@ fn create(dir: &Path, node: u64) -> Result<(u64, u64), DataDirError> {
     let mut random = [0; 8];
     getrandom::fill(&mut random).map_err(|error| {
         let source = io::Error::other(error.to_string());
-        io_error("draw a random cluster id for", dir, source)
+        io_error("generate a cluster id for", dir, source)
     })?;
     let cluster = u64::from_le_bytes(random);
     // Last, so that a crash before it leaves an unused directory.
@@ -427,7 +403,7 @@ fn read_small(dir: &Path, name: &str) -> Result<String, DataDirError> {
 fn write_small(dir: &Path, name: &str, body: &str) -> Result<(), DataDirError> {
     let path = dir.join(format!("{name}.new"));
     let text = format!("{body}checksum {:08x}\n", crc32fast::hash(body.as_bytes()));
-    let written = File::create(&path).and_then(|mut file| {
+    let written = private_files::create(&path).and_then(|mut file| {
         file.write_all(text.as_bytes())?;
         file.sync_all()
     });
@@ -447,14 +423,14 @@ fn create_durably(dir: &Path) -> Result<(), DataDirError> {
             return Err(io_error("use as a directory", dir, source));
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        Err(source) => return Err(io_error("look at", dir, source)),
+        Err(source) => return Err(io_error("stat", dir, source)),
     }
     let parent = match dir.parent() {
         Some(parent) if parent != Path::new("") => parent,
         _ => Path::new("."),
     };
     create_durably(parent)?;
-    match fs::create_dir(dir) {
+    match private_files::directory().create(dir) {
         Ok(()) => {}
         // Another process was faster; the lock decides between us.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}

@@ -147,3 +147,18 @@ fn a_file_in_the_place_of_the_directory_is_named() {
     assert!(error.to_string().contains("file"), "{error}");
     assert!(DataDir::open(&path.join("below"), 7).is_err());
 }
+
+#[test]
+fn only_a_directory_that_never_joined_a_cluster_is_reassigned() {
+    for trace in [MEMBER, CLUSTER, "log/1.wal", "snapshots/1.snapshot"] {
+        let dir = tempfile::tempdir().unwrap();
+        drop(DataDir::open(dir.path(), 2).unwrap());
+        assert_eq!(DataDir::open_or_reassign(dir.path(), 4).unwrap().node(), 4);
+        fs::write(dir.path().join(trace), "").unwrap();
+        let refused = DataDir::open_or_reassign(dir.path(), 5).unwrap_err();
+        assert!(
+            matches!(refused, DataDirError::OtherNode { stored: 4, .. }),
+            "{trace}: {refused}"
+        );
+    }
+}

@@ -8,7 +8,7 @@
 //! so its sync writes nothing but the group. What this leaves to others: when records are synced, and who is told.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
@@ -37,7 +37,7 @@ const FIRST_GROUP: u64 = 1;
 
 /// The files of one log.
 #[derive(Debug)]
-pub(super) struct LogFiles {
+pub(in crate::raft) struct LogFiles {
     folder: PathBuf,
     /// By the number of their first group.
     files: BTreeMap<u64, File>,
@@ -75,6 +75,13 @@ impl LogFiles {
     /// # Errors
     /// Damage is [`io::ErrorKind::InvalidData`]; nothing was changed then.
     pub(super) fn open(folder: PathBuf) -> io::Result<Self> {
+        let mut log = Self::load(folder, File::options().read(true).write(true))?;
+        log.settle()?;
+        Ok(log)
+    }
+
+    /// Checks and indexes the files without changing them.
+    pub(in crate::raft) fn load(folder: PathBuf, access: &OpenOptions) -> io::Result<Self> {
         let mut index = Index::default();
         let mut files = BTreeMap::new();
         let mut last: Option<(u64, Scanned)> = None;
@@ -83,13 +90,10 @@ impl LogFiles {
                 && (number, Tail::Free) != (scanned.next_group, scanned.tail)
             {
                 return Err(damaged(&format!(
-                    "file {before} is not whole, or the next is missing"
+                    "file {before} is incomplete, or the next file is missing"
                 )));
             }
-            let file = File::options()
-                .read(true)
-                .write(true)
-                .open(path(&folder, number))?;
+            let file = access.open(path(&folder, number))?;
             let scanned = read_file(&file, number, &mut index)?;
             files.insert(number, file);
             last = Some((number, scanned));
@@ -105,7 +109,7 @@ impl LogFiles {
             tail: Tail::Free,
         };
         let (number, scanned) = last.unwrap_or((FIRST_GROUP, empty));
-        let mut log = Self {
+        Ok(Self {
             newest: Newest {
                 number,
                 sectors: scanned.sectors,
@@ -118,9 +122,7 @@ impl LogFiles {
             index,
             gathered: Vec::new(),
             laid_out: Vec::new(),
-        };
-        log.settle()?;
-        Ok(log)
+        })
     }
 
     /// What was found may be in the system's memory alone, and behind it may stand parts of a group that a crash cut off.
@@ -136,7 +138,7 @@ impl LogFiles {
     }
 
     /// The ends of the log, with all that was put.
-    pub(super) const fn ends(&self) -> &Ends {
+    pub(in crate::raft) const fn ends(&self) -> &Ends {
         &self.index.ends
     }
 
@@ -181,9 +183,8 @@ impl LogFiles {
     fn begin_file(&mut self) -> io::Result<()> {
         let number = self.next_group;
         let path = path(&self.folder, number);
-        let file = File::options()
+        let file = crate::private_files::options()
             .read(true)
-            .write(true)
             .create_new(true)
             .open(path)?;
         self.files.insert(number, file);
@@ -257,7 +258,11 @@ impl LogFiles {
     }
 
     /// The records of the entries from `start` on, before `end`. All of them must be written.
-    pub(super) fn read(&self, start: u64, end: u64) -> impl Iterator<Item = io::Result<LogRecord>> + '_ {
+    pub(in crate::raft) fn read(
+        &self,
+        start: u64,
+        end: u64,
+    ) -> impl Iterator<Item = io::Result<LogRecord>> + '_ {
         self.index.places(start, end).map(|place| self.read_record(place))
     }
 
@@ -332,7 +337,8 @@ fn numbers(folder: &Path) -> io::Result<Vec<u64>> {
             continue;
         };
         let number = number.parse();
-        numbers.push(number.map_err(|_| damaged(&format!("{} is no file of a log", name.display())))?);
+        numbers
+            .push(number.map_err(|_| damaged(&format!("{} is not a valid log file name", name.display())))?);
     }
     numbers.sort_unstable();
     Ok(numbers)

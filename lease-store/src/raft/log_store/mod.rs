@@ -32,6 +32,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use tokio::sync::{mpsc, oneshot};
 
+pub(super) use self::files::LogFiles;
 use self::window::{Ends, Found, Window};
 use self::writer::MarkMember;
 pub use self::writer::OpenLogError;
@@ -127,6 +128,15 @@ impl LogStore {
             .await?;
         }
         Ok(())
+    }
+
+    /// Completes a snapshot installation that crashed before its purge. openraft does so only if the snapshot's log id
+    /// is the greater one, which an uncommitted tail of a higher term prevents.
+    pub(super) async fn skip_to<R: Rt>(&mut self, snapshot: LogId) -> io::Result<()> {
+        if next_index(self.window().last.as_ref()) > snapshot.index {
+            return Ok(());
+        }
+        RaftLogStorage::<Types<R, ()>>::purge(self, snapshot).await
     }
 
     /// Syncs and closes the log. Whatever is asked of it later fails.

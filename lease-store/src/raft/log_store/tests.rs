@@ -287,3 +287,31 @@ async fn a_closed_log_refuses_everything() {
     );
     assert!(log.close().await.is_err());
 }
+
+#[tokio::test]
+async fn a_snapshot_supersedes_a_shorter_tail_of_a_higher_term() {
+    let in_term = |term, index| {
+        let mut entry = entry(index, 20);
+        entry.log_id.leader_id.term = term;
+        entry
+    };
+    let snapshot = in_term(4, 20).log_id;
+    for crashed_before_purge in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = open(dir.path()).await.unwrap();
+        append(&mut log, (0..=10).map(|index| in_term(5, index))).await;
+        if crashed_before_purge {
+            log.skip_to::<Tokio>(snapshot).await.unwrap();
+        } else {
+            RaftLogStorage::<T>::purge(&mut log, snapshot).await.unwrap();
+        }
+        append(&mut log, [in_term(6, 21)]).await;
+        log.close().await.unwrap();
+        let mut log = open(dir.path()).await.unwrap();
+        assert_eq!(all(&mut log).await, [in_term(6, 21)]);
+        let next = in_term(5, 30).log_id;
+        RaftLogStorage::<T>::purge(&mut log, next).await.unwrap();
+        assert_eq!(log.window().last, Some(next));
+        log.close().await.unwrap();
+    }
+}

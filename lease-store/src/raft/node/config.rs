@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::SnapshotPolicy;
 
 use super::super::data_dir::DataDir;
 use super::super::error::StartError;
+use super::super::peer_rpc::ENTRIES_MAX;
 use super::super::types::Member;
+use crate::timeouts::RaftTimeouts;
 
 /// Some half a million commands, which a restart replays in about a second.
 const SNAPSHOT_AFTER_BYTES_DEFAULT: u64 = 64 * 1_024 * 1_024;
@@ -81,14 +84,26 @@ pub struct Timings {
     pub election_max_ms: u64,
 }
 
+impl Timings {
+    pub(super) const fn heartbeat(self) -> Duration {
+        Duration::from_millis(self.heartbeat_ms)
+    }
+}
+
 impl Default for Timings {
-    /// For nodes in one place, on machines that others share: one stands for election 1.25 to 1.5 s after it last heard
-    /// the leader.
+    /// A follower campaigns 1.15 to 1.5 s after its last contact with the leader.
     fn default() -> Self {
+        RaftTimeouts::DEFAULT.into()
+    }
+}
+
+impl From<RaftTimeouts> for Timings {
+    fn from(timeouts: RaftTimeouts) -> Self {
+        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         Self {
-            heartbeat_ms: 100,
-            election_min_ms: 500,
-            election_max_ms: 750,
+            heartbeat_ms: ms(timeouts.heartbeat()),
+            election_min_ms: ms(timeouts.election() * 8 / 15),
+            election_max_ms: ms(timeouts.election()),
         }
     }
 }
@@ -129,24 +144,28 @@ impl NodeConfig {
 }
 
 pub(super) fn raft_config(config: &NodeConfig) -> Result<Arc<openraft::Config>, StartError> {
+    let heartbeat_interval = match config.formation {
+        // It also sets the tick, which a single node waits for before it elects itself.
+        Formation::Alone => config.timings.heartbeat_ms,
+        // Serves as the heartbeat deadline (see `heartbeat`), and must be below the shortest election timeout.
+        Formation::With(_) | Formation::Wait => config.timings.election_min_ms * 7 / 8,
+    };
     let checked = openraft::Config {
         cluster_name: "lease-store".to_owned(),
-        heartbeat_interval: config.timings.heartbeat_ms,
+        heartbeat_interval,
         election_timeout_min: config.timings.election_min_ms,
         election_timeout_max: config.timings.election_max_ms,
         enable_pre_vote: Some(true),
         // A leader that came back in its old term would answer reads before its older entries are committed.
         enable_leader_restore: Some(false),
-        quorum_loss_probe_interval: Some(2_500),
+        quorum_loss_probe_interval: Some(config.timings.election_max_ms * 10 / 3),
         // Taken when the state machine asks for one: it counts bytes.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: config.entries_kept,
         replication_lag_threshold: 20_000,
         // One purge for a snapshot, not one for each entry; and no more left over than is kept on purpose.
         purge_batch_size: config.entries_kept.clamp(1, 1_024),
-        max_payload_entries: 1_024,
-        // For a whole snapshot, over any network.
-        install_snapshot_timeout: 60_000,
+        max_payload_entries: ENTRIES_MAX as u64,
         ..openraft::Config::default()
     }
     .validate();

@@ -4,6 +4,7 @@
 //! task; handles are cheap to clone. What this leaves to others: batching, the cluster clock, forwarding to a leader.
 
 mod config;
+mod heartbeat;
 mod membership;
 mod pending;
 mod status;
@@ -96,8 +97,11 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         applier: A,
         transport: T,
     ) -> Result<Self, StartError> {
-        let network = PeerNetwork::new(config.node, transport);
-        Self::start_on(config, applier, network).await
+        let network = PeerNetwork::new(config.node, transport.clone());
+        let interval = config.timings.heartbeat();
+        let node = Self::start_on(config, applier, network).await?;
+        node.spawn_heartbeat(transport, interval);
+        Ok(node)
     }
 
     pub(super) async fn start_on<N>(config: NodeConfig, applier: A, network: N) -> Result<Self, StartError>

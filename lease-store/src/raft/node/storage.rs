@@ -18,7 +18,7 @@ pub(super) async fn open_storage<R: Rt>(
     let Storage::Directory(dir) = storage else {
         return Ok((LogStore::in_memory(), Arc::new(SnapshotStore::in_memory())));
     };
-    let (log, snapshots) = open_directory::<R>(dir, failure).await?;
+    let (mut log, snapshots) = open_directory::<R>(dir, failure).await?;
     let lost = match (log.vote(), log.purged(), snapshots.current()) {
         (None, _, current) if dir.is_member() || current.is_some() => {
             Some(StartError::LogLost { dir: dir.log() })
@@ -38,7 +38,13 @@ pub(super) async fn open_storage<R: Rt>(
             let _ = log.close().await;
             Err(error)
         }
-        None => Ok((log, snapshots)),
+        None => {
+            if let Some(covered) = snapshots.current().and_then(|snapshot| snapshot.meta.last_log_id) {
+                let skipped = log.skip_to::<R>(covered).await;
+                skipped.map_err(|source| StartError::Thread { source })?;
+            }
+            Ok((log, snapshots))
+        }
     }
 }
 

@@ -204,22 +204,20 @@ impl SnapshotStore {
             name: folder.display().to_string(),
             source: error,
         };
-        let mut newest: Option<(u64, PathBuf)> = None;
         for entry in fs::read_dir(&folder).map_err(listed)? {
             let path = entry.map_err(listed)?.path();
             if path.extension().is_some_and(|suffix| suffix == UNFINISHED_SUFFIX) {
                 fs::remove_file(&path).map_err(listed)?;
-            } else if let Some(index) = index_of(&path)
-                && newest.as_ref().is_none_or(|(newest, _)| index > *newest)
-            {
-                newest = Some((index, path));
             }
         }
         // A process that died behind its rename left a name that is not durable, and the log is purged on its word.
         File::open(&folder)
             .and_then(|folder| folder.sync_all())
             .map_err(listed)?;
-        let current = newest.map(|(_, path)| stored_at(&path)).transpose()?;
+        let current = newest_in(&folder)
+            .map_err(listed)?
+            .map(|path| stored_at(&path))
+            .transpose()?;
         Ok(Self {
             place: Place::Folder(folder),
             current: Mutex::new(current),
@@ -320,6 +318,16 @@ impl SnapshotStore {
     }
 }
 
+/// The newest complete snapshot in a folder.
+pub(super) fn newest_in(folder: &Path) -> io::Result<Option<PathBuf>> {
+    let mut newest = None;
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        newest = newest.max(index_of(&path).map(|index| (index, path)));
+    }
+    Ok(newest.map(|(_, path)| path))
+}
+
 /// A file under a passing name, removed again unless it is finished.
 struct Draft {
     folder: PathBuf,
@@ -335,7 +343,7 @@ impl Draft {
         let number = DRAFTS.fetch_add(1, Ordering::Relaxed);
         let path = folder.join(format!("{}.{number}.{UNFINISHED_SUFFIX}", name_of(meta)));
         let draft = Self::at(folder, path, meta);
-        File::create(&draft.path).map_err(|error| draft.error("create", error))?;
+        crate::private_files::create(&draft.path).map_err(|error| draft.error("create", error))?;
         Ok(draft)
     }
 

@@ -68,7 +68,7 @@ fn append(random: &mut Random) -> AppendEntriesRequest<T> {
 fn any_message_comes_back() {
     cases(1_000, |random| {
         let request = append(random);
-        let (bytes, count) = encode_append(&request).unwrap();
+        let (bytes, count) = encode_append(&request, 8 << 20).unwrap();
         assert_eq!(count, request.entries.len());
         let read = decode_append::<Tokio, u64>(SENDER, bytes).unwrap();
         assert_eq!(format!("{read:?}"), format!("{request:?}"));
@@ -100,7 +100,9 @@ fn reads<M: Serialize + DeserializeOwned>(bytes: &[u8]) -> bool {
 const READERS: [fn(&[u8]) -> bool; 10] = [
     |bytes| {
         let read = |bytes: &[u8]| decode_append::<Tokio, u64>(SENDER, Bytes::copy_from_slice(bytes)).ok();
-        settles(bytes, read, |request| encode_append(request).unwrap().0.to_vec())
+        settles(bytes, read, |request| {
+            encode_append(request, 8 << 20).unwrap().0.to_vec()
+        })
     },
     |bytes| {
         let read = |bytes: &[u8]| decode_append_answer::<Tokio, u64>(bytes).ok();

@@ -70,7 +70,7 @@ fn three_kinds() -> AppendEntriesRequest<T> {
 #[test]
 fn an_append() {
     let request = three_kinds();
-    let (bytes, count) = encode_append(&request).unwrap();
+    let (bytes, count) = encode_append(&request, 8 << 20).unwrap();
     assert_eq!(count, 3);
     let bytes = golden("peer-append", &bytes);
     let found = decode_append::<Tokio, u64>(LEADER, bytes.into()).unwrap();
@@ -180,9 +180,9 @@ fn as_many_entries_leave_as_fit_one_call_and_the_first_always() {
         })
     };
     let two = append(vec![entry(41, payload()), entry(42, payload())]);
-    assert_eq!(encode_append(&two).unwrap().1, 1);
+    assert_eq!(encode_append(&two, 8 << 20).unwrap().1, 1);
     let many = append((41..9_000).map(|index| entry(index, Payload::Blank)).collect());
-    let (bytes, count) = encode_append(&many).unwrap();
+    let (bytes, count) = encode_append(&many, 8 << 20).unwrap();
     assert!(count < many.entries.len());
     let found = decode_append::<Tokio, u64>(LEADER, bytes).unwrap();
     assert_eq!(found.entries.len(), count);
@@ -191,7 +191,7 @@ fn as_many_entries_leave_as_fit_one_call_and_the_first_always() {
 #[test]
 fn what_raft_takes_for_granted_is_checked() {
     let decoded = |request| {
-        let (bytes, _) = encode_append::<Tokio, u64>(request).unwrap();
+        let (bytes, _) = encode_append::<Tokio, u64>(request, 8 << 20).unwrap();
         decode_append::<Tokio, u64>(LEADER, bytes)
     };
     let gap = append(vec![entry(41, Payload::Blank), entry(43, Payload::Blank)]);
@@ -203,7 +203,7 @@ fn what_raft_takes_for_granted_is_checked() {
         ..append(Vec::new())
     };
     assert!(matches!(decoded(&uncommitted), Err(Nonsense::Vote)));
-    let (bytes, _) = encode_append::<Tokio, u64>(&append(Vec::new())).unwrap();
+    let (bytes, _) = encode_append::<Tokio, u64>(&append(Vec::new()), 8 << 20).unwrap();
     let of_another = decode_append::<Tokio, u64>(LEADER + 1, bytes);
     assert!(matches!(of_another, Err(Nonsense::Vote)));
     let bytes = encode_vote(&VoteRequest::<T>::new(LEADS, None)).unwrap();
@@ -221,7 +221,7 @@ fn what_raft_takes_for_granted_is_checked() {
 
 #[test]
 fn every_cut_of_a_message_is_an_error_and_no_damage_panics() {
-    let (bytes, _) = encode_append(&three_kinds()).unwrap();
+    let (bytes, _) = encode_append(&three_kinds(), 8 << 20).unwrap();
     let entries_at: Vec<usize> = (1..bytes.len())
         .filter(|end| decode_append::<Tokio, u64>(LEADER, bytes.slice(..*end)).is_ok())
         .collect();

@@ -37,6 +37,10 @@ pub enum Kind {
     ClientPartition,
     /// Messages are late
     Delay,
+    /// Round trips between nodes take 80 to 200 ms
+    SlowLink,
+    /// Links between nodes carry 1 to 5 Mbit/s
+    ThinLink,
     /// Messages are lost
     Loss,
     /// Messages arrive twice
@@ -108,6 +112,8 @@ impl Kind {
             | Self::OneWayPartition
             | Self::ClientPartition
             | Self::Delay
+            | Self::SlowLink
+            | Self::ThinLink
             | Self::Loss
             | Self::Duplication
             | Self::Reordering => Family::Network,

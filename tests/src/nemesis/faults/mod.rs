@@ -148,6 +148,8 @@ impl Fault<'_> {
             Kind::OneWayPartition => self.partition_one_way(),
             Kind::ClientPartition => self.partition_clients(),
             Kind::Delay => self.impair(Impairment::Delay(ms)),
+            Kind::SlowLink => self.impair_peers(Impairment::Latency, &[40, 75, 100]),
+            Kind::ThinLink => self.impair_peers(Impairment::Bandwidth, &[1_000, 5_000]),
             Kind::Loss => self.impair(Impairment::Loss(share)),
             Kind::Duplication => self.impair(Impairment::Duplication(2 * share)),
             Kind::Reordering => self.impair(Impairment::Reordering(4 * ms)),

@@ -65,6 +65,15 @@ impl<'a> Fault<'a> {
         Ok(self.keep(frames)? && deliveries.iter().any(|impaired| impaired.hits() > 0))
     }
 
+    /// Impairs every link between nodes, at one of `levels`.
+    pub(super) fn impair_peers(&mut self, kind: fn(u64) -> Impairment, levels: &[u64]) -> Result<bool> {
+        let impairment = kind(*self.random.choose(levels));
+        self.note(format!("{impairment:?}"));
+        let peers: Vec<_> = self.system.cluster.seats.iter().map(|seat| &seat.peers).collect();
+        let impaired = self.begin(&peers, BOTH_WAYS, impairment);
+        self.keep(impaired)
+    }
+
     /// A member, and those that it is parted from: all others, or one, so that the third is a bridge.
     fn sides(&mut self) -> Result<(Member, Vec<Member>)> {
         let (one, ()) = self.pick_member(|_| Some(()))?;

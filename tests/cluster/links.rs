@@ -1,0 +1,111 @@
+//! Links between nodes with high latency or low bandwidth.
+
+use tests::clock::{now, wait_until};
+use tests::proxy::Impairment;
+use tests::{Launch, http};
+
+use crate::trio::{NODES, Trio, others};
+
+fn status(trio: &Trio, id: u64, field: &str) -> Option<u64> {
+    let body = http::get(trio.node(id).admin(), "/v1/cluster").body;
+    serde_json::from_str::<serde_json::Value>(&body)
+        .unwrap()
+        .get(field)?
+        .as_u64()
+}
+
+/// Every read and write succeeds at the first attempt, without an election.
+fn assert_stable(trio: &Trio, nodes: &[u64]) {
+    let term = status(trio, 1, "term");
+    for (value, id) in nodes.iter().cycle().take(5).enumerate() {
+        let mut client = trio.client(*id);
+        assert_eq!(client.say(&format!("SET key {value}")), "+OK");
+        for _ in 0..2 {
+            assert_eq!(client.say("GET key"), format!("\"{value}\""));
+        }
+    }
+    assert_eq!(status(trio, 1, "term"), term);
+}
+
+#[test]
+fn the_defaults_serve_and_fail_over_at_a_round_trip_of_200_ms() {
+    let mut trio = Trio::form_on_wires();
+    let _slow = trio.wires().impair(Impairment::Latency(100));
+    assert_stable(&trio, &NODES);
+    let leader = trio.leader();
+    trio.kill(leader);
+    trio.wait_for_write(others(leader)[0]);
+}
+
+#[test]
+fn a_longer_election_timeout_serves_at_a_round_trip_of_400_ms() {
+    let trio = Trio::form_on_wires_with(&["--heartbeat-interval", "250ms", "--election-timeout", "2s"]);
+    let _slow = trio.wires().impair(Impairment::Latency(200));
+    assert_stable(&trio, &[trio.leader()]);
+}
+
+#[test]
+fn a_link_too_slow_for_the_election_timeout_is_reported() {
+    for one_way_ms in [140, 400] {
+        let trio = Trio::form_on_wires();
+        let _slow = trio.wires().impair(Impairment::Latency(one_way_ms));
+        let warns = |id: &u64| {
+            trio.node(*id)
+                .stderr()
+                .text()
+                .contains("raise --election-timeout")
+        };
+        wait_until("a node warns", || NODES.into_iter().find(warns));
+    }
+}
+
+#[test]
+fn timeouts_out_of_range_are_refused() {
+    for (flag, value, message) in [
+        ("--heartbeat-interval", "0ms", "between 10ms and 500ms"),
+        ("--heartbeat-interval", "200ms", "at least 5 heartbeat intervals"),
+        ("--election-timeout", "1h", "between 500ms and 10s"),
+    ] {
+        Launch::in_memory()
+            .args([flag, value])
+            .run_to_end()
+            .expect_failure(&[message]);
+    }
+}
+
+/// A follower misses 3 MB, a third of it in one entry. Returns whether it was sent a snapshot.
+fn catch_up_at_5_mbit(arguments: &[&str]) -> bool {
+    let mut trio = Trio::form_on_wires_with(arguments);
+    let leader = trio.leader();
+    let [follower, _] = others(leader);
+    trio.kill(follower);
+    let mut client = trio.client(leader);
+    for (key, bytes) in std::iter::repeat_n(10_000, 200).chain([1_000_000]).enumerate() {
+        assert_eq!(client.say(&format!("SET {key} {}", "v".repeat(bytes))), "+OK");
+    }
+    let goal = status(&trio, leader, "applied_index");
+    let _thin = trio.wires().impair(Impairment::Bandwidth(5_000));
+    let began = now();
+    trio.start(follower);
+    wait_until("the follower catches up", || {
+        (status(&trio, follower, "applied_index") >= goal).then_some(())
+    });
+    println!("caught up in {:?}; line rate is 4.8 s", began.elapsed());
+    assert_eq!(trio.client(follower).say("DBSIZE"), ":201");
+    status(&trio, follower, "snapshot_index").is_some()
+}
+
+#[test]
+fn a_follower_catches_up_from_the_log_on_a_thin_link() {
+    assert!(!catch_up_at_5_mbit(&[]));
+}
+
+#[test]
+fn a_follower_catches_up_from_a_snapshot_on_a_thin_link() {
+    assert!(catch_up_at_5_mbit(&[
+        "--snapshot-after",
+        "1600000",
+        "--entries-kept",
+        "1"
+    ]));
+}

@@ -1,0 +1,241 @@
+//! Runs the shell blocks of `docs/runbooks.md` and the Kubernetes ones of `deploy/README.md`.
+//!
+//! Hosts, ports and mount paths are mapped to local ones. The tests perform what the prose says between two blocks.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use tests::clock::wait_until;
+use tests::tunnel::Tunnel;
+use tests::{Client, Node, artifact, launch};
+
+use crate::trio::free_ports;
+
+/// Secrets become directories, and `exec` runs locally. The test starts the pods.
+const KUBECTL: &str = r#"
+kubectl() {
+  case "$*" in
+    "create secret generic lease-store --from-file="*) mkdir -p secrets; cp "${5#*=}" secrets ;;
+    "create secret generic lease-store-certificates --from-file="*)
+      mkdir -p certificates; find "${5#*=}" -maxdepth 1 -type f -exec cp {} certificates \; ;;
+    "exec lease-store-0 -- "*) shift 3; "$@" ;;
+    "apply -f "*) cp "$3" applied.yaml ;;
+    "replace -f -" | "delete pod lease-store-1") ;;
+    *) echo "unexpected: kubectl $*" >&2; return 1 ;;
+  esac
+}
+"#;
+
+struct Runbook {
+    nodes: BTreeMap<u64, Node>,
+    directory: tempfile::TempDir,
+    first_port: u16,
+    prelude: String,
+    blocks: VecDeque<String>,
+}
+
+fn document(path: &str) -> String {
+    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)).unwrap()
+}
+
+impl Runbook {
+    fn new(text: &str) -> Option<Self> {
+        if Command::new("openssl").arg("version").output().is_err() {
+            assert!(
+                std::env::var("CI").as_deref() != Ok("true"),
+                "openssl is not installed"
+            );
+            println!("skipped: openssl is not installed");
+            return None;
+        }
+        let blocks = text.split("```sh\n").skip(1);
+        Some(Self {
+            nodes: BTreeMap::new(),
+            directory: tempfile::tempdir().unwrap(),
+            first_port: free_ports(3),
+            prelude: String::new(),
+            blocks: blocks
+                .map(|rest| rest.split_once("```").unwrap().0.replace("\\\n", ""))
+                .collect(),
+        })
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    fn localize(&self, text: &str) -> String {
+        let mut text = text
+            .replace("10.0.0.", "127.0.0.")
+            .replace("localhost", "127.0.0.1")
+            .replace("/certificates/", "certificates/")
+            .replace("/secrets/", "secrets/");
+        for n in 0..3 {
+            text = text
+                .replace(
+                    &format!("lease-store-{n}.lease-store-nodes"),
+                    &format!("127.0.0.{}", n + 1),
+                )
+                .replace(&format!(":742{n}"), &format!(":{}", self.first_port + n));
+        }
+        text
+    }
+
+    fn shell(&self, line: &str) -> Node {
+        let programs = artifact::server_binary().parent().unwrap().display();
+        let mut command = Command::new("sh");
+        launch::without_settings(&mut command);
+        command
+            .args(["-ec", &self.localize(&format!("{}\n{line}", self.prelude))])
+            .env("PATH", format!("{programs}:{}", std::env::var("PATH").unwrap()))
+            .current_dir(&self.directory)
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        Node::spawn(&mut command)
+    }
+
+    /// Runs the next block, which must contain `landmark`. Returns the output of its last finished command.
+    fn run(&mut self, landmark: &str) -> String {
+        let block = self.blocks.pop_front().unwrap();
+        assert!(block.contains(landmark), "expected {landmark:?} in:\n{block}");
+        let mut output = String::new();
+        for line in block.lines() {
+            let process = self.shell(line);
+            if let Some(rest) = line.strip_prefix("start_node ") {
+                self.nodes
+                    .insert(rest.split_once(' ').unwrap().0.parse().unwrap(), process);
+            } else {
+                let exit = process.wait();
+                assert_eq!(exit.code, Some(0), "{line}\n{exit:#?}");
+                output = exit.stdout;
+            }
+        }
+        self.nodes.values_mut().for_each(Node::wait_until_ready);
+        output
+    }
+
+    fn take(&mut self, id: u64) -> Node {
+        self.nodes.remove(&id).unwrap()
+    }
+
+    fn wait_for_reply(&self, id: u64, command: &str, reply: &str) {
+        let tunnel = Tunnel::to(
+            self.nodes.get(&id).unwrap().resp(),
+            &self.path("lease-certs/ca.pem"),
+        );
+        let mut client = Client::connect(tunnel.address());
+        let password = fs::read_to_string(self.path("password")).unwrap();
+        assert_eq!(client.say(&format!("AUTH {}", password.trim())), "+OK");
+        wait_until(command, || client.say(command).starts_with(reply).then_some(()));
+    }
+
+    /// Starts a pod with its settings from the applied ConfigMap.
+    fn pod(&self, pod: u64) -> Node {
+        let manifest = fs::read_to_string(self.path("applied.yaml")).unwrap();
+        let (_, rest) = manifest
+            .split_once(&format!("lease-store-{pod}.toml: |\n"))
+            .unwrap();
+        let settings: String = rest
+            .split_inclusive('\n')
+            .take_while(|line| line.starts_with("    "))
+            .collect();
+        let settings = settings.replace("0.0.0.0", &format!("127.0.0.{}", pod + 1));
+        fs::write(self.path(&format!("{pod}.toml")), self.localize(&settings)).unwrap();
+        self.shell(&format!(
+            "exec lease-store --config {pod}.toml --data-dir volume-{pod}"
+        ))
+    }
+}
+
+fn voters(table: &str) -> Vec<u64> {
+    let rows = table.lines().filter_map(|row| row.split_once(" voter "));
+    rows.map(|(id, _)| id.trim().parse().unwrap()).collect()
+}
+
+#[test]
+fn every_runbook_works_as_written() {
+    let Some(mut book) = Runbook::new(&document("docs/runbooks.md")) else {
+        return;
+    };
+    // With `exec`, signals reach the node instead of its shell.
+    book.prelude = book
+        .blocks
+        .pop_front()
+        .unwrap()
+        .replace("lease-store serve", "exec lease-store serve");
+    book.run("start_node 3");
+    assert_eq!(voters(&book.run("cluster status")), [1, 2, 3]);
+    book.wait_for_reply(1, "SET lock me PX 600000", "+OK");
+
+    assert!(book.run("cluster transfer").starts_with("leader: node 2"));
+    book.take(1).stop();
+    book.run("start_node 1");
+
+    book.take(3).stop();
+    assert!(book.run("cluster update").contains("127.0.0.13:"));
+    book.wait_for_reply(3, "GET lock", "\"me\"");
+
+    assert_eq!(voters(&book.run("cluster add 4")), [1, 2, 3, 4]);
+    assert_eq!(voters(&book.run("cluster remove 3")), [1, 2, 4]);
+    book.take(3).stop();
+
+    book.take(2).kill();
+    assert_eq!(voters(&book.run("cluster remove 2")), [1, 4, 5]);
+
+    for step in [
+        "certs --node 1",
+        "cat new-certs",
+        "cp new-certs",
+        "cp -R",
+        "backup",
+    ] {
+        book.run(step);
+        for id in [1, 5] {
+            book.wait_for_reply(id, "GET lock", "\"me\"");
+        }
+    }
+
+    book.nodes.clear();
+    book.run("restore data-1");
+    book.wait_for_reply(6, "SET lock you NX PX 1000", "-HOLDOFF");
+    assert_eq!(voters(&book.run("cluster add 8")), [6, 7, 8]);
+
+    book.nodes.clear();
+    book.run("restore leases.backup");
+    book.wait_for_reply(9, "SET lock you NX PX 1000", "-HOLDOFF");
+    assert!(book.blocks.is_empty(), "not run: {:?}", book.blocks);
+}
+
+#[test]
+fn the_kubernetes_lost_volume_recipe_works_as_written() {
+    let readme = document("deploy/README.md");
+    let Some(mut book) = Runbook::new(readme.split_once("## Kubernetes").unwrap().1) else {
+        return;
+    };
+    book.prelude = KUBECTL.to_owned();
+    fs::create_dir(book.path("deploy")).unwrap();
+    fs::write(
+        book.path("deploy/kubernetes.yaml"),
+        document("deploy/kubernetes.yaml"),
+    )
+    .unwrap();
+    book.run("kubectl apply");
+    assert!(!book.path("certificates/ca.key").exists());
+    book.nodes = (0..3).map(|pod| (pod, book.pod(pod))).collect();
+    book.nodes.values_mut().for_each(Node::wait_until_ready);
+    book.wait_for_reply(0, "SET lock me PX 600000", "+OK");
+
+    book.take(1).kill();
+    fs::remove_dir_all(book.path("volume-1")).unwrap();
+    book.pod(1).wait().expect_failure(&["cluster remove"]);
+    book.run("cluster remove");
+    book.run("delete pod");
+    book.nodes.insert(1, book.pod(1));
+    assert_eq!(voters(&book.run("cluster add")), [1, 3, 4]);
+    book.take(0).kill();
+    book.wait_for_reply(1, "GET lock", "\"me\"");
+    assert!(book.blocks.is_empty(), "not run: {:?}", book.blocks);
+}
