@@ -144,7 +144,7 @@ impl ClientBuilder {
         self
     }
 
-    /// Puts a test kit between the client and the store.
+    /// Installs a test kit that injects faults between the client and the store.
     #[cfg(any(test, feature = "test-util"))]
     pub fn test_kit(mut self, kit: &TestKit) -> Self {
         self.kit = Some(kit.clone());

@@ -1,4 +1,4 @@
-//! Client of lease-store: acquire, renew by watchdog, learn of a loss in time, release.
+//! A lease-store client with automatic lease renewal and early loss detection.
 //!
 //! ```no_run
 //! use fence_client::{FenceClient, ShortDurations as _};
@@ -15,21 +15,22 @@
 //! # }
 //! ```
 //!
-//! # What a handle promises
-//! - [`Lease::is_valid`] is never true while the store may already count the lease as over, if two clocks differ by no
-//!   more than 0.1 % in rate (see [`ClientBuilder::clock_rate_error_ppm`]). The deadline counts from the moment when
-//!   the request left, and a margin is taken off it.
-//! - The loss is raised at that deadline, also while a renewal is in flight, and a lease that was lost never comes
-//!   back. After a suspend of the machine, the first call sees it.
-//! - From the call of [`Lease::release`] on no renewal is sent.
-//! - An error says whether the request may have been applied. Unknown is not failed.
+//! # Guarantees
+//! - [`Lease::is_valid`] is never true when the store may already have expired the lease, provided that clocks drift by
+//!   at most 0.1% (see [`ClientBuilder::clock_rate_error_ppm`]). The deadline is measured from when the request was
+//!   sent, minus a safety margin.
+//! - A loss is reported at that deadline, even if a renewal is in flight, and is permanent. After a system suspend, the
+//!   first call detects it.
+//! - No renewal is sent after [`Lease::release`] is called.
+//! - Every error reports whether the request may have been applied. An unknown outcome does not mean that it failed.
 //!
-//! It cannot promise that work stops in time: a process may be paused between the check and the write. Only the
-//! resource can refuse a late write, by its token; show it [`Lease::fence`] with each.
+//! The client cannot guarantee that work stops in time, because a process can pause between the check and the write.
+//! Only the protected resource can reject a stale write, so send it [`Lease::fence`] with every write.
 //!
-//! # Reading order
-//! `client.rs`, `lease_request.rs`, `acquire.rs`, `lease.rs`; then `watchdog/decide.rs` and `watchdog/window.rs`, which are pure and hold
-//! the rules; `hold.rs`, the state that handles and watchdog share; `transport.rs` and what is below it, `course.rs` first.
+//! # Source guide
+//! Start with `client.rs`, `lease_request.rs`, `acquire.rs` and `lease.rs`. The pure renewal logic is in
+//! `watchdog/decide.rs` and `watchdog/window.rs`, and the state shared by handles and the watchdog is in `hold.rs`. For
+//! networking, read `transport.rs`, then `course.rs`.
 
 mod acquire;
 mod backoff;

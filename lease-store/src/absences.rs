@@ -134,9 +134,9 @@ impl<R: Rt> Absences<R> {
             match R::timeout(TELL_WITHIN, self.tell(&leading, member.node)).await {
                 Ok(Ok(())) => observed.told(member.node),
                 Ok(Err(error)) => {
-                    tracing::debug!(%error, node = member.node, "a lost node is not told of yet")
+                    tracing::debug!(%error, node = member.node, "cannot record an unreachable node yet")
                 }
-                Err(_) => tracing::debug!(node = member.node, "a lost node is not told of yet"),
+                Err(_) => tracing::debug!(node = member.node, "cannot record an unreachable node yet"),
             }
             // The next one at the next look, which must not come late.
             break;
@@ -158,7 +158,7 @@ impl<R: Rt> Absences<R> {
         tracing::warn!(
             node,
             incarnation,
-            "a node stays lost: its waiting callers lose their places"
+            "node is still unreachable; its waiters lose their queue positions"
         );
         Ok(())
     }

@@ -34,7 +34,7 @@ impl<W: Write> BlockWriter<W> {
         if head.len() > HEAD_BYTES_MAX {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
-                "the head is too long",
+                "the header is too long",
             ));
         }
         let mut writer = Self {
@@ -103,9 +103,7 @@ impl<R: Read> BlockReader<R> {
         let mut found = Magic::default();
         from.read_exact(&mut found).map_err(cut_off)?;
         if found != magic {
-            return Err(damaged(
-                "it does not begin as it should: it is something else, or of another format",
-            ));
+            return Err(damaged("unrecognized file type or format version"));
         }
         let mut reader = Self {
             from,
@@ -129,10 +127,10 @@ impl<R: Read> BlockReader<R> {
     pub(crate) fn finish(mut self) -> io::Result<()> {
         let mut rest = [0; 1];
         if self.read(&mut rest)? != 0 {
-            return Err(damaged("it goes on after the state"));
+            return Err(damaged("unexpected data after the state"));
         }
         if self.from.read(&mut rest)? != 0 {
-            return Err(damaged("bytes follow its end"));
+            return Err(damaged("unexpected data after the last block"));
         }
         Ok(())
     }
@@ -144,15 +142,12 @@ impl<R: Read> BlockReader<R> {
         self.from.read_exact(&mut sum).map_err(cut_off)?;
         let length = u32::from_le_bytes(length) as usize;
         if length > bytes_max {
-            return Err(damaged(&format!(
-                "the length of block {} is damaged",
-                self.number
-            )));
+            return Err(damaged(&format!("block {} has a corrupt length", self.number)));
         }
         self.block.resize(length, 0);
         self.from.read_exact(&mut self.block).map_err(cut_off)?;
         if u32::from_le_bytes(sum) != checksum(self.number, &self.block) {
-            return Err(damaged(&format!("block {} fails its checksum", self.number)));
+            return Err(damaged(&format!("checksum mismatch in block {}", self.number)));
         }
         self.number = self.number.wrapping_add(1);
         self.used = 0;
@@ -192,7 +187,7 @@ fn checksum(number: u32, bytes: &[u8]) -> u32 {
 
 fn cut_off(error: io::Error) -> io::Error {
     if error.kind() == io::ErrorKind::UnexpectedEof {
-        damaged("it is cut off")
+        damaged("the data is truncated")
     } else {
         error
     }

@@ -13,7 +13,7 @@ use thiserror::Error;
 use crate::timeouts::RaftTimeouts;
 use crate::token_floor::TokenFloor;
 
-/// The node id of a store that is alone and was given none.
+/// The default node id of a standalone store.
 pub const DEFAULT_NODE: u64 = 1;
 /// How long a start may take until the node leads, unless the configuration says otherwise.
 const LEAD_WITHIN_DEFAULT: Duration = Duration::from_secs(30);
@@ -22,10 +22,10 @@ const AUTH_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// Members of a cluster at the most: each entry is written by all of them.
 pub(crate) const MEMBERS_MAX: usize = 9;
 
-/// Where a store keeps what it must not forget.
+/// Where a store keeps its state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StorageConfig {
-    /// Nowhere: a restart forgets every lease and every token. For tests.
+    /// In memory, for tests. A restart loses all leases and the token counter.
     Memory,
     /// In a directory, which only one process may use at a time.
     Directory(PathBuf),
@@ -51,11 +51,11 @@ pub(crate) enum Beginning {
 }
 
 impl ClusterConfig {
-    /// A cluster of these nodes, each with the `host:port` where its peers reach it; this one listens for its peers at
-    /// `peer_listen`. All nodes are given the same list.
+    /// Configures a cluster of these nodes, each with its peer address (`host:port`). This node listens for peers on
+    /// `peer_listen`. All nodes must be given the same list.
     ///
     /// # Errors
-    /// [`ClusterConfigError`] if the list cannot be a cluster's.
+    /// [`ClusterConfigError`] if the member list is invalid.
     pub fn new(
         members: impl IntoIterator<Item = (u64, String)>,
         peer_listen: SocketAddr,
@@ -83,8 +83,8 @@ impl ClusterConfig {
         }
     }
 
-    /// A cluster of this node alone, to which others may be added while it serves; it listens for them at `peer_listen`.
-    /// A node that is in a cluster already goes on with it.
+    /// Configures a single-node cluster to which members can be added at run time, listening for peers on
+    /// `peer_listen`. A node that already belongs to a cluster stays in it.
     #[must_use]
     pub const fn growing(peer_listen: SocketAddr) -> Self {
         Self {
@@ -94,8 +94,8 @@ impl ClusterConfig {
         }
     }
 
-    /// A cluster that this node waits to be added to, listening for it at `peer_listen`.
-    /// A node that is in a cluster already goes on with it.
+    /// Configures a node that listens on `peer_listen` and waits to be added to an existing cluster. A node that
+    /// already belongs to a cluster stays in it.
     #[must_use]
     pub const fn joining(peer_listen: SocketAddr) -> Self {
         Self {
@@ -133,7 +133,7 @@ impl FromStr for ClusterConfig {
 }
 
 impl ClusterConfig {
-    /// The same cluster, with this node listening for its peers here.
+    /// Sets the address on which this node listens for peers.
     #[must_use]
     pub const fn listening_at(mut self, peer_listen: SocketAddr) -> Self {
         self.peer_listen = peer_listen;
@@ -147,14 +147,14 @@ impl ClusterConfig {
     }
 }
 
-/// Why a list of members is not one.
+/// An invalid member list.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ClusterConfigError {
-    /// A part is not `id=host:port`.
+    /// An entry does not have the form `id=host:port`.
     #[error("--cluster is 1=host:port,2=host:port,3=host:port; {part:?} is no such part")]
     Form {
-        /// The part.
+        /// The entry.
         part: String,
     },
     /// Node ids start at 1.
@@ -165,7 +165,7 @@ pub enum ClusterConfigError {
     Address {
         /// The node.
         node: u64,
-        /// What was given.
+        /// The invalid address.
         address: String,
     },
     /// Two members share an id or an address.
@@ -174,37 +174,37 @@ pub enum ClusterConfigError {
         /// The node.
         node: u64,
     },
-    /// One node is no cluster.
+    /// The list has fewer than two members.
     #[error(
         "a cluster has at least two nodes, and three to survive the loss of one; leave --cluster out for a single node"
     )]
     TooFew,
-    /// More than a Raft cluster can use.
+    /// The list has too many members.
     #[error("a cluster has at most {MEMBERS_MAX} nodes")]
     TooMany,
 }
 
-/// The files with which the nodes of a cluster show each other who they are.
+/// The files for mutual TLS between cluster nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerTls {
-    /// The certificate of this node, in which `node-N.lease-store` stands with its id, and the key.
+    /// This node's certificate and key. The certificate must name `node-N.lease-store`, where `N` is the node id.
     pub identity: Identity,
-    /// The certificates of the authorities that vouch for the other nodes, in PEM.
+    /// The CA bundle (PEM) used to verify other nodes.
     pub authority: PathBuf,
 }
 
-/// When a store takes snapshots, and what it keeps beside them. What is `None` is chosen by the store.
+/// Snapshot frequency and log retention. `None` selects the default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SnapshotCadence {
-    /// Bytes of entries after which a snapshot is taken, unless the last one was larger still. Too few: constant writing.
-    /// Too many: a restart replays them all.
+    /// The log growth in bytes that triggers a snapshot, or the size of the last snapshot if that is larger. Low values
+    /// cause constant writing; high values lengthen replay at restart.
     pub after_bytes: Option<u64>,
-    /// Entries that stay in the log behind a snapshot. Too few: a node that was away for a moment is sent a whole
-    /// snapshot. Too many: disk space.
+    /// The number of log entries retained after a snapshot. With too few, a briefly disconnected node needs a full
+    /// snapshot; more use more disk space.
     pub entries_kept: Option<u64>,
 }
 
-/// How a store is set up.
+/// The configuration of a store.
 ///
 /// ```
 /// use lease_store::StoreConfig;
@@ -229,13 +229,13 @@ pub struct StoreConfig {
 }
 
 impl StoreConfig {
-    /// A store that forgets everything at a restart.
+    /// Configures an in-memory store, which loses all state on restart.
     #[must_use]
     pub const fn in_memory() -> Self {
         Self::on(StorageConfig::Memory)
     }
 
-    /// A store in a directory, which is made if it is not there.
+    /// Configures a durable store in a directory, which is created if necessary.
     #[must_use]
     pub fn in_directory(directory: impl Into<PathBuf>) -> Self {
         Self::on(StorageConfig::Directory(directory.into()))
@@ -260,15 +260,16 @@ impl StoreConfig {
         }
     }
 
-    /// The node's id. It must be the one that the directory was made with, and never be used for another node.
+    /// Sets the node id. It must match the id that the directory was created with and must never be reused for another
+    /// node.
     #[must_use]
     pub const fn node(mut self, node: u64) -> Self {
         self.node = node;
         self
     }
 
-    /// Where the token counter starts. The default, [`TokenFloor::WallClock`], is right but for tests that want small
-    /// tokens ([`TokenFloor::At`] 0) and for a host whose clock is known to be wrong.
+    /// Sets where the token counter starts. Keep the default, [`TokenFloor::WallClock`], except in tests that need
+    /// small tokens ([`TokenFloor::At`] 0) or on a host whose clock is known to be wrong.
     #[must_use]
     pub const fn token_floor(mut self, floor: TokenFloor) -> Self {
         self.floor = floor;
@@ -297,7 +298,8 @@ impl StoreConfig {
         self
     }
 
-    /// Makes the node part of a cluster. It needs a directory: a node that forgets its vote can vote twice.
+    /// Makes the node a cluster member. This requires a data directory, because a node that loses its vote could vote
+    /// twice.
     #[must_use]
     pub fn cluster(mut self, cluster: ClusterConfig) -> Self {
         self.cluster = Some(cluster);
@@ -311,21 +313,21 @@ impl StoreConfig {
         self
     }
 
-    /// Encrypts what it says to its peers and hears of them. All nodes of a cluster do, or none.
+    /// Enables TLS for peer traffic. It must be enabled on all nodes or none.
     #[must_use]
     pub fn peer_tls(mut self, files: PeerTls) -> Self {
         self.peer_tls = Some(files);
         self
     }
 
-    /// When it takes snapshots. The default is right but for tests that want to see many of them.
+    /// Sets when snapshots are taken. Keep the default except in tests that need frequent snapshots.
     #[must_use]
     pub const fn snapshots(mut self, cadence: SnapshotCadence) -> Self {
         self.snapshots = cadence;
         self
     }
 
-    /// How long a start may take until the node leads. Too short: a long log cannot be read back in time.
+    /// Sets how long startup may take before the node becomes leader. It must allow enough time to replay the log.
     #[must_use]
     pub const fn lead_within(mut self, limit: Duration) -> Self {
         self.lead_within = limit;

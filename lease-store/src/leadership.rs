@@ -76,7 +76,7 @@ impl<R: Rt> Leadership<R> {
                         self.publish(taken);
                         break;
                     }
-                    Err(error) => tracing::warn!(%error, "this node does not serve yet"),
+                    Err(error) => tracing::warn!(%error, "node is not ready yet"),
                 }
                 self.publish(Role::Following { leader: None });
                 R::sleep(TRY_AGAIN_AFTER).await;
@@ -173,7 +173,7 @@ impl<R: Rt> Leadership<R> {
         if held_off_ms > 0 {
             tracing::warn!(
                 held_off_ms,
-                "nothing is granted yet: the store was restored, and holders from before may still be at work"
+                "grants are suspended after a restore, because earlier holders may still be running"
             );
         }
         tracing::info!(leadership = %elected.id, floor = floor.map(|floor| floor.token), "leading");

@@ -1,15 +1,15 @@
 //! Leases with linearizable fencing tokens, replicated by Raft: embedded library and Redis-protocol server.
 //!
 //! ```
-//! use lease_core::wire::{AcquireCommand, AcquireReply};
-//! use lease_core::{Database, LeaseName, OwnerId, Ttl};
-//! use lease_store::{LeaseStore, StoreConfig};
+//! use lease_store::{
+//!     AcquireCommand, AcquireReply, Database, InvalidValue, LeaseName, LeaseStore, OwnerId, StoreConfig, Ttl,
+//! };
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! // In memory for a test; `StoreConfig::in_directory` keeps everything.
+//! // Use `StoreConfig::in_directory` for durable storage.
 //! let store = LeaseStore::start(StoreConfig::in_memory()).await?;
-//! let ask = |owner| -> Result<AcquireCommand, lease_core::InvalidValue> {
+//! let request = |owner| -> Result<AcquireCommand, InvalidValue> {
 //!     Ok(AcquireCommand {
 //!         name: LeaseName::new("lock:reward:player-42")?,
 //!         owner: OwnerId::new(owner)?,
@@ -19,20 +19,21 @@
 //!         metadata: None,
 //!     })
 //! };
-//! let granted = store.acquire(Database::ZERO, ask("worker-a")?).await?;
+//! let granted = store.acquire(Database::ZERO, request("worker-a")?).await?;
 //! assert!(matches!(granted, AcquireReply::Granted { .. }));
-//! let refused = store.acquire(Database::ZERO, ask("worker-b")?).await?;
-//! assert!(matches!(refused, AcquireReply::Held { .. }), "and it says by whom, and for how long still");
+//! let refused = store.acquire(Database::ZERO, request("worker-b")?).await?;
+//! // The reply includes the holder and the remaining TTL.
+//! assert!(matches!(refused, AcquireReply::Held { .. }));
 //! store.shutdown().await?;
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! For work under a lease use fence-client, which renews it and learns of its loss; it takes a [`LeaseStore`] as it takes
-//! a server's address. What is promised: `docs/guarantees.md`.
+//! To run work under a lease, use fence-client, which renews the lease and detects its loss. It accepts either a
+//! [`LeaseStore`] or a server address. The guarantees are described in `docs/guarantees.md`.
 //!
-//! [`LeaseStore`] is the store, [`StoreConfig`] sets it up, [`Server`] puts listeners in front of it. The feature
-//! `test-util` opens more, for this repository's simulation and fault tests; nothing is promised about that.
+//! [`LeaseStore`] is the embedded store, [`StoreConfig`] configures it, and [`Server`] adds network listeners. The
+//! `test-util` feature exposes unstable internals for this repository's simulation and fault tests.
 
 mod absences;
 mod access;
@@ -118,6 +119,9 @@ pub use start::StartError;
 pub use store::{LeaseStore, MemberStatus, NodeStatus, PeerProgress, Standing, Store};
 pub use timeouts::{RaftTimeouts, RaftTimeoutsError};
 pub use token_floor::{FloorError, TokenFloor};
+
+pub use lease_core::wire::{AcquireCommand, AcquireReply};
+pub use lease_core::{Database, FenceToken, InvalidValue, LeaseName, Metadata, OwnerId, RequestId, Ttl};
 
 /// The runtime that a [`Store`] runs on; a [`LeaseStore`] runs on tokio. For generic code and the simulation.
 #[doc(hidden)]

@@ -53,7 +53,7 @@ impl Orphans {
 
     /// Releases a grant whose answer could not be written to its caller.
     pub(crate) fn release(&self, key: LeaseKey, token: FenceToken) {
-        tracing::debug!(lease = %key.name, %token, "releasing a grant whose caller is gone");
+        tracing::debug!(lease = %key.name, %token, "releasing a grant whose client disconnected");
         let cause = ReleaseCause::Orphaned;
         self.add(&Command::Release { key, token, cause }, None, None);
     }
@@ -65,7 +65,7 @@ impl Orphans {
 
     /// Undoes a forwarded command whose outcome nobody knows, and whose caller was told so.
     pub(crate) fn withdraw(&self, once: Once, key: LeaseKey) {
-        tracing::debug!(lease = %key.name, number = once.number, "withdrawing a command without an answer");
+        tracing::debug!(lease = %key.name, number = once.number, "withdrawing a command that received no response");
         self.add(&Command::Withdraw { once, key }, None, Some(once.number));
     }
 
@@ -115,7 +115,7 @@ impl Orphans {
                 self.added.notify_one();
             }
             // Its name came through the log before, so it fits an entry.
-            Err(error) => tracing::error!(%error, "a command for an orphan cannot be encoded"),
+            Err(error) => tracing::error!(%error, "cannot encode an orphan cleanup command"),
         }
     }
 

@@ -158,7 +158,7 @@ pub(crate) async fn try_to_prove<R: Rt>(
                 // The clock of the leadership that was asked. Another one is another role, and then this is not heard.
                 Ok(_) => Ok(leading.time(R::now())),
                 Err(error) => {
-                    tracing::debug!(%error, "a read could not be proven");
+                    tracing::debug!(%error, "cannot confirm leadership for a linearizable read");
                     Err(StoreError::Unavailable {
                         leader: role.leader(),
                     })

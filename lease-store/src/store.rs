@@ -32,7 +32,7 @@ use crate::waiters::Waiters;
 pub use crate::raft::node::{MemberStatus, NodeStatus, PeerProgress, Standing};
 pub(crate) use crate::raft::node::{MembershipStep, TransferError};
 
-/// A running store. Clones are handles of the same one.
+/// A handle to a running store. Clones refer to the same store.
 pub type LeaseStore = Store<Tokio>;
 
 /// A running store on a given runtime; see [`LeaseStore`].
@@ -241,19 +241,19 @@ impl<R: Rt> Store<R> {
         self.parts.reader.barrier::<R>().await
     }
 
-    /// What the machine of this node holds, as of the last entry applied here.
+    /// Returns state machine statistics as of the last entry applied on this node.
     #[must_use]
     pub fn stats(&self) -> Stats {
         self.parts.replica.look(LeaseMachine::stats)
     }
 
-    /// Callers that wait at this node.
+    /// Returns the number of callers blocked on this node.
     #[must_use]
     pub fn parked_callers(&self) -> usize {
         self.parts.waiters.len()
     }
 
-    /// The events of a lease that this node remembers, newest first.
+    /// Returns the events for a lease that this node retains, newest first.
     #[must_use]
     pub fn events(&self, key: &LeaseKey, count: usize) -> Vec<LeaseEvent> {
         self.parts.events.of(key, count)
@@ -269,51 +269,51 @@ impl<R: Rt> Store<R> {
         self.parts.replica.look(look)
     }
 
-    /// Who leads, as far as this node knows.
+    /// The leader known to this node.
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
         self.parts.role.borrow().leader()
     }
 
-    /// Where this node stands.
+    /// Returns this node's Raft status.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
         self.parts.node.status()
     }
 
-    /// Hands the leadership to another node of the cluster, if this one has it and another one can take it, and returns
-    /// once that one leads: then what this one's clients ask goes there. At most two seconds.
+    /// Transfers leadership, if this node is the leader and another node can take over. Returns once the new leader is
+    /// elected, or after two seconds. This node then forwards its clients' requests.
     ///
     /// # Cancel safety
-    /// Cancel safe: it may be handed over, or not.
+    /// Cancel safe: leadership may or may not be transferred.
     pub async fn hand_over(&self) {
         if self.parts.role.borrow().leading().is_none() || self.failure().is_some() {
             return;
         }
         match self.parts.node.hand_over(HAND_OVER_WITHIN).await {
-            Some(leader) => tracing::info!(leader, "the leadership is handed over"),
-            None => tracing::debug!("there is nobody to hand the leadership to"),
+            Some(leader) => tracing::info!(leader, "leadership transferred"),
+            None => tracing::debug!("no node is available for leadership transfer"),
         }
     }
 
-    /// Stops the store: nothing is answered any more, and its data directory is free when this returns. Other handles
-    /// answer [`StoreError::ShutDown`]. Dropping the last handle does the same in the background.
+    /// Stops the store. On return the data directory is unlocked and other handles fail with [`StoreError::ShutDown`].
+    /// Dropping the last handle does the same in the background.
     ///
     /// # Errors
-    /// The storage failed before, or at the last sync. Nothing that was acknowledged is lost.
+    /// Storage failed earlier or during the final sync. No acknowledged write is lost.
     ///
     /// # Cancel safety
-    /// Not cancel safe: dropped, it may not have begun.
+    /// Not cancel safe: if the future is dropped, shutdown may not have started.
     pub async fn shutdown(&self) -> Result<(), StoreError> {
         self.hand_over().await;
         self.parts.keeper.stop().await.map_err(StoreError::Failed)
     }
 
-    /// Waits for the failure that makes this node unfit to go on; for ever, if there is none. After it every call is
-    /// answered with [`StoreError::Failed`]: say what happened, and end the process.
+    /// Waits for a fatal node error, and never completes otherwise. After one, every call fails with
+    /// [`StoreError::Failed`]; log the error and exit the process.
     ///
     /// # Cancel safety
-    /// Cancel safe: a failure stays.
+    /// Cancel safe: the failure is retained.
     pub async fn failed(&self) -> NodeFailure {
         self.parts.node.failed().await
     }

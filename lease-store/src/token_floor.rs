@@ -55,8 +55,8 @@ pub(crate) struct Floor {
 /// The system clock has an implausible value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
-    "the wall clock shows {shown_ms} ms since 1970, which lies before this build or decades ahead: fencing tokens would \
-     fall back or run out; set the clock, or give --token-floor"
+    "the system clock reads {shown_ms} ms since 1970, which is before this build or decades ahead, so \
+     fencing tokens could decrease or run out; correct the clock or set --token-floor"
 )]
 pub struct FloorError {
     /// The clock reading.
@@ -93,8 +93,8 @@ impl Floor {
             if R::now() >= deadline {
                 tracing::warn!(
                     behind_ms,
-                    "the wall clock was set back: the floor of a later start may lie below tokens of this one, unless it knows of \
-                     them from its own log"
+                    "the system clock moved backwards; a later start without this log could choose a \
+                     token floor below tokens already issued"
                 );
                 return;
             }

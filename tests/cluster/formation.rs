@@ -98,7 +98,7 @@ fn a_node_with_a_wrong_list_ends_alone_and_the_others_wait_for_it() {
     trio.spawn_with_list(3, &shorter.join(","));
     // It knows one of the others alone, which knows that there are two of them.
     let exit = trio.take(3).wait();
-    exit.expect_failure(&["another --cluster list", "give this node the same list"]);
+    exit.expect_failure(&["a different --cluster list", "give this node the same list"]);
     assert_eq!(exit.code, Some(1));
     for id in [1, 2] {
         assert_eq!(trio.node(id).stdout().text(), "", "node {id} serves");
@@ -121,7 +121,7 @@ fn while_all_lists_differ_nobody_ends_and_each_says_so_until_they_have_the_same(
         trio.spawn_with_list(id, list);
     }
     for id in NODES {
-        let says = |text: &str| text.contains("another --cluster list").then_some(());
+        let says = |text: &str| text.contains("a different --cluster list").then_some(());
         let said = trio.node(id).stderr().wait_for(Deadline::after(SOON), says);
         assert!(said.is_some(), "{}", trio.node(id).stderr().text());
         assert_eq!(trio.node(id).stdout().text(), "", "node {id} serves");
@@ -158,7 +158,7 @@ fn a_node_that_restarts_rejoins_and_one_that_was_wiped_is_refused_with_the_way_o
     exit.expect_failure(&[
         "this node is empty, but node",
         "its data was lost and it must not vote again",
-        "under an id that was never used",
+        "with an unused id",
     ]);
     assert_eq!(exit.code, Some(1));
     let [one, other] = others(follower);

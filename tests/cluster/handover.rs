@@ -27,7 +27,7 @@ fn a_leader_that_is_stopped_hands_over_and_nobody_sees_more_than_a_short_gap() {
         let stopped = trio.take(leader);
         stopped.signal(Signal::TERM);
         let exit = stopped.wait();
-        assert!(exit.stderr.contains("the leadership is handed over"), "{exit:#?}");
+        assert!(exit.stderr.contains("leadership transferred"), "{exit:#?}");
         exit.expect_clean();
         trio.leader_among(&followers);
         wait_until("the others go on", || {

@@ -74,7 +74,7 @@ fn a_follower_that_was_away_for_long_catches_up_by_a_snapshot_and_needs_no_new_w
         let applied = index(&trio, away, "applied_index")?;
         (applied >= snapshot && Some(applied) >= index(&trio, leader, "committed_index")).then_some(())
     });
-    let arrives = |text: &str| text.contains("a snapshot arrives").then_some(());
+    let arrives = |text: &str| text.contains("receiving snapshot").then_some(());
     let arrived = trio.node(away).stderr().wait_for(Deadline::after(SOON), arrives);
     assert!(arrived.is_some(), "{}", trio.node(away).stderr().text());
 
@@ -127,7 +127,7 @@ fn a_flipped_bit_in_a_followers_log_or_snapshot_stops_that_node_alone_which_says
         exit.expect_failure(&[
             directory.join(folder).to_str().unwrap(),
             "damaged",
-            "On a cluster, remove this node and join it again under a new id",
+            "In a cluster, remove this node and add it under a new id",
         ]);
         assert_eq!(exit.code, Some(1));
         let mut client = trio.client(leader);
@@ -144,6 +144,6 @@ fn a_flipped_bit_in_a_followers_log_or_snapshot_stops_that_node_alone_which_says
     // Under its old id an empty directory does not bring it back: it would have forgotten what it promised.
     std::fs::remove_dir_all(&directory).unwrap();
     let exit = trio.launch(hurt).args(OFTEN).run_to_end();
-    exit.expect_failure(&["remove it from the cluster", "under an id that was never used"]);
+    exit.expect_failure(&["remove it from the cluster", "with an unused id"]);
     has_all(&mut trio.client(leader), locks);
 }

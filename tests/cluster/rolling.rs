@@ -98,7 +98,7 @@ fn a_build_that_speaks_no_common_version_is_refused_and_each_side_can_say_why() 
     // Behind the magic number, the length and the checksum: the verdict, no version, and those that this build speaks.
     assert_eq!(answer.get(14..21), Some(&[1, 0, 0, 1, 0, 1, 0][..]), "{answer:?}");
     let says = |text: &str| {
-        text.contains("speaks versions 1 to 1, the other end 7 to 9")
+        text.contains("supports versions 1 to 1, the peer 7 to 9")
             .then_some(())
     };
     let said = node.stderr().wait_for(Deadline::after(SOON), says);

@@ -35,7 +35,11 @@ fn lock_until_it_stops(client: &mut Client, prefix: &str, value: &str) -> Vec<St
 #[track_caller]
 fn expect_stopped(node: Node, words: &[&str]) -> Exit {
     let exit = node.wait();
-    exit.expect_failure(&["the node has failed", "the storage failed at", "the node stops"]);
+    exit.expect_failure(&[
+        "the node has failed",
+        "storage failed while",
+        "the node is stopping",
+    ]);
     exit.expect_failure(words);
     exit
 }

@@ -8,21 +8,21 @@ use crate::script::StepsLeft;
 use crate::types::Timestamp;
 
 impl LeaseMachine {
-    /// Applies one log entry: `commands` in order, at the time that the leader stamped.
+    /// Applies one log entry: `commands` in order, at the leader's timestamp.
     ///
-    /// Time never falls: a stamp below an earlier one counts as the earlier one. It stops at [`Timestamp::LAST`].
+    /// Time is monotonic: a timestamp below the previous one is raised to it. It saturates at [`Timestamp::LAST`].
     ///
     /// # Errors
-    /// [`UnsupportedVersion`] if the entry activates rules that this build does not know. Nothing was applied, and
-    /// the node must stop.
+    /// [`UnsupportedVersion`] if the entry activates a version that this build does not support. Nothing was applied,
+    /// and the node must stop.
     pub fn apply(&mut self, at: Timestamp, commands: &[Command]) -> Result<Applied, UnsupportedVersion> {
         self.apply_all(at, commands.iter().map(|command| (None, command)))
     }
 
-    /// As [`LeaseMachine::apply`], of commands that may carry numbers.
+    /// Like [`LeaseMachine::apply`], for commands that may carry sequence numbers.
     ///
     /// # Errors
-    /// [`UnsupportedVersion`] as there.
+    /// [`UnsupportedVersion`] if the entry activates a version that this build does not support.
     pub fn apply_entry(
         &mut self,
         at: Timestamp,

@@ -8,7 +8,7 @@ use super::waits::Presence;
 use crate::limits::DATABASES_MAX;
 use crate::types::{Database, Timestamp};
 
-/// An invariant of the machine that does not hold: a bug of ours.
+/// A violated state machine invariant, which indicates a bug.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("invariant broken: {what}")]
 pub struct Broken {
@@ -30,10 +30,10 @@ macro_rules! holds {
 }
 
 impl LeaseMachine {
-    /// Walks the whole state and compares it with its indexes.
+    /// Scans the entire state and verifies it against the indexes.
     ///
     /// # Errors
-    /// [`Broken`] names the first invariant that does not hold.
+    /// [`Broken`] with the first violated invariant.
     pub fn check(&self) -> Result<(), Broken> {
         self.check_leases()?;
         let quotas: Vec<_> = self.leases.quotas().iter().cloned().collect();

@@ -145,7 +145,7 @@ pub fn join(commands: &[EncodedCommand]) -> Result<Bytes, CodecError> {
 pub fn split(body: &[u8]) -> Result<Vec<Submission>, CodecError> {
     let (format, mut rest) = body
         .split_first()
-        .ok_or_else(|| malformed("entry", "it is empty"))?;
+        .ok_or_else(|| malformed("entry", "the record is empty"))?;
     if *format != BODY_FORMAT {
         return Err(CodecError::UnknownFormat {
             found: *format,

@@ -4,16 +4,17 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Which rules the machine follows. Raised only by a log entry, so that replicas of different builds cannot differ.
+/// The version of the state machine's semantics. Only a log entry can raise it, so replicas on different builds cannot
+/// diverge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MachineVersion(u16);
 
 impl MachineVersion {
-    /// The rules of the first release.
+    /// The version of the first release.
     pub const FIRST: Self = Self(1);
     /// Limits each prefix that has a quota to a share of the request ids.
     pub const REQUEST_SHARES: Self = Self(2);
-    /// The latest rules that this build knows.
+    /// The latest version that this build supports.
     pub const LATEST: Self = Self::REQUEST_SHARES;
 
     /// Returns the version to activate for a store with this many quotas. A store without quotas stays on the first
@@ -46,24 +47,25 @@ impl fmt::Display for MachineVersion {
     }
 }
 
-/// The total bounds of one store. Past a bound the answer is `LIMIT`; nothing that exists is dropped for it.
+/// Store-wide limits. A request that would exceed one fails with `LIMIT`; existing state is not evicted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
-    /// Leases held at once. A caller that stands in a queue is admitted already, so at the worst a caller that comes
-    /// back to its place is granted one more.
+    /// Maximum number of held leases. Queued waiters are already admitted, so in the worst case a waiter that
+    /// reattaches is granted one lease beyond the limit.
     pub leases_max: u64,
-    /// Bytes of names, owners, metadata and ids, of leases, waits and remembered requests.
+    /// Maximum total bytes of names, owners, metadata and ids in leases, waits and retained requests.
     pub bytes_max: u64,
-    /// Callers in all queues together.
+    /// Maximum number of waiters across all queues.
     pub waiters_max: u64,
-    /// Callers in one queue.
+    /// Maximum number of waiters in one queue.
     pub waiters_per_name_max: u64,
-    /// Request ids remembered, live ones included.
+    /// Maximum number of retained request ids, including active ones.
     pub requests_max: u64,
-    /// How long a request id, and why a token is over, is remembered after the end, in milliseconds of cluster time.
-    /// A client must not retry a request later than this.
+    /// How long request ids and end reasons are retained after a lease ends, in milliseconds of cluster time. Clients
+    /// must not retry a request after this period.
     pub request_memory_ms: u64,
-    /// Reasons of endings remembered. This memory alone drops its oldest when full: the answer is then `unknown`.
+    /// Maximum number of retained end reasons. Unlike the other limits, this one evicts the oldest, which is then
+    /// reported as `unknown`.
     pub endings_max: u64,
 }
 

@@ -1,23 +1,24 @@
-//! The lease machine: a pure, deterministic, total state machine over log entries.
+//! The lease state machine: pure, deterministic and total over log entries.
 //!
-//! [`LeaseMachine::apply`] takes the time stamp that the leader put on an entry and the entry's commands, and gives
-//! one [`Outcome`] a command and the [`Effect`]s that others must be told. It knows no clock: time moves only by the
-//! stamps of entries, and never backwards. It leaves to others: when to propose a tick ([`LeaseMachine::next_due`]
-//! says for when), whom an [`crate::Attachment`] belongs to, and how long a stamp lags behind real time.
+//! [`LeaseMachine::apply`] takes an entry's leader-assigned timestamp and commands. It returns one [`Outcome`] per
+//! command and the [`Effect`]s to deliver. There is no clock: time advances only with entry timestamps and never goes
+//! backwards. The caller is responsible for proposing ticks (see [`LeaseMachine::next_due`]), for mapping each
+//! [`crate::Attachment`] to a client, and for how far timestamps lag real time.
 //!
-//! The rules, each held by a test in `tests/`:
-//! - Only a grant takes a token from the one counter; tokens never repeat and never fall, for any name.
-//! - Nothing is granted before a floor was raised, nor while grants are held off after a restore.
-//! - A lease ends *at* its deadline. Touching a name first ends it if it is due and grants its head waiter; only then
-//!   is the command looked at. A renewal at or after the deadline is refused, also when nobody else holds the lease.
-//! - A wait that is due ends before anything is granted to it.
-//! - The sweep of due records is bounded for each entry; what remains is due at once.
-//! - A request id is granted at most once, and remembered for a stated time after its end.
-//! - Attachments rise: a late call that names an earlier one, or comes from an earlier incarnation, takes no wait from
-//!   its successor and grants nothing. Every caller that queues is told the end of it exactly once.
-//! - What a caller was granted after a wait, and has not heard of, is released when it is known to be gone.
-//! - A command that a node forwards under a number is applied once, however often it comes.
-//! - A command that is refused leaves nothing behind; a bound that is lowered drops nothing that exists.
+//! Invariants, each covered by a test in `tests/`:
+//! - Only a grant draws a token from the global counter. Tokens are strictly increasing across all names.
+//! - Nothing is granted before a token floor is set, or during the hold-off after a restore.
+//! - A lease expires *at* its deadline. Before a command on a name runs, an overdue lease is expired and the first
+//!   waiter is granted. A renewal at or after the deadline is rejected, even if the lease is free.
+//! - A wait that has timed out ends before it can be granted.
+//! - Each entry expires a bounded number of records. The rest are due immediately.
+//! - A request id is granted at most once and is retained for a configured period after it ends.
+//! - Attachments increase. A late call with an older attachment or incarnation neither displaces the newer waiter nor
+//!   grants anything. Every waiter is notified of its result exactly once.
+//! - A lease granted to a waiter that never received the reply is released once the waiter is known to have
+//!   disconnected.
+//! - A forwarded command with a sequence number is applied once, however often it is sent.
+//! - A rejected command has no effect, and lowering a limit evicts nothing.
 
 mod acquire;
 mod apply;
@@ -86,7 +87,7 @@ use token::TokenCounter;
 use transaction::Serving;
 use waits::Waits;
 
-/// Every lease, queue and remembered request of one store, and the token counter.
+/// The state of a store: leases, queues, retained requests and the token counter.
 #[derive(Debug, Clone)]
 pub struct LeaseMachine {
     version: MachineVersion,
@@ -113,14 +114,14 @@ pub struct LeaseMachine {
 }
 
 impl LeaseMachine {
-    /// A machine before its first entry: no lease, no token, and none to be issued before a floor is raised.
+    /// Creates an empty state machine. It issues no tokens until a floor is set.
     #[must_use]
     pub fn new() -> Self {
         Self::with_secret(0)
     }
 
-    /// As [`LeaseMachine::new`], for names that others choose: its hash tables are seeded by `secret`, so that names cannot
-    /// be made to collide in advance. It shows in no answer and no snapshot; each replica has its own.
+    /// Like [`LeaseMachine::new`], for untrusted names: `secret` seeds the hash tables so that collisions cannot be
+    /// precomputed. Each replica has its own secret, which never appears in a reply or snapshot.
     #[must_use]
     pub fn with_secret(secret: u64) -> Self {
         Self {

@@ -5,14 +5,14 @@ use serde::{Deserialize, Serialize};
 use super::{LeaseKey, LimitKind, QuotaUsage, Refusal};
 use crate::types::SharedBytes;
 
-/// A bound on all names that begin alike, in every database. A name may be under several.
+/// A quota on all names with a given prefix, across all databases. Several quotas can apply to one name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quota {
-    /// How the names begin.
+    /// The name prefix.
     pub prefix: SharedBytes,
-    /// Leases held at once; `None` is no bound but the store's.
+    /// Maximum number of held leases. With `None`, only the store-wide limit applies.
     pub leases_max: Option<u64>,
-    /// Callers in all queues of these names; `None` is no bound but the store's.
+    /// Maximum number of waiters under the prefix. With `None`, only the store-wide limit applies.
     pub waiters_max: Option<u64>,
 }
 
@@ -24,7 +24,7 @@ pub(super) enum Used {
 }
 
 impl Quota {
-    /// Whether a name is under it.
+    /// Returns whether the quota applies to a name.
     #[must_use]
     pub fn is_of(&self, name: &[u8]) -> bool {
         name.starts_with(self.prefix.as_slice())

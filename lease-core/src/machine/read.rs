@@ -11,57 +11,57 @@ use super::{LeaseKey, LeaseMachine, Limits, MachineVersion, Outcome, Quota, Valu
 use crate::limits::LIST_RECORDS_MAX;
 use crate::types::{Attachment, Database, FenceToken, LeaseName, Metadata, OwnerId, Timestamp};
 
-/// A lease that stands as of the last entry.
+/// A lease that is held as of the last entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaseInfo {
-    /// Its name.
+    /// The lease name.
     pub name: LeaseName,
-    /// What `owner` is.
+    /// The type of the value in `owner`.
     pub kind: ValueKind,
-    /// Who holds it; the members of a set.
+    /// The holder's owner id, or the members of a set.
     pub owner: OwnerId,
     /// The token of the grant.
     pub token: FenceToken,
-    /// When it was granted, on the cluster's clock.
+    /// The grant time, in cluster time.
     pub granted_at: Timestamp,
-    /// When it ends, on the cluster's clock; [`Timestamp::NEVER`] without a deadline.
+    /// The expiry time in cluster time, or [`Timestamp::NEVER`] if the lease does not expire.
     pub deadline: Timestamp,
-    /// How many stand in the queue.
+    /// The number of queued waiters.
     pub waiters: u64,
-    /// What the holder wants others to see.
+    /// The holder's metadata.
     pub metadata: Option<Metadata>,
 }
 
-/// A part of the list of leases.
+/// One page of a lease listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeasePage {
-    /// Where the next part starts; 0 after the last.
+    /// The cursor for the next page, or 0 after the last page.
     pub next_cursor: u32,
-    /// The leases of this part, in no particular order.
+    /// The leases on this page, in no particular order.
     pub leases: Vec<LeaseInfo>,
 }
 
-/// What the machine knows of a caller that was parked at a node.
+/// The state of a waiter that was blocked on a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Parked {
-    /// It stands in a queue, gone or not.
+    /// It is queued, whether or not it is still connected.
     Waits,
-    /// It was granted what it waited for, and that lease stands.
+    /// It was granted the lease, which is still held.
     Granted(Outcome),
-    /// Its wait is over, or its command has not come yet.
+    /// Its wait has ended, or its command has not been applied yet.
     Unknown,
 }
 
-/// Counts of what the machine holds.
+/// State machine usage statistics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stats {
     /// Leases held.
     pub leases: u64,
-    /// Callers in all queues.
+    /// Waiters across all queues.
     pub waiters: u64,
-    /// Request ids remembered.
+    /// Retained request ids.
     pub requests: u64,
-    /// Reasons of endings remembered.
+    /// Retained end reasons.
     pub endings: u64,
     /// Bytes that count towards [`Limits::bytes_max`].
     pub bytes: u64,
@@ -70,7 +70,7 @@ pub struct Stats {
 }
 
 impl LeaseMachine {
-    /// The bounds on names that begin alike.
+    /// Returns the prefix quotas.
     pub fn quotas(&self) -> impl Iterator<Item = &Quota> {
         self.leases.quotas().iter()
     }
@@ -97,14 +97,14 @@ impl LeaseMachine {
         self.version
     }
 
-    /// The active bounds.
+    /// Returns the active limits.
     #[must_use]
     pub const fn limits(&self) -> Limits {
         self.limits
     }
 
-    /// When the next wait or lease is due: a tick should carry this stamp. It may lie in the past, if one entry could
-    /// not end all that was due.
+    /// Returns when the next wait or lease expires, which is the timestamp for the next tick. It can be in the past if
+    /// one entry could not expire everything that was due.
     #[must_use]
     pub fn next_due(&self) -> Option<Timestamp> {
         let wait = self.waits.next_deadline().map(|(at, _)| at);
@@ -112,16 +112,18 @@ impl LeaseMachine {
         wait.into_iter().chain(lease).min()
     }
 
-    /// The lease of a name, if somebody holds it as of the last entry.
+    /// Returns the lease on a name, if it is held as of the last entry.
     #[must_use]
     pub fn get(&self, key: &LeaseKey) -> Option<LeaseInfo> {
         self.info(self.leases.find(key)?)
     }
 
-    /// The leases of one database whose names start with `prefix`, from `cursor` on (0 at first): at most `count`, at
-    /// least one so that each page gets on, and fewer where [`LIST_RECORDS_MAX`] records hold no more.
+    /// Lists the leases in a database whose names start with `prefix`, beginning at `cursor` (initially 0). Returns up
+    /// to `count` leases, where `count` is raised to at least 1 to ensure progress, and scans at most
+    /// [`LIST_RECORDS_MAX`] records.
     ///
-    /// A lease that is held all the while is listed exactly once as long as the cursor stays with one node.
+    /// A lease that is held throughout the scan is listed exactly once, provided that all pages come from the same
+    /// node.
     #[must_use]
     pub fn list(&self, database: Database, prefix: &[u8], cursor: u32, count: usize) -> LeasePage {
         let end = self.leases.records().capacity();
@@ -142,13 +144,13 @@ impl LeaseMachine {
         }
     }
 
-    /// How many leases of one database are held.
+    /// Returns the number of leases held in a database.
     #[must_use]
     pub fn held_in(&self, database: Database) -> u64 {
         self.leases.held_in(database)
     }
 
-    /// What has become of a caller that was parked under this attachment, as of the last entry.
+    /// Returns the state of the waiter with this attachment, as of the last entry.
     #[must_use]
     pub fn parked(&self, attachment: Attachment) -> Parked {
         if self.waits.by_attachment(attachment).is_some() {
@@ -164,31 +166,31 @@ impl LeaseMachine {
         })
     }
 
-    /// The highest incarnation of a node that the log knows.
+    /// Returns a node's highest recorded incarnation.
     #[must_use]
     pub fn incarnation(&self, node: u64) -> Option<u64> {
         self.incarnations.get(&node).copied()
     }
 
-    /// The newest life of each node that ever served here.
+    /// Returns the latest incarnation of every node that has served in this cluster.
     #[must_use]
     pub const fn lives(&self) -> &BTreeMap<u64, u64> {
         &self.incarnations
     }
 
-    /// The newest rules that each node knows that ever served here.
+    /// Returns the latest state machine version supported by each node that has served in this cluster.
     #[must_use]
     pub const fn rules_known(&self) -> &BTreeMap<u64, MachineVersion> {
         &self.rules_known
     }
 
-    /// Whether a token floor was ever raised: before that, nothing can be granted.
+    /// Returns whether a token floor has been set, which is required for any grant.
     #[must_use]
     pub const fn issues_tokens(&self) -> bool {
         matches!(self.tokens, TokenCounter::Open { .. })
     }
 
-    /// Counts of what is held.
+    /// Returns usage statistics.
     #[must_use]
     pub fn stats(&self) -> Stats {
         Stats {

@@ -45,7 +45,7 @@ async fn backup(
     let written = Tokio::run_blocking(move || backup.write(Pieces::new(sender)));
     drop(Tokio::spawn_on(0, async move {
         if let Err(error) = written.await.and_then(|written| written) {
-            tracing::warn!(%error, "a backup was not taken to its end");
+            tracing::warn!(%error, "backup did not complete");
         }
     }));
     let stream = unfold((pieces, progress), |(mut pieces, progress)| async {
@@ -81,7 +81,7 @@ impl Write for Pieces {
 
     fn flush(&mut self) -> io::Result<()> {
         let piece = self.gathered.split().freeze();
-        let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "nobody reads it any more");
+        let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the client stopped reading");
         self.sender.blocking_send(piece).map_err(gone)
     }
 }

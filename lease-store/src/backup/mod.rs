@@ -59,7 +59,7 @@ pub enum BackupError {
     Read {
         /// The file.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The I/O error.
         #[source]
         source: io::Error,
     },
@@ -77,7 +77,7 @@ pub enum BackupError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The cause.
         reason: String,
     },
     /// The file is intact, but its format is unsupported.
@@ -129,7 +129,7 @@ impl Backup {
 /// Checks and summarizes a backup file or a stopped node's data directory. This blocks.
 ///
 /// # Errors
-/// [`BackupError`]: it cannot be restored.
+/// [`BackupError`] if the backup cannot be restored.
 pub fn verify(path: &Path) -> Result<BackupSummary, BackupError> {
     read(path).map(|(summary, _)| summary)
 }

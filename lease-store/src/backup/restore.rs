@@ -33,7 +33,7 @@ const HOLD_OFF_MAX: Duration = Duration::from_secs(300);
 /// How long a restored store refuses grants after its first start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HoldOff {
-    /// For the longest time to live among the leases of the backup, at most five minutes.
+    /// The longest TTL of any lease in the backup, capped at five minutes.
     ByBackup,
     /// For this long. Use zero only if no earlier lease holder is still running.
     For(Duration),
@@ -55,7 +55,7 @@ pub struct RestoreConfig {
 /// The result of [`restore`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restored {
-    /// What the backup held.
+    /// A summary of the backup.
     pub backup: BackupSummary,
     /// How long grants are refused after the first start.
     pub hold_off: Duration,
@@ -75,7 +75,7 @@ pub enum RestoreError {
     NotEmpty {
         /// The directory.
         directory: PathBuf,
-        /// One name found in it.
+        /// The name of one entry in the directory.
         found: String,
     },
     /// A file operation failed.
@@ -85,11 +85,11 @@ pub enum RestoreError {
         operation: &'static str,
         /// Its path.
         path: PathBuf,
-        /// Its error.
+        /// The I/O error.
         #[source]
         source: io::Error,
     },
-    /// The new store does not start.
+    /// The new store failed to start.
     #[error("cannot start the restored store")]
     Start(#[from] StartError),
     /// Writing to the new store failed.
@@ -104,7 +104,7 @@ pub enum RestoreError {
 /// without leases. After the hold-off it grants tokens greater than those of the old store.
 ///
 /// # Errors
-/// [`RestoreError`] says what is wrong. The backup is left as it is.
+/// [`RestoreError`] with the cause. The backup is not modified.
 ///
 /// # Cancel safety
 /// Not cancel safe: a partly restored directory cannot be started and must be deleted.

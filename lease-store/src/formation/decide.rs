@@ -62,36 +62,38 @@ pub(crate) enum Decision {
     },
 }
 
-/// Why a node must not start.
+/// A cluster bootstrap error that prevents the node from starting.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum FormationError {
-    /// This node is not on its own list.
-    #[error("node {node} is not in its own --cluster list")]
+    /// This node is not in its own member list.
+    #[error("node {node} is not in its own --cluster list; add it or correct --node-id")]
     NotListed {
         /// This node.
         node: u64,
     },
-    /// A peer was given another list, and most nodes of that one have it.
+    /// A peer has a different member list, shared by a majority of that list's nodes.
     #[error(
-        "node {peer} was started with another --cluster list, and so were most nodes on it: give this node the same list"
+        "node {peer} has a different --cluster list, shared by a majority of that list's nodes; give this \
+         node the same list"
     )]
     OtherList {
         /// The peer.
         peer: u64,
     },
-    /// This node is empty, and a peer has a cluster.
+    /// This node has no data, but a peer already belongs to a cluster.
     #[error(
-        "this node is empty, but node {peer} is part of a cluster already. If this node was part of it, its data was \
-         lost and it must not vote again: remove it from the cluster (lease-store cluster remove) and add a new node under an \
-         id that was never used. If it is new, start it with --join in place of --cluster, and add it: lease-store cluster add"
+        "this node is empty, but node {peer} already belongs to a cluster. If this node was a member, its \
+         data was lost and it must not vote again: remove it from the cluster (lease-store cluster \
+         remove) and add a node with an unused id. If it is new, start it with --join instead of \
+         --cluster and run lease-store cluster add"
     )]
     ClusterExists {
         /// The peer.
         peer: u64,
     },
     /// A peer is part of another cluster.
-    #[error("node {peer} is part of another cluster: one of the two has a data directory of another one")]
+    #[error("node {peer} belongs to another cluster; check the data directories of both nodes")]
     OtherCluster {
         /// The peer.
         peer: u64,
@@ -326,7 +328,7 @@ mod tests {
         let answers = peers(None, Some(Stage::Member { cluster: 7 }));
         let refused = decide(1, &at(empty(10)), &answers).unwrap_err();
         assert_eq!(refused, FormationError::ClusterExists { peer: 3 });
-        assert!(refused.to_string().contains("under an id that was never used"));
+        assert!(refused.to_string().contains("with an unused id"));
     }
 
     #[test]

@@ -128,7 +128,7 @@ fn say_who_is_waited_for(unlike: &[u64], answers: &BTreeMap<u64, Option<Standing
     if !unlike.is_empty() {
         tracing::error!(
             nodes = ?unlike,
-            "these nodes were started with another --cluster list: no cluster forms before all have the same list"
+            "these nodes have a different --cluster list; the cluster cannot form until all lists match"
         );
     }
     let missing = answers.iter().filter(|(_, answer)| answer.is_none());
@@ -146,10 +146,10 @@ async fn probe<T: PeerTransport>(node: u64, peers: &T) -> Option<Standing> {
     );
     match called.await {
         Ok(answer) => wire::decode(answer)
-            .inspect_err(|error| tracing::warn!(node, %error, "a peer's answer cannot be read"))
+            .inspect_err(|error| tracing::warn!(node, %error, "cannot decode a peer's response"))
             .ok(),
         Err(error) => {
-            tracing::debug!(node, %error, "a peer does not answer yet");
+            tracing::debug!(node, %error, "peer is not responding yet");
             None
         }
     }

@@ -19,7 +19,7 @@ const MEMBERS_MAX: usize = 64;
 
 /// Bytes that are no probe of this build.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("not a probe that this build knows")]
+#[error("malformed or unsupported bootstrap probe")]
 pub(super) struct Malformed;
 
 pub(super) fn encode(standing: &Standing) -> Bytes {

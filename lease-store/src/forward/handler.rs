@@ -46,7 +46,7 @@ impl<R: Rt> RequestHandler<R> {
             }
             Ok(Request::Barrier) => Some(encode_barrier(&self.barrier().await)),
             Err(error) => {
-                tracing::warn!(%error, "a peer sent what is no request");
+                tracing::warn!(%error, "peer sent a malformed request");
                 None
             }
         }

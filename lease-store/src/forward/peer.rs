@@ -83,7 +83,7 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
 }
 
 fn told(error: &PeerError) -> StoreError {
-    tracing::debug!(%error, "a request was not forwarded, or its answer did not come");
+    tracing::debug!(%error, "forwarded request failed or received no response");
     if error.may_have_applied() {
         StoreError::Unknown
     } else {

@@ -39,7 +39,7 @@ pub(super) enum Request {
 
 /// Bytes that are no message of this build.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("not a forwarded request or answer that this build knows")]
+#[error("malformed or unsupported forwarded message")]
 pub(super) struct Malformed;
 
 impl Request {

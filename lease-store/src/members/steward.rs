@@ -176,7 +176,7 @@ impl<R: Rt> Steward<R> {
         };
         let next = |seen: Seen<'_>| decide::next_step(seen).ok_or(());
         if let Ok(stepped) = self.step(next).await {
-            tracing::debug!(?stepped, "a step of the membership");
+            tracing::debug!(?stepped, "applying membership step");
         }
         let status = self.node.status();
         let (lives, active, known_by) = self.replica.look(|machine| {
@@ -197,7 +197,7 @@ impl<R: Rt> Steward<R> {
         let needed = MachineVersion::needed_for(self.replica.look(|machine| machine.quotas().count()));
         let rules = decide::newer_rules(active, &status.members, &known_by);
         let rules = rules.filter(|_| needed > active).map(|version| {
-            tracing::info!(%version, "every member knows newer rules: they come into force");
+            tracing::info!(%version, "all members support a newer state machine version; activating it");
             Command::Activate { version }
         });
         for command in left.into_iter().chain(rules) {
@@ -275,7 +275,7 @@ impl<R: Rt> Steward<R> {
             pending.await
         };
         if !matches!(R::timeout(STEP_WITHIN, told).await, Ok(Ok(_))) {
-            tracing::debug!(?command, "the machine is told again later");
+            tracing::debug!(?command, "state machine update will be retried");
         }
     }
 }

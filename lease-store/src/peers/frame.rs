@@ -39,11 +39,11 @@ pub(super) struct Frame {
 /// Why a stream yields no more frames.
 #[derive(Debug, Error)]
 pub(super) enum FrameError {
-    #[error("a frame of {bytes} bytes is longer than {max}")]
+    #[error("frame of {bytes} bytes exceeds the limit of {max}")]
     TooLong { bytes: usize, max: usize },
     #[error("a frame of {bytes} bytes is too short")]
     TooShort { bytes: usize },
-    #[error("a frame fails its checksum")]
+    #[error("frame checksum mismatch")]
     Damaged,
     #[error("the stream ended within a frame")]
     CutOff,
@@ -156,7 +156,7 @@ impl<S: AsyncWrite + Unpin> FrameWriter<S> {
         let Frame { id, tag, body } = frame;
         let bytes = body.len().saturating_add(HEAD_BYTES);
         let length = u32::try_from(bytes)
-            .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "a frame of 4 GiB"))?;
+            .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "frame is 4 GiB or larger"))?;
         let mut sum = crc32fast::Hasher::new();
         sum.update(&id.to_le_bytes());
         sum.update(&[*tag]);

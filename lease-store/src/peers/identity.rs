@@ -20,13 +20,13 @@ enum Door {
     Open,
 }
 
-/// A node belongs to one cluster for ever.
+/// A cluster id mismatch. A node belongs to one cluster permanently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("this node is in cluster {is:016x} and cannot be in cluster {asked:016x}")]
+#[error("this node belongs to cluster {is:016x} and cannot join cluster {asked:016x}")]
 pub struct OtherCluster {
-    /// The cluster that it is in.
+    /// The node's cluster.
     pub is: u64,
-    /// The one asked for.
+    /// The requested cluster.
     pub asked: u64,
 }
 

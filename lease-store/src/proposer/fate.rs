@@ -45,7 +45,7 @@ impl<R: Rt> Proposer<R> {
                 id,
                 result: Err(error),
             } => {
-                tracing::debug!(%error, commands = whose.len(), "an entry was not applied, or may not have been");
+                tracing::debug!(%error, commands = whose.len(), "proposal failed or has an unknown outcome");
                 if error.is_retryable() {
                     state.refused = Some((id, R::now() + PROPOSE_AGAIN_AFTER));
                 }

@@ -55,7 +55,10 @@ pub enum CannotApply {
         reason: String,
     },
     /// The entry needs a newer version of the machine.
-    #[error("the entry needs machine version {needed}, this build has {supported}: start a newer build")]
+    #[error(
+        "the entry requires state machine version {needed}, but this build supports {supported}; start a \
+         newer build"
+    )]
     UnsupportedVersion {
         /// The version that the entry activates.
         needed: u32,

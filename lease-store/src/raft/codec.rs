@@ -31,7 +31,7 @@ const SHORT_COUNTED_MAX: usize = 8 * SHORT_BYTES;
 #[non_exhaustive]
 pub enum CodecError {
     /// The record is longer than it may be.
-    #[error("a record of {bytes} bytes is longer than {max}")]
+    #[error("record of {bytes} bytes exceeds the limit of {max}")]
     TooLong {
         /// Its length.
         bytes: usize,
@@ -39,24 +39,25 @@ pub enum CodecError {
         max: usize,
     },
     /// There is not even a format byte.
-    #[error("an empty record")]
+    #[error("empty record")]
     Empty,
     /// Another version of this software wrote it.
     #[error(
-        "a record of format {found}, this build reads format {FORMAT}: start the build that wrote it, or a newer one"
+        "unsupported record format {found} (this build reads format {FORMAT}); start the build that wrote \
+         it, or a newer one"
     )]
     UnknownFormat {
         /// The format byte found.
         found: u8,
     },
     /// The bytes do not make a record.
-    #[error("a malformed record: {reason}")]
+    #[error("malformed record: {reason}")]
     Malformed {
         /// What is wrong with them.
         reason: String,
     },
     /// Something follows the record.
-    #[error("{bytes} bytes follow the record")]
+    #[error("{bytes} trailing bytes after the record")]
     Trailing {
         /// How many bytes.
         bytes: usize,
@@ -116,7 +117,7 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8], max: usize) -> Result<T,
         Some(0) => Ok(record),
         Some(bytes) => Err(CodecError::Trailing { bytes }),
         None => Err(CodecError::Malformed {
-            reason: "read past its end".to_owned(),
+            reason: "unexpected end of record".to_owned(),
         }),
     }
 }

@@ -7,7 +7,7 @@ use super::failure::NodeFailure;
 pub use super::log_store::OpenLogError;
 pub use super::snapshot::SnapshotError;
 
-/// Why a node does not start. Nothing was served.
+/// An error starting a Raft node. No requests were served.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
@@ -20,36 +20,36 @@ pub enum StartError {
     /// A snapshot cannot be used.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    /// This node has voted before, and its log has no vote.
-    #[error("the Raft log in {} is empty, but this node has voted before: the log was lost. The node must not go on, \
-             since it could vote twice. On a cluster, remove this node and join it again under a new id; a single node \
-             is restored from a backup", dir.display())]
+    /// This node has voted before, but its log contains no vote.
+    #[error("the Raft log in {} is empty, but this node has voted before: the log was lost, and starting \
+         could cast a second vote. In a cluster, remove this node and add it under a new id; restore a \
+         single node from a backup", dir.display())]
     LogLost {
-        /// The folder of the log.
+        /// The log directory.
         dir: PathBuf,
     },
-    /// The log begins after an entry that no snapshot holds.
-    #[error("the Raft log in {} begins after entry {purged}, and no snapshot holds the entries up to it. On a \
-             cluster, remove this node and join it again under a new id; a single node is restored from a backup", dir.display())]
+    /// The log was compacted past the last available snapshot.
+    #[error("the Raft log in {} begins after entry {purged}, and no snapshot covers the earlier entries. In a \
+         cluster, remove this node and add it under a new id; restore a single node from a backup", dir.display())]
     SnapshotLost {
-        /// The folder of the log.
+        /// The log directory.
         dir: PathBuf,
-        /// The last entry that is gone from the log.
+        /// The last entry purged from the log.
         purged: u64,
     },
     /// Loading the state failed.
     #[error("loading the state failed")]
     Failed(#[from] NodeFailure),
-    /// Raft refuses its configuration or its state.
-    #[error("Raft does not start: {reason}")]
+    /// Raft rejected its configuration or state.
+    #[error("Raft failed to start: {reason}")]
     Raft {
-        /// What it said.
+        /// The Raft error.
         reason: String,
     },
     /// A thread cannot be started.
     #[error("cannot start a thread")]
     Thread {
-        /// The error of the operating system.
+        /// The I/O error.
         #[source]
         source: std::io::Error,
     },
@@ -60,7 +60,7 @@ pub enum StartError {
 #[non_exhaustive]
 pub enum ProposeError {
     /// It was refused before it was appended: it has not been applied and never will be.
-    #[error("the proposal was refused, and never applied: {reason}")]
+    #[error("the proposal was rejected and not applied: {reason}")]
     NotApplied {
         /// Why.
         reason: Refusal,
@@ -78,13 +78,13 @@ pub enum ProposeError {
 #[non_exhaustive]
 pub enum Refusal {
     /// The leadership it was made in is over, or this node does not lead.
-    #[error("its leadership is over")]
+    #[error("the proposing leader's term has ended")]
     LeadershipOver {
         /// The node that leads now, if this one knows.
         leader: Option<u64>,
     },
     /// It is longer than an entry may be.
-    #[error("{bytes} bytes are more than the {max} of one entry")]
+    #[error("entry of {bytes} bytes exceeds the limit of {max}")]
     TooLong {
         /// Its length.
         bytes: usize,
@@ -135,13 +135,13 @@ impl ProposeError {
 #[non_exhaustive]
 pub enum ReadError {
     /// This node does not lead.
-    #[error("this node does not lead")]
+    #[error("this node is not the leader")]
     NotLeader {
         /// The node that leads, if this one knows.
         leader: Option<u64>,
     },
     /// Too few nodes answer.
-    #[error("no quorum answers")]
+    #[error("no quorum is reachable")]
     NoQuorum,
     /// The node has stopped.
     #[error("the node has stopped")]

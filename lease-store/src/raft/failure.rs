@@ -11,31 +11,32 @@ use tokio::sync::Notify;
 use super::applier::CannotApply;
 use super::snapshot::SnapshotError;
 
-/// Why a node had to stop.
+/// A fatal error that stopped a node.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum NodeFailure {
-    /// A disk operation failed: full, broken, or taken away.
+    /// A disk operation failed, for example on a full, faulty or detached disk.
     #[error(
-        "the storage failed at {operation}: the node stops, since what the disk holds is no longer known"
+        "storage failed while {operation}; the node is stopping because its on-disk state is unknown. \
+         Check the disk and restart it"
     )]
     Storage {
-        /// What was being done.
+        /// The operation that failed.
         operation: &'static str,
-        /// The error of the operating system.
+        /// The I/O error.
         #[source]
         source: Arc<io::Error>,
     },
-    /// An entry that the cluster committed cannot be applied here.
+    /// A committed entry cannot be applied on this node.
     #[error("entry {index} cannot be applied")]
     Apply {
         /// The index of the entry.
         index: u64,
-        /// Why not.
+        /// The cause.
         #[source]
         source: CannotApply,
     },
-    /// Applying an entry panicked: a bug of ours.
+    /// Applying an entry panicked, which indicates a bug.
     #[error("applying entry {index} panicked")]
     ApplyPanicked {
         /// The index of the entry.
@@ -44,7 +45,7 @@ pub enum NodeFailure {
     /// A snapshot is damaged, or cannot be written or read.
     #[error("a snapshot failed")]
     Snapshot {
-        /// Which, and why.
+        /// The snapshot and the cause.
         #[source]
         source: Arc<SnapshotError>,
     },
@@ -54,10 +55,10 @@ pub enum NodeFailure {
         /// The name of the task.
         name: &'static str,
     },
-    /// Raft stopped by itself.
+    /// Raft stopped unexpectedly.
     #[error("Raft stopped: {reason}")]
     Raft {
-        /// What it said.
+        /// The Raft error.
         reason: String,
     },
 }

@@ -122,11 +122,11 @@ pub(super) enum SnapshotAnswer {
 pub(super) enum Nonsense {
     #[error(transparent)]
     Codec(#[from] CodecError),
-    #[error("the message is cut off")]
+    #[error("the message is truncated")]
     CutOff,
     #[error("more than {ENTRIES_MAX} entries")]
     ManyEntries,
-    #[error("its entries do not follow each other")]
+    #[error("the entries are not consecutive")]
     Gap,
     #[error("the vote is not the sender's")]
     Vote,

@@ -101,12 +101,12 @@ fn sent(answer: &SnapshotAnswer) -> Result<Bytes, Refusal> {
 }
 
 fn unsendable(error: &CodecError) -> Refusal {
-    tracing::error!(%error, "an answer to a peer cannot be encoded");
+    tracing::error!(%error, "cannot encode a peer response");
     Refusal::Other
 }
 
 pub(super) fn nonsense(from: u64, kind: Kind, error: &Nonsense) -> Refusal {
-    tracing::warn!(peer = from, ?kind, %error, "a peer sent what makes no sense");
+    tracing::warn!(peer = from, ?kind, %error, "peer sent a malformed message");
     Refusal::Malformed
 }
 

@@ -81,7 +81,7 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
             room
         };
         if !room {
-            return Ok(failed("too many snapshots arrive at once"));
+            return Ok(failed("too many concurrent snapshot transfers"));
         }
         let (snapshots, pass) = (Arc::clone(self.node.snapshots()), self.node.enter_gate());
         let (covers, bytes, id) = (meta.clone(), begin.bytes, begin.session);
@@ -95,7 +95,7 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
             Ok(Err(error)) => return Ok(told(from, &error)),
             Err(error) => return Ok(failed(&error.to_string())),
         };
-        tracing::info!(peer = from, bytes, "a snapshot arrives");
+        tracing::info!(peer = from, bytes, "receiving snapshot");
         let session = Session {
             id,
             vote,
@@ -111,7 +111,7 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
     /// The next piece is there.
     pub(super) async fn chunk(&self, from: u64, chunk: SnapshotChunk) -> SnapshotAnswer {
         let Some(mut session) = self.take(from, chunk.session) else {
-            return failed("it was not announced, or was given up");
+            return failed("the transfer is unknown or was aborted");
         };
         let SnapshotChunk { offset, bytes, .. } = chunk;
         let pass = self.node.enter_gate();
@@ -135,7 +135,7 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
     /// Checks and installs it, in a task of its own: a caller that is gone must not leave Raft with half a file.
     pub(super) async fn end(&self, from: u64, end: SnapshotEnd) -> Result<SnapshotAnswer, Refusal> {
         let Some(session) = self.take(from, end.session) else {
-            return Ok(failed("it was not announced, or was given up"));
+            return Ok(failed("the transfer is unknown or was aborted"));
         };
         let (tell, told) = oneshot::channel();
         let node = self.node.clone();
@@ -162,7 +162,7 @@ impl<R: Rt, A: Applier> PeerSnapshots<R, A> {
                     Some(session) if session.id != id => return,
                     Some(session) if session.touched + IDLE_MAX > R::now() => away = 0,
                     Some(_) => {
-                        tracing::warn!(peer = from, "a snapshot from a peer was not sent to its end");
+                        tracing::warn!(peer = from, "snapshot transfer from peer did not complete");
                         sessions.remove(&from);
                         return;
                     }
@@ -231,9 +231,9 @@ async fn install<R: Rt, A: Applier>(
             peer = from,
             ?last,
             ?committed,
-            "a snapshot contradicts what is committed here"
+            "snapshot conflicts with this node's committed log"
         );
-        return Ok(failed("it contradicts what is committed here"));
+        return Ok(failed("it conflicts with the committed log"));
     }
     let snapshot = Snapshot {
         meta,
@@ -251,7 +251,7 @@ async fn install<R: Rt, A: Applier>(
     tracing::info!(
         peer = from,
         index = last.map(|id| id.index),
-        "a snapshot from a peer is in force"
+        "installed snapshot from peer"
     );
     Ok(SnapshotAnswer::Over {
         vote: (&answer.vote).into(),
@@ -262,7 +262,7 @@ fn told(from: u64, error: &IncomingError) -> SnapshotAnswer {
     tracing::error!(
         peer = from,
         error = error as &dyn std::error::Error,
-        "a snapshot from a peer is not taken over"
+        "rejected snapshot from peer"
     );
     failed(&error.to_string())
 }

@@ -141,8 +141,8 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
             tracing::warn!(
                 leader = leader.node_id,
                 gained_ppm,
-                "the leader's clock and this node's differ in their rate by more than clients allow for: leases may end too \
-                 early or too late; look at how the clocks of both machines are kept"
+                "clock drift between the leader and this node exceeds what clients allow for, so leases \
+                 may expire early or late; check time synchronization on both hosts"
             );
         }
     }

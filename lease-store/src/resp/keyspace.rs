@@ -37,7 +37,7 @@ pub(super) fn keys(connection: &Connection, request: &Request) -> Plan {
             Some(keys) => Reply::Array(keys.iter().map(|key| Reply::bulk(key.name.as_bytes())).collect()),
             None => Reply::error(
                 ErrorWord::Limit,
-                format_args!("more than {KEYS_ANSWERED_MAX} keys are there: use SCAN"),
+                format_args!("more than {KEYS_ANSWERED_MAX} keys match; use SCAN"),
             ),
         })
     })
@@ -123,7 +123,7 @@ pub(super) fn flush(connection: &Connection, which: Databases, request: &Request
         return Plan::Now(syntax_error().into());
     }
     if connection.facts.flushing == Flushing::Refused {
-        let text = "this server ends no lease wholesale: start it with --allow-flush if it is for tests";
+        let text = "FLUSHDB and FLUSHALL are disabled; start a test server with --allow-flush to enable them";
         return Plan::Now(Reply::error(ErrorWord::NoPerm, text));
     }
     let store = connection.store.clone();

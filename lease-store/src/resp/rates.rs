@@ -59,7 +59,7 @@ impl Rates {
         let full = buckets.find(|bucket| !bucket.admits(now))?;
         let Rate { prefix, per_second } = &full.rate;
         let text = format!(
-            "limit reached: requests a second for names that begin with '{}' (at most {per_second})",
+            "limit reached: requests per second for prefix '{}' (at most {per_second})",
             prefix.escape_ascii()
         );
         Some(Reply::error(ErrorWord::Limit, text))

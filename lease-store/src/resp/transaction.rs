@@ -71,7 +71,8 @@ impl Connection {
                 if transaction.requests.len() >= TRANSACTION_COMMANDS_MAX || bytes > QUEUED_BYTES_MAX =>
             {
                 let text = format!(
-                    "a transaction has at most {TRANSACTION_COMMANDS_MAX} commands and {QUEUED_BYTES_MAX} bytes"
+                    "a transaction is limited to {TRANSACTION_COMMANDS_MAX} commands and \
+                     {QUEUED_BYTES_MAX} bytes"
                 );
                 Reply::error(ErrorWord::Limit, text)
             }
@@ -131,7 +132,8 @@ impl Connection {
         });
         if count > WATCHED_MAX || bytes > WATCHED_BYTES_MAX {
             let text = format!(
-                "a connection watches at most {WATCHED_MAX} keys, whose names have {WATCHED_BYTES_MAX} bytes"
+                "WATCH is limited to {WATCHED_MAX} keys and {WATCHED_BYTES_MAX} bytes of key names per \
+                 connection"
             );
             return Plan::Now(Reply::error(ErrorWord::Limit, text));
         }

@@ -20,10 +20,10 @@ pub enum CallError {
     #[error(transparent)]
     Invalid(#[from] InvalidValue),
     /// A retry of this request elsewhere took over the wait.
-    #[error("the same request came again on another connection, which will get the answer")]
+    #[error("this request was retried on another connection, which will receive the reply")]
     Moved,
     /// The wait ended without a grant although the lease was free.
-    #[error("the wait is over without a grant: try again")]
+    #[error("the wait ended without a grant; try again")]
     WaitOver,
     /// No script with this digest is cached. Nothing was applied.
     #[error("No matching script. Please use EVAL.")]

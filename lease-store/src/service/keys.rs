@@ -226,7 +226,7 @@ fn done(outcome: Outcome) -> Result<Outcome, CallError> {
 pub(crate) fn changed(asked: &Change, outcome: Outcome) -> Reply {
     match asked.reply(&outcome) {
         Some(reply) => reply,
-        None => unexpected("a command on keys", outcome).to_reply(),
+        None => unexpected("a key command", outcome).to_reply(),
     }
 }
 
@@ -251,7 +251,7 @@ pub(crate) fn looked(asked: &Look, outcome: Outcome, wall_ms: i64, room: &mut Ro
             }
             None => too_many_values().into(),
         },
-        other => unexpected("a read of keys", other).to_reply(),
+        other => unexpected("a key read", other).to_reply(),
     }
 }
 

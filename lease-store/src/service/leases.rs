@@ -27,11 +27,11 @@ const LIST_COUNT_DEFAULT: u64 = 100;
 const HISTORY_COUNT_DEFAULT: u64 = 20;
 
 impl<R: Rt> Store<R> {
-    /// Serves one `LEASE.*` command as the server does: the answer, or an error reply, as it is sent.
+    /// Executes a `LEASE.*` command as the server would and returns its RESP reply, which may be an error.
     ///
     /// # Cancel safety
-    /// Dropping the future gives the caller up, as if its connection had broken: what is in the log stays, a wait is
-    /// detached, and a grant without a request id is released.
+    /// Dropping the future acts like a disconnect: logged commands remain, a wait is detached, and a grant without a
+    /// request id is released.
     pub async fn execute(&self, database: Database, command: LeaseCommand) -> Reply {
         let replied = match command {
             LeaseCommand::Acquire(command) => self
@@ -69,14 +69,14 @@ impl<R: Rt> Store<R> {
         replied.unwrap_or_else(|error| error.to_reply())
     }
 
-    /// Takes a lease, or waits for it.
+    /// Acquires a lease or waits for it.
     ///
     /// # Errors
-    /// [`CallError`] says whether the request may have been applied; then try again with the same request id.
+    /// [`CallError`], which reports whether the request may have been applied. If so, retry with the same request id.
     ///
     /// # Cancel safety
-    /// Dropping the future gives the caller up: a wait is detached (with a request id it keeps its place for two
-    /// seconds), and a grant without a request id is released. One with a request id stays for its retry or its ttl.
+    /// Dropping the future acts like a disconnect. A wait is detached; with a request id it keeps its position for two
+    /// seconds. A grant without a request id is released; one with an id is kept for a retry until its TTL expires.
     pub async fn acquire(
         &self,
         database: Database,
@@ -120,13 +120,13 @@ impl<R: Rt> Store<R> {
         acquired(outcome)
     }
 
-    /// Extends a lease that still stands.
+    /// Renews a lease that is still held.
     ///
     /// # Errors
-    /// [`CallError`] says whether it may have been applied; asking again does no harm.
+    /// [`CallError`], which reports whether the command may have been applied. Retrying is safe.
     ///
     /// # Cancel safety
-    /// Dropped, it may or may not be applied. Asking again does no harm.
+    /// If the future is dropped, the command may or may not be applied. Retrying is safe.
     pub async fn renew(&self, database: Database, command: RenewCommand) -> Result<RenewReply, CallError> {
         let RenewCommand { name, token, ttl } = command;
         let renewal = Renewal {
@@ -139,13 +139,13 @@ impl<R: Rt> Store<R> {
         renewed(outcome)
     }
 
-    /// Extends several leases in one entry, each on its own.
+    /// Renews several leases independently in one log entry.
     ///
     /// # Errors
-    /// [`CallError`] says whether it may have been applied; asking again does no harm.
+    /// [`CallError`], which reports whether the command may have been applied. Retrying is safe.
     ///
     /// # Cancel safety
-    /// Dropped, it may or may not be applied. Asking again does no harm.
+    /// If the future is dropped, the command may or may not be applied. Retrying is safe.
     pub async fn renew_many(
         &self,
         database: Database,
@@ -166,13 +166,13 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// Ends a lease by its token.
+    /// Releases a lease by token.
     ///
     /// # Errors
-    /// [`CallError`] says whether it may have been applied; asking again does no harm.
+    /// [`CallError`], which reports whether the command may have been applied. Retrying is safe.
     ///
     /// # Cancel safety
-    /// Dropped, it may or may not be applied. Asking again does no harm.
+    /// If the future is dropped, the command may or may not be applied. Retrying is safe.
     pub async fn release(
         &self,
         database: Database,
@@ -196,13 +196,13 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// Gives a request up, for good: ends its wait, or its lease if it was granted.
+    /// Cancels a request permanently, ending its wait or releasing its lease.
     ///
     /// # Errors
-    /// [`CallError`] says whether it may have been applied; asking again does no harm.
+    /// [`CallError`], which reports whether the command may have been applied. Retrying is safe.
     ///
     /// # Cancel safety
-    /// Dropped, it may or may not be applied. Asking again does no harm.
+    /// If the future is dropped, the command may or may not be applied. Retrying is safe.
     pub async fn cancel(
         &self,
         database: Database,
@@ -223,13 +223,13 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// Who holds a lease. Linearizable.
+    /// Returns the holder of a lease. Linearizable.
     ///
     /// # Errors
     /// [`CallError`]; nothing was applied.
     ///
     /// # Cancel safety
-    /// Cancel safe: it only reads.
+    /// Cancel safe: the call is read-only.
     pub async fn get(&self, database: Database, name: LeaseName) -> Result<GetReply, CallError> {
         let seen = self.see(&LeaseKey::new(database, name)).await?;
         let lease = seen.map(|seen| LeaseView {
@@ -249,7 +249,7 @@ impl<R: Rt> Store<R> {
     /// [`CallError`]; nothing was applied.
     ///
     /// # Cancel safety
-    /// Cancel safe: it only reads.
+    /// Cancel safe: the call is read-only.
     pub async fn token(
         &self,
         database: Database,
@@ -269,7 +269,7 @@ impl<R: Rt> Store<R> {
     /// [`CallError`]; nothing was applied.
     ///
     /// # Cancel safety
-    /// Cancel safe: it only reads.
+    /// Cancel safe: the call is read-only.
     pub async fn list(&self, database: Database, command: ListCommand) -> Result<ListReply, CallError> {
         let cursor = match &command.cursor {
             Some(cursor) => parse_cursor(cursor)?,
@@ -291,16 +291,16 @@ impl<R: Rt> Store<R> {
         })
     }
 
-    /// Ends a lease against its holder's will: whoever holds it, or the grant of `token` alone. Exclusion ends at once:
-    /// the holder learns of it at its next renewal.
+    /// Revokes a lease, either from any holder or only the grant with `token`. Mutual exclusion ends immediately; the
+    /// holder finds out at its next renewal.
     ///
     /// # Errors
-    /// [`CallError`] says whether it may have been applied; without a token, asking again would end the next holder's
-    /// lease.
+    /// [`CallError`], which reports whether the command may have been applied. Without a token, a retry could revoke
+    /// the next holder's lease.
     ///
     /// # Cancel safety
-    /// Not cancel safe: dropped, it may or may not be applied. Without a token, asking again could end the next holder's
-    /// lease.
+    /// Not cancel safe: if the future is dropped, the command may or may not be applied. Without a token, a retry could
+    /// revoke the next holder's lease.
     pub async fn force(
         &self,
         database: Database,
@@ -320,7 +320,7 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// Who leads, as this node knows it: for clients that look for the shortest way.
+    /// Returns the leader known to this node, as a routing hint for clients.
     #[must_use]
     pub fn leader_hint(&self) -> LeaderReply {
         let status = self.status();
@@ -331,10 +331,10 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// What happened to a lease lately, from this node's memory.
+    /// Returns a lease's recent events from this node's memory.
     ///
     /// # Errors
-    /// [`CallError`] once the node has failed: it answers nothing from memory then.
+    /// [`CallError`] if the node has failed; a failed node serves no local reads.
     pub fn history(
         &self,
         database: Database,
@@ -410,7 +410,7 @@ pub(super) fn unexpected(command: &'static str, outcome: Outcome) -> CallError {
     tracing::error!(
         command,
         ?outcome,
-        "the machine answered what this command is never answered"
+        "the state machine returned an unexpected outcome for this command"
     );
     CallError::Unexpected { command }
 }

@@ -32,82 +32,83 @@ const FIRST_INCARNATION: u64 = 1;
 /// How often it is looked whether a node that was started alone is so.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Why a store does not start. Nothing was served.
+/// An error starting a store. No requests were served.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StartError {
     /// The data directory cannot be used.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// What is stored cannot be used, or Raft refuses it.
+    /// The stored state is unusable, or Raft rejected it.
     #[error(transparent)]
     Raft(#[from] RaftStartError),
-    /// No token floor can be taken from the wall clock.
+    /// A token floor cannot be derived from the system clock.
     #[error(transparent)]
     Clock(#[from] FloorError),
-    /// The directory could not be opened off the runtime.
+    /// The blocking task that opens the directory failed.
     #[error("cannot open the data directory {}", directory.display())]
     Open {
         /// The directory.
         directory: PathBuf,
-        /// The error of the operating system.
+        /// The I/O error.
         #[source]
         source: std::io::Error,
     },
-    /// The node failed while it started.
-    #[error("the node failed while it started")]
+    /// The node failed during startup.
+    #[error("the node failed during startup")]
     Failed(#[source] Arc<NodeFailure>),
-    /// A node in memory forgets its vote at a restart, and could vote twice.
+    /// A cluster member cannot use in-memory storage: it would lose its vote on restart and could vote twice.
     #[error(
-        "a node of a cluster needs a data directory: one in memory forgets its vote, and could vote twice"
+        "a cluster member needs a data directory: with in-memory storage it would lose its vote on \
+         restart and could vote twice"
     )]
     ForgetfulMember,
-    /// The cluster cannot be formed or gone on with from here.
+    /// This node cannot bootstrap or rejoin the cluster.
     #[error(transparent)]
     Formation(#[from] FormationError),
-    /// This node agreed to another cluster before.
+    /// This node already belongs to another cluster.
     #[error("the data directory belongs to another cluster")]
     OtherCluster(#[source] OtherCluster),
-    /// This node cannot show its peers who it is.
-    #[error("the peers cannot be encrypted")]
+    /// The peer TLS configuration cannot be used.
+    #[error("cannot configure peer TLS")]
     PeerTls(#[from] lease_tls::TlsError),
-    /// Peers cannot be listened for.
-    #[error("cannot listen for peers on {address}: is another process there?")]
+    /// The peer address cannot be bound.
+    #[error("cannot listen for peers on {address}; check whether another process is using it")]
     PeerListen {
         /// The address.
         address: SocketAddr,
-        /// The error of the operating system.
+        /// The I/O error.
         #[source]
         source: std::io::Error,
     },
-    /// The store was shut down while it started.
-    #[error("the start was interrupted")]
+    /// The store was shut down during startup.
+    #[error("startup was interrupted")]
     Interrupted,
-    /// A node of a cluster was started as if it were alone.
+    /// A cluster member was started in standalone mode.
     #[error(
-        "the data directory belongs to a cluster with the nodes {members:?}: start it with --peer-listen, where the others reach it"
+        "the data directory belongs to a cluster with the nodes {members:?}; start it with --peer-listen \
+         set to its peer address"
     )]
     HasPeers {
         /// The members of the cluster.
         members: Vec<u64>,
     },
-    /// The node did not lead in time.
-    #[error("the node did not lead within {within:?}: see the log for what it waits for")]
+    /// The node did not become leader in time.
+    #[error("the node did not become leader within {within:?}; see the log for the cause")]
     NotLeading {
-        /// How long it was given.
+        /// The timeout.
         within: Duration,
     },
 }
 
 impl LeaseStore {
-    /// Starts a store in this process, and returns once it serves. A node of a cluster waits for the others for as long
-    /// as it takes.
+    /// Starts an in-process store and returns once it is ready. A cluster member waits for its peers indefinitely.
     ///
     /// # Errors
-    /// [`StartError`] says what is wrong and what to do. Nothing was served.
+    /// [`StartError`] with the cause and remedy. No requests were served.
     ///
     /// # Cancel safety
-    /// Not cancel safe: a start that is dropped half-way may hold the data directory until the process ends.
+    /// Not cancel safe: if the future is dropped, the data directory may stay locked until the process exits.
     pub async fn start(config: StoreConfig) -> Result<Self, StartError> {
         starting(config).await
     }

@@ -208,7 +208,7 @@ pub(super) fn logs(host: &Host, report: &mut Report) {
         let said = process.said_since(0);
         report.count(
             "snapshots sent to a node",
-            said.matches("a snapshot arrives").count() as u64,
+            said.matches("receiving snapshot").count() as u64,
         );
         if let Some(line) = said.lines().find(|line| line.contains("panicked at")) {
             report.violated("panic", format!("{}: {line}", process.name));

@@ -15,18 +15,18 @@ use crate::limits::ENTRY_BYTES_MAX;
 use crate::types::Timestamp;
 
 impl LeaseMachine {
-    /// Reads back what [`View::encode`](super::View::encode) wrote.
+    /// Decodes the output of [`View::encode`](super::View::encode).
     ///
     /// # Errors
-    /// [`SnapshotError`]; whatever was read is dropped.
+    /// [`SnapshotError`]. Partially decoded state is discarded.
     pub fn decode(input: &mut impl Read) -> Result<Self, SnapshotError> {
         Self::decode_with_secret(input, 0)
     }
 
-    /// As [`LeaseMachine::decode`], into a machine [with a secret](LeaseMachine::with_secret).
+    /// Like [`LeaseMachine::decode`], for a state machine [with a secret](LeaseMachine::with_secret).
     ///
     /// # Errors
-    /// [`SnapshotError`]; whatever was read is dropped.
+    /// [`SnapshotError`]. Partially decoded state is discarded.
     pub fn decode_with_secret(input: &mut impl Read, secret: u64) -> Result<Self, SnapshotError> {
         let mut start = [0; MAGIC.len() + 1];
         input.read_exact(&mut start).map_err(SnapshotError::Read)?;
@@ -81,7 +81,7 @@ impl LeaseMachine {
                 }
                 Item::Close { items: expected } if expected == items => break,
                 Item::Close { items: expected } => {
-                    return Err(inconsistent(format!("{items} items, not {expected}")));
+                    return Err(inconsistent(format!("found {items} items, expected {expected}")));
                 }
             }
             items = items.saturating_add(1);

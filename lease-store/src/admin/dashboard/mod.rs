@@ -19,7 +19,7 @@ const SCRIPT: &str = concat!(
 pub(super) async fn page() -> Response {
     let mut bytes = [0; 16];
     if let Err(error) = getrandom::fill(&mut bytes) {
-        tracing::warn!(%error, "no random bytes for the dashboard");
+        tracing::warn!(%error, "cannot generate a nonce for the dashboard");
         return StatusCode::INTERNAL_SERVER_ERROR.into_response();
     }
     let nonce = format!("{:032x}", u128::from_le_bytes(bytes));

@@ -10,7 +10,7 @@ use thiserror::Error;
 pub(crate) struct Span(pub(crate) Duration);
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("a span of time is a whole number and its unit, as 500ms, 30s or 5m")]
+#[error("invalid duration; use an integer and a unit, such as 500ms, 30s or 5m")]
 pub(crate) struct NotASpan;
 
 impl FromStr for Span {

@@ -74,7 +74,7 @@ impl LaneTask {
                     self.tell_connected();
                     let session = Session::new(self.to, self.lane, Arc::clone(&self.overdue));
                     let ended = session.run(stream, first, &mut inbox, &mut self.slow_link).await;
-                    tracing::debug!(peer = self.to, lane = %self.lane, ?ended, "a connection ended");
+                    tracing::debug!(peer = self.to, lane = %self.lane, ?ended, "peer connection closed");
                     match ended {
                         Ended::Stopped => break,
                         Ended::Useful => self.failed_in_a_row = 0,
@@ -199,7 +199,7 @@ impl LaneTask {
             | NotSent::Handshake {
                 refusal: HandshakeRefusal::Busy,
             } => {
-                tracing::debug!(peer = self.to, lane = %self.lane, %reason, "no connection");
+                tracing::debug!(peer = self.to, lane = %self.lane, %reason, "connection failed");
             }
             NotSent::Handshake { .. } | NotSent::Untrusted { .. } => {
                 tracing::error!(peer = self.to, lane = %self.lane, %reason, "peer handshake failed");

@@ -84,7 +84,7 @@ impl TcpServer {
             let (stream, address) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept a peer");
+                    tracing::warn!(%error, "cannot accept a peer connection");
                     Tokio::sleep(PAUSE_AFTER_FAILURE).await;
                     continue;
                 }
@@ -93,7 +93,7 @@ impl TcpServer {
                 0..CONNECTIONS_MAX => Room::There,
                 count if count < CONNECTIONS_MAX.saturating_add(TURNED_AWAY_MAX) => Room::None,
                 _ => {
-                    tracing::warn!(%address, "too many connections of peers");
+                    tracing::warn!(%address, "too many peer connections");
                     continue;
                 }
             };
@@ -119,7 +119,7 @@ impl TcpServer {
 
 fn tell_panic(ended: Result<(), <Tokio as AsyncRuntime>::JoinError>) {
     if let Err(error) = ended {
-        tracing::error!(%error, "a connection of a peer ended by a bug");
+        tracing::error!(%error, "peer connection task panicked");
     }
 }
 

@@ -226,7 +226,7 @@ impl DataDir {
             Place::Simulated(_) => Ok(()),
         };
         if let Err(error) = unlocked {
-            tracing::warn!(dir = %self.held.dir.display(), %error, "the lock stays until this process ends");
+            tracing::warn!(dir = %self.held.dir.display(), %error, "the directory stays locked until this process exits");
         }
     }
 }

@@ -267,7 +267,7 @@ impl LogFiles {
     }
 
     fn read_record(&self, place: Place) -> io::Result<LogRecord> {
-        let gone = || io::Error::new(io::ErrorKind::NotFound, "the file of an entry is gone");
+        let gone = || io::Error::new(io::ErrorKind::NotFound, "the log file for an entry is missing");
         let file = self.files.get(&place.file).ok_or_else(gone)?;
         let per_sector = CONTENT_BYTES as u64;
         let (first, skip) = (place.at / per_sector, place.at % per_sector);
@@ -281,7 +281,7 @@ impl LogFiles {
             match sectors::read(sector, place) {
                 Sector::Written { content: piece, .. } => content.extend_from_slice(piece),
                 Sector::Zeros | Sector::Damaged => {
-                    return Err(damaged(&format!("sector {place} is not as it was written")));
+                    return Err(damaged(&format!("sector {place} is corrupt")));
                 }
             }
         }

@@ -39,7 +39,7 @@ impl Index {
                 let state = state.into();
                 // Only the oldest file says what is not known yet.
                 if *ends != Ends::default() && *ends != state {
-                    return Err(damaged("a file does not go on from the one before"));
+                    return Err(damaged("a log file is not contiguous with the previous one"));
                 }
                 *ends = state;
             }
@@ -47,7 +47,7 @@ impl Index {
                 // The first entry of all may have any index.
                 let due = ends.last.map_or(id.index, |last| next_index(Some(&last)));
                 if id.index != due {
-                    let text = format!("entry {} stands where entry {due} is due", id.index);
+                    let text = format!("found entry {}, expected entry {due}", id.index);
                     return Err(damaged(&text));
                 }
                 ends.last = Some(id.into());

@@ -193,7 +193,7 @@ impl LogStore {
         let reached = start < end.min(next_index(self.window().last.as_ref()));
         let found = entries.first().map(RaftEntry::index);
         if reached && found != Some(start) {
-            let text = format!("entry {start} is not in the log, which goes on with {found:?}");
+            let text = format!("entry {start} is missing from the log (next entry: {found:?})");
             return Err(io::Error::new(io::ErrorKind::InvalidData, text));
         }
         Ok(entries)

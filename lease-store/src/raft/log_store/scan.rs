@@ -48,12 +48,12 @@ pub(super) fn scan(
             Sector::Written { group, .. } if group != found.next_group => {
                 let wanted = found.next_group;
                 return Err(damaged(&format!(
-                    "sector {place} is of group {group}, not {wanted}"
+                    "sector {place} belongs to group {group}, expected {wanted}"
                 )));
             }
             Sector::Written { .. } if any_missing => found.tail = Tail::CutOff,
             Sector::Written { left, .. } if due.is_some_and(|due| due != left) => {
-                return Err(damaged(&format!("sector {place} does not follow the one before")));
+                return Err(damaged(&format!("sector {place} is out of sequence")));
             }
             Sector::Written {
                 left, content: piece, ..
@@ -67,7 +67,7 @@ pub(super) fn scan(
                     found.next_group = found.next_group.saturating_add(1);
                 }
             }
-            Sector::Damaged => return Err(damaged(&format!("sector {place} fails its checksum"))),
+            Sector::Damaged => return Err(damaged(&format!("checksum mismatch in sector {place}"))),
         }
         place = place.saturating_add(1);
     }

@@ -91,7 +91,7 @@ impl Drop for Done {
         if let Some(call) = self.call.take() {
             call(Err(io::Error::new(
                 io::ErrorKind::BrokenPipe,
-                "the log's thread stopped",
+                "the log writer thread stopped",
             )));
         }
     }
@@ -107,8 +107,8 @@ pub(in crate::raft) type MarkMember = Arc<dyn Fn() -> io::Result<()> + Send + Sy
 pub enum OpenLogError {
     /// A record in the middle of the log is damaged, or a file is missing.
     #[error(
-        "the Raft log in {} is damaged: nothing was changed. On a cluster, remove this node and join it again under a \
-         new id; a single node is restored from a backup",
+        "the Raft log in {} is damaged; nothing was changed. In a cluster, remove this node and add it \
+         under a new id; restore a single node from a backup",
         dir.display()
     )]
     Damaged {
@@ -280,7 +280,7 @@ impl Writer {
                 let LogRecord::Entry { id, payload } = found? else {
                     return Err(io::Error::new(
                         io::ErrorKind::InvalidData,
-                        "no entry stands there",
+                        "no entry at this position",
                     ));
                 };
                 let entry = Entry {
@@ -336,7 +336,7 @@ impl Writer {
             let _ = self
                 .attempt("writing the log", LogFiles::write)
                 .and_then(|()| self.attempt("syncing the log", LogFiles::sync))
-                .and_then(|()| self.attempt("removing old files of the log", LogFiles::remove_old));
+                .and_then(|()| self.attempt("removing old log files", LogFiles::remove_old));
         }
         for done in std::mem::take(&mut self.waiting) {
             done.send(self.standing());
@@ -379,7 +379,7 @@ struct PanicGuard {
 impl Drop for PanicGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let source = io::Error::other("the log's thread panicked");
+            let source = io::Error::other("the log writer thread panicked");
             self.failure.set(NodeFailure::storage("writing the log", source));
         }
     }

@@ -286,7 +286,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
             return Ok(());
         }
         if self.shared.raft.shutdown().await.is_err() {
-            tracing::error!("Raft did not end by itself");
+            tracing::error!("Raft did not shut down cleanly");
         }
         self.shared.gate.empty().await;
         let closed = self.shared.log.close().await;
@@ -364,7 +364,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
             }
             let reason = match &metrics.borrow_watched().running_state {
                 Err(fatal) => fatal.to_string(),
-                Ok(()) => "it ended".to_owned(),
+                Ok(()) => "the Raft task exited".to_owned(),
             };
             failure.set(NodeFailure::Raft { reason });
         });

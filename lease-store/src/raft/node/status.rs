@@ -7,14 +7,14 @@ use openraft::{Instant as _, RaftMetrics};
 use super::super::types::{LogId, Types};
 use crate::runtime::Rt;
 
-/// Where a node stands; each number as of about now.
+/// A node's Raft status. The values are recent but are not sampled atomically.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeStatus {
     /// This node.
     pub node: u64,
-    /// The term it knows.
+    /// The node's current term.
     pub term: u64,
-    /// The node that leads, if this one knows.
+    /// The leader, if known.
     pub leader: Option<u64>,
     /// The last entry in its log.
     pub last_index: Option<u64>,
@@ -24,12 +24,12 @@ pub struct NodeStatus {
     pub applied_index: Option<u64>,
     /// The last entry in its newest snapshot.
     pub snapshot_index: Option<u64>,
-    /// The last entry that is gone from its log.
+    /// The last entry purged from its log.
     pub purged_index: Option<u64>,
-    /// At the leader: how long ago it sent the last thing that a quorum has answered. Beyond an election timeout it
-    /// is likely no leader any more.
+    /// On the leader, the time since it sent the latest message that a quorum acknowledged. Beyond an election timeout,
+    /// it has probably lost leadership.
     pub quorum_heard_ago: Option<Duration>,
-    /// Whether a change of the members is not at its end yet.
+    /// Whether a membership change is in progress.
     pub change_under_way: bool,
     /// The members of the cluster.
     pub members: Vec<MemberStatus>,
@@ -38,33 +38,34 @@ pub struct NodeStatus {
 /// One member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// Its id.
+    /// The node id.
     pub node: u64,
-    /// Where its peers reach it.
+    /// The member's peer address.
     pub address: String,
-    /// Whether it has a vote.
+    /// The member's voting role.
     pub standing: Standing,
-    /// At the leader, of others: how far they are. No other node knows.
+    /// Replication progress. Only the leader reports it, and only for other members.
     pub progress: Option<PeerProgress>,
 }
 
-/// What a leader knows of another member.
+/// A member's replication progress, as seen by the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerProgress {
-    /// The last entry that it is known to hold.
+    /// The last entry known to be replicated to the member.
     pub matched_index: Option<u64>,
-    /// How long ago the leader sent the last thing that it has answered; `None` if it has answered nothing yet.
+    /// The time since the leader sent the latest message that the member acknowledged, or `None` if it has acknowledged
+    /// none.
     pub heard_ago: Option<Duration>,
 }
 
-/// What a member counts for.
+/// A member's voting role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
-    /// It counts for the quorum.
+    /// Counts towards the quorum.
     Voter,
-    /// It counts for the quorum until the change that removes it is at its end.
+    /// Counts towards the quorum until its removal completes.
     Leaving,
-    /// It only follows.
+    /// Replicates the log without voting.
     Learner,
 }
 

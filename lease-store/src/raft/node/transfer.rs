@@ -19,25 +19,28 @@ const ENTRIES_LACKED_MAX: u64 = 1_000;
 #[non_exhaustive]
 pub enum TransferError {
     /// This node does not lead.
-    #[error("this node does not lead")]
+    #[error("this node is not the leader")]
     NotLeader {
         /// The node that leads, if this one knows.
         leader: Option<u64>,
     },
     /// The other one is no member with a vote.
-    #[error("node {to} is no voting member of the cluster")]
+    #[error("node {to} is not a voting member of the cluster")]
     NotAVoter {
         /// Whom it was for.
         to: u64,
     },
     /// The other one has not answered for a while.
-    #[error("node {to} has not answered within {SILENT_MAX:?}")]
+    #[error("node {to} has not responded within {SILENT_MAX:?}")]
     Silent {
         /// Whom it was for.
         to: u64,
     },
     /// The other one lacks too much of the log.
-    #[error("node {to} lacks {entries} entries, more than {ENTRIES_LACKED_MAX}")]
+    #[error(
+        "node {to} is {entries} entries behind, more than the limit of {ENTRIES_LACKED_MAX}; retry once \
+         it has caught up"
+    )]
     Behind {
         /// Whom it was for.
         to: u64,
@@ -75,14 +78,14 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         let there = progress.filter(|(_, progress)| progress.heard_ago.is_some_and(|ago| ago <= SILENT_MAX));
         let (to, _) = there.max_by_key(|(_, progress)| next(progress.matched_index))?;
         if let Err(error) = self.transfer_leader(to).await {
-            tracing::debug!(%error, to, "the leadership is not handed over");
+            tracing::debug!(%error, to, "leadership transfer failed");
             return None;
         }
         let wait = self.shared.raft.wait(Some(within));
         let other = |leader: Option<u64>| leader.filter(|leader| *leader != own);
         let led = wait.metrics(
             |metrics| other(metrics.current_leader).is_some(),
-            "another node leads",
+            "another node is now the leader",
         );
         other(led.await.ok()?.current_leader)
     }

@@ -18,7 +18,7 @@ const BYTES_MAX: u64 = 64 * 1_024 * 1_024 * 1_024;
 #[derive(Debug, thiserror::Error)]
 pub(in crate::raft) enum IncomingError {
     /// It is longer than it may be, or pieces are missing, doubled or too many.
-    #[error("the pieces do not make the snapshot that was announced")]
+    #[error("the received chunks do not match the announced snapshot")]
     Pieces,
     /// What arrived is not what the peer read, or what it read is damaged.
     #[error("it is damaged: {reason}")]
@@ -27,7 +27,7 @@ pub(in crate::raft) enum IncomingError {
         reason: String,
     },
     /// This node's disk failed.
-    #[error("it cannot be kept")]
+    #[error("it cannot be stored")]
     Storage(#[source] SnapshotError),
 }
 

@@ -42,9 +42,9 @@ const UNFINISHED_SUFFIX: &str = "unfinished";
 pub enum SnapshotError {
     /// Its bytes are not what was written.
     #[error(
-        "the snapshot {name} is damaged: {reason}. Move it away to let the node recover from the one before it and \
-         the log; if they do not reach far enough it refuses to start. On a cluster, remove this node and join it again \
-         under a new id then; a single node is restored from a backup"
+        "the snapshot {name} is damaged: {reason}. Move it away so that the node recovers from the \
+         previous snapshot and the log. If those are insufficient, the node refuses to start: in a \
+         cluster, remove it and add it under a new id; restore a single node from a backup"
     )]
     Damaged {
         /// The file.
@@ -64,7 +64,7 @@ pub enum SnapshotError {
         source: io::Error,
     },
     /// It does not hold what it is said to hold.
-    #[error("the snapshot {name} does not hold what it should")]
+    #[error("the snapshot {name} does not have the expected contents")]
     Mismatch {
         /// The file.
         name: String,
@@ -374,7 +374,7 @@ impl Draft {
         self.kept = true;
         CrashPoint::SnapshotRenamed.pass();
         let synced = File::open(&self.folder).and_then(|folder| folder.sync_all());
-        synced.map_err(|error| self.error("sync the folder of", error))?;
+        synced.map_err(|error| self.error("sync the directory of", error))?;
         Ok(SnapshotData::File(path.into()))
     }
 
@@ -458,7 +458,7 @@ fn clear_old(folder: &Path) {
     files.sort_unstable_by(|a, b| b.cmp(a));
     for (_, path) in files.into_iter().skip(KEPT_MAX) {
         if let Err(error) = fs::remove_file(&path) {
-            tracing::warn!(path = %path.display(), %error, "an old snapshot stays");
+            tracing::warn!(path = %path.display(), %error, "cannot remove an old snapshot");
         }
     }
 }

@@ -222,7 +222,7 @@ async fn pieces_that_are_missing_doubled_or_too_many_end_the_sending() {
             assert_eq!(taker.chunk(&sent, from, to).await, SnapshotAnswer::GoOn);
         }
         let again = taker.chunk(&sent, from, to).await;
-        assert!(failed(&again).contains("pieces"), "{again:?}");
+        assert!(failed(&again).contains("chunks"), "{again:?}");
         // It is gone with its file: what follows finds nothing.
         failed(&taker.chunk(&sent, 0, 10).await);
         assert_eq!(taker.unfinished(), 0);
@@ -292,7 +292,7 @@ async fn l22_a_snapshot_that_contradicts_what_is_committed_is_refused_and_the_no
         .unwrap();
     other.bytes = stored.data.outgoing().unwrap().next(1_000_000).unwrap().to_vec();
     let answer = taker.whole(&other).await;
-    assert!(failed(&answer).contains("contradicts"), "{answer:?}");
+    assert!(failed(&answer).contains("conflicts"), "{answer:?}");
     taker.expect_untouched().await;
 }
 

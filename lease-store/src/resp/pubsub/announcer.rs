@@ -40,7 +40,7 @@ impl Announcer {
             match news {
                 None => break,
                 Some(Err(_)) => {
-                    tracing::warn!("subscribers are cut off: this node could not follow what it applied");
+                    tracing::warn!("disconnecting subscribers: event delivery fell behind on this node");
                     self.pubsub.cut_all();
                 }
                 Some(Ok(batch)) => self.tell_all(&batch).await,

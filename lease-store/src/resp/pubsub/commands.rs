@@ -49,7 +49,8 @@ impl Connection {
                 Ok(()) => confirmation(word, Reply::bulk(name.as_slice()), subscriber.count()),
                 Err(TooMany) => Reply::error(
                     ErrorWord::Limit,
-                    "too many subscriptions, or too much behind the `*` of patterns",
+                    "too many subscriptions, or too many pattern bytes after `*`; unsubscribe or use \
+                     prefix patterns",
                 ),
             }
         });
