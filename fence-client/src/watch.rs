@@ -54,8 +54,8 @@ struct Subscription {
     deadline: Instant,
     probing: bool,
     leaderless: u8,
-    /// An event that arrived before the reply to the first probe.
-    pending: Option<Reply>,
+    /// The result of the first probe, or an event that overtook it. A failure is a gap, so the caller must see it too.
+    pending: Option<io::Result<Reply>>,
 }
 
 impl Watch {
@@ -93,13 +93,12 @@ impl Watch {
                 .map(ToString::to_string)
                 .unwrap_or_default();
             result = match Subscription::open(greeted).await {
-                Ok(subscription) if subscription.leaderless == 0 => return Ok((subscription, choice)),
-                Ok(subscription) if !self.needs_leader => Ok((subscription, choice)),
-                Ok(_) => Err(CallError::Greeting {
+                subscription if subscription.leaderless == 0 => return Ok((subscription, choice)),
+                subscription if !self.needs_leader => Ok((subscription, choice)),
+                _ => Err(CallError::Greeting {
                     endpoint,
                     reply: ErrorReply::new(ErrorWord::ClusterDown, NO_LEADER),
                 }),
-                Err(source) => result.or(Err(CallError::Connect { endpoint, source })),
             };
             failover.leave(choice);
         }
@@ -155,7 +154,7 @@ fn subscription(names: &[u8]) -> (&'static str, SharedBytes) {
 
 impl Subscription {
     /// Probes the node at once.
-    async fn open(greeted: Greeted) -> io::Result<Self> {
+    async fn open(greeted: Greeted) -> Self {
         let mut subscription = Self {
             greeted,
             deadline: timer_now(),
@@ -163,14 +162,14 @@ impl Subscription {
             leaderless: 0,
             pending: None,
         };
-        subscription.pending = Some(subscription.next().await?);
-        Ok(subscription)
+        subscription.pending = Some(subscription.next().await);
+        subscription
     }
 
     /// Returns the next message or probe reply.
     async fn next(&mut self) -> io::Result<Reply> {
         if let Some(reply) = self.pending.take() {
-            return Ok(reply);
+            return reply;
         }
         let reply = loop {
             match self.greeted.decoder.next_reply() {
