@@ -1,16 +1,18 @@
-//! Bounds on names that begin alike, as a file says them.
+//! The quotas file: limits per name prefix.
 //!
 //! ```text
-//! # HOW THE NAMES BEGIN, and what is bounded
+//! # PREFIX and its limits
 //! lock:reward: leases=1000 waiters=100 requests=500
 //! ```
-//! Leases and waiting callers are counted by the machine, for the whole store; requests a second by each node for itself.
+//! Leases and waiters are counted across the cluster, and requests per second on each node.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
 use lease_core::SharedBytes;
 use lease_core::machine::Quota;
+use lease_core::text::Lines;
 use thiserror::Error;
 
 /// Quotas at the most: each grant looks at all of them.
@@ -34,58 +36,82 @@ pub(crate) struct QuotaFile {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum QuotasError {
-    /// It cannot be read.
+    /// The file is unreadable or is not text.
     #[error("cannot read the quotas file {}", path.display())]
     Read {
         /// The file.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// A line of it cannot be used.
-    #[error("{}:{line}: a quota is PREFIX and some of leases=N waiters=N requests=N, at most {QUOTAS_MAX} of them", path.display())]
+    /// A line is invalid.
+    #[error("{}:{line}: expected PREFIX followed by leases=N, waiters=N or requests=N, with N in digits only; at most {QUOTAS_MAX} quotas are allowed", path.display())]
     Line {
         /// The file.
         path: PathBuf,
-        /// The line, from 1 on.
+        /// The line number, starting at 1.
         line: usize,
     },
 }
 
 impl QuotaFile {
     pub(crate) fn read(path: &Path) -> Result<Self, QuotasError> {
-        let text = std::fs::read_to_string(path).map_err(|source| QuotasError::Read {
+        let unreadable = |source| QuotasError::Read {
             path: path.to_owned(),
             source,
-        })?;
+        };
+        let lines = File::open(path).and_then(|file| Ok(Lines::new(BufReader::new(file))?));
         let mut file = Self::default();
-        for (at, line) in text.lines().enumerate() {
-            let line = line.trim();
-            if line.is_empty() || line.starts_with('#') {
+        for line in lines.map_err(unreadable)? {
+            let (number, line) = line.map_err(|error| unreadable(error.into()))?;
+            let words: Vec<_> = line
+                .split_whitespace()
+                .take_while(|word| !word.starts_with('#'))
+                .collect();
+            let Some((prefix, bounds)) = words.split_first() else {
                 continue;
-            }
-            let read = file.quotas.len() < QUOTAS_MAX && file.take(line).is_some();
-            if !read {
+            };
+            let warn = |problem: &str| tracing::warn!("{}:{number}: {problem}", path.display());
+            if file.quotas.len() == QUOTAS_MAX
+                || bounds.is_empty()
+                || file.take(prefix, bounds, warn).is_none()
+            {
                 return Err(QuotasError::Line {
                     path: path.to_owned(),
-                    line: at.saturating_add(1),
+                    line: usize::try_from(number).unwrap_or(usize::MAX),
                 });
             }
         }
         Ok(file)
     }
 
-    fn take(&mut self, line: &str) -> Option<()> {
-        let (prefix, bounds) = line.split_once(char::is_whitespace)?;
+    /// Adds one quota, and warns about whatever is valid but probably not intended.
+    fn take(&mut self, prefix: &str, bounds: &[&str], warn: impl Fn(&str)) -> Option<()> {
+        if prefix.contains(['*', '=']) || prefix.starts_with(['"', '\'', '“', '‘', '~']) {
+            warn(&format!(
+                "the prefix {prefix} is matched literally; wildcards and quotes have no special meaning"
+            ));
+        }
+        if self
+            .quotas
+            .iter()
+            .any(|quota| quota.prefix.as_slice() == prefix.as_bytes())
+        {
+            warn(&format!("the prefix {prefix} is listed twice; both lines apply"));
+        }
+        let mut seen = std::collections::BTreeSet::new();
         let mut quota = Quota {
             prefix: SharedBytes::from(prefix),
             leases_max: None,
             waiters_max: None,
         };
-        for bound in bounds.split_whitespace() {
+        for bound in bounds {
             let (what, number) = bound.split_once('=')?;
             let number = number.parse().ok()?;
+            if !seen.insert(what) {
+                warn(&format!("{what} is set twice; remove one of the values"));
+            }
             match what {
                 "leases" => quota.leases_max = Some(number),
                 "waiters" => quota.waiters_max = Some(number),

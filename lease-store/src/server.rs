@@ -14,7 +14,7 @@ use lease_tls::{Identity, TlsError};
 use thiserror::Error;
 use tokio::sync::{Mutex, Notify, watch};
 
-use crate::access::{Accounts, Password, PasswordError, UsersError, UsersKeeper};
+use crate::access::{PasswordError, UsersError, UsersKeeper};
 use crate::admin::{Admin, AdminState, Permission};
 use crate::config::{ClusterConfig, StoreConfig};
 use crate::error::StoreError;
@@ -219,12 +219,6 @@ pub struct Server {
     /// All essential: the node fails if one ends before shutdown.
     tasks: Mutex<Tasks<Tokio>>,
     connections: Arc<AtomicUsize>,
-    look_now: Option<Arc<Notify>>,
-}
-
-/// A users file that is to be looked after.
-struct Watched {
-    keeper: UsersKeeper,
     look_now: Arc<Notify>,
 }
 
@@ -273,7 +267,8 @@ impl Server {
     /// Not cancel safe: a start that is dropped half-way may hold the data directory until the process ends.
     pub async fn start(config: ServerConfig) -> Result<Self, ServerError> {
         config.check()?;
-        let (accounts, users) = Self::accounts(&config)?;
+        let (keeper, accounts) =
+            UsersKeeper::open::<ServerError>(config.users_file.as_deref(), config.password_file.as_deref())?;
         let tls = config.tls.as_ref().map(lease_tls::Server::open).transpose()?;
         let (mut store, mut rates) = (config.store.clone(), Vec::new());
         if let Some(path) = &config.quotas_file {
@@ -293,13 +288,8 @@ impl Server {
         };
         match Self::listen(&config, store.clone(), resp) {
             Ok(mut server) => {
-                if let Some(Watched { keeper, look_now }) = users {
-                    server
-                        .tasks
-                        .get_mut()
-                        .spawn("users", keeper.run(server.stop.subscribe()));
-                    server.look_now = Some(look_now);
-                }
+                let reloading = keeper.run(Arc::clone(&server.look_now), server.stop.subscribe());
+                server.tasks.get_mut().spawn("users", reloading);
                 Ok(server)
             }
             Err(error) => {
@@ -308,18 +298,6 @@ impl Server {
                 Err(error)
             }
         }
-    }
-
-    /// Who clients are, and who looks after the file that says so.
-    fn accounts(config: &ServerConfig) -> Result<(Accounts, Option<Watched>), ServerError> {
-        let password = config.password_file.as_deref().map(Password::from_file);
-        let password = password.transpose()?.map(Arc::new);
-        let Some(path) = config.users_file.clone() else {
-            return Ok((Accounts::of_password(password), None));
-        };
-        let look_now = Arc::new(Notify::new());
-        let (keeper, accounts) = UsersKeeper::open(path, password, Arc::clone(&look_now))?;
-        Ok((accounts, Some(Watched { keeper, look_now })))
     }
 
     fn listen(config: &ServerConfig, store: LeaseStore, resp: RespConfig) -> Result<Self, ServerError> {
@@ -358,7 +336,7 @@ impl Server {
             stop,
             tasks: Mutex::new(tasks),
             connections,
-            look_now: None,
+            look_now: Arc::default(),
         })
     }
 
@@ -368,11 +346,9 @@ impl Server {
         self.ready
     }
 
-    /// Looks at the users file now, and not within a second.
+    /// Reloads the users file and the password file now, instead of within a second.
     pub fn reload(&self) {
-        if let Some(look_now) = &self.look_now {
-            look_now.notify_one();
-        }
+        self.look_now.notify_one();
     }
 
     /// The store that it serves.

@@ -47,4 +47,5 @@ mod survivor;
 mod tls;
 mod trio;
 mod waits;
+mod watch;
 mod wires;

@@ -1,7 +1,9 @@
 //! Peers that show each other who they are.
 
 use std::process::Command;
+use std::time::{Duration, UNIX_EPOCH};
 
+use lease_tls::issue::{Issuer, Times};
 use tests::clock::wait_until;
 use tests::tunnel::{Certificates, Tunnel};
 use tests::{Client, artifact, http};
@@ -85,4 +87,44 @@ fn a_peer_with_the_certificate_of_another_node_or_authority_is_refused_and_the_r
     let launch = trio.launch(3).args(certificates.of_node(3));
     trio.spawn_as(3, launch);
     trio.wait_until_ready(3);
+}
+
+#[test]
+fn clients_and_peers_use_separate_certificates_and_metrics_report_their_expiry() {
+    const METRIC: &str = "lease_tls_certificate_expiry_timestamp_seconds";
+    let until = |seconds| Times::beginning(UNIX_EPOCH, Duration::from_secs(seconds));
+    let (private, public) = (Certificates::new(), Issuer::new(until(5_000_000_000)).unwrap());
+    let authority = private.folder().join("public-ca.pem");
+    std::fs::write(&authority, public.certificate()).unwrap();
+    let install = |seconds| {
+        let issued = public.issue_for(vec!["127.0.0.1".to_owned()], until(seconds));
+        issued.unwrap().write(private.folder(), "public").unwrap()
+    };
+    let identity = install(4_000_000_000);
+    let trio = Trio::form_by(NODES, |trio, id| {
+        let peer = private
+            .of_node(id)
+            .map(|word| word.to_str().unwrap().replace("--tls-", "--peer-tls-"));
+        let launch = trio
+            .launch(id)
+            .args(peer)
+            .env("LEASE_STORE_TLS_CERT", &identity.certificate);
+        trio.spawn_as(id, launch.env("LEASE_STORE_TLS_KEY", &identity.key));
+    });
+    let resp = Tunnel::to(trio.resp(1), &authority);
+    let mut client = Client::connect(resp.address());
+    wait_until("a write", || (client.say("SET a b") == "+OK").then_some(()));
+    let admin = Tunnel::to(trio.node(1).admin(), &authority);
+    for (installed, in_use) in [(1_000, 4_000_000_000_u64), (4_100_000_000, 4_100_000_000)] {
+        install(installed);
+        let metrics = http::get(admin.address(), "/metrics").body;
+        assert!(
+            metrics.contains(&format!("{METRIC}{{certificate=\"client\"}} {in_use}\n")),
+            "{metrics}"
+        );
+        assert!(
+            metrics.contains(&format!("{METRIC}{{certificate=\"peer\"}} ")),
+            "{metrics}"
+        );
+    }
 }

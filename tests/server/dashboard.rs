@@ -159,7 +159,7 @@ fn a_user_ends_a_lease_if_force_is_among_its_groups() {
     let force = || http::Request::new("POST", "/v1/force").json(&body);
     let transfer = http::Request::new("POST", "/v1/cluster/transfer").json(r#"{"to": 2}"#);
     for ((status, problem), why) in [
-        (history("/v1/history?name=other"), "does not reach this name"),
+        (history("/v1/history?name=other"), "has no access to this name"),
         (ask("looker", force()), "it takes +@force"),
         (ask("worker", force()), "it takes +@force"),
         (ask("oncall", transfer), "it takes +@admin"),

@@ -10,6 +10,7 @@
 )]
 
 mod access;
+mod acl;
 mod admin;
 mod cases;
 mod connections;
@@ -30,6 +31,7 @@ mod pipelines;
 mod pubsub;
 mod quotas;
 mod refusals;
+mod saved_files;
 mod scripts;
 mod sessions;
 mod settings;

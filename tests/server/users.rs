@@ -222,7 +222,7 @@ fn c42_revoked_credentials_renew_nothing_and_leases_end_at_their_time() {
     )
     .unwrap();
     guarded.node.signal(Signal::HUP);
-    guarded.wait_for_log("the users file was read anew");
+    guarded.wait_for_log("reloaded credentials");
     // Refused, reported as such, and logged; nobody else notices.
     assert!(waiting.hear().starts_with("-NOAUTH "));
     listening.expect_end();
@@ -268,10 +268,10 @@ fn c42_the_client_library_reports_revoked_credentials() {
 fn a_users_file_that_is_not_understood_changes_nothing_and_ends_a_start() {
     let guarded = Guarded::with(&usual());
     let mut worker = guarded.user("worker");
-    std::fs::write(&guarded.file, "user worker on\nuser x -@all\n").unwrap();
-    guarded.wait_for_log("the users file cannot be used");
+    std::fs::write(&guarded.file, "user worker on\nuser x -@dangerous\n").unwrap();
+    guarded.wait_for_log("keeping the previous credentials");
     assert!(guarded.node.stderr().text().contains(":2: "));
     assert_eq!(worker.say("SET lock:reward:1 me"), "+OK");
     let start = Launch::in_memory().args(["--users-file".as_ref(), guarded.file.as_os_str()]);
-    start.run_to_end().expect_failure(&["users:2:", "-@all"]);
+    start.run_to_end().expect_failure(&["users:2:", "-@dangerous"]);
 }

@@ -10,7 +10,22 @@ use crate::node::Node;
 /// Starts `fence` with these arguments, towards `server`.
 #[must_use]
 pub fn fence<A: AsRef<OsStr>>(server: SocketAddr, arguments: impl IntoIterator<Item = A>) -> Node {
-    let mut command = Command::new(artifact::fence_binary());
+    fence_under(&[], server, arguments)
+}
+
+/// Like [`fence`], through a wrapper such as `nohup`.
+#[must_use]
+pub fn fence_under<A: AsRef<OsStr>>(
+    wrapper: &[&str],
+    server: SocketAddr,
+    arguments: impl IntoIterator<Item = A>,
+) -> Node {
+    // The tests themselves may have been started with signals ignored, for example in the background.
+    let mut command = Command::new("env");
+    command
+        .arg("--default-signal")
+        .args(wrapper)
+        .arg(artifact::fence_binary());
     // What the person who runs the tests has set is not meant for these.
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("FENCE_") {

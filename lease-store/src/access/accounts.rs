@@ -2,13 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::future::pending;
-use std::path::Path;
 use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::file::{UsersError, parse};
-use super::password::Password;
 use super::user::{Group, Secret, Sum, User, sum};
 
 /// Who a connection is before it says who it is, and whom a password without a name belongs to.
@@ -31,17 +28,6 @@ pub(crate) struct Login {
 }
 
 impl Accounts {
-    /// Without a users file: who connects may do everything, once it has shown the password, if there is one.
-    pub(crate) fn of_password(password: Option<Arc<Password>>) -> Self {
-        let secret = password.map_or(Secret::None, Secret::File);
-        let user = Arc::new(User::unlimited(secret));
-        let users = BTreeMap::from([(DEFAULT.to_owned(), user)]);
-        // Nothing is ever sent: `changed` waits for ever then.
-        Self {
-            users: watch::channel(Arc::new(users)).1,
-        }
-    }
-
     pub(super) const fn following(users: watch::Receiver<Users>) -> Self {
         Self { users }
     }
@@ -122,28 +108,11 @@ impl Login {
     }
 }
 
-/// What a users file says, and the default user by the password file, if the users file does not name it.
-pub(super) fn read(path: &Path, password: Option<&Arc<Password>>) -> Result<Users, UsersError> {
-    let text = std::fs::read_to_string(path).map_err(|source| UsersError::Read {
-        path: path.to_owned(),
-        source,
-    })?;
-    let mut users = parse(path, &text)?;
-    if let Some(password) = password {
-        let by_file = || User::unlimited(Secret::File(Arc::clone(password)));
-        users.entry(DEFAULT.to_owned()).or_insert_with(by_file);
-    }
-    Ok(Arc::new(
-        users
-            .into_iter()
-            .map(|(name, user)| (name, Arc::new(user)))
-            .collect(),
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::access::password::Password;
+    use crate::access::{UsersKeeper, file};
 
     fn accounts(text: &str) -> (watch::Sender<Users>, Accounts) {
         let (send, users) = watch::channel(users(text));
@@ -151,10 +120,10 @@ mod tests {
     }
 
     fn users(text: &str) -> Users {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("users");
-        std::fs::write(&path, text).unwrap();
-        read(&path, None).unwrap()
+        let users = file::parse("users".as_ref(), text.as_bytes())
+            .unwrap()
+            .into_iter();
+        Arc::new(users.map(|(name, user)| (name, Arc::new(user))).collect())
     }
 
     fn line(password: &str, rules: &str) -> String {
@@ -216,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_password_for_all_is_the_default_users() {
-        let accounts = Accounts::of_password(None);
+        let (_, accounts) = UsersKeeper::open::<crate::ServerError>(None, None).unwrap();
         assert!(accounts.anonymous().unwrap().user().is_unlimited());
         assert!(
             accounts.holder(b"", Group::Read).is_none(),

@@ -34,7 +34,7 @@ impl Denials {
             return;
         };
         if left_out > 0 {
-            tracing::warn!(left_out, "more calls were denied than are written down");
+            tracing::warn!(left_out, "further denied calls were not logged");
         }
         tracing::warn!(client, user, reply, "a call was denied");
     }

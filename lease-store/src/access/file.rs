@@ -7,164 +7,88 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
-use std::io;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-use lease_core::SharedBytes;
-use lease_core::machine::Reach;
+use lease_core::text::{Lines, TextError};
 use thiserror::Error;
 
-use super::user::{Group, Secret, Sum, User};
+use super::rules;
+use super::user::User;
 
-/// Patterns of a user, for names and for channels: they go into the log with each script of the user.
-const PATTERNS_MAX: usize = 32;
-/// Bytes of one pattern.
-const PATTERN_BYTES_MAX: usize = 256;
-
-/// Why a users file cannot be used.
+/// Why a users file cannot be loaded.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum UsersError {
-    /// It cannot be read.
+    /// The file is unreadable or is not text.
     #[error("cannot read the users file {}", path.display())]
     Read {
         /// The file.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// A line of it cannot be used.
+    /// A line is invalid.
     #[error("{}:{line}: {problem}", path.display())]
     Line {
         /// The file.
         path: PathBuf,
-        /// The line, from 1 on.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is wrong with it.
+        /// The cause.
         problem: String,
     },
 }
 
-/// The users of a file's text, by their names.
-pub(super) fn parse(path: &Path, text: &str) -> Result<BTreeMap<String, User>, UsersError> {
+/// Reads the users, by name.
+pub(super) fn read(path: &Path) -> Result<BTreeMap<String, User>, UsersError> {
+    let file = File::open(path).map_err(|source| UsersError::Read {
+        path: path.to_owned(),
+        source,
+    })?;
+    parse(path, BufReader::new(file))
+}
+
+pub(super) fn parse(path: &Path, text: impl BufRead) -> Result<BTreeMap<String, User>, UsersError> {
+    let unreadable = |error: TextError| UsersError::Read {
+        path: path.to_owned(),
+        source: error.into(),
+    };
     let mut users = BTreeMap::new();
-    for (at, line) in text.lines().enumerate() {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        if words.first().is_none_or(|word| word.starts_with('#')) {
-            continue;
-        }
-        let problem = match user(&words) {
-            Ok(user) if users.contains_key(&user.name) => format!("the user {} is there already", user.name),
-            Ok(user) => {
-                users.insert(user.name.clone(), user);
-                continue;
-            }
-            Err(problem) => problem,
-        };
-        return Err(UsersError::Line {
+    for line in Lines::new(text).map_err(unreadable)? {
+        let (number, line) = line.map_err(unreadable)?;
+        let invalid = |problem| UsersError::Line {
             path: path.to_owned(),
-            line: at.saturating_add(1),
+            line: usize::try_from(number).unwrap_or(usize::MAX),
             problem,
-        });
+        };
+        let user = match line.split_whitespace().collect::<Vec<_>>().as_slice() {
+            _ if line.starts_with('#') => continue,
+            [keyword, name, words @ ..] if keyword.eq_ignore_ascii_case("user") => rules::user(name, words),
+            _ => Err("a line must start with `user NAME`".to_owned()),
+        };
+        let user = user.map_err(invalid)?;
+        if let Some(earlier) = users.insert(user.name.clone(), user) {
+            return Err(invalid(format!(
+                "the user {} is defined twice; merge the lines",
+                earlier.name
+            )));
+        }
     }
     Ok(users)
-}
-
-fn user(words: &[&str]) -> Result<User, String> {
-    let ["user", name, rules @ ..] = words else {
-        return Err("a line begins with: user NAME".to_owned());
-    };
-    let (mut is_on, mut open, mut sums, mut groups) = (false, false, Vec::new(), Vec::new());
-    let mut reach = Reach::default();
-    for rule in rules {
-        match *rule {
-            "on" => is_on = true,
-            "off" => is_on = false,
-            "nopass" => open = true,
-            "allkeys" => reach.names.push(pattern("*")?),
-            "allchannels" => reach.channels.push(pattern("*")?),
-            "+@all" | "allcommands" => groups = Group::ALL.to_vec(),
-            other => {
-                let (kind, rest) = other.split_at_checked(1).unwrap_or_default();
-                match kind {
-                    "#" => sums.push(read_sum(rest)?),
-                    "~" => reach.names.push(pattern(rest)?),
-                    "&" => reach.channels.push(pattern(rest)?),
-                    "+" => groups.push(group(rest)?),
-                    ">" => return Err(
-                        "passwords stand here as digests: #, and what `printf %s PASSWORD | sha256sum` shows"
-                            .to_owned(),
-                    ),
-                    _ => return Err(unknown(other)),
-                }
-            }
-        }
-    }
-    if reach.names.len().max(reach.channels.len()) > PATTERNS_MAX {
-        return Err(format!("a user has at most {PATTERNS_MAX} patterns of a kind"));
-    }
-    let everything = |patterns: &[SharedBytes]| patterns.iter().any(|pattern| pattern.as_slice() == b"*");
-    Ok(User {
-        name: (*name).to_owned(),
-        secret: match (is_on, open) {
-            (false, _) => Secret::Sums(Vec::new()),
-            (true, true) => Secret::None,
-            (true, false) => Secret::Sums(sums),
-        },
-        groups: Group::ALL
-            .into_iter()
-            .filter(|group| groups.contains(group))
-            .collect(),
-        reach: (!everything(&reach.names) || !everything(&reach.channels)).then_some(reach),
-    })
-}
-
-fn group(word: &str) -> Result<Group, String> {
-    let found = Group::ALL
-        .into_iter()
-        .find(|group| word.strip_prefix('@') == Some(group.name()));
-    found.ok_or_else(|| unknown(&format!("+{word}")))
-}
-
-fn unknown(word: &str) -> String {
-    let mut text = format!("{word:?} is not known: on, off, nopass, #DIGEST, ~NAMES, &CHANNELS, +@all");
-    for group in Group::ALL {
-        let _ = write!(text, ", +@{}", group.name());
-    }
-    text
-}
-
-fn pattern(text: &str) -> Result<SharedBytes, String> {
-    if (1..=PATTERN_BYTES_MAX).contains(&text.len()) {
-        Ok(SharedBytes::from(text))
-    } else {
-        Err(format!("a pattern has 1 to {PATTERN_BYTES_MAX} bytes"))
-    }
-}
-
-fn read_sum(text: &str) -> Result<Sum, String> {
-    let wrong = || "behind # stands a SHA-256 as 64 hexadecimal digits".to_owned();
-    let mut sum = Sum::default();
-    if text.len() != sum.len().saturating_mul(2) {
-        return Err(wrong());
-    }
-    for (byte, digits) in sum.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
-        let digits = std::str::from_utf8(digits).map_err(|_| wrong())?;
-        *byte = u8::from_str_radix(digits, 16).map_err(|_| wrong())?;
-    }
-    Ok(sum)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::access::Group;
 
     const TEST: &str = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08";
 
     fn read(text: &str) -> Result<BTreeMap<String, User>, String> {
-        parse(Path::new("users"), text).map_err(|error| error.to_string())
+        parse(Path::new("users"), text.as_bytes()).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -195,13 +119,17 @@ mod tests {
     #[test]
     fn a_line_that_is_not_understood_is_named_and_never_guessed_at() {
         for (text, said) in [
-            ("worker on", "users:1: a line begins with"),
-            ("\nuser a on >secret", "users:2: passwords stand here as digests"),
+            ("worker on", "users:1: a line must start with"),
+            ("\nuser a on >secret", "users:2: rule 2: plaintext passwords"),
             ("user a on #123", "64 hexadecimal digits"),
-            ("user a on -@force", "\"-@force\" is not known"),
-            ("user a on +get", "\"+get\" is not known"),
-            ("user a on ~", "a pattern has 1 to 256 bytes"),
-            ("user a on\nuser a off", "users:2: the user a is there already"),
+            ("user a on +@all -@read", "-@read cannot be enforced"),
+            ("user a on <secret", "plaintext passwords"),
+            ("user a on secret", "rule 2: unknown rule"),
+            ("user a on %R~a", "%R~ and %W~ are not supported"),
+            ("user a on (~a +@read)", "selectors"),
+            ("user a on +get", "\"+get\" is not supported"),
+            ("user a on ~", "a pattern must be 1 to 256 bytes"),
+            ("user a on\nuser a off", "users:2: the user a is defined twice"),
         ] {
             let refused = read(text).unwrap_err();
             assert!(refused.contains(said), "{text}: {refused}");

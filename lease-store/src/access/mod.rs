@@ -1,18 +1,18 @@
-//! Who may do what: users, their passwords, and the names that they reach.
+//! Authentication and authorization.
 //!
-//! `user` is one of them and decides, `file` reads them as Redis writes them, `accounts` is what all connections share and
-//! what changes under them, `keeper` looks at the file. `audit` writes down what was forced and what was denied.
+//! `file` and `rules` parse the users file, `password` reads the password file, and `keeper` reloads both. `accounts` is
+//! the state that connections share, `user` checks permissions, and `audit` logs forced releases and denials.
 
 mod accounts;
 pub(crate) mod audit;
 mod file;
 mod keeper;
 mod password;
+mod rules;
 mod user;
 
 pub(crate) use accounts::{Accounts, Login};
 pub use file::UsersError;
 pub(crate) use keeper::UsersKeeper;
-pub(crate) use password::Password;
 pub use password::PasswordError;
 pub(crate) use user::{Group, User};

@@ -1,19 +1,28 @@
 //! The password that a listener asks for, as Redis's `requirepass`.
 
 use std::fmt;
-use std::io;
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use lease_core::text;
 use thiserror::Error;
 
 use super::user::{Sum, sum};
 
 /// Longest password, in bytes: what a client may send before it is authenticated.
 const PASSWORD_BYTES_MAX: usize = 1_024;
+/// Leaves room for UTF-16 and padding.
+const FILE_BYTES_MAX: usize = 64 * 1_024;
 
 /// A password. It is never shown.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Password(Vec<u8>);
+pub(crate) struct Password {
+    /// The digest of the file's literal content, less one line terminator. Clients may have been given exactly that.
+    literal: Sum,
+    /// The digest of the file's only line of text, or why there is none.
+    text: Result<Sum, String>,
+}
 
 /// Why a password file cannot be used.
 #[derive(Debug, Error)]
@@ -24,12 +33,12 @@ pub enum PasswordError {
     Read {
         /// The file.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// The file has no password, or one that is too long.
-    #[error("the password file {} must hold one line of 1 to {PASSWORD_BYTES_MAX} bytes, it holds {len}", path.display())]
+    /// The password is empty or too long.
+    #[error("the password file {} must hold one line of 1 to {PASSWORD_BYTES_MAX} bytes; found {len}", path.display())]
     Length {
         /// The file.
         path: PathBuf,
@@ -39,40 +48,53 @@ pub enum PasswordError {
 }
 
 impl Password {
-    /// The password in a file: all of it, but for one line end.
     pub(crate) fn from_file(path: &Path) -> Result<Self, PasswordError> {
-        let mut bytes = std::fs::read(path).map_err(|source| PasswordError::Read {
-            path: path.to_owned(),
-            source,
-        })?;
-        if bytes.last() == Some(&b'\n') {
-            bytes.pop();
-        }
-        if bytes.last() == Some(&b'\r') {
-            bytes.pop();
-        }
-        if bytes.is_empty() || bytes.len() > PASSWORD_BYTES_MAX {
+        let mut bytes = Vec::new();
+        File::open(path)
+            .and_then(|file| file.take(FILE_BYTES_MAX as u64).read_to_end(&mut bytes))
+            .map_err(|source| PasswordError::Read {
+                path: path.to_owned(),
+                source,
+            })?;
+        let literal = bytes.strip_suffix(b"\n").unwrap_or(&bytes);
+        let literal = literal.strip_suffix(b"\r").unwrap_or(literal);
+        let text = text::secret(&bytes);
+        let len = match &text {
+            Ok(text) if bytes.len() < FILE_BYTES_MAX => text.len(),
+            _ if text::decode(&bytes).is_ok_and(|text| text.lines().all(str::is_empty)) => 0,
+            _ => literal.len(),
+        };
+        if !(1..=PASSWORD_BYTES_MAX).contains(&len) {
             return Err(PasswordError::Length {
                 path: path.to_owned(),
-                len: bytes.len(),
+                len,
             });
         }
-        Ok(Self(bytes))
+        Ok(Self {
+            literal: sum(literal),
+            text: text
+                .map(|text| sum(text.as_bytes()))
+                .map_err(|error| error.to_string()),
+        })
     }
 
-    /// Whether this is its digest.
+    pub(super) fn warn_if_not_text(&self, path: &Path) {
+        if let Err(problem) = &self.text {
+            tracing::warn!(
+                "{}: {problem}; using the file's exact content as the password",
+                path.display()
+            );
+        }
+    }
+
+    /// Whether this is the digest of an accepted form.
     pub(super) fn has(&self, shown: &Sum) -> bool {
-        sum(&self.0) == *shown
+        self.literal == *shown || self.text.as_ref() == Ok(shown)
     }
 
-    /// Compares without telling by its time how much was right; the length is no secret.
+    /// Compares digests, so that timing does not reveal a matching prefix.
     pub(crate) fn is(&self, shown: &[u8]) -> bool {
-        let differs = self
-            .0
-            .iter()
-            .zip(shown)
-            .fold(0, |differs, (left, right)| differs | (left ^ right));
-        shown.len() == self.0.len() && differs == 0
+        self.has(&sum(shown))
     }
 }
 

@@ -36,20 +36,20 @@ pub(super) struct Asker(Login);
 enum Denied {
     #[error("send the body as content-type: application/json")]
     ContentType,
-    #[error("a page of another origin may not ask for this")]
+    #[error("cross-origin requests are not allowed")]
     ForeignOrigin,
     #[error(
-        "without a password this is done only for requests to an IP address or to localhost: any other name may be somebody \
-         else's. Ask by the address, or start the server with --password-file"
+        "without a password, the Host header must be an IP address or localhost; connect by address, or start the server \
+         with --password-file"
     )]
     HostName,
-    #[error("this asks for the server's password: authorization: Bearer PASSWORD")]
+    #[error("a password is required; send Authorization: Bearer PASSWORD")]
     NoPassword,
     #[error("the password is wrong")]
     WrongPassword,
-    #[error("the user {user} may not do this: it takes +@{}", needed.name())]
+    #[error("the user {user} may not do this: it requires +@{}", needed.name())]
     Group { user: String, needed: Group },
-    #[error("the user {user} does not reach this name")]
+    #[error("the user {user} has no access to this name")]
     Reach { user: String },
 }
 
@@ -78,7 +78,11 @@ impl Permission {
         }
         let shown = headers.get(AUTHORIZATION);
         let shown = shown.and_then(|shown| bearer(shown.as_bytes()));
-        if let Some(login) = shown.and_then(|shown| self.accounts.holder(shown, needed)) {
+        // Any number of spaces may follow the scheme, but a password may also start with one.
+        let holder = |shown| self.accounts.holder(shown, needed);
+        if let Some(login) =
+            shown.and_then(|shown| holder(shown).or_else(|| holder(shown.trim_ascii_start())))
+        {
             let (may, user) = (login.user().may(needed), login.user().name().to_owned());
             return may.then_some(Asker(login)).ok_or(Denied::Group { user, needed });
         }
@@ -171,29 +175,27 @@ fn bearer(value: &[u8]) -> Option<&[u8]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Arc;
-
-    use crate::access::{Password, UsersKeeper};
+    use crate::ServerError;
+    use crate::access::UsersKeeper;
 
     const JSON: (HeaderName, &str) = (CONTENT_TYPE, "application/json");
 
     fn open() -> Permission {
-        Permission::new(Accounts::of_password(None))
+        Permission::new(UsersKeeper::open::<ServerError>(None, None).unwrap().1)
     }
 
     fn locked() -> Permission {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("password");
         std::fs::write(&file, "s3cret\n").unwrap();
-        let password = Arc::new(Password::from_file(&file).unwrap());
-        Permission::new(Accounts::of_password(Some(password)))
+        Permission::new(UsersKeeper::open::<ServerError>(None, Some(&file)).unwrap().1)
     }
 
     fn of_users(lines: &str) -> Permission {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("users");
         std::fs::write(&file, lines).unwrap();
-        let (_, accounts) = UsersKeeper::open(file, None, Arc::default()).unwrap();
+        let (_, accounts) = UsersKeeper::open::<ServerError>(Some(&file), None).unwrap();
         Permission::new(accounts)
     }
 

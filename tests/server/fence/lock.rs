@@ -2,7 +2,7 @@
 
 use rustix::process::{Pid, Signal};
 use tests::clock::{Deadline, SOON, wait_until};
-use tests::fence::fence;
+use tests::fence::{fence, fence_under};
 use tests::launch::Launch;
 use tests::node::Node;
 use tests::proxy::Proxy;
@@ -167,4 +167,41 @@ fn a_command_is_asked_to_stop_before_the_loss_if_it_wants_that() {
     let exit = running.wait();
     assert!(exit.stdout.contains("in time"), "{exit:?}");
     assert_eq!(exit.code, Some(0), "{exit:?}");
+}
+
+#[test]
+fn an_ignored_signal_stays_ignored_in_fence_and_the_command() {
+    let node = Launch::in_memory().start();
+    for (wrapper, signal) in [
+        (&["nohup"][..], "HUP"),
+        (&["env", "--ignore-signal=INT"], "INT"),
+        (&["env", "--ignore-signal=QUIT"], "QUIT"),
+        (&["env", "--ignore-signal=TERM"], "TERM"),
+    ] {
+        let script = format!("kill -{signal} $PPID $$; exit 7");
+        let exit = fence_under(wrapper, node.resp(), lock(&[], &script)).wait();
+        assert_eq!(exit.code, Some(7), "{signal}: {exit:?}");
+    }
+}
+
+#[test]
+fn min_hold_keeps_the_lease_after_the_command_exits() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    for (ttl, command, code) in [("10s", "true", 0), ("1h", "false", 1)] {
+        let line = format!("lock job --ttl {ttl} --min-hold 10m -- {command}");
+        let codes = [(); 3].map(|()| run(&node, &line).code.unwrap());
+        assert_eq!(codes, [code, 75, 75]);
+        let left: u64 = client.say("PTTL job")[1..].parse().unwrap();
+        assert!((500_000..=600_000).contains(&left), "{left}");
+        client.call("DEL job");
+    }
+    for (line, code) in [
+        ("--min-hold 10ms -- sleep 0.02", 0),
+        ("--min-hold 10m -- no-such-program-anywhere", 127),
+        ("--min-hold 10m --max-hold 1m -- true", 125),
+    ] {
+        assert_eq!(run(&node, &format!("lock job {line}")).code, Some(code));
+        assert_eq!(client.say("GET job"), "nil", "{line}");
+    }
 }

@@ -1,5 +1,6 @@
 //! The command line `fence`.
 
+mod connecting;
 mod lock;
 mod terminal;
 mod watch;

@@ -30,7 +30,7 @@ fn a_command_reads_from_the_terminal_and_is_interrupted_by_its_key() {
     let script = "echo ask; read answer; echo \"heard $answer\"; exec cat";
     // A session of its own, whose terminal this is.
     let mut session = Command::new("setsid")
-        .args(["--ctty", "--wait"])
+        .args(["--ctty", "--wait", "env", "--default-signal"])
         .arg(fence_binary())
         .args(["lock", "job", "--", "sh", "-c", script])
         .env("FENCE_SERVERS", node.resp().to_string())

@@ -1,11 +1,13 @@
 //! Asks a running node over its admin address: one request a connection, HTTP/1.0, so that the answer ends with it.
 
+use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use lease_core::text;
 use lease_tls::{Blocking, Client, Roots};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -21,13 +23,13 @@ const HEAD_BYTES_MAX: u64 = 64 * 1_024;
 /// Which node is asked, and how it lets in.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct AdminArgs {
-    /// The admin address of a node, any one of its cluster
+    /// Admin address of any node in the cluster
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:7421")]
     pub(crate) admin: String,
-    /// A file with the password of the server, if it has one
+    /// File that contains the password
     #[arg(long, env = "LEASE_STORE_PASSWORD_FILE", value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
-    /// Who vouches for a node at https://, in PEM; without it those whom the system trusts
+    /// CA bundle (PEM) for an https:// address [default: the system trust store]
     #[arg(long, env = "LEASE_STORE_TLS_CA", value_name = "FILE")]
     pub(crate) tls_ca: Option<PathBuf>,
 }
@@ -42,6 +44,14 @@ impl<S: Read + Write + Send> Socket for S {}
 pub(crate) enum AskError {
     #[error("--admin must be http://HOST:PORT or https://HOST:PORT, not {given:?}")]
     Url { given: String },
+    #[error("--admin must not contain credentials or a query; use --password-file")]
+    Credentials,
+    #[error("TLS handshake with {at} failed")]
+    Handshake {
+        at: String,
+        #[source]
+        source: io::Error,
+    },
     #[error("cannot read the password file {}", path.display())]
     Password {
         path: PathBuf,
@@ -50,20 +60,22 @@ pub(crate) enum AskError {
     },
     #[error(transparent)]
     Tls(#[from] lease_store::TlsError),
-    #[error("no node answers at {at}: does one run there? --admin names another one")]
+    #[error("no node answers at {at} (check that it is running, or choose another with --admin)")]
     Unreachable {
         at: String,
         #[source]
         source: io::Error,
     },
     #[error(
-        "the node did not answer to the end. It may have done what it was asked: look with lease-store cluster status"
+        "the response was cut off, so the request may have been applied (check with `lease-store cluster status`)"
     )]
     CutOff(#[source] io::Error),
     /// In the node's own words, which say what to do.
     #[error("{detail}")]
     Refused { detail: String },
-    #[error("what answers at {at} is no lease-store of this version")]
+    #[error(
+        "unexpected response from {at}; check that it is the admin port of a compatible lease-store, and whether it needs https://"
+    )]
     Strange { at: String },
 }
 
@@ -101,6 +113,23 @@ impl AdminArgs {
         body: Option<&str>,
         patience: Duration,
     ) -> Result<Answer, AskError> {
+        let mut passwords = self.passwords()?.into_iter();
+        let mut answer = self.send(path, body, patience, passwords.next())?;
+        if answer.status == 401
+            && let Some(literal) = passwords.next()
+        {
+            answer = self.send(path, body, patience, Some(literal))?;
+        }
+        answer.or_refusal()
+    }
+
+    fn send(
+        &self,
+        path: &str,
+        body: Option<&str>,
+        patience: Duration,
+        password: Option<Vec<u8>>,
+    ) -> Result<Answer, AskError> {
         let (at, mut socket, host) = self.connect(patience)?;
         let method = if body.is_some() { "POST" } else { "GET" };
         let mut head = format!("{method} {path} HTTP/1.0\r\nhost: {host}\r\naccept: application/json\r\n");
@@ -111,7 +140,7 @@ impl AdminArgs {
             ));
         }
         let mut request = head.into_bytes();
-        if let Some(password) = self.password()? {
+        if let Some(password) = password {
             request.extend_from_slice(b"authorization: Bearer ");
             request.extend_from_slice(&password);
             request.extend_from_slice(b"\r\n");
@@ -120,11 +149,14 @@ impl AdminArgs {
         request.extend_from_slice(body.unwrap_or_default().as_bytes());
         let sent = socket.write_all(&request).and_then(|()| socket.flush());
         sent.map_err(AskError::CutOff)?;
-        Answer::read(at, socket)?.or_refusal()
+        Answer::read(at, socket)
     }
 
     /// By the address, not by the name: a node without a password answers to no other.
     fn connect(&self, patience: Duration) -> Result<(String, Box<dyn Socket>, SocketAddr), AskError> {
+        if self.admin.contains(['@', '?']) {
+            return Err(AskError::Credentials);
+        }
         let encrypted = self.admin.strip_prefix("https://");
         let plain = || self.admin.strip_prefix("http://").unwrap_or(&self.admin);
         let place = encrypted.unwrap_or_else(plain);
@@ -145,7 +177,7 @@ impl AdminArgs {
                 Ok(socket) => {
                     socket.set_read_timeout(Some(patience)).map_err(unreachable)?;
                     let socket: Box<dyn Socket> = match encrypted {
-                        Some(_) => Box::new(self.encrypt(place, socket)?.map_err(unreachable)?),
+                        Some(_) => Box::new(self.encrypt(place, socket)?),
                         None => Box::new(socket),
                     };
                     return Ok((place.to_owned(), socket, address));
@@ -156,28 +188,44 @@ impl AdminArgs {
         Err(unreachable(last))
     }
 
-    fn encrypt(&self, place: &str, socket: TcpStream) -> Result<io::Result<Blocking>, AskError> {
+    fn encrypt(&self, place: &str, socket: TcpStream) -> Result<Blocking, AskError> {
         let roots = self.tls_ca.clone().map_or(Roots::System, Roots::File);
         let host = place.rsplit_once(':').map_or(place, |(host, _)| host);
         let host = host.trim_start_matches('[').trim_end_matches(']');
-        Ok(Client::open(&roots)?.connect_blocking(host, socket))
+        Client::open(&roots)?
+            .connect_blocking(host, socket)
+            .map_err(|source| AskError::Handshake {
+                at: place.to_owned(),
+                source,
+            })
     }
 
-    fn password(&self) -> Result<Option<Vec<u8>>, AskError> {
+    /// The file's line of text, then its literal content if that differs: a server may count padding as part of the password.
+    fn passwords(&self) -> Result<Vec<Vec<u8>>, AskError> {
         let Some(path) = &self.password_file else {
-            return Ok(None);
+            return Ok(Vec::new());
         };
-        let mut password = std::fs::read(path).map_err(|source| AskError::Password {
+        let unreadable = |source| AskError::Password {
             path: path.clone(),
             source,
-        })?;
-        // As the server reads it.
-        for end in [b'\n', b'\r'] {
-            if password.last() == Some(&end) {
-                password.pop();
-            }
+        };
+        let mut bytes = Vec::new();
+        File::open(path)
+            .and_then(|file| file.take(HEAD_BYTES_MAX).read_to_end(&mut bytes))
+            .map_err(unreadable)?;
+        let text = text::secret(&bytes).map(String::into_bytes);
+        let mut forms: Vec<_> = text
+            .iter()
+            .cloned()
+            .chain([bytes.trim_ascii_end().to_vec()])
+            .collect();
+        forms.dedup();
+        forms.retain(|form| form.iter().all(|byte| *byte == b'\t' || !byte.is_ascii_control()));
+        if forms.is_empty() {
+            let control = || io::Error::other("the password has control characters, which HTTP cannot carry");
+            return Err(unreadable(text.err().map_or_else(control, Into::into)));
         }
-        Ok(Some(password))
+        Ok(forms)
     }
 }
 

@@ -21,7 +21,7 @@ const CLUSTER: &str = "cluster";
 const DURATION: &str = "a quoted duration, such as \"10s\"";
 
 /// All keys: the section, none for the ones that stand first in the file, and the name.
-const KEYS: [(Option<&str>, &str); 29] = [
+const KEYS: [(Option<&str>, &str); 32] = [
     (None, "data-dir"),
     (None, "memory"),
     (None, "listen"),
@@ -32,6 +32,9 @@ const KEYS: [(Option<&str>, &str); 29] = [
     (None, "tls-cert"),
     (None, "tls-key"),
     (None, "tls-ca"),
+    (None, "peer-tls-cert"),
+    (None, "peer-tls-key"),
+    (None, "peer-tls-ca"),
     (None, "insecure"),
     (None, "token-floor"),
     (None, "max-connections"),
@@ -116,7 +119,8 @@ struct Located {
 /// # Errors
 /// It cannot be read, or a line of it cannot be used.
 pub(crate) fn read(path: &Path) -> Result<Settings, ConfigFileError> {
-    let text = std::fs::read_to_string(path).map_err(|source| ConfigFileError::Read {
+    let text = std::fs::read(path).and_then(|bytes| Ok(lease_core::text::decode(&bytes)?));
+    let text = text.map_err(|source| ConfigFileError::Read {
         path: path.to_owned(),
         source,
     })?;
@@ -179,9 +183,12 @@ impl Entry<'_> {
             "password-file" => settings.password_file = Some(self.parsed("a path")?),
             "users-file" => settings.users_file = Some(self.parsed("a path")?),
             "quotas-file" => settings.quotas_file = Some(self.parsed("a path")?),
-            "tls-cert" => settings.tls_cert = Some(self.parsed("a path")?),
-            "tls-key" => settings.tls_key = Some(self.parsed("a path")?),
-            "tls-ca" => settings.tls_ca = Some(self.parsed("a path")?),
+            "tls-cert" => settings.tls.tls_cert = Some(self.parsed("a path")?),
+            "tls-key" => settings.tls.tls_key = Some(self.parsed("a path")?),
+            "tls-ca" => settings.tls.tls_ca = Some(self.parsed("a path")?),
+            "peer-tls-cert" => settings.tls.peer_tls_cert = Some(self.parsed("a path")?),
+            "peer-tls-key" => settings.tls.peer_tls_key = Some(self.parsed("a path")?),
+            "peer-tls-ca" => settings.tls.peer_tls_ca = Some(self.parsed("a path")?),
             "insecure" => settings.insecure = Some(self.switch()?),
             "allow-flush" => settings.allow_flush = Some(self.switch()?),
             "token-floor" => settings.token_floor = Some(self.number()?),

@@ -9,6 +9,7 @@ mod limits;
 mod logging;
 mod settings;
 mod span;
+mod tls_settings;
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;

@@ -7,13 +7,14 @@ use clap::Args;
 use clap::builder::BoolishValueParser;
 use lease_core::limits::{ISSUED_TOKEN_MAX, VALUE_BYTES_DEFAULT};
 use lease_store::{
-    ClusterConfig, DEFAULT_NODE, Exposure, Flushing, Identity, PeerTls, RaftTimeouts, RaftTimeoutsError,
-    ServerConfig, SnapshotCadence, StoreConfig, TokenFloor,
+    ClusterConfig, DEFAULT_NODE, Exposure, Flushing, RaftTimeouts, RaftTimeoutsError, ServerConfig,
+    SnapshotCadence, StoreConfig, TokenFloor,
 };
 use thiserror::Error;
 
 use crate::limits::LimitSettings;
 use crate::span::Span;
+use crate::tls_settings::{TlsSettings, TlsSettingsError};
 
 const DATA_DIR_DEFAULT: &str = "./lease-data";
 const LISTEN_DEFAULT: SocketAddr = loopback(7420);
@@ -64,7 +65,7 @@ pub(crate) struct Settings {
     /// takes 1.5 to 2 times as long [default: 750ms]
     #[arg(long, env = "LEASE_STORE_ELECTION_TIMEOUT", value_name = "DURATION")]
     pub(crate) election_timeout: Option<Span>,
-    /// A file with the password that clients must show (AUTH)
+    /// File that contains the password for AUTH; reloaded when it changes
     #[arg(long, env = "LEASE_STORE_PASSWORD_FILE", value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
     /// A file with the users, the digests of their passwords, and the names and commands that are theirs; read anew when it
@@ -74,15 +75,8 @@ pub(crate) struct Settings {
     /// File of per-prefix quotas on leases, waiters and requests per second
     #[arg(long, env = "LEASE_STORE_QUOTAS_FILE", value_name = "FILE")]
     pub(crate) quotas_file: Option<PathBuf>,
-    /// The certificate that clients, HTTP and peers are shown, in PEM. All addresses speak TLS then, and nothing else
-    #[arg(long, env = "LEASE_STORE_TLS_CERT", value_name = "FILE")]
-    pub(crate) tls_cert: Option<PathBuf>,
-    /// The private key of the certificate, in PEM
-    #[arg(long, env = "LEASE_STORE_TLS_KEY", value_name = "FILE")]
-    pub(crate) tls_key: Option<PathBuf>,
-    /// The certificates of the authorities that vouch for the other nodes of a cluster, in PEM
-    #[arg(long, env = "LEASE_STORE_TLS_CA", value_name = "FILE")]
-    pub(crate) tls_ca: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) tls: TlsSettings,
     /// Allow non-loopback addresses without TLS or a password. Use only on a trusted network
     #[arg(long, env = "LEASE_STORE_INSECURE", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_name = "BOOL", value_parser = BoolishValueParser::new())]
@@ -148,12 +142,8 @@ pub(crate) enum SettingsError {
         "--join and --cluster cannot be given together: use --join for a running cluster and --cluster for a new one"
     )]
     JoinAndCluster,
-    #[error("--tls-cert and --tls-key go together, a certificate and its key, and --tls-ca goes with both")]
-    HalfIdentity,
-    #[error(
-        "a node of a cluster with --tls-cert needs --tls-ca, which says whom the other nodes' certificates are by"
-    )]
-    NodeWithoutAuthority,
+    #[error(transparent)]
+    Tls(#[from] TlsSettingsError),
     #[error("--node-id must be 1 or more")]
     NodeId,
     #[error(
@@ -194,9 +184,7 @@ impl Settings {
             password_file: self.password_file.or(beneath.password_file),
             users_file: self.users_file.or(beneath.users_file),
             quotas_file: self.quotas_file.or(beneath.quotas_file),
-            tls_cert: self.tls_cert.or(beneath.tls_cert),
-            tls_key: self.tls_key.or(beneath.tls_key),
-            tls_ca: self.tls_ca.or(beneath.tls_ca),
+            tls: self.tls.over(beneath.tls),
             insecure: self.insecure.or(beneath.insecure),
             token_floor: self.token_floor.or(beneath.token_floor),
             max_connections: self.max_connections.or(beneath.max_connections),
@@ -220,7 +208,6 @@ impl Settings {
         let (keeps, store) = self.storage();
         let store = store.raft_timeouts(self.timeouts()?);
         let joins = self.join == Some(true);
-        let in_cluster = self.peer_listen.is_some();
         let store = match (self.cluster, self.peer_listen) {
             (Some(_), _) if joins => return Err(SettingsError::JoinAndCluster),
             (None, None) if joins => return Err(SettingsError::JoinWithoutPeerListen),
@@ -230,10 +217,7 @@ impl Settings {
             (None, None) => store,
             (Some(_), None) => return Err(SettingsError::ClusterWithoutPeerListen),
         };
-        let (tls, peer_tls) = encryption(self.tls_cert, self.tls_key, self.tls_ca)?;
-        if in_cluster && tls.is_some() && peer_tls.is_none() {
-            return Err(SettingsError::NodeWithoutAuthority);
-        }
+        let (tls, peer_tls) = self.tls.resolve(self.peer_listen)?;
         let store = match peer_tls {
             Some(files) => store.peer_tls(files),
             None => store,
@@ -308,24 +292,6 @@ impl Settings {
     }
 }
 
-/// What clients are shown, and what peers are.
-fn encryption(
-    certificate: Option<PathBuf>,
-    key: Option<PathBuf>,
-    authority: Option<PathBuf>,
-) -> Result<(Option<Identity>, Option<PeerTls>), SettingsError> {
-    let identity = match (certificate, key, &authority) {
-        (Some(certificate), Some(key), _) => Identity { certificate, key },
-        (None, None, None) => return Ok((None, None)),
-        _ => return Err(SettingsError::HalfIdentity),
-    };
-    let peers = authority.map(|authority| PeerTls {
-        identity: identity.clone(),
-        authority,
-    });
-    Ok((Some(identity), peers))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -393,15 +359,15 @@ mod tests {
     #[test]
     fn a_certificate_needs_its_key_and_a_node_of_a_cluster_an_authority() {
         let mut settings = in_memory();
-        settings.tls_cert = Some("a.pem".into());
+        settings.tls.tls_cert = Some("a.pem".into());
         let refused = |settings: &Settings| settings.clone().resolve().map(|_| ()).unwrap_err();
-        assert_eq!(refused(&settings), SettingsError::HalfIdentity);
-        settings.tls_key = Some("a.key".into());
+        assert_eq!(refused(&settings), TlsSettingsError::HalfIdentity("tls").into());
+        settings.tls.tls_key = Some("a.key".into());
         assert!(settings.clone().resolve().unwrap().config.tls.is_some());
         settings.cluster = Some("1=a:1,2=b:1".parse().unwrap());
         settings.peer_listen = Some(loopback(1));
-        assert_eq!(refused(&settings), SettingsError::NodeWithoutAuthority);
-        settings.tls_ca = Some("ca.pem".into());
+        assert_eq!(refused(&settings), TlsSettingsError::NoAuthority.into());
+        settings.tls.tls_ca = Some("ca.pem".into());
         settings.resolve().unwrap();
     }
 
