@@ -5,7 +5,7 @@ use std::fs;
 use lease_core::wire::Reply;
 use tempfile::NamedTempFile;
 use tests::clock::wait_until;
-use tests::fence::fence;
+use tests::fence::{fence, fence_under};
 use tests::launch::run_command;
 use tests::node::Exit;
 use tests::tunnel::Certificates;
@@ -84,6 +84,15 @@ fn clients_read_every_form_of_a_password_file() {
         list(&node, &file).expect_clean();
         back_up(&node, &file).expect_clean();
     }
+    let piped = [
+        "sh",
+        "-c",
+        "echo s3cret | \"$@\" --password-file /dev/stdin",
+        "sh",
+    ];
+    fence_under(&piped, node.resp(), ["watch", "a", "--count", "0"])
+        .wait()
+        .expect_clean();
     let two_lines = saved("s3cret\nx-note: old\n");
     list(&node, &two_lines).expect_clean();
     back_up(&node, &two_lines).expect_failure(&[path(&two_lines), "line 2"]);

@@ -96,7 +96,10 @@ fn bad_arguments_and_a_store_that_is_away_have_codes_of_their_own() {
     node.kill();
     let away = fence(address, ["get", "job"]).wait();
     assert_eq!(away.code, Some(1), "{away:?}");
-    assert!(away.stderr.contains("did not answer"), "{away:?}");
+    assert!(
+        away.stderr.contains("request to the lease store failed"),
+        "{away:?}"
+    );
     let away = fence(address, ["lock", "job", "--", "true"]).wait();
     assert_eq!(away.code, Some(125), "{away:?}");
     let away = fence(address, ["watch", "job"]).wait();

@@ -1,5 +1,6 @@
 //! Where the store is, and who asks.
 
+use std::cell::OnceCell;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -43,6 +44,9 @@ pub(crate) struct Store {
     /// Print JSON
     #[arg(long, global = true)]
     json: bool,
+    /// Built once, because the password file may be a pipe.
+    #[arg(skip)]
+    builder: OnceCell<ClientBuilder>,
 }
 
 impl Store {
@@ -69,6 +73,9 @@ impl Store {
     }
 
     fn settings(&self) -> Result<ClientBuilder, Failure> {
+        if let Some(builder) = self.builder.get() {
+            return Ok(builder.clone());
+        }
         if self.tls == Some(false) && self.servers.to_ascii_lowercase().contains("rediss://") {
             return Err("--tls=false conflicts with a rediss:// URL; remove one of them".into());
         }
@@ -85,7 +92,7 @@ impl Store {
         if let Some(authority) = self.authority() {
             settings = settings.tls(authority);
         }
-        Ok(settings)
+        Ok(self.builder.get_or_init(|| settings).clone())
     }
 
     /// Who vouches for the servers; `None` for plain text.

@@ -214,7 +214,7 @@ impl Entry<'_> {
     }
 
     fn parsed<T: FromStr>(&self, wanted: &'static str) -> Result<T, Located> {
-        let text = self.value.get_ref().as_str();
+        let text = self.value.get_ref().as_str().filter(|text| !text.is_empty());
         text.and_then(|text| text.parse().ok())
             .ok_or_else(|| self.must_be(wanted))
     }
