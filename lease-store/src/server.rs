@@ -316,6 +316,7 @@ impl Server {
             connections: Arc::clone(&connections),
             connections_max,
             permission,
+            tls: tls.clone(),
         };
         let admin = Admin::bind(config.admin, tls, state).map_err(cannot(config.admin))?;
         let ready = Ready {

@@ -60,6 +60,8 @@ pub(crate) struct AdminState {
     pub(crate) connections_max: usize,
     /// What is asked of whoever changes something.
     pub(crate) permission: Permission,
+    /// For the certificate expiry gauge.
+    pub(crate) tls: Option<Server>,
 }
 
 /// Whether something long goes on being sent over a connection. Clones share it.

@@ -49,6 +49,14 @@ async fn readyz(State(state): State<AdminState>) -> Response {
 
 async fn metrics(State(state): State<AdminState>) -> Response {
     let (store, status) = (&state.store, state.store.status());
+    let expiry = lease_tls::expiry_metric(
+        state.tls.as_ref().and_then(lease_tls::Server::expires_at),
+        store
+            .metrics()
+            .peer_tls
+            .get()
+            .and_then(lease_tls::Node::expires_at),
+    );
     let gauges = Gauges {
         stats: store.stats(),
         parked: store.parked_callers() as u64,
@@ -59,7 +67,7 @@ async fn metrics(State(state): State<AdminState>) -> Response {
     };
     (
         [(header::CONTENT_TYPE, PROMETHEUS_TEXT)],
-        store.metrics().render(&gauges) + &health::render(store, state.connections_max),
+        store.metrics().render(&gauges) + &health::render(store, state.connections_max) + &expiry,
     )
         .into_response()
 }

@@ -4,6 +4,7 @@ pub(crate) mod health;
 mod histogram;
 
 use std::fmt::Write as _;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -23,6 +24,8 @@ pub struct Metrics {
     connections: AtomicU64,
     connections_refused: AtomicU64,
     commits: Histogram,
+    /// Set at startup if peers use TLS, for the expiry gauge.
+    pub(crate) peer_tls: OnceLock<lease_tls::Node>,
 }
 
 /// The counters that are drawn as rates.

@@ -118,7 +118,7 @@ pub fn run() -> ExitCode {
         }
     };
     let filter = EnvFilter::try_from_env("REWARD_LEDGER_LOG")
-        .unwrap_or_else(|_| EnvFilter::new("warn,reward_ledger=info"));
+        .unwrap_or_else(|_| EnvFilter::new("warn,reward_ledger=info,lease_tls=info"));
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(|| lease_process::output::Log::Queued)

@@ -110,6 +110,7 @@ proptest! {
     fn a_bent_body_is_taken_or_refused_with_a_reason((path, body) in request()) {
         let (status, answer, report) = carry_out(async {
             let state = State {
+tls: None,
                 ledger: Ledger::open(MemoryStore::new()),
                 access: Arc::new(Access::LoopbackOnly),
                 metrics: Arc::new(Metrics::new(REQUESTS_MAX)),

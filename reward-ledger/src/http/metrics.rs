@@ -165,5 +165,7 @@ pub(super) async fn metrics(Shared(state): Shared<State>) -> Response {
             "# TYPE reward_ledger_{name} gauge\nreward_ledger_{name} {value}"
         );
     }
+    let expiry = state.tls.as_ref().and_then(lease_tls::Server::expires_at);
+    text.push_str(&lease_tls::expiry_metric(expiry, None));
     ([(header::CONTENT_TYPE, PROMETHEUS_TEXT)], text).into_response()
 }

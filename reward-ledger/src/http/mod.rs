@@ -77,7 +77,6 @@ pub enum ServiceError {
 #[derive(Debug)]
 pub struct Service {
     socket: TcpListener,
-    tls: Option<lease_tls::Server>,
     address: SocketAddr,
     state: State,
     patience: Patience,
@@ -89,6 +88,7 @@ pub(crate) struct State {
     ledger: Ledger,
     access: Arc<Access>,
     metrics: Arc<Metrics>,
+    tls: Option<lease_tls::Server>,
 }
 
 impl Service {
@@ -108,8 +108,8 @@ impl Service {
         Ok(Self {
             address: socket.local_addr().map_err(listen)?,
             socket,
-            tls: None,
             state: State {
+                tls: None,
                 ledger,
                 access: Arc::new(access),
                 metrics: Arc::new(Metrics::new(REQUESTS_MAX)),
@@ -121,7 +121,7 @@ impl Service {
     /// Speaks HTTPS, and nothing else.
     #[must_use]
     pub fn encrypted_by(mut self, tls: lease_tls::Server) -> Self {
-        self.tls = Some(tls);
+        self.state.tls = Some(tls);
         self
     }
 
@@ -141,7 +141,7 @@ impl Service {
         let (going, stopped) = watch::channel(());
         let door = Door {
             socket: self.socket,
-            tls: self.tls,
+            tls: self.state.tls.clone(),
         };
         let served = connections::serve(door, routes(self.state), metrics, self.patience, stopped);
         let told = async move {

@@ -105,7 +105,8 @@ fn a_service_that_others_can_reach_wants_a_token_of_some_length() {
 #[expect(clippy::disallowed_methods, reason = "certificates hold by the wall clock")]
 async fn it_speaks_https_with_a_certificate_and_no_plain_text_off_loopback_without_a_word() {
     let dir = tempfile::tempdir().unwrap();
-    let times = Times::beginning(std::time::SystemTime::now(), Duration::from_secs(86_400));
+    let now = std::time::SystemTime::now();
+    let times = Times::beginning(now, Duration::from_secs(86_400));
     let issuer = Issuer::new(times).unwrap();
     let authority = dir.path().join("ca.pem");
     fs::write(&authority, issuer.certificate()).unwrap();
@@ -121,11 +122,16 @@ async fn it_speaks_https_with_a_certificate_and_no_plain_text_off_loopback_witho
     let client = Client::open(&Roots::File(authority)).unwrap();
     let socket = tokio::net::TcpStream::connect(&serving.address).await.unwrap();
     let mut socket = client.connect("127.0.0.1", socket).await.unwrap();
-    let request = b"GET /v1/outbox HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
+    let request = b"GET /v1/outbox HTTP/1.1\r\nhost: localhost\r\n\r\n\
+                    GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
     socket.write_all(request).await.unwrap();
     let mut answer = String::new();
     socket.read_to_string(&mut answer).await.unwrap();
     assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
+    let expiry = now.duration_since(std::time::UNIX_EPOCH).unwrap().as_secs() + 86_400;
+    let gauge =
+        format!("lease_tls_certificate_expiry_timestamp_seconds{{certificate=\"client\"}} {expiry}\n");
+    assert!(answer.contains(&gauge), "{answer}");
     assert!(
         serving.ask("GET", "/healthz", "", "").is_err(),
         "plain text is not answered"

@@ -13,7 +13,7 @@ const FORMAT: &str = "LEASE_STORE_LOG_FORMAT";
 /// Begins it, as `LEASE_STORE_LOG` and `LEASE_STORE_LOG_FORMAT` say.
 pub(crate) fn begin() {
     let filter = EnvFilter::try_from_env("LEASE_STORE_LOG")
-        .unwrap_or_else(|_| EnvFilter::new("warn,openraft=error,lease_store=info"));
+        .unwrap_or_else(|_| EnvFilter::new("warn,openraft=error,lease_store=info,lease_tls=info"));
     // Fault tests cut the power while a crash point is logged, so its thread must not run ahead of the write.
     let crash_points = filter.to_string().contains("crash_point");
     let writer = (|| Log::Direct)
