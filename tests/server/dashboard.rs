@@ -90,7 +90,9 @@ fn it_is_told_what_is_held_and_ends_the_grant_that_was_seen() {
         409,
         "the next holder is not meant"
     );
-    let log = node.stderr().text();
+    let log = tests::clock::wait_until("the audit line", || {
+        Some(node.stderr().text()).filter(|log| log.contains("it hangs"))
+    });
     let forced = log
         .lines()
         .find(|line| line.contains("a lease was forced"))

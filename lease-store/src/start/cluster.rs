@@ -34,8 +34,9 @@ pub(super) async fn start(config: StoreConfig, cluster: ClusterConfig) -> Result
     let data_dir = open_directory::<Tokio>(directory, config.node, DataDir::open_or_reassign).await?;
     let introduction = Introduction::new(&cluster, &data_dir)?;
     let tls = config.peer_tls.as_ref();
-    let tls = tls.map(|files| lease_tls::Node::open(&files.identity, &files.authority));
-    let identity = introduction.identity.clone().showing(tls.transpose()?);
+    let tls = tls.map(|files| lease_tls::Node::open_as(config.node, &files.identity, &files.authority));
+    let tls = tls.transpose()?;
+    let identity = introduction.identity.clone().showing(tls.clone());
     let others = cluster.members.iter().filter(|(node, _)| **node != config.node);
     let peers = TcpPeers::new(
         identity.clone(),
@@ -52,7 +53,11 @@ pub(super) async fn start(config: StoreConfig, cluster: ClusterConfig) -> Result
         peers,
     };
     match here.join_cluster(&cluster).await {
-        Ok(joined) => joined.complete(serving).await,
+        Ok(joined) => joined.complete(serving).await.inspect(|store| {
+            if let Some(tls) = tls {
+                store.metrics().peer_tls.get_or_init(|| tls);
+            }
+        }),
         Err(error) => {
             serving.stop().await;
             Err(error)

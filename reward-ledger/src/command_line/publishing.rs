@@ -46,11 +46,12 @@ pub(super) struct PublishArgs {
     /// Tries before a delivery is given up [default: as many as there is time for]
     #[arg(long, requires = "target")]
     target_tries: Option<u32>,
-    /// Share the deliveries with other services by leases of the lease-store at these addresses (HOST:PORT, separated by
-    /// commas)
+    /// Share deliveries with other ledger services through these lease-store servers: comma-separated HOST:PORT, or
+    /// redis:// or rediss:// URLs
     #[arg(
         long,
         env = "REWARD_LEDGER_PUBLISH_GUARD",
+        hide_env_values = true,
         value_name = "ADDRESSES",
         requires = "target"
     )]
@@ -142,8 +143,7 @@ impl PublishArgs {
         };
         let mut client = fence_client::FenceClient::builder();
         if let Some(file) = &self.publish_guard_password_file {
-            let text = fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
-            client = client.password(text.trim_end_matches(['\r', '\n']));
+            client = client.password_file(file)?;
         }
         if let Some(file) = &self.publish_guard_ca {
             client = client.tls(fence_client::Roots::File(file.clone()));
