@@ -162,9 +162,9 @@ fn a_user_ends_a_lease_if_force_is_among_its_groups() {
     let transfer = http::Request::new("POST", "/v1/cluster/transfer").json(r#"{"to": 2}"#);
     for ((status, problem), why) in [
         (history("/v1/history?name=other"), "has no access to this name"),
-        (ask("looker", force()), "it takes +@force"),
-        (ask("worker", force()), "it takes +@force"),
-        (ask("oncall", transfer), "it takes +@admin"),
+        (ask("looker", force()), "it requires +@force"),
+        (ask("worker", force()), "it requires +@force"),
+        (ask("oncall", transfer), "it requires +@admin"),
     ] {
         assert!(status == 403 && problem.contains(why), "{status} {problem}");
     }
