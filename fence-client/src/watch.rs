@@ -28,9 +28,9 @@ const NO_LEADER: &str = "the node has no contact with a leader";
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LeaseEvent {
-    /// The lease, and the token of the grant.
+    /// The lease name and token.
     pub fence: Fence,
-    /// What happened.
+    /// The event type.
     pub event: HistoryEvent,
     /// Why the lease ended; `None` for other events.
     pub reason: Option<EndReason>,

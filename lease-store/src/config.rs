@@ -152,7 +152,7 @@ impl ClusterConfig {
 #[non_exhaustive]
 pub enum ClusterConfigError {
     /// An entry does not have the form `id=host:port`.
-    #[error("--cluster is 1=host:port,2=host:port,3=host:port; {part:?} is no such part")]
+    #[error("invalid --cluster entry {part:?}; use 1=host:port,2=host:port,3=host:port")]
     Form {
         /// The entry.
         part: String,
@@ -169,15 +169,13 @@ pub enum ClusterConfigError {
         address: String,
     },
     /// Two members share an id or an address.
-    #[error("node {node} is named twice, or shares its address with another one")]
+    #[error("node {node} has a duplicate id or address; each member needs its own")]
     Twice {
         /// The node.
         node: u64,
     },
     /// The list has fewer than two members.
-    #[error(
-        "a cluster has at least two nodes, and three to survive the loss of one; leave --cluster out for a single node"
-    )]
+    #[error("--cluster needs at least two nodes, or three to tolerate a failure; omit it for a single node")]
     TooFew,
     /// The list has too many members.
     #[error("a cluster has at most {MEMBERS_MAX} nodes")]

@@ -32,7 +32,7 @@ pub(crate) struct QuotaFile {
     pub(crate) rates: Vec<Rate>,
 }
 
-/// Why a quotas file cannot be used.
+/// An error loading a quotas file.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum QuotasError {

@@ -32,46 +32,46 @@ const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// How long the listeners may take to end; they hold nothing up.
 const LISTENERS_END_WITHIN: Duration = Duration::from_secs(5);
 
-/// How a server is set up.
+/// The configuration of a server.
 #[derive(Debug, Clone)]
 pub struct ServerConfig {
-    /// The store that it serves.
+    /// The underlying store.
     pub store: StoreConfig,
-    /// Where Redis clients are served.
+    /// The listen address for Redis clients.
     pub listen: SocketAddr,
-    /// Where health, metrics and state are served over HTTP.
+    /// The HTTP listen address for health, metrics and status.
     pub admin: SocketAddr,
-    /// The certificate that clients and HTTP are shown, and its key; `None` is plain text.
+    /// The certificate and key for the Redis and HTTP listeners. `None` disables TLS.
     pub tls: Option<Identity>,
-    /// The file with the password that clients must show.
+    /// The file containing the client password.
     pub password_file: Option<PathBuf>,
-    /// The file with the users, what they show and what they may do.
+    /// The file defining users, their passwords and their permissions.
     pub users_file: Option<PathBuf>,
-    /// The file with bounds on names that begin alike.
+    /// The file defining per-prefix quotas.
     pub quotas_file: Option<PathBuf>,
-    /// Whether plain text off loopback is meant.
+    /// Whether plain text is allowed on non-loopback addresses.
     pub exposure: Exposure,
-    /// Connections at once. Too low: clients are refused. Too high: file descriptors and memory.
+    /// Maximum number of concurrent connections; further clients are refused. Each uses a file descriptor and memory.
     pub connections_max: usize,
-    /// Longest key or value of `SET`, in bytes.
+    /// Maximum size of a `SET` key or value, in bytes.
     pub max_value: usize,
-    /// Databases that `SELECT` reaches.
+    /// The number of databases available to `SELECT`.
     pub databases: u8,
-    /// Whether `FLUSHDB` and `FLUSHALL` are served.
+    /// Whether `FLUSHDB` and `FLUSHALL` are allowed.
     pub flushing: Flushing,
 }
 
-/// Whether a listener that anybody can reach may be open to anybody.
+/// Whether non-loopback listeners may run unprotected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exposure {
-    /// Off loopback only with a password, and the admin address not at all.
+    /// Non-loopback listeners require TLS and authentication.
     Protected,
-    /// As the addresses say: whoever reaches them is trusted.
+    /// Any client that can reach a listener is trusted.
     Insecure,
 }
 
 impl ServerConfig {
-    /// A server of `store` on these addresses, protected, with the default bounds.
+    /// Configures a server for `store` on these addresses, in protected mode with the default limits.
     #[must_use]
     pub const fn new(store: StoreConfig, listen: SocketAddr, admin: SocketAddr) -> Self {
         Self {
@@ -135,47 +135,47 @@ impl ServerConfig {
     }
 }
 
-/// Why a server does not start, or has stopped.
+/// An error that prevented a server from starting or made it stop.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ServerError {
-    /// Whoever listens in on the network would read passwords and tokens.
+    /// Passwords and tokens would cross the network unencrypted.
     #[error(
-        "refusing to serve {address} in plain text: give --tls-cert and --tls-key, serve it on 127.0.0.1, or give --insecure \
-         if the network is trusted"
+        "refusing to serve {address} in plain text; set --tls-cert and --tls-key, listen on 127.0.0.1, or \
+         use --insecure if the network is trusted"
     )]
     PlainText {
         /// The address.
         address: SocketAddr,
     },
-    /// Anybody who reaches the address could do everything.
+    /// Any client that can reach the address would have full access.
     #[error(
-        "refusing to serve {address} without a password: give --password-file or --users-file, serve it on 127.0.0.1, or give --insecure if \
-         whoever reaches it is trusted"
+        "refusing to serve {address} without a password; set --password-file or --users-file, listen on \
+         127.0.0.1, or use --insecure if all clients are trusted"
     )]
     Unprotected {
         /// The address.
         address: SocketAddr,
     },
-    /// Anybody could speak as a peer.
+    /// Any host could impersonate a peer.
     #[error(
-        "refusing to listen for peers on {address}: nothing shows that they are peers. Give --tls-cert, --tls-key and \
-         --tls-ca, listen on 127.0.0.1, or give --insecure if the network between the nodes is trusted"
+        "refusing to listen for peers on {address} without authentication; set --tls-cert, --tls-key and \
+         --tls-ca, listen on 127.0.0.1, or use --insecure if the network between the nodes is trusted"
     )]
     PlainPeers {
         /// The address.
         address: SocketAddr,
     },
-    /// `--max-value` lies outside its range.
+    /// `--max-value` is out of range.
     #[error("--max-value must be 1 to {VALUE_BYTES_MAX} bytes, not {asked}")]
     MaxValue {
-        /// What was asked for.
+        /// The configured value.
         asked: usize,
     },
-    /// `--databases` lies outside its range.
+    /// `--databases` is out of range.
     #[error("--databases must be 1 to {DATABASES_MAX}, not {asked}")]
     Databases {
-        /// What was asked for.
+        /// The configured value.
         asked: u8,
     },
     /// The password file cannot be used.
@@ -190,19 +190,19 @@ pub enum ServerError {
     /// The certificate or its key cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The store does not start.
+    /// The store failed to start.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// An address cannot be listened on.
-    #[error("cannot listen on {address}: is another process there?")]
+    /// A listen address cannot be bound.
+    #[error("cannot listen on {address}; check whether another process is using it")]
     Listen {
         /// The address.
         address: SocketAddr,
-        /// The error of the operating system.
+        /// The I/O error.
         #[source]
         source: io::Error,
     },
-    /// The node is unfit to go on. Everything acknowledged is on disk; start it again once the cause is mended.
+    /// The node had a fatal error. All acknowledged writes are on disk; fix the cause and restart it.
     #[error("the node has failed")]
     Failed(#[source] NodeFailure),
     /// The last sync failed. Everything acknowledged is on disk.
@@ -210,7 +210,7 @@ pub enum ServerError {
     Shutdown(#[source] StoreError),
 }
 
-/// A server that serves.
+/// A running server.
 #[derive(Debug)]
 pub struct Server {
     store: LeaseStore,
@@ -222,25 +222,25 @@ pub struct Server {
     look_now: Arc<Notify>,
 }
 
-/// Where a server serves; shows itself as the one line that the binary prints.
+/// A server's bound addresses. It displays as the `ready` line that the binary prints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ready {
-    /// Where Redis clients are served.
+    /// The listen address for Redis clients.
     pub resp: SocketAddr,
-    /// Where HTTP is served.
+    /// The HTTP listen address.
     pub admin: SocketAddr,
-    /// Whether both speak TLS.
+    /// Whether both listeners use TLS.
     pub encryption: Encryption,
     /// The node's id.
     pub node: u64,
 }
 
-/// Whether an address speaks TLS.
+/// Whether a listener uses TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encryption {
-    /// Everything is readable on the way.
+    /// Unencrypted.
     Plain,
-    /// It speaks TLS, and nothing else.
+    /// TLS only.
     Tls,
 }
 
@@ -258,13 +258,13 @@ impl fmt::Display for Ready {
 }
 
 impl Server {
-    /// Starts the store, then its listeners. Port 0 takes a free one; [`Server::ready`] says which.
+    /// Starts the store and then its listeners. Port 0 selects a free port, which [`Server::ready`] reports.
     ///
     /// # Errors
-    /// [`ServerError`] says what is wrong and what to do. Nothing is left running.
+    /// [`ServerError`] with the cause and remedy. Nothing is left running.
     ///
     /// # Cancel safety
-    /// Not cancel safe: a start that is dropped half-way may hold the data directory until the process ends.
+    /// Not cancel safe: if the future is dropped, the data directory may stay locked until the process exits.
     pub async fn start(config: ServerConfig) -> Result<Self, ServerError> {
         config.check()?;
         let (keeper, accounts) =
@@ -341,7 +341,7 @@ impl Server {
         })
     }
 
-    /// Where it serves.
+    /// Returns the bound addresses.
     #[must_use]
     pub const fn ready(&self) -> Ready {
         self.ready
@@ -352,7 +352,7 @@ impl Server {
         self.look_now.notify_one();
     }
 
-    /// The store that it serves.
+    /// The underlying store.
     #[must_use]
     pub const fn store(&self) -> &LeaseStore {
         &self.store
@@ -361,7 +361,7 @@ impl Server {
     /// Waits until storage fails or an essential task ends. The process should then exit.
     ///
     /// # Cancel safety
-    /// Cancel safe: a failure stays.
+    /// Cancel safe: the failure is retained.
     pub async fn failed(&self) -> ServerError {
         tokio::select! {
             biased;
@@ -373,13 +373,14 @@ impl Server {
         ServerError::Failed(self.store.failed().await)
     }
 
-    /// Stops: a leader hands over first; then no new clients, those there finish what they have begun, then the store.
+    /// Shuts down gracefully: transfers leadership, stops accepting clients, finishes in-flight requests and stops the
+    /// store.
     ///
     /// # Errors
     /// [`ServerError`] if the last sync failed. Everything acknowledged is on disk.
     ///
     /// # Cancel safety
-    /// Not cancel safe: drop it only together with the process.
+    /// Not cancel safe: drop the future only when the process is exiting.
     pub async fn shutdown(mut self) -> Result<(), ServerError> {
         // First, while the clients here are still served: what they ask goes to the new leader then.
         self.store.hand_over().await;
@@ -390,7 +391,7 @@ impl Server {
             tokio::select! {
                 biased;
                 () = &mut deadline => {
-                    tracing::warn!("some connections did not end in time");
+                    tracing::warn!("timed out waiting for connections to close");
                     break;
                 }
                 () = Tokio::sleep(LOOK_EVERY) => {}
@@ -398,7 +399,7 @@ impl Server {
         }
         let late = self.tasks.get_mut().join_all(LISTENERS_END_WITHIN).await;
         if !late.is_empty() {
-            tracing::warn!(?late, "some listeners did not end in time");
+            tracing::warn!(?late, "timed out waiting for listeners to stop");
         }
         self.store.shutdown().await.map_err(ServerError::Shutdown)
     }

@@ -63,9 +63,9 @@ fn a_peer_with_the_certificate_of_another_node_or_authority_is_refused_and_the_r
     for (wrong, said) in [
         (
             certificates.of_node(2),
-            "the certificate that node 3 shows is not its own",
+            "the certificate of node 3 does not match its id",
         ),
-        (others.of_node(3), "no TLS comes about"),
+        (others.of_node(3), "TLS handshake failed"),
     ] {
         let launch = trio.launch(3).args(wrong);
         trio.spawn_as(3, launch);
@@ -76,11 +76,12 @@ fn a_peer_with_the_certificate_of_another_node_or_authority_is_refused_and_the_r
         };
         // Both ends say why.
         told(3);
-        assert!(
-            [1, 2]
-                .iter()
-                .any(|id| trio.node(*id).stderr().text().contains("a caller"))
-        );
+        assert!([1, 2].iter().any(|id| {
+            trio.node(*id)
+                .stderr()
+                .text()
+                .contains("peer connection rejected")
+        }));
         assert_eq!(client.say("SET lock:b me PX 60000"), "+OK");
         trio.kill(3);
     }

@@ -95,7 +95,7 @@ fn it_is_told_what_is_held_and_ends_the_grant_that_was_seen() {
     });
     let forced = log
         .lines()
-        .find(|line| line.contains("a lease was forced"))
+        .find(|line| line.contains("lease force-released"))
         .unwrap();
     assert!(
         forced.contains("it hangs") && forced.contains("reward:1"),
@@ -170,7 +170,7 @@ fn a_user_ends_a_lease_if_force_is_among_its_groups() {
     }
     assert_eq!(ask("oncall", force()).0, 204);
     assert_eq!(worker.say("LEASE.GET lock:reward:1"), "nil");
-    guarded.wait_for_log("a lease was forced user=\"oncall\"");
+    guarded.wait_for_log("lease force-released user=\"oncall\"");
 }
 
 #[test]

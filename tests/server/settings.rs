@@ -50,7 +50,7 @@ fn a_directory_on_the_command_line_beats_memory_in_the_file() {
     let node = Launch::from_file(&path)
         .args([Path::new("--data-dir"), &data])
         .start();
-    assert!(!node.stderr().text().contains("forgets"));
+    assert!(!node.stderr().text().contains("lost on restart"));
     node.stop();
     assert!(data.is_dir());
 }

@@ -60,7 +60,10 @@ fn serve_as_a_word_does_what_is_done_without_one() {
 fn a_node_without_a_disk_says_that_it_forgets() {
     let node = Launch::in_memory().start();
     let said = node.stderr().text();
-    assert!(said.contains("a restart forgets every lease"), "{said}");
+    assert!(
+        said.contains("all leases, tokens and request ids are lost on restart"),
+        "{said}"
+    );
     node.stop();
     let both = Launch::in_memory().args(["--data-dir", "x"]).run_to_end();
     both.expect_failure(&["--memory", "--data-dir"]);
@@ -89,11 +92,11 @@ fn an_address_that_is_taken_is_named() {
     launch()
         .listen(&resp)
         .run_to_end()
-        .expect_failure(&[&resp, "is another process there"]);
+        .expect_failure(&[&resp, "check whether another process is using it"]);
     launch()
         .admin(&admin)
         .run_to_end()
-        .expect_failure(&[&admin, "is another process there"]);
+        .expect_failure(&[&admin, "check whether another process is using it"]);
     // Neither failure holds the directory, or harms what is in it.
     launch().start().stop();
     first.stop();

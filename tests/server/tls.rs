@@ -41,11 +41,7 @@ fn clients_and_http_speak_tls_and_plain_text_is_told_so() {
     let admin = Tunnel::to(node.admin(), &certificates.authority());
     assert_eq!(http::get(admin.address(), "/readyz").status, 200);
     let mut plain = node.client();
-    assert!(
-        plain
-            .say("PING")
-            .starts_with("-ERR this address speaks TLS alone")
-    );
+    assert!(plain.say("PING").starts_with("-ERR this port requires TLS"));
     plain.expect_end();
     let refused = http::Request::new("GET", "/readyz").send(node.admin());
     assert!(refused.is_err(), "{refused:?}");
@@ -92,7 +88,7 @@ fn a_certificate_that_is_not_believed_is_refused_with_the_reason_and_nobody_else
     wait_until("it is said", || {
         node.stderr()
             .text()
-            .contains("a client was refused")
+            .contains("client connection rejected")
             .then_some(())
     });
     // An expired certificate does not replace the valid one.

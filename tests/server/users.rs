@@ -119,12 +119,12 @@ fn each_user_does_what_is_its_own_and_is_told_what_is_not() {
     assert!(denied(&oncall.say("DEL lock:reward:1")));
     assert!(oncall.say("LEASE.FORCE lock:reward:1 stuck").contains("released"));
     assert_eq!(guarded.user("ops").say("SCRIPT FLUSH"), "+OK");
-    guarded.wait_for_log("a lease was forced");
-    guarded.wait_for_log("a call was denied");
+    guarded.wait_for_log("lease force-released");
+    guarded.wait_for_log("command denied");
     let log = guarded.node.stderr().text();
     let forced = log
         .lines()
-        .find(|line| line.contains("a lease was forced"))
+        .find(|line| line.contains("lease force-released"))
         .unwrap();
     for words in ["oncall", "lock:reward:1", "stuck", "released"] {
         assert!(forced.contains(words), "{forced}");

@@ -36,7 +36,7 @@ impl Denials {
         if left_out > 0 {
             tracing::warn!(left_out, "further denied calls were not logged");
         }
-        tracing::warn!(client, user, reply, "a call was denied");
+        tracing::warn!(client, user, reply, "command denied");
     }
 
     /// How many were left out before this one; `None` if this one is too.
@@ -64,7 +64,7 @@ impl Denials {
 /// Writes down that somebody has ended a lease against its holder's will, or has tried to; `client` is `None` over HTTP.
 pub(crate) fn forced(client: Option<u64>, user: &str, name: &[u8], reason: &[u8], answer: &str) {
     let (name, reason) = (name.escape_ascii(), reason.escape_ascii());
-    tracing::warn!(client, user, %name, %reason, answer, "a lease was forced");
+    tracing::warn!(client, user, %name, %reason, answer, "lease force-released");
 }
 
 #[cfg(test)]

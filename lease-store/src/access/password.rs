@@ -24,7 +24,7 @@ pub(crate) struct Password {
     text: Result<Sum, String>,
 }
 
-/// Why a password file cannot be used.
+/// An error loading a password file.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum PasswordError {
@@ -42,7 +42,7 @@ pub enum PasswordError {
     Length {
         /// The file.
         path: PathBuf,
-        /// Bytes found.
+        /// The actual length in bytes.
         len: usize,
     },
 }

@@ -114,7 +114,7 @@ impl Asker {
         }
         let user = self.name().to_owned();
         let (name, denied) = (name.as_bytes().escape_ascii(), Denied::Reach { user });
-        tracing::warn!(%name, %denied, "a request was denied");
+        tracing::warn!(%name, %denied, "request denied");
         Err(denied.into())
     }
 }
@@ -131,7 +131,7 @@ pub(super) async fn required(
             Ok(next.run(request).await)
         }
         Err(denied) => {
-            tracing::warn!(method = %request.method(), path = request.uri().path(), %denied, "a request was denied");
+            tracing::warn!(method = %request.method(), path = request.uri().path(), %denied, "request denied");
             Err(denied.into())
         }
     }

@@ -48,9 +48,9 @@ pub struct Gauges {
     pub connections: u64,
     /// The index of the last entry applied here.
     pub applied_index: u64,
-    /// The term, as far as this node knows.
+    /// This node's current Raft term.
     pub term: u64,
-    /// 1 if this node leads, else 0.
+    /// 1 if this node is the leader, otherwise 0.
     pub leading: u64,
 }
 
@@ -177,7 +177,7 @@ impl Gauges {
             ("lease_connections", "Client connections open.", connections),
             (
                 "lease_raft_applied_index",
-                "Index of the last entry applied here.",
+                "Index of the last log entry applied on this node.",
                 applied_index,
             ),
             ("lease_raft_term", "Raft term.", term),

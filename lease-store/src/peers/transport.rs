@@ -216,19 +216,19 @@ pub enum Refusal {
     #[error("it is starting")]
     NotReady = 1,
     /// Its build does not know this kind, or not on this lane. Nothing was applied.
-    #[error("it does not serve calls of this kind")]
+    #[error("unsupported request type")]
     Unserved = 2,
     /// The call makes no sense to it. Nothing was applied.
-    #[error("it does not understand the call")]
+    #[error("malformed request")]
     Malformed = 3,
     /// It has stopped; what the call asked for may have been applied.
     #[error("it has stopped")]
     Stopped = 4,
     /// It has worked on the call for too long; what the call asked for may have been applied.
-    #[error("it has given the call up")]
+    #[error("it abandoned the request")]
     GivenUp = 5,
     /// A reason of a build that is newer than this one.
-    #[error("it refuses, for a reason that this build does not know")]
+    #[error("unrecognized rejection code")]
     Other = 255,
 }
 
@@ -260,7 +260,7 @@ impl Refusal {
 #[non_exhaustive]
 pub enum PeerError {
     /// It never left this node.
-    #[error("the call was not sent to node {to}: {reason}")]
+    #[error("the request was not sent to node {to}: {reason}")]
     NotSent {
         /// Whom it was for.
         to: u64,
@@ -268,7 +268,7 @@ pub enum PeerError {
         reason: NotSent,
     },
     /// The peer refused it.
-    #[error("node {to} refused the call: {refusal}")]
+    #[error("node {to} rejected the request: {refusal}")]
     Refused {
         /// Whom it was for.
         to: u64,
@@ -276,13 +276,13 @@ pub enum PeerError {
         refusal: Refusal,
     },
     /// It was sent, and the connection broke before the answer.
-    #[error("the connection to node {to} broke before the answer")]
+    #[error("the connection to node {to} was lost before the response arrived")]
     Broken {
         /// Whom it was for.
         to: u64,
     },
     /// It was sent, and no answer came in time.
-    #[error("node {to} did not answer within {within:?}")]
+    #[error("node {to} did not respond within {within:?}")]
     NoAnswer {
         /// Whom it was for.
         to: u64,
@@ -311,19 +311,19 @@ pub enum NotSent {
         refusal: HandshakeRefusal,
     },
     /// One of the two ends does not believe the certificate of the other.
-    #[error("no TLS comes about: {reason}")]
+    #[error("TLS handshake failed: {reason}")]
     Untrusted {
         /// What this end found, or was told.
         reason: String,
     },
     /// This node is in no cluster yet, and only probes travel without one.
-    #[error("this node is in no cluster yet")]
+    #[error("this node has not joined a cluster yet")]
     NoCluster,
     /// Too many calls wait for it already.
-    #[error("too many calls wait for it")]
+    #[error("its send queue is full")]
     QueueFull,
     /// The call is longer than its lane allows.
-    #[error("{bytes} bytes are more than the {max} of one call")]
+    #[error("request of {bytes} bytes exceeds the limit of {max}")]
     TooLong {
         /// Its length.
         bytes: usize,
@@ -331,10 +331,10 @@ pub enum NotSent {
         max: usize,
     },
     /// The time was over before there was a connection.
-    #[error("there was no connection in time")]
+    #[error("timed out waiting for a connection")]
     NoTime,
     /// This node stops.
-    #[error("this node stops")]
+    #[error("this node is shutting down")]
     Stopped,
 }
 

@@ -38,11 +38,11 @@ impl Connection {
             // Whoever looks whether the port is open says nothing.
             Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => None,
             Ok(Err(error)) => {
-                tracing::warn!(client, %peer, %error, "a client was refused: it comes to no TLS");
+                tracing::warn!(client, %peer, %error, "client connection rejected: TLS handshake failed");
                 None
             }
             Err(_) => {
-                tracing::debug!(client, %peer, "a client does not finish its handshake");
+                tracing::debug!(client, %peer, "client TLS handshake timed out");
                 None
             }
         }
@@ -60,7 +60,10 @@ async fn begin(tls: &Server, socket: Stream<TcpStream>) -> io::Result<Stream<Tcp
     if first != [HANDSHAKE_BYTE] {
         // Beyond it there is nothing that could be answered.
         let _ = Tokio::timeout(LISTEN_TO_PLAIN, refuse_plain(&mut socket)).await;
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "it speaks plain text"));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "the client sent plain text",
+        ));
     }
     tls.accept(socket).await
 }
@@ -69,7 +72,7 @@ async fn begin(tls: &Server, socket: Stream<TcpStream>) -> io::Result<Stream<Tcp
 /// back.
 async fn refuse_plain(socket: &mut TcpStream) -> io::Result<()> {
     let mut out = BytesMut::new();
-    let text = "this address speaks TLS alone, and this connection does not (redis-cli: --tls)";
+    let text = "this port requires TLS; enable it in the client (redis-cli: --tls)";
     Reply::error(ErrorWord::Err, text).encode(Protocol::Resp2, &mut out);
     socket.write_all(&out).await?;
     socket.shutdown().await?;

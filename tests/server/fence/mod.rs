@@ -115,7 +115,7 @@ fn a_store_that_speaks_tls_is_reached_by_its_authority() {
     let taken = fence(node.resp(), ["acquire", "job", "--tls-ca", authority]).wait();
     taken.expect_clean();
     let plain = fence(node.resp(), ["get", "job"]).wait();
-    plain.expect_failure(&["speaks TLS alone"]);
+    plain.expect_failure(&["this port requires TLS"]);
     // Nobody whom the system trusts vouches for it.
     let doubted = fence(node.resp(), ["watch", "job", "--tls"]).wait();
     assert_eq!(doubted.code, Some(1), "{doubted:?}");

@@ -19,7 +19,7 @@ pub(crate) struct AcquireArgs {
     request: Option<OsString>,
 }
 
-/// Which lease, and on which conditions.
+/// The lease to acquire and its options.
 #[derive(Debug, Args)]
 pub(crate) struct Wanted {
     /// Lease name

@@ -20,7 +20,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Bytes of an answer's head at the most.
 const HEAD_BYTES_MAX: u64 = 64 * 1_024;
 
-/// Which node is asked, and how it lets in.
+/// Admin API connection options.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct AdminArgs {
     /// Admin address of any node in the cluster
@@ -171,7 +171,10 @@ impl AdminArgs {
             at: place.to_owned(),
             source,
         };
-        let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+        let mut last = io::Error::new(
+            io::ErrorKind::NotFound,
+            "the host name did not resolve to an address",
+        );
         for address in place.to_socket_addrs().map_err(unreachable)? {
             match TcpStream::connect_timeout(&address, CONNECT_WITHIN) {
                 Ok(socket) => {

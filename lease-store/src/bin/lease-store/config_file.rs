@@ -436,7 +436,7 @@ mod tests {
             (
                 "[cluster.members]\n1 = \"a:1\"",
                 1,
-                "a cluster has at least two nodes",
+                "--cluster needs at least two nodes",
             ),
             (
                 "listen = \"127.0.0.1:1\"\nlisten = \"127.0.0.1:2\"",

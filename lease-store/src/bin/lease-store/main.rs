@@ -33,7 +33,7 @@ const FAILED_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Leases with linearizable fencing tokens, for every Redis client.
+/// A Redis-compatible lease server with linearizable fencing tokens.
 #[derive(Debug, Parser)]
 #[command(version, args_conflicts_with_subcommands = true)]
 struct Cli {
@@ -164,7 +164,7 @@ fn runtime(workers: u16) -> io::Result<tokio::runtime::Runtime> {
 
 async fn serve(resolved: Resolved) -> Result<(), ServerError> {
     if resolved.keeps == Keeps::Nothing {
-        tracing::warn!("--memory: a restart forgets every lease, every token and every request");
+        tracing::warn!("--memory: all leases, tokens and request ids are lost on restart");
     }
     // Before anything serves, so that no signal finds nobody listening.
     let mut signals = Signals::new();

@@ -29,7 +29,7 @@ const fn loopback(port: u16) -> SocketAddr {
     SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), port)
 }
 
-/// What one source says; what it leaves out is another's to say, or has a default.
+/// The settings from one source. Unset values come from another source or the defaults.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub(crate) struct Settings {
     /// Data directory; created if missing [default: ./lease-data]
@@ -68,8 +68,7 @@ pub(crate) struct Settings {
     /// File that contains the password for AUTH; reloaded when it changes
     #[arg(long, env = "LEASE_STORE_PASSWORD_FILE", value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
-    /// A file with the users, the digests of their passwords, and the names and commands that are theirs; read anew when it
-    /// changes
+    /// File defining users, their password digests and their key and command permissions; reloaded when it changes
     #[arg(long, env = "LEASE_STORE_USERS_FILE", value_name = "FILE")]
     pub(crate) users_file: Option<PathBuf>,
     /// File of per-prefix quotas on leases, waiters and requests per second
@@ -103,10 +102,10 @@ pub(crate) struct Settings {
     /// Number of worker threads, excluding the log writer. One is fastest on hosts with few cores [default: 1]
     #[arg(long, env = "LEASE_STORE_WORKERS", value_name = "N")]
     pub(crate) workers: Option<u16>,
-    /// A snapshot after so many bytes of entries. Not for users: tests reach with it what takes a busy cluster minutes
+    /// Log growth in bytes that triggers a snapshot (for tests only)
     #[arg(long, env = "LEASE_STORE_SNAPSHOT_AFTER", value_name = "BYTES", hide = true)]
     pub(crate) snapshot_after: Option<u64>,
-    /// Entries that stay behind a snapshot, for nodes that were away. Not for users, either
+    /// Log entries retained after a snapshot for lagging nodes (for tests only)
     #[arg(long, env = "LEASE_STORE_ENTRIES_KEPT", value_name = "N", hide = true)]
     pub(crate) entries_kept: Option<u64>,
     // Last, because its help heading applies to every option after it.

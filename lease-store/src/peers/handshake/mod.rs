@@ -59,10 +59,13 @@ impl fmt::Display for Versions {
 #[non_exhaustive]
 pub enum HandshakeRefusal {
     /// The other end is no node of a lease store, or its bytes were damaged.
-    #[error("the other end does not speak the protocol of lease-store peers")]
+    #[error("the remote endpoint does not use the lease-store peer protocol; check the peer address")]
     NoPeer,
     /// The builds have no version in common.
-    #[error("this build speaks versions {ours}, the other end {theirs}: upgrade one of them step by step")]
+    #[error(
+        "incompatible peer protocol: this build supports versions {ours}, the peer {theirs}; upgrade one \
+         version at a time"
+    )]
     Version {
         /// Of this end.
         ours: Versions,
@@ -70,7 +73,7 @@ pub enum HandshakeRefusal {
         theirs: Versions,
     },
     /// The other end is in another cluster.
-    #[error("this node is in cluster {}, the other end in {}", cluster(*ours), cluster(*theirs))]
+    #[error("cluster id mismatch: this node is in {}, the peer in {}", cluster(*ours), cluster(*theirs))]
     OtherCluster {
         /// Of this end.
         ours: Option<u64>,
@@ -78,7 +81,7 @@ pub enum HandshakeRefusal {
         theirs: Option<u64>,
     },
     /// Another node answers at the address than the one that was called.
-    #[error("node {asked} was called, and node {found} is there: check the addresses of the peers")]
+    #[error("expected node {asked} but reached node {found}; check the peer addresses")]
     OtherNode {
         /// Which was called.
         asked: u64,
@@ -86,22 +89,22 @@ pub enum HandshakeRefusal {
         found: u64,
     },
     /// A node has called itself, or another one has its id.
-    #[error("both ends are node {node}: an address is wrong, or an id is used twice")]
+    #[error("both endpoints are node {node}; check for a wrong address or a duplicate node id")]
     Oneself {
         /// The id of both.
         node: u64,
     },
     /// The certificate of the caller is another node's.
-    #[error("the certificate that node {node} shows is not its own: it must be for {}", lease_tls::node_name(*node))]
+    #[error("the certificate of node {node} does not match its id: it must be for {}", lease_tls::node_name(*node))]
     Certificate {
         /// Who the caller says that it is.
         node: u64,
     },
     /// The other end has too many connections.
-    #[error("the other end has too many connections")]
+    #[error("the peer has too many connections")]
     Busy,
     /// The other end refuses for a reason that this build does not know.
-    #[error("the other end refuses, for the reason {code} of a newer build")]
+    #[error("the peer rejected the handshake with code {code} from a newer build")]
     Other {
         /// The number of the reason.
         code: u8,

@@ -73,21 +73,21 @@ impl<H: PeerHandler> Connection<H> {
         let (caller, stream) = match introduced {
             Ok(Ok(introduced)) => introduced,
             Ok(Err(HandshakeError::Io(error))) if error.kind() == io::ErrorKind::InvalidData => {
-                tracing::warn!(address = %self.address, %error, "a caller was refused: no TLS comes about");
+                tracing::warn!(address = %self.address, %error, "peer connection rejected: TLS handshake failed");
                 return;
             }
             Ok(Err(HandshakeError::Refused(refusal))) => return self.tell_refused(refusal),
             Ok(Err(HandshakeError::Io(error))) => {
-                tracing::debug!(address = %self.address, %error, "a caller left during the handshake");
+                tracing::debug!(address = %self.address, %error, "peer disconnected during the handshake");
                 return;
             }
             Err(_) => {
-                tracing::warn!(address = %self.address, "a caller did not introduce itself");
+                tracing::warn!(address = %self.address, "peer handshake timed out");
                 return;
             }
         };
         let Caller { from, lane, version } = caller;
-        tracing::debug!(peer = from, %lane, version, "a peer has connected");
+        tracing::debug!(peer = from, %lane, version, "peer connected");
         let (number, replaced) = self.known.enter(from, lane);
         let ended = tokio::select! {
             biased;
@@ -96,8 +96,8 @@ impl<H: PeerHandler> Connection<H> {
         };
         self.known.leave(from, lane, number);
         match ended {
-            Ok(()) => tracing::debug!(peer = from, %lane, "a peer has disconnected"),
-            Err(error) => tracing::warn!(peer = from, %lane, %error, "a connection of a peer broke"),
+            Ok(()) => tracing::debug!(peer = from, %lane, "peer disconnected"),
+            Err(error) => tracing::warn!(peer = from, %lane, %error, "inbound peer connection failed"),
         }
     }
 
@@ -166,7 +166,7 @@ impl<H: PeerHandler> Connection<H> {
             Some(kind) => {
                 let served = Tokio::timeout(SERVE_WITHIN, self.handler.handle(from, kind, body));
                 served.await.unwrap_or_else(|_| {
-                    tracing::error!(peer = from, ?kind, "a call of a peer takes too long");
+                    tracing::error!(peer = from, ?kind, "peer request timed out");
                     Err(Refusal::GivenUp)
                 })
             }
@@ -179,7 +179,7 @@ impl<H: PeerHandler> Connection<H> {
                 body,
             },
             Ok(body) => {
-                tracing::error!(peer = from, %lane, bytes = body.len(), "an answer is too long to be sent");
+                tracing::error!(peer = from, %lane, bytes = body.len(), "peer response is too large to send");
                 refused(id, Refusal::Other)
             }
             Err(refusal) => refused(id, refusal),
@@ -190,9 +190,9 @@ impl<H: PeerHandler> Connection<H> {
     fn tell_refused(&self, refusal: HandshakeRefusal) {
         let address = self.address;
         if refusal == HandshakeRefusal::Busy {
-            tracing::warn!(%address, "too many connections of peers");
+            tracing::warn!(%address, "too many peer connections");
         } else {
-            tracing::warn!(%address, %refusal, "a caller is no peer of this node");
+            tracing::warn!(%address, %refusal, "peer connection rejected: invalid handshake");
         }
     }
 }
@@ -217,6 +217,6 @@ async fn write_all(
     });
     match written.await {
         Ok(written) => Ok(written?),
-        Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "the peer reads nothing").into()),
+        Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "the peer stopped reading").into()),
     }
 }
