@@ -4,7 +4,7 @@ use clap::Args;
 use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
-use super::{Common, Ended, Failure, with_ledger, with_ledger_or_new};
+use super::{Common, Ended, Failure, with_ledger_or_new, with_ledger_read_only};
 use crate::core::ClaimOutcome;
 use crate::event_id::RewardEventId;
 use crate::json;
@@ -111,7 +111,7 @@ fn in_words(outcome: &ClaimOutcome) -> (&'static str, String) {
 pub(super) async fn get(args: GetArgs) -> Result<Ended, Failure> {
     let event = RewardEventId::parse_allowing_random_look(&args.event)?;
     let format = args.common.format();
-    with_ledger(&args.common, async |ledger| {
+    with_ledger_read_only(&args.common, async |ledger| {
         let Some(record) = ledger.record(args.player, &event).await? else {
             format.say("there is no such claim", &Value::Null)?;
             return Ok(Ended::Refused);

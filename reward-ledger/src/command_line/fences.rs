@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use lease_core::{FenceToken, LeaseName};
 use serde_json::Value;
 
-use super::{Common, Ended, Failure, with_ledger};
+use super::{Common, Ended, Failure, with_ledger, with_ledger_read_only};
 use crate::json;
 use crate::types::FenceState;
 
@@ -43,7 +43,7 @@ pub(super) async fn fence(command: FenceCommand) -> Result<Ended, Failure> {
         FenceCommand::Get(args) => {
             let resource = LeaseName::new(&args.resource)?;
             let format = args.common.format();
-            with_ledger(&args.common, async |ledger| {
+            with_ledger_read_only(&args.common, async |ledger| {
                 match ledger.fence(&resource).await? {
                     Some(state) => {
                         format.say(&in_words(&state), &json::fence_state(&resource, &state))?;

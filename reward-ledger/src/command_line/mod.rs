@@ -22,7 +22,7 @@ use std::process::ExitCode;
 use clap::{Args, Parser, Subcommand};
 use tracing_subscriber::EnvFilter;
 
-use self::opening::StoreAddress;
+use self::opening::{Intent, StoreArgs};
 use self::output::{Format, say_error, say_progress};
 use crate::ledger::Ledger;
 
@@ -48,14 +48,8 @@ struct Cli {
 /// Where the ledger is, and how answers are written.
 #[derive(Debug, Args)]
 struct Common {
-    /// Where the ledger is kept: sled:DIR, postgres://USER@HOST/DATABASE, or memory: to try things out
-    #[arg(
-        long,
-        env = "REWARD_LEDGER_STORE",
-        hide_env_values = true,
-        value_name = "STORE"
-    )]
-    store: StoreAddress,
+    #[command(flatten)]
+    store: StoreArgs,
     /// Write JSON for programs instead of words for people
     #[arg(long)]
     json: bool,
@@ -87,6 +81,8 @@ enum Command {
     /// Show and reset fences
     #[command(subcommand)]
     Fence(fences::FenceCommand),
+    /// Create or upgrade the ledger and exit; on PostgreSQL, run it as the owner of the tables
+    Migrate(Common),
 }
 
 /// How a command ended that could be carried out.
@@ -154,6 +150,14 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
         Command::Export(args) => archive::export(args).await,
         Command::Import(args) => archive::import(args).await,
         Command::Fence(command) => fences::fence(command).await,
+        Command::Migrate(common) => {
+            common.store.open().await?.open().close().await?;
+            common.format().say(
+                "the ledger is up to date",
+                &serde_json::json!({"up_to_date": true}),
+            )?;
+            Ok(Ended::Done)
+        }
     }
 }
 
@@ -167,8 +171,15 @@ async fn with_ledger(
     common: &Common,
     work: impl AsyncFnOnce(&Ledger) -> Result<Ended, Failure>,
 ) -> Result<Ended, Failure> {
-    common.store.must_exist().await?;
-    with_ledger_or_new(common, work).await
+    with_intent(common, Intent::Write, work).await
+}
+
+/// Like [`with_ledger`], for work that a read-only role or a standby can do.
+async fn with_ledger_read_only(
+    common: &Common,
+    work: impl AsyncFnOnce(&Ledger) -> Result<Ended, Failure>,
+) -> Result<Ended, Failure> {
+    with_intent(common, Intent::Read, work).await
 }
 
 /// As [`with_ledger`], but makes the ledger if there is none.
@@ -176,7 +187,15 @@ async fn with_ledger_or_new(
     common: &Common,
     work: impl AsyncFnOnce(&Ledger) -> Result<Ended, Failure>,
 ) -> Result<Ended, Failure> {
-    let ledger = common.store.open().await?.open();
+    with_intent(common, Intent::Create, work).await
+}
+
+async fn with_intent(
+    common: &Common,
+    intent: Intent,
+    work: impl AsyncFnOnce(&Ledger) -> Result<Ended, Failure>,
+) -> Result<Ended, Failure> {
+    let ledger = common.store.open_to(intent).await?.open();
     let ended = work(&ledger).await;
     let closed = ledger.close().await;
     let ended = ended?;
@@ -235,6 +254,7 @@ mod tests {
                 "reward-ledger import",
                 "reward-ledger fence get",
                 "reward-ledger fence reset",
+                "reward-ledger migrate",
             ]
         );
     }

@@ -5,18 +5,47 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use clap::Args;
+
 use super::{BadArguments, Failure};
 use crate::config::LedgerBuilder;
 use crate::ledger::Ledger;
 use crate::store::MemoryStore;
-#[cfg(feature = "postgres")]
-use crate::store::PostgresStore;
 #[cfg(feature = "sled")]
 use crate::store::SledStore;
+#[cfg(feature = "postgres")]
+use crate::store::{PostgresConfig, PostgresStore};
+
+/// The arguments that select a ledger.
+#[derive(Debug, Args)]
+pub(super) struct StoreArgs {
+    /// Ledger storage: sled:DIR, postgres://USER@HOST/DATABASE, or memory: (not persistent)
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_STORE",
+        hide_env_values = true,
+        value_name = "STORE"
+    )]
+    store: StoreAddress,
+    /// PostgreSQL schema that holds the ledger [default: the role's search path]
+    #[arg(long, env = "REWARD_LEDGER_SCHEMA", value_name = "NAME")]
+    schema: Option<String>,
+    /// Accept a PostgreSQL server with fsync=off; only for storage that is durable without fsync, such as Neon
+    #[arg(long, env = "REWARD_LEDGER_ALLOW_FSYNC_OFF", value_parser = clap::builder::BoolishValueParser::new())]
+    allow_fsync_off: bool,
+}
+
+/// What a command does with the ledger. Only `Create` accepts a missing one: an empty ledger passes every audit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Intent {
+    Create,
+    Write,
+    Read,
+}
 
 /// Where a ledger is kept.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) enum StoreAddress {
+enum StoreAddress {
     /// In a directory of this process.
     Sled(PathBuf),
     /// In the PostgreSQL database at this URL, beside other processes. The URL may hold a password.
@@ -55,48 +84,59 @@ impl fmt::Debug for StoreAddress {
     }
 }
 
-impl StoreAddress {
-    /// Fails where opening would make a new ledger: an empty one passes every audit.
-    pub(super) async fn must_exist(&self) -> Result<(), Failure> {
-        #[cfg(feature = "sled")]
-        if let Self::Sled(dir) = self
-            && !SledStore::exists(dir).map_err(super::of_file(dir))?
-        {
-            return Err(format!(
-                "there is no ledger in {}; serve, claim and import make one",
-                dir.display()
-            )
-            .into());
-        }
-        #[cfg(feature = "postgres")]
-        if let Self::Postgres(url) = self
-            && !PostgresStore::exists(url).await?
-        {
-            return Err("there is no ledger in that database; serve, claim and import make one".into());
-        }
-        Ok(())
+impl StoreArgs {
+    pub(super) async fn open(&self) -> Result<LedgerBuilder, Failure> {
+        self.open_to(Intent::Create).await
     }
 
-    pub(super) async fn open(&self) -> Result<LedgerBuilder, Failure> {
-        match self {
+    #[cfg_attr(
+        not(any(feature = "sled", feature = "postgres")),
+        expect(unused_variables, reason = "memory is always new")
+    )]
+    pub(super) async fn open_to(&self, intent: Intent) -> Result<LedgerBuilder, Failure> {
+        if (self.schema.is_some() || self.allow_fsync_off) && !matches!(self.store, StoreAddress::Postgres(_))
+        {
+            return Err(BadArguments("--schema and --allow-fsync-off require a postgres:// store").into());
+        }
+        match &self.store {
             #[cfg(feature = "sled")]
-            Self::Sled(dir) => {
+            StoreAddress::Sled(dir) => {
+                if intent != Intent::Create && !SledStore::exists(dir).map_err(super::of_file(dir))? {
+                    let dir = dir.display();
+                    return Err(format!(
+                        "there is no ledger in {dir}; create one with serve, claim or import"
+                    )
+                    .into());
+                }
                 let dir = dir.clone();
                 // Recovery reads files.
                 let store = tokio::task::spawn_blocking(move || SledStore::open(dir)).await??;
                 Ok(Ledger::builder(store))
             }
             #[cfg(not(feature = "sled"))]
-            Self::Sled(_) => Err("this build has no sled store".into()),
+            StoreAddress::Sled(_) => Err("this build has no sled store".into()),
             #[cfg(feature = "postgres")]
-            Self::Postgres(url) => Ok(Ledger::builder(PostgresStore::open(url).await?)),
+            StoreAddress::Postgres(url) => {
+                let mut config = match intent {
+                    Intent::Create => PostgresConfig::builder(url),
+                    Intent::Write => PostgresConfig::builder(url).existing(),
+                    Intent::Read => PostgresConfig::builder(url).read_only(),
+                };
+                if let Some(schema) = &self.schema {
+                    config = config.schema(schema);
+                }
+                if self.allow_fsync_off {
+                    config = config.allow_fsync_off();
+                }
+                Ok(Ledger::builder(PostgresStore::open_with(config.build()?).await?))
+            }
             #[cfg(not(feature = "postgres"))]
-            Self::Postgres(_) => Err("this build has no PostgreSQL store".into()),
-            Self::Memory => {
+            StoreAddress::Postgres(_) => Err("this build has no PostgreSQL store".into()),
+            StoreAddress::Memory => {
                 tracing::warn!("the ledger is kept in memory and forgotten with this process");
                 Ok(Ledger::builder(MemoryStore::new()))
             }
-            Self::Unreadable => {
+            StoreAddress::Unreadable => {
                 Err(BadArguments("--store: sled:DIR, postgres://.. or memory: is needed").into())
             }
         }

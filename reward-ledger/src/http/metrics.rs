@@ -84,13 +84,12 @@ pub(super) async fn count(Shared(state): Shared<State>, request: Request, next: 
     response
 }
 
-/// 200 while the store answers. One that did not at last is asked again: it may be back, and whoever sends callers here
-/// by this answer sends none meanwhile.
+/// 200 while the store can serve requests. A stalled store gets a moment to recover.
 pub(super) async fn healthz(Shared(state): Shared<State>) -> Response {
     let (status, text) = match state.ledger.health() {
         Health::Serving => (StatusCode::OK, "ok\n".to_owned()),
-        Health::Stalled => match standing(&state).await {
-            Some(_) => (StatusCode::OK, "ok\n".to_owned()),
+        Health::Stalled => match tokio::time::timeout(STANDING_WITHIN, recovery(&state)).await.ok() {
+            Some(()) => (StatusCode::OK, "ok\n".to_owned()),
             None => (
                 StatusCode::SERVICE_UNAVAILABLE,
                 "the store does not answer\n".to_owned(),
@@ -100,6 +99,13 @@ pub(super) async fn healthz(Shared(state): Shared<State>) -> Response {
         Health::Stopped(failure) => (StatusCode::SERVICE_UNAVAILABLE, format!("{failure}\n")),
     };
     (status, text).into_response()
+}
+
+/// Waits until the store reports itself healthy. A successful read would not show that writes work.
+async fn recovery(state: &State) {
+    while !matches!(state.ledger.health(), Health::Serving) {
+        tokio::time::sleep(STANDING_WITHIN / 20).await;
+    }
 }
 
 /// How far the store has come, if it says so soon.

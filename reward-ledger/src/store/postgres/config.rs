@@ -1,15 +1,15 @@
 //! How a PostgreSQL store is opened.
 
-use std::error::Error as _;
 use std::fmt;
 use std::time::Duration;
 
-use tokio_postgres::config::TargetSessionAttrs;
-
+use super::Access;
+use super::conninfo::{Conninfo, invalid};
+use super::hosts::Servers;
+use super::pooler::Pooler;
 use super::stage::PostgresStage;
-use super::tls::{Handshakes, take_asked};
 use crate::core::Protections;
-use crate::error::InvalidConfig;
+use crate::error::{InvalidConfig, StorageFailure};
 use crate::store::hook::Hook;
 
 /// Connections that write at the most: each holds a group of claims, and a server has some hundred in all.
@@ -22,16 +22,15 @@ const PATIENCE_MIN: Duration = Duration::from_millis(100);
 const PATIENCE_MAX: Duration = Duration::from_secs(300);
 /// A restart of the server, or a failover that is quick, goes unseen.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// The server truncates longer identifiers.
+const SCHEMA_BYTES_MAX: usize = 63;
 
-/// How a [`PostgresStore`](super::PostgresStore) is opened.
+/// The configuration of a [`PostgresStore`](super::PostgresStore).
 #[derive(Clone)]
 pub struct PostgresConfig {
-    server: tokio_postgres::Config,
-    handshakes: Handshakes,
-    writers: usize,
-    patience: Duration,
-    protections: Protections,
-    hook: Hook<PostgresStage>,
+    servers: Servers,
+    pooler: Pooler,
+    options: PostgresConfigBuilder,
 }
 
 /// Builds a [`PostgresConfig`].
@@ -39,6 +38,10 @@ pub struct PostgresConfig {
 #[must_use = "a builder makes nothing until `build`"]
 pub struct PostgresConfigBuilder {
     url: String,
+    schema: Option<String>,
+    allows_fsync_off: bool,
+    /// If set, the ledger must exist and is opened with this access.
+    existing: Option<Access>,
     writers: usize,
     patience: Duration,
     protections: Protections,
@@ -49,14 +52,17 @@ impl PostgresConfig {
     /// A configuration for the database at `url`, such as `postgres://ledger@db.internal/rewards` or
     /// `host=/run/postgresql user=ledger dbname=rewards`.
     ///
-    /// Its `sslmode` is `disable`, `prefer` (unless said), `require` or `verify-full`. Only `verify-full`, or an
-    /// authority's file in `sslrootcert`, makes sure that the server is the one that was meant.
+    /// As in libpq, settings missing from `url` come from the service file, the `PG*` environment variables and the
+    /// password file. Use `sslmode=verify-full` to authenticate the server.
     ///
-    /// Of several hosts, `postgres://ledger@a,b/rewards`, the first one that takes writes is used, also after a failover;
-    /// with `target_session_attrs=any` the first one that answers.
+    /// With several hosts, as in `postgres://ledger@a,b/rewards`, each connection goes to the first one that accepts
+    /// writes, unless `target_session_attrs` says otherwise.
     pub fn builder(url: impl Into<String>) -> PostgresConfigBuilder {
         PostgresConfigBuilder {
             url: url.into(),
+            schema: None,
+            allows_fsync_off: false,
+            existing: None,
             writers: WRITERS,
             patience: PATIENCE,
             protections: Protections::ALL,
@@ -64,28 +70,56 @@ impl PostgresConfig {
         }
     }
 
-    pub(super) const fn server(&self) -> &tokio_postgres::Config {
-        &self.server
+    pub(super) const fn servers(&self) -> &Servers {
+        &self.servers
     }
 
-    pub(super) fn handshakes(&self) -> Handshakes {
-        self.handshakes.clone()
+    pub(super) const fn pooler(&self) -> &Pooler {
+        &self.pooler
+    }
+
+    pub(super) fn schema(&self) -> Option<&str> {
+        self.options.schema.as_deref()
+    }
+
+    /// Whether the user chose the schema, directly or with a `search_path` in the connection's `options`.
+    pub(super) fn names_schema(&self) -> bool {
+        let options = self.servers.driver.get_options();
+        self.schema().is_some() || options.is_some_and(|options| options.contains("search_path="))
+    }
+
+    pub(super) fn access(&self) -> Access {
+        self.options.access()
+    }
+
+    pub(super) const fn may_create(&self) -> bool {
+        self.options.existing.is_none()
     }
 
     pub(super) const fn writers(&self) -> usize {
-        self.writers
+        self.options.writers
     }
 
     pub(super) const fn patience(&self) -> Duration {
-        self.patience
+        self.options.patience
     }
 
     pub(super) const fn protections(&self) -> Protections {
-        self.protections
+        self.options.protections
     }
 
     pub(super) const fn hook(&self) -> &Hook<PostgresStage> {
-        &self.hook
+        &self.options.hook
+    }
+
+    /// Refuses a server that acknowledges commits before they are durable.
+    pub(super) fn refuse_unsafe(&self, fsync: &str, synchronous_commit: &str) -> Result<(), StorageFailure> {
+        let setting = match (fsync, synchronous_commit) {
+            ("off", _) if !self.options.allows_fsync_off => "fsync",
+            (_, "off") => "synchronous_commit",
+            _ => return Ok(()),
+        };
+        Err(StorageFailure::UnsafeSetting { setting })
     }
 }
 
@@ -93,9 +127,9 @@ impl PostgresConfig {
 impl fmt::Debug for PostgresConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PostgresConfig")
-            .field("database", &self.server.get_dbname())
-            .field("writers", &self.writers)
-            .field("patience", &self.patience)
+            .field("database", &self.servers.driver.get_dbname())
+            .field("writers", &self.writers())
+            .field("patience", &self.patience())
             .finish_non_exhaustive()
     }
 }
@@ -111,32 +145,65 @@ impl fmt::Debug for PostgresConfigBuilder {
 }
 
 impl PostgresConfigBuilder {
-    /// Connections that write, 1 to 64; two unless said. One more reads.
+    /// Keeps the ledger in this schema, which is created if it is missing. The name is case-sensitive.
     ///
-    /// Too few: groups wait for each other's commits. Too many: groups become small, and each costs a commit.
+    /// By default the role's search path is used, and a ledger is created only if the database has none.
+    pub fn schema(mut self, name: impl Into<String>) -> Self {
+        self.schema = Some(name.into());
+        self
+    }
+
+    /// Accepts a server that runs with `fsync=off`. Use it only if the storage is durable without fsync, as on Neon:
+    /// otherwise a crash loses acknowledged claims, and they can be granted again.
+    pub const fn allow_fsync_off(mut self) -> Self {
+        self.allows_fsync_off = true;
+        self
+    }
+
+    /// Fails to open instead of creating a ledger.
+    #[cfg(feature = "server")]
+    pub(crate) const fn existing(mut self) -> Self {
+        self.existing = Some(Access::ReadWrite);
+        self
+    }
+
+    /// Opens an existing ledger for one command that only reads. On a standby, all reads share one snapshot.
+    #[cfg(feature = "server")]
+    pub(crate) const fn read_only(mut self) -> Self {
+        self.existing = Some(Access::ReadOnly);
+        self
+    }
+
+    fn access(&self) -> Access {
+        self.existing.unwrap_or(Access::ReadWrite)
+    }
+
+    /// Sets the number of connections that write claims, from 1 to 64. The default is 2. The store uses three more: for
+    /// other writes, for reads and for health checks.
+    ///
+    /// With too few, batches wait for each other's commits. With too many, batches are small and each costs a commit.
     pub const fn writers(mut self, writers: usize) -> Self {
         self.writers = writers;
         self
     }
 
-    /// How long a request is tried for while the server does not answer or cannot be reached, 0.1 to 300 s; ten seconds
-    /// unless said.
+    /// Sets how long a request is retried while the server is unavailable, from 0.1 to 300 s. The default is 10 s.
     ///
-    /// Too short: a restart of the server fails claims. Too long: callers wait for a server that is gone.
+    /// Claims survive a restart or failover that takes less than this.
     pub const fn patience(mut self, patience: Duration) -> Self {
         self.patience = patience;
         self
     }
 
-    /// Switches a protection off, for a negative control. Without the unique key the database's own keys are taken
-    /// away, too, for ever: use a database of the test's own.
+    /// Disables protections for a negative control. Disabling the unique key permanently drops an index, so use a
+    /// disposable database.
     #[cfg(any(test, feature = "test-util"))]
     pub const fn protections(mut self, protections: Protections) -> Self {
         self.protections = protections;
         self
     }
 
-    /// Calls `call` at each stage of each group; where it fails, the connection is dropped as if it had been cut there.
+    /// Calls `call` at each stage of each transaction. An error drops the connection at that stage.
     #[cfg(any(test, feature = "test-util"))]
     pub fn on_stage(
         mut self,
@@ -146,16 +213,11 @@ impl PostgresConfigBuilder {
         self
     }
 
-    /// The configuration.
+    /// Reads the environment and validates the configuration.
     ///
     /// # Errors
-    /// [`InvalidConfig`] where the URL does not parse, the authorities that it names cannot be read, or a value is out of
-    /// its range.
+    /// [`InvalidConfig`] if a setting is invalid or unsupported, or a file that it names cannot be read.
     pub fn build(self) -> Result<PostgresConfig, InvalidConfig> {
-        let (url, asked) = take_asked(&self.url)?;
-        let mut server: tokio_postgres::Config = url.parse().map_err(|error| unreadable(&error))?;
-        server.ssl_mode(asked.mode);
-        let handshakes = asked.handshakes()?;
         if !(1..=WRITERS_MAX).contains(&self.writers) {
             return Err(InvalidConfig::DatabaseWriters {
                 max: WRITERS_MAX,
@@ -169,34 +231,23 @@ impl PostgresConfigBuilder {
                 value: self.patience,
             });
         }
-        if server.get_application_name().is_none() {
-            server.application_name("reward-ledger");
+        if let Some(name) = &self.schema
+            && (!(1..=SCHEMA_BYTES_MAX).contains(&name.len())
+                || name.contains('\0')
+                || name.trim() != name
+                || name.starts_with("pg_")
+                || name == "$user")
+        {
+            return Err(invalid(format!(
+                "invalid schema name {name:?}; use 1 to {SCHEMA_BYTES_MAX} bytes without surrounding spaces, \
+                 and not the reserved $user or pg_*"
+            )));
         }
-        if server.get_connect_timeout().is_none() {
-            // A host that does not answer must leave time for the others.
-            let hosts = server.get_hosts().len().max(server.get_hostaddrs().len());
-            let hosts = u32::try_from(hosts).unwrap_or(u32::MAX).max(1);
-            server.connect_timeout(self.patience / hosts);
-        }
-        // A host that has become a standby refuses every write, while another one takes them.
-        if !url.contains("target_session_attrs") {
-            server.target_session_attrs(TargetSessionAttrs::ReadWrite);
-        }
+        let info = Conninfo::resolve(&self.url, &|name| std::env::var_os(name))?;
         Ok(PostgresConfig {
-            server,
-            handshakes,
-            writers: self.writers,
-            patience: self.patience,
-            protections: self.protections,
-            hook: self.hook,
+            servers: Servers::new(&info, self.access(), self.patience)?,
+            pooler: Pooler::default(),
+            options: self,
         })
-    }
-}
-
-/// The parser names the part that is wrong, never its value.
-fn unreadable(error: &tokio_postgres::Error) -> InvalidConfig {
-    let cause = error.source().map(|cause| format!(": {cause}"));
-    InvalidConfig::DatabaseUrl {
-        problem: format!("{error}{}", cause.unwrap_or_default()),
     }
 }

@@ -1,7 +1,6 @@
 //! Servers that take no writes, as one does that has become a standby.
 
-use tokio_postgres::config::TargetSessionAttrs::{Any, ReadWrite};
-
+use super::connection::Role::{Any, ReadWrite};
 use super::server::{PostgresServer, connect};
 use super::tests::{gold, is_sound};
 use super::trouble::Trouble;
@@ -49,6 +48,6 @@ fn a_url_may_ask_for_any_host() {
         ("host=a,b target_session_attrs = any", Any),
     ] {
         let config = PostgresConfig::builder(url).build().unwrap();
-        assert_eq!(config.server().get_target_session_attrs(), wanted, "{url}");
+        assert_eq!(config.servers().roles, [wanted], "{url}");
     }
 }

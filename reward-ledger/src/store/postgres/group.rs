@@ -6,15 +6,13 @@
 
 use super::changes::Changes;
 use super::fetch::{self, Hold, column};
-use super::link::{Link, Params, insert_claims, refuse_unsafe};
+use super::link::{Link, Params, insert_claims};
 use super::rows::{LoadedRows, OpenRows};
 use super::stage::PostgresStage;
 use super::statements as sql;
-use super::trouble::Trouble;
-use super::{DRAWING_LOCK, READERS_LOCK, WRITERS_LOCK, number, signed};
-use crate::core::Protections;
+use super::trouble::{Trouble, failed};
+use super::{DRAWING_LOCK, PostgresConfig, READERS_LOCK, WRITERS_LOCK, number};
 use crate::error::StorageFailure;
-use crate::store::hook::Hook;
 use crate::store::job::{Job, Value};
 use crate::store::records::{HeadRow, ImportRow};
 use crate::store::rows::{Rows as _, Writes};
@@ -26,7 +24,7 @@ use crate::types::ClaimId;
 const RUNS_MAX: u32 = 64;
 
 /// What a lane is for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Purpose {
     /// New claims.
     Claims,
@@ -50,8 +48,7 @@ pub(super) enum Wait {
 pub(super) struct Session<'a> {
     pub(super) link: &'a Link,
     pub(super) purpose: Purpose,
-    pub(super) protections: Protections,
-    pub(super) hook: &'a Hook<PostgresStage>,
+    pub(super) config: &'a PostgresConfig,
     /// The lane's name, and the number of this group in it.
     pub(super) lane: &'a str,
     pub(super) group: i64,
@@ -84,8 +81,7 @@ impl Session<'_> {
             self.begin(),
             fetch::fetch(self.link, &mut rows, misses, self.hold()),
         )?;
-        let base = begun.last;
-        put_head(&mut rows, base)?;
+        put_head(&mut rows, begun.last)?;
         begun.put_import(&mut rows)?;
         let mut trial = self.trial(jobs, &rows)?;
         for _ in 1..RUNS_MAX {
@@ -103,16 +99,16 @@ impl Session<'_> {
             }
             return Err(Trouble::Refused(StorageFailure::Database {
                 action: "run a transaction",
-                source: "it never came to an end of its reads".into(),
+                source: "it needed too many rounds of reads".into(),
             }));
         }
         self.at(PostgresStage::BeforeWrites)?;
-        self.finish(jobs, rows, base, trial).await
+        self.finish(jobs, rows, begun, trial).await
     }
 
     /// Runs the jobs. One that missed something may fail for want of it.
     fn trial(&self, jobs: &[Box<dyn Job>], rows: &LoadedRows) -> Result<Trial, Trouble> {
-        let mut transaction = Transaction::begin(rows, self.protections)?;
+        let mut transaction = Transaction::begin(rows, self.config.protections())?;
         Ok(Trial {
             answers: jobs.iter().map(|job| job.serve(&mut transaction)).collect(),
             last: transaction.standing().last.get(),
@@ -124,9 +120,10 @@ impl Session<'_> {
         &self,
         jobs: &[Box<dyn Job>],
         mut rows: LoadedRows,
-        base: u64,
+        begun: Begun,
         mut trial: Trial,
     ) -> Result<Answers, Trouble> {
+        let base = begun.last;
         if trial.last > base {
             let before = self.draw_numbers(trial.last - base).await?.saturating_sub(1);
             if before != base {
@@ -138,22 +135,24 @@ impl Session<'_> {
         if rows.has_missed() {
             return Err(Trouble::Overtaken(StorageFailure::Database {
                 action: "run a transaction",
-                source: "it needs other rows under the numbers that it has drawn".into(),
+                source: "a concurrent transaction used the same claim ids".into(),
             }));
         }
         let Trial { answers, writes, .. } = trial;
         let changes = match writes {
             Some(writes) if answers.iter().all(Result::is_ok) => Some(Changes::of(writes, &rows)?),
             Some(_) if jobs.len() > 1 => return Err(Trouble::OneByOne),
+            // A replay may rest on a commit that is visible but never reached the standby. Committing waits for it.
+            None if begun.has_synchronous_standby => Some(Changes::default()),
             Some(_) | None => None,
         };
         let Some(changes) = changes else {
-            self.link.run("end a transaction", sql::ROLLBACK).await?;
+            self.link.roll_back().await?;
             return Ok(answers);
         };
         tokio::try_join!(
             biased;
-            changes.write(self.link, insert_claims(self.protections)),
+            changes.write(self.link, insert_claims(self.config.protections())),
             self.note_group(),
         )?;
         self.commit(answers).await
@@ -161,7 +160,7 @@ impl Session<'_> {
 
     /// Lets the lane's row say, from the commit on, that this group was committed.
     async fn note_group(&self) -> Result<(), Trouble> {
-        let action = "note the group";
+        let action = "record the commit";
         let params: Params<'_> = &[&self.lane, &self.group];
         match self.link.write(action, sql::COMMIT_LANE, params).await? {
             1 => Ok(()),
@@ -174,9 +173,9 @@ impl Session<'_> {
         let committed = self.link.commit().await;
         let passed = self.at(PostgresStage::AfterCommit);
         match (committed, passed) {
-            (Ok(Ok(())), Ok(())) => Ok(answers),
-            (Ok(Err(error)), Ok(())) => Err(Trouble::of_commit(error, answers)),
-            (Err(trouble), _) | (Ok(_), Err(trouble)) => Err(Trouble::Unknown {
+            (Ok(()), Ok(())) => Ok(answers),
+            (Err(refused @ Trouble::Overtaken(_)), Ok(())) => Err(refused),
+            (Err(trouble), _) | (Ok(()), Err(trouble)) => Err(Trouble::Unknown {
                 failure: trouble.into_failure(),
                 answers,
             }),
@@ -189,7 +188,7 @@ impl Session<'_> {
         let link = self.link;
         let begun = async { link.rows("read the last number", sql::LAST_NUMBER, &[]).await };
         if self.purpose == Purpose::Reads {
-            let begin = async { link.run("begin to read", sql::BEGIN_READING).await };
+            let begin = link.begin(sql::BEGIN_READING);
             let (_, begun) = tokio::try_join!(biased; begin, begun)?;
             return Begun::read(&begun);
         }
@@ -197,29 +196,37 @@ impl Session<'_> {
             if self.purpose != Purpose::Rest {
                 return Ok(Vec::new());
             }
-            link.rows("enter alone", sql::ENTER_ALONE, &[&WRITERS_LOCK]).await
+            link.rows("take the writers' lock", sql::ENTER_ALONE, &[&WRITERS_LOCK])
+                .await
         };
         let (_, _, entered, begun) = tokio::try_join!(
             biased;
-            async { link.run("begin a transaction", sql::BEGIN).await },
+            link.begin(sql::BEGIN),
             enter_alone,
-            async { link.rows("enter", sql::ENTER, &[&READERS_LOCK]).await },
+            async { link.rows("take the audit lock", sql::ENTER, &[&READERS_LOCK]).await },
             begun,
         )?;
+        let mut begun = Begun::read(&begun)?;
         for row in &entered {
-            refuse_unsafe(column(row, 1)?, column(row, 2)?)?;
+            self.config.refuse_unsafe(column(row, 1)?, column(row, 2)?)?;
+            begun.has_synchronous_standby = column(row, 3)?;
         }
-        Begun::read(&begun)
+        Ok(begun)
     }
 
     async fn draw_numbers(&self, count: u64) -> Result<u64, Trouble> {
-        let count = signed(count);
-        let action = "draw numbers of claims";
-        let drawn = self
+        let action = "allocate claim ids";
+        let row = self
             .link
-            .rows(action, sql::DRAW_NUMBERS, &[&DRAWING_LOCK, &count])
+            .last_row(action, &sql::draw_numbers(DRAWING_LOCK, count))
             .await?;
-        last_number(&drawn)
+        match [0, 1].map(|at| row.get(at).and_then(|text| text.parse::<u64>().ok())) {
+            [Some(first), Some(last)] if last - first + 1 == count => Ok(first),
+            _ => Err(Trouble::Overtaken(failed(
+                action,
+                "reward_claim_number did not issue consecutive numbers",
+            ))),
+        }
     }
 
     fn hold(&self) -> Hold {
@@ -231,7 +238,7 @@ impl Session<'_> {
 
     /// A test's hook that fails stands for a connection that is cut.
     pub(super) fn at(&self, stage: PostgresStage) -> Result<(), Trouble> {
-        self.hook.at(stage).map_err(|error| {
+        self.config.hook().at(stage).map_err(|error| {
             Trouble::Lost(StorageFailure::Database {
                 action: "pass a stage",
                 source: error.into(),
@@ -246,6 +253,7 @@ pub(super) struct Begun {
     /// The last number that was drawn.
     last: u64,
     import: Option<ImportRow>,
+    has_synchronous_standby: bool,
 }
 
 impl Begun {
@@ -264,6 +272,7 @@ impl Begun {
         Ok(Self {
             last: number("claim number", column(row, 0)?)?,
             import,
+            has_synchronous_standby: false,
         })
     }
 
@@ -285,19 +294,12 @@ fn put_head(rows: &mut LoadedRows, last_claim: u64) -> Result<(), StorageFailure
     Ok(())
 }
 
-fn last_number(found: &[tokio_postgres::Row]) -> Result<u64, Trouble> {
-    match found.first() {
-        Some(row) => Ok(number("claim number", column(row, 0)?)?),
-        None => Err(Trouble::timed_out("read a number")),
-    }
-}
-
 impl Session<'_> {
     /// The number of the lane's last group that was committed. One that is still under way is waited for.
     pub(super) async fn last_committed(&self) -> Result<i64, Trouble> {
         let action = "look up a commit";
         self.at(PostgresStage::BeforeLookUp)?;
-        let found = self.link.rows(action, sql::ASK_LANE, &[&self.lane]).await?;
+        let found = self.link.transact(action, sql::ASK_LANE, &[&self.lane]).await?;
         match found.first() {
             Some(row) => Ok(column(row, 0)?),
             None => Err(Trouble::timed_out(action)),
@@ -307,20 +309,25 @@ impl Session<'_> {
 
 /// How far the ledger has come. Writers are let on before the outbox is counted.
 pub(super) async fn standing(link: &Link, wait: Wait) -> Result<Standing, Trouble> {
-    let action = "read how far the ledger has come";
-    if wait == Wait::ForWriters {
-        link.run(action, sql::BEGIN).await?;
+    let action = "read the ledger's status";
+    link.begin(sql::BEGIN_READING).await?;
+    if wait == Wait::ForWriters && !link.holds_snapshot() {
         link.rows(action, sql::WAIT_FOR_WRITERS, &[&READERS_LOCK]).await?;
     }
+    // A sequence is read at its current value, whatever the transaction's snapshot.
     let begun = Begun::read(&link.rows(action, sql::LAST_NUMBER, &[]).await?)?;
     match wait {
-        Wait::ForWriters => link.run(action, sql::COMMIT).await?,
+        Wait::ForWriters => {
+            link.roll_back().await?;
+            link.begin(sql::BEGIN_READING).await?;
+        }
         Wait::ForNobody if begun.import.is_some_and(|import| !import.is_finished) => {
             return Err(StorageFailure::ImportUnfinished.into());
         }
         Wait::ForNobody => {}
     }
     let counted = link.rows(action, sql::COUNT_OUTBOX, &[]).await?;
+    link.roll_back().await?;
     let (open, dead) = match counted.first() {
         Some(row) => (column(row, 0)?, column(row, 1)?),
         None => (0, 0),

@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 
-use super::PostgresConfig;
 use super::group::{self, Answers, Purpose, Session, Wait};
+use super::health::{Monitor, Source};
 use super::link::Link;
-use super::mailbox::{LastWord, Message, Reachable, Said};
+use super::mailbox::Message;
 use super::statements as sql;
-use super::trouble::Trouble;
+use super::trouble::{Trouble, describe, failed, is_of_one_request};
+use super::{Access, PostgresConfig};
 use crate::clock::monotonic_now;
 use crate::error::{Certainty, StorageFailure, StoreError};
 use crate::limits::GROUP_REQUESTS_MAX;
@@ -36,7 +37,9 @@ pub(super) struct Lane {
     /// The number of its last group.
     group: i64,
     open: Option<Link>,
-    last_word: Arc<LastWord>,
+    /// If so, it must not reconnect: a new connection would see another snapshot.
+    took_snapshot: bool,
+    monitor: Arc<Monitor>,
 }
 
 /// How long a group is tried for, and how often it was.
@@ -59,7 +62,7 @@ impl Lane {
         config: Arc<PostgresConfig>,
         purpose: Purpose,
         name: String,
-        last_word: Arc<LastWord>,
+        monitor: Arc<Monitor>,
     ) -> Self {
         Self {
             config,
@@ -67,7 +70,8 @@ impl Lane {
             name,
             group: 0,
             open: None,
-            last_word,
+            took_snapshot: false,
+            monitor,
         }
     }
 
@@ -99,7 +103,7 @@ impl Lane {
             }
         }
         self.close().await;
-        self.last_word.lane_ended();
+        self.monitor.lane_ended();
     }
 
     async fn on_group(&mut self, jobs: Vec<Box<dyn Job>>) {
@@ -146,12 +150,13 @@ impl Lane {
             self.recover(after).await;
             match trouble {
                 Trouble::OneByOne => return Ok(None),
-                Trouble::Refused(failure) if failure.is_of_one_request() && jobs.len() > 1 => {
+                Trouble::Refused(failure) if is_of_one_request(&failure) && jobs.len() > 1 => {
                     return Ok(None);
                 }
                 Trouble::Unknown { failure, answers } => {
                     tries.certainty = Certainty::Unknown;
                     if let Fate::Committed = self.fate(&mut tries, failure).await? {
+                        self.is_back();
                         return Ok(Some(answers));
                     }
                     tries.certainty = Certainty::NotApplied;
@@ -203,19 +208,27 @@ impl Lane {
 
     /// The server has answered.
     fn is_back(&self) {
-        if self.last_word.say(Reachable::Yes) == Said::News {
-            tracing::info!("the ledger has its database back");
-        }
+        self.monitor.succeeded(Source::Lane(self.purpose));
     }
 
     /// The open connection, or a new one.
     async fn session(&mut self) -> Result<Session<'_>, Trouble> {
-        if self.open.as_ref().is_none_or(Link::is_closed) {
+        if self.open.is_none() && self.took_snapshot {
+            let problem =
+                "the snapshot on the standby was lost; run the command again, with hot_standby_feedback=on";
+            return Err(failed("read the ledger", problem).into());
+        }
+        if !self.took_snapshot && self.open.as_ref().is_none_or(Link::is_closed) {
             self.open = None;
             let mut link = Link::open(&self.config).await?;
             link.prepare(self.purpose, &self.config).await?;
             if self.purpose != Purpose::Reads {
-                link.rows("open a lane", sql::OPEN_LANE, &[&self.name]).await?;
+                link.transact("register the connection", sql::OPEN_LANE, &[&self.name])
+                    .await?;
+            } else if self.config.access() == Access::ReadOnly && link.connection.is_standby() {
+                // An audit on a standby cannot wait for the primary's writers, so it needs a stable view.
+                link.hold_snapshot().await?;
+                self.took_snapshot = true;
             }
             self.open = Some(link);
         }
@@ -223,8 +236,7 @@ impl Lane {
             Some(link) => Ok(Session {
                 link,
                 purpose: self.purpose,
-                protections: self.config.protections(),
-                hook: self.config.hook(),
+                config: &self.config,
                 lane: &self.name,
                 group: self.group,
             }),
@@ -232,26 +244,32 @@ impl Lane {
         }
     }
 
-    /// What is to be done about a trouble. That the server does not answer is said once until it does again.
+    /// Reports a failed try, and decides what happens to the connection.
     fn after(&self, trouble: &Trouble) -> After {
         match trouble {
-            Trouble::Overtaken(_) | Trouble::Refused(_) | Trouble::OneByOne => After::RollBack,
-            Trouble::Lost(failure) | Trouble::Unknown { failure, .. } => {
-                match self.last_word.say(Reachable::No) {
-                    Said::News => tracing::warn!(error = ?failure, "the ledger lost its database"),
-                    Said::KnownBefore => {
-                        tracing::debug!(error = ?failure, "the ledger lost a connection to its database");
-                    }
-                }
-                After::LetGo
+            Trouble::Overtaken(failure) if self.took_snapshot => {
+                self.monitor.failed(Source::Lane(self.purpose), failure);
+                return After::LetGo;
             }
+            Trouble::Lost(failure) | Trouble::Unknown { failure, .. } => {
+                self.monitor.failed(Source::Lane(self.purpose), failure);
+                return After::LetGo;
+            }
+            Trouble::Overtaken(_)
+            | Trouble::OneByOne
+            | Trouble::Refused(StorageFailure::ImportUnfinished) => {}
+            Trouble::Refused(failure) if is_of_one_request(failure) => {
+                tracing::warn!(cause = describe(failure), "the database refused a request");
+            }
+            Trouble::Refused(failure) => self.monitor.failed(Source::Lane(self.purpose), failure),
         }
+        After::RollBack
     }
 
     /// Leaves no transaction open: rolls it back, or lets go of the connection.
     async fn recover(&mut self, after: After) {
         let keep = match (after, &self.open) {
-            (After::RollBack, Some(link)) => link.run("roll back", sql::ROLLBACK).await.is_ok(),
+            (After::RollBack, Some(link)) => link.roll_back().await.is_ok(),
             (After::RollBack, None) => false,
             (After::LetGo, _) => false,
         };
@@ -264,9 +282,11 @@ impl Lane {
     async fn close(&self) {
         if let Some(link) = &self.open
             && self.purpose != Purpose::Reads
-            && let Err(trouble) = link.rows("close a lane", sql::CLOSE_LANE, &[&self.name]).await
+            && let Err(trouble) = link
+                .transact("unregister the connection", sql::CLOSE_LANE, &[&self.name])
+                .await
         {
-            tracing::debug!(error = ?trouble.into_failure(), "a lane's row stays for now");
+            tracing::debug!(error = ?trouble.into_failure(), "could not delete the connection's row from reward_lane");
         }
     }
 }
@@ -312,9 +332,6 @@ impl Tries {
             Failed::Refused(failure) => return Err(unavailable(self.certainty, failure)),
             Failed::Overtaken(failure) => {
                 self.overtaken += 1;
-                if self.overtaken > OVERTAKEN_MAX {
-                    return Err(unavailable(self.certainty, failure));
-                }
                 (failure, self.overtaken)
             }
             Failed::Lost(failure) => {
@@ -323,7 +340,8 @@ impl Tries {
             }
         };
         let backoff = BACKOFF_MIN.saturating_mul(1 << tried.min(10)).min(BACKOFF_MAX);
-        if monotonic_now() + backoff > self.until {
+        if self.overtaken > OVERTAKEN_MAX || monotonic_now() + backoff > self.until {
+            tracing::warn!(cause = describe(&failure), outcome = %self.certainty, "gave up retrying a transaction");
             return Err(unavailable(self.certainty, failure));
         }
         tokio::time::sleep(jittered(backoff)).await;

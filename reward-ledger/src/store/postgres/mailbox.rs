@@ -1,6 +1,5 @@
 //! The mailboxes of the lanes: jobs, and the handle that asks.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::{mpsc, oneshot, watch};
@@ -154,67 +153,4 @@ fn spread(key: &[u8]) -> u64 {
     key.iter().fold(0xcbf2_9ce4_8422_2325, |hash, &byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     })
-}
-
-/// What the lanes tell everybody together; the last one to end says how they ended.
-#[derive(Debug)]
-pub(super) struct LastWord {
-    health: watch::Sender<Health>,
-    /// Lanes that have not ended as they should.
-    running: AtomicUsize,
-}
-
-impl LastWord {
-    pub(super) const fn new(health: watch::Sender<Health>, lanes: usize) -> Self {
-        Self {
-            health,
-            running: AtomicUsize::new(lanes),
-        }
-    }
-
-    /// A lane has answered everything and ends.
-    pub(super) fn lane_ended(&self) {
-        self.running.fetch_sub(1, Ordering::SeqCst);
-    }
-
-    /// The server answers, or does not.
-    pub(super) fn say(&self, reachable: Reachable) -> Said {
-        let changed = self.health.send_if_modified(|health| {
-            let now = match (&health, reachable) {
-                (Health::Serving, Reachable::No) => Health::Stalled,
-                (Health::Stalled, Reachable::Yes) => Health::Serving,
-                (Health::Serving | Health::Stalled | Health::Stopped(_) | Health::Closed, _) => return false,
-            };
-            *health = now;
-            true
-        });
-        match changed {
-            true => Said::News,
-            false => Said::KnownBefore,
-        }
-    }
-}
-
-/// Whether something was said for the first time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Said {
-    News,
-    KnownBefore,
-}
-
-/// Whether the server answers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reachable {
-    Yes,
-    No,
-}
-
-impl Drop for LastWord {
-    fn drop(&mut self) {
-        let end = match self.running.load(Ordering::SeqCst) {
-            0 => Health::Closed,
-            _ => Health::Stopped(Arc::new(StorageFailure::WriterDied)),
-        };
-        self.health.send_replace(end);
-    }
 }

@@ -32,10 +32,10 @@ async fn older() -> String {
 
 /// What a program does that knows one migration more.
 async fn migrate(url: &str, more: Migration) -> Result<(), OpenPostgresError> {
-    let config = PostgresConfig::builder(url).patience(PATIENCE).build();
-    let mut link = Link::open(&config.unwrap()).await.unwrap();
+    let config = PostgresConfig::builder(url).patience(PATIENCE).build().unwrap();
+    let mut link = Link::open(&config).await.unwrap();
     let all = [MIGRATIONS, &[more]].concat();
-    apply(&mut link, &all).await
+    apply(&mut link, &config, &all).await
 }
 
 /// Several processes at once: one takes the step, and the others wait for it, however long it takes.

@@ -1,13 +1,14 @@
 //! Brings an empty or an older database to the tables of this version, one process at a time.
 
-use tokio_postgres::Row;
+use std::time::Duration;
+
+use tokio_postgres::error::SqlState;
 
 use super::fetch::column;
 use super::link::Link;
 use super::open_error::OpenPostgresError;
-use super::statements as sql;
-use super::trouble::Trouble;
-use crate::error::{Cause, StorageFailure};
+use super::trouble::{Trouble, describe, sql_state};
+use super::{PostgresConfig, schema, statements as sql};
 
 /// A step from one shape of the tables to the next. Numbers are never used again, and what was released never changes.
 #[derive(Debug, Clone, Copy)]
@@ -35,55 +36,47 @@ const MIGRATION_LOCK: i64 = 0x7265_7761_7264_0003;
 
 const TABLE: &str = "CREATE TABLE IF NOT EXISTS reward_migration (\
      version int PRIMARY KEY, name text NOT NULL, applied_at timestamptz NOT NULL DEFAULT now())";
-/// Of the session, and taken before the transaction begins: within one, the server may go on to remember that there
-/// was no table before the lock was waited for. An error ends the session, and the lock with it.
-const LOCK: &str = "SELECT pg_advisory_lock($1)::text";
-const UNLOCK: &str = "SELECT pg_advisory_unlock($1)";
-const EXISTS: &str = "SELECT to_regclass('reward_migration') IS NOT NULL";
+const LOCK: &str = "SELECT pg_advisory_xact_lock($1)::text";
 const LAST: &str = "SELECT coalesce(max(version), 0) FROM reward_migration";
 const NOTE: &str = "INSERT INTO reward_migration (version, name) VALUES ($1, $2)";
 
 /// Applies what is missing of `migrations`, all of it or nothing. It takes its time, and waits for others that do.
-pub(super) async fn apply(link: &mut Link, migrations: &[Migration]) -> Result<(), OpenPostgresError> {
-    let known = migrations
-        .iter()
-        .map(|migration| migration.version)
-        .max()
-        .unwrap_or(0);
-    // Without a lock, and without the right to make tables: where nothing is missing, nothing is done.
-    if last(link).await? == known {
+pub(super) async fn apply(
+    link: &mut Link,
+    config: &PostgresConfig,
+    migrations: &[Migration],
+) -> Result<(), OpenPostgresError> {
+    // An up-to-date database requires neither the lock nor the privilege to create tables.
+    link.begin(sql::BEGIN_READING).await?;
+    let (_, missing) = pending(link, config, migrations).await?;
+    link.roll_back().await?;
+    let Some(first) = missing.first() else {
         return Ok(());
+    };
+    link.begin(sql::BEGIN)
+        .await
+        .map_err(|trouble| first.failed(trouble))?;
+    link.run("disable the statement timeout", "SET LOCAL statement_timeout = 0")
+        .await?;
+    link.set_patience(Duration::MAX);
+    // Before any query in this transaction, so that the catalog caches are refreshed after the wait.
+    link.rows("lock the migrations", LOCK, &[&MIGRATION_LOCK]).await?;
+    let (schema, missing) = pending(link, config, migrations).await?;
+    if let Some(schema) = schema.as_deref().or(config.schema()) {
+        schema::enter(link, schema)
+            .await
+            .map_err(|trouble| first.failed(trouble))?;
     }
-    link.be_patient().await.map_err(connect)?;
-    link.rows("lock the migrations", LOCK, &[&MIGRATION_LOCK])
-        .await
-        .map_err(connect)?;
-    let found = last(link).await?;
-    if found > known {
-        return Err(OpenPostgresError::Newer { found, known });
+    for migration in &missing {
+        apply_one(link, migration)
+            .await
+            .map_err(|trouble| migration.failed(trouble))?;
     }
-    link.run("begin the migrations", sql::BEGIN)
-        .await
-        .map_err(connect)?;
-    for migration in migrations.iter().filter(|migration| migration.version > found) {
-        let applied = apply_one(link, migration).await;
-        applied.map_err(|trouble| OpenPostgresError::Migration {
-            version: migration.version,
-            name: migration.name,
-            source: cause(trouble),
-        })?;
-        tracing::info!(
-            version = migration.version,
-            name = migration.name,
-            "a migration was applied"
-        );
+    link.commit().await?;
+    link.set_patience(config.patience());
+    for Migration { version, name, .. } in missing {
+        tracing::info!(version, name, "applied a migration");
     }
-    link.run("commit the migrations", sql::COMMIT)
-        .await
-        .map_err(connect)?;
-    link.rows("unlock the migrations", UNLOCK, &[&MIGRATION_LOCK])
-        .await
-        .map_err(connect)?;
     Ok(())
 }
 
@@ -96,39 +89,48 @@ async fn apply_one(link: &Link, migration: &Migration) -> Result<(), Trouble> {
     Ok(())
 }
 
-/// The last migration of the database; 0 where there is none.
-pub(super) async fn last(link: &Link) -> Result<i32, OpenPostgresError> {
-    let action = "look for migrations";
-    let exists = link.rows(action, EXISTS, &[]).await.map_err(connect)?;
-    if !first(&exists, false)? {
-        return Ok(0);
+/// The schema of the existing ledger, and the migrations that it lacks.
+async fn pending(
+    link: &Link,
+    config: &PostgresConfig,
+    migrations: &[Migration],
+) -> Result<(Option<String>, Vec<Migration>), OpenPostgresError> {
+    let schema = schema::locate(link, config).await?.selected;
+    let mut found = 0;
+    if schema.is_some()
+        && let Some(row) = link.rows("read the migrations", LAST, &[]).await?.first()
+    {
+        found = column(row, 0)?;
     }
-    let last = link.rows(action, LAST, &[]).await.map_err(connect)?;
-    first(&last, 0)
+    let known = migrations.last().map_or(0, |migration| migration.version);
+    if found > known {
+        return Err(OpenPostgresError::Newer { found, known });
+    }
+    let missing = migrations.iter().filter(|migration| migration.version > found);
+    Ok((schema, missing.copied().collect()))
 }
 
-fn first<'a, T: tokio_postgres::types::FromSql<'a>>(
-    rows: &'a [Row],
-    none: T,
-) -> Result<T, OpenPostgresError> {
-    match rows.first() {
-        Some(row) => column(row, 0).map_err(|source| OpenPostgresError::Connect { source }),
-        None => Ok(none),
+impl Migration {
+    fn failed(&self, trouble: Trouble) -> OpenPostgresError {
+        // A standby refuses BEGIN READ WRITE as unsupported. A role that may use no schema has none to create in.
+        let not_allowed = [
+            SqlState::INSUFFICIENT_PRIVILEGE,
+            SqlState::FEATURE_NOT_SUPPORTED,
+            SqlState::INVALID_SCHEMA_NAME,
+        ];
+        let failure = trouble.into_failure();
+        let source = match sql_state(&failure).is_some_and(|code| not_allowed.contains(code)) {
+            true => format!(
+                "it is pending, and this session may not change the schema; run `reward-ledger migrate` on the primary \
+                 as the role that owns the schema and its tables ({})",
+                describe(&failure)
+            ).into(),
+            false => failure.into(),
+        };
+        OpenPostgresError::Migration {
+            version: self.version,
+            name: self.name,
+            source,
+        }
     }
-}
-
-/// An error before anything was changed.
-pub(super) fn connect(trouble: Trouble) -> OpenPostgresError {
-    match trouble.into_failure() {
-        StorageFailure::UnsafeSetting { setting } => OpenPostgresError::UnsafeSetting { setting },
-        source @ (StorageFailure::Database { .. }
-        | StorageFailure::Files { .. }
-        | StorageFailure::CorruptRow { .. }
-        | StorageFailure::ImportUnfinished
-        | StorageFailure::WriterDied) => OpenPostgresError::Connect { source },
-    }
-}
-
-fn cause(trouble: Trouble) -> Cause {
-    trouble.into_failure().into()
 }

@@ -17,17 +17,23 @@
 
 #[cfg(test)]
 mod audit_tests;
+mod certificates;
 mod changes;
 mod columns;
 mod config;
+mod connection;
+mod conninfo;
 #[cfg(test)]
 mod crash_tests;
 #[cfg(test)]
 mod failover_tests;
 mod fetch;
+mod grants;
 mod group;
 #[cfg(test)]
 mod hazard_tests;
+mod health;
+mod hosts;
 mod lane;
 mod link;
 mod mailbox;
@@ -36,11 +42,14 @@ mod migration_tests;
 mod migrations;
 mod open_error;
 mod payments;
+mod pooler;
+mod preflight;
 #[cfg(test)]
 mod queue_tests;
 mod queues;
 mod rows;
 mod scans;
+mod schema;
 #[cfg(any(test, feature = "test-util"))]
 pub mod server;
 mod snapshot;
@@ -72,8 +81,9 @@ use crate::error::StorageFailure;
 use crate::limits::DATABASE_PAGE_ROWS_MAX;
 use crate::types::{ClaimId, Partition, PlayerId, UnixMillis};
 use group::{Purpose, Wait};
+use health::Monitor;
 use lane::Lane;
-use mailbox::{Lanes, LastWord, MAILBOX_DEPTH, Mailboxes, Message};
+use mailbox::{Lanes, MAILBOX_DEPTH, Mailboxes};
 use snapshot::PostgresSnapshot;
 
 /// The advisory lock between transactions that draw numbers of claims (shared) and an audit that asks for the last one (alone).
@@ -82,6 +92,13 @@ const READERS_LOCK: i64 = 0x7265_7761_7264_0001;
 const WRITERS_LOCK: i64 = 0x7265_7761_7264_0004;
 /// The advisory lock for as long as numbers are drawn.
 const DRAWING_LOCK: i64 = 0x7265_7761_7264_0002;
+
+/// What a store needs from its server and its role.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Access {
+    ReadWrite,
+    ReadOnly,
+}
 
 /// Keeps claims in a PostgreSQL database, which any number of processes may use at once.
 ///
@@ -98,62 +115,54 @@ pub struct PostgresStore {
 }
 
 impl PostgresStore {
-    /// Opens the ledger in the database at `url`, and makes its tables if there are none.
+    /// Opens the ledger in the database at `url`, creating or migrating its tables as needed.
     ///
     /// # Errors
     /// As [`PostgresStore::open_with`], and [`OpenPostgresError::Config`] for a URL that does not parse.
     ///
     /// # Cancel safety
-    /// Safe: tables are made by one transaction.
+    /// Safe: migrations run in one transaction.
     pub async fn open(url: impl Into<String>) -> Result<Self, OpenPostgresError> {
         let config = PostgresConfig::builder(url).build()?;
         Self::open_with(config).await
     }
 
-    /// Whether a ledger was ever opened in the database at `url`.
-    #[cfg(feature = "server")]
-    pub(crate) async fn exists(url: &str) -> Result<bool, OpenPostgresError> {
-        let config = PostgresConfig::builder(url).build()?;
-        let link = link::Link::open(&config).await.map_err(migrations::connect)?;
-        Ok(migrations::last(&link).await? > 0)
-    }
-
-    /// As [`PostgresStore::open`], configured otherwise.
+    /// Like [`PostgresStore::open`], with a custom configuration.
     ///
     /// # Errors
-    /// [`OpenPostgresError`]: not reachable, unsafe settings, tables of a newer version, a migration that failed. No claim
-    /// was applied.
+    /// [`OpenPostgresError`] if the server is unreachable or unsuitable, the role lacks privileges, or a migration fails.
+    /// No claim was applied.
     ///
     /// # Cancel safety
-    /// Safe: tables are made by one transaction.
+    /// Safe: migrations run in one transaction.
     pub async fn open_with(config: PostgresConfig) -> Result<Self, OpenPostgresError> {
-        let mut link = link::Link::open(&config).await.map_err(migrations::connect)?;
-        migrations::apply(&mut link, migrations::MIGRATIONS).await?;
-        #[cfg(any(test, feature = "test-util"))]
-        drop_keys(&link, &config).await.map_err(migrations::connect)?;
-        drop(link);
-
         let config = Arc::new(config);
+        let mut link = link::Link::open(&config).await?;
+        let schema = Box::pin(preflight::run(&mut link, &config)).await?;
+        #[cfg(any(test, feature = "test-util"))]
+        drop_keys(&link, &config).await?;
+
         let (health, watched) = watch::channel(Health::Serving);
-        let purposes =
-            std::iter::repeat_n(Purpose::Claims, config.writers()).chain([Purpose::Rest, Purpose::Reads]);
-        let last_word = Arc::new(LastWord::new(health, config.writers() + 2));
-        let mut tasks = JoinSet::new();
-        let mut spawn = |purpose| -> Result<mpsc::Sender<Message>, OpenPostgresError> {
+        let monitor = Arc::new(Monitor::new(health, config.writers() + 2));
+        let lane = |purpose| -> Result<_, OpenPostgresError> {
             let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
-            let lane = Lane::new(Arc::clone(&config), purpose, lane_name()?, Arc::clone(&last_word));
-            tasks.spawn(lane.run(inbox));
-            Ok(mailbox)
+            let lane = Lane::new(Arc::clone(&config), purpose, lane_name()?, Arc::clone(&monitor));
+            Ok((mailbox, Box::pin(lane.run(inbox))))
         };
-        let mut mailboxes = purposes.map(&mut spawn).collect::<Result<Vec<_>, _>>()?;
-        let (Some(reads), Some(rest)) = (mailboxes.pop(), mailboxes.pop()) else {
-            unreachable!("both were spawned");
-        };
-        let mailboxes = Mailboxes {
-            claims: mailboxes,
-            rest,
-            reads,
-        };
+        let (claims, writers): (_, Vec<_>) = (0..config.writers())
+            .map(|_| lane(Purpose::Claims))
+            .collect::<Result<_, _>>()?;
+        let ((rest, writer), (reads, reader)) = (lane(Purpose::Rest)?, lane(Purpose::Reads)?);
+        let mut tasks: JoinSet<()> = writers.into_iter().chain([writer]).collect();
+        let probed = Arc::clone(&config);
+        // The health probe ends with the lanes.
+        tasks.spawn(async move {
+            tokio::select! {
+                () = reader => {}
+                () = monitor.watch(link, &probed, &schema) => {}
+            }
+        });
+        let mailboxes = Mailboxes { claims, rest, reads };
         Ok(Self {
             lanes: Lanes::new(mailboxes, watched),
             config,
@@ -179,8 +188,13 @@ async fn drop_keys(link: &link::Link, config: &PostgresConfig) -> Result<(), tro
     {
         return Ok(());
     }
-    link.run("drop the unique keys", "DROP INDEX IF EXISTS reward_ledger_once")
-        .await
+    link.transact(
+        "drop the unique keys",
+        "DROP INDEX IF EXISTS reward_ledger_once",
+        &[],
+    )
+    .await
+    .map(drop)
 }
 
 impl Sealed for PostgresStore {}

@@ -2,62 +2,125 @@
 
 use thiserror::Error;
 
+use super::trouble::Trouble;
 use crate::error::{Cause, InvalidConfig, StorageFailure};
 
 /// Why a database could not be opened as a ledger. No claim was applied.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum OpenPostgresError {
-    /// The URL does not hold together.
+    /// The connection settings are invalid.
     #[error(transparent)]
     Config(#[from] InvalidConfig),
-    /// The server could not be reached, or refused the session.
+    /// The server is unreachable or refused the session.
     #[error("could not connect to the database")]
     Connect {
-        /// What the server or the system said.
+        /// The error from the server or the operating system.
         #[source]
         source: StorageFailure,
     },
-    /// The server would acknowledge commits that a crash of its machine takes back.
-    #[error("the server runs with {setting} off: what it acknowledges could be lost; switch it on")]
+    /// The server acknowledges commits before they are durable.
+    #[error(
+        "the server runs with {setting} off, so a crash can lose acknowledged claims; set {setting}=on{}",
+        override_for(setting)
+    )]
     UnsafeSetting {
-        /// The setting.
+        /// The name of the setting.
         setting: &'static str,
     },
-    /// The system gave no random bytes to name a connection with.
-    #[error("the system has no random bytes")]
+    /// The operating system's random number generator failed.
+    #[error("could not get random bytes from the operating system")]
     NoRandomness,
-    /// The tables are those of a newer version of this program.
-    #[error("the database is at migration {found}, this version knows {known}: use the newer program")]
+    /// A newer version of this program has migrated the database.
+    #[error(
+        "the database is at migration {found}, but this version supports only up to {known}; upgrade reward-ledger"
+    )]
     Newer {
-        /// Last migration of the database.
+        /// The database's latest migration.
         found: i32,
-        /// Last migration that this version knows.
+        /// The latest migration that this version supports.
         known: i32,
     },
-    /// A migration could not be applied; the database is as it was before.
+    /// A migration failed, or the session is not allowed to apply it. The database is unchanged.
     #[error("migration {version} ({name}) could not be applied")]
     Migration {
-        /// Its number.
+        /// The migration's number.
         version: i32,
-        /// Its name.
+        /// The migration's name.
         name: &'static str,
-        /// What the server said.
+        /// The server's error.
         #[source]
         source: Cause,
     },
+    /// The role lacks privileges on the ledger's objects.
+    #[error("the database role lacks privileges; as the owner of the ledger's tables, run:\n{}", grants.join("\n"))]
+    MissingPrivileges {
+        /// The GRANT statements to run.
+        grants: Vec<String>,
+    },
+    /// No schema was named, and the database has a ledger that the role's search path does not reach.
+    #[error(
+        "the database already has a ledger in schema {}, outside this role's search path, and a second ledger would \
+         grant the same claims again; pass --schema with that name to use it, or with a new name for a separate ledger",
+        schemas.join(", ")
+    )]
+    OtherLedger {
+        /// The schemas that hold a ledger.
+        schemas: Vec<String>,
+    },
+    /// The command requires an existing ledger.
+    #[error("there is no ledger in that database or schema; create one with migrate, serve, claim or import")]
+    NoLedger,
+    /// The database's encoding cannot represent all of Unicode.
+    #[error(
+        "the database's encoding is {encoding}, which cannot store every identifier; create a database with ENCODING 'UTF8'"
+    )]
+    Encoding {
+        /// The value of `server_encoding`.
+        encoding: String,
+    },
+    /// The sequence of claim ids is unusable, for example after logical replication or a partial restore.
+    #[error("the sequence reward_claim_number {problem}; as its owner, run:\n{repair}")]
+    Sequence {
+        /// What is wrong.
+        problem: String,
+        /// The statement that repairs it.
+        repair: String,
+    },
+}
+
+fn override_for(setting: &str) -> &'static str {
+    match setting {
+        "fsync" => ", or pass --allow-fsync-off if its storage is durable without fsync",
+        _ => "",
+    }
 }
 
 impl OpenPostgresError {
-    /// Whether the same call may succeed later without anybody changing anything: the server may come back.
+    /// Whether the same call may succeed later, for example when the server is back.
     #[must_use]
     pub const fn is_retryable(&self) -> bool {
         matches!(self, Self::Connect { .. } | Self::NoRandomness)
     }
 
-    /// Never: opening applies no claim.
+    /// Always false: opening applies no claim.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         false
+    }
+}
+
+impl From<StorageFailure> for OpenPostgresError {
+    fn from(source: StorageFailure) -> Self {
+        if let StorageFailure::UnsafeSetting { setting } = source {
+            return Self::UnsafeSetting { setting };
+        }
+        Self::Connect { source }
+    }
+}
+
+impl From<Trouble> for OpenPostgresError {
+    fn from(trouble: Trouble) -> Self {
+        trouble.into_failure().into()
     }
 }

@@ -1,7 +1,6 @@
 //! The ledger as it was at one moment, for an export: one read-only transaction over a connection of its own.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -10,16 +9,12 @@ use super::fetch::{self, Hold};
 use super::group::Purpose;
 use super::link::Link;
 use super::rows::{LoadedRows, OpenRows};
-use super::statements as sql;
-use super::trouble::Trouble;
+use super::trouble::{Trouble, describe};
 use crate::error::{StorageFailure, StoreError};
 use crate::limits::DATABASE_PAGE_ROWS_MAX;
 use crate::store::transaction::archive;
 use crate::store::{ArchivePage, ArchiveTable, Cursor, Snapshot, StoreFuture};
 
-/// How long the server keeps the moment while nobody reads on: it clears nothing that was outdated since. Shorter, and a slow
-/// reader loses its export.
-const IDLE_MAX: Duration = Duration::from_secs(300);
 /// Readings of one page at the most; each brings what the one before it missed.
 const RUNS_MAX: u32 = 64;
 
@@ -36,7 +31,7 @@ impl PostgresSnapshot {
         let turn = Arc::clone(turns).acquire_owned().await;
         let link = begin(config).await;
         Ok(Self {
-            link: link.map_err(|trouble| StoreError::of_one_request(trouble.into_failure()))?,
+            link: link.map_err(logged)?,
             _turn: turn.ok(),
         })
     }
@@ -53,7 +48,7 @@ impl PostgresSnapshot {
         }
         Err(Trouble::Refused(StorageFailure::Database {
             action: "read a page",
-            source: "it never came to an end of its reads".into(),
+            source: "it needed too many rounds of reads".into(),
         }))
     }
 }
@@ -61,12 +56,7 @@ impl PostgresSnapshot {
 async fn begin(config: &PostgresConfig) -> Result<Link, Trouble> {
     let mut link = Link::open(config).await?;
     link.prepare(Purpose::Reads, config).await?;
-    let idle_ms = IDLE_MAX.as_millis();
-    let patient = format!("SET idle_in_transaction_session_timeout = {idle_ms}");
-    link.run("set up an export", &patient).await?;
-    link.run("begin an export", sql::BEGIN_READING).await?;
-    // The server fixes the moment at the first statement, not at the beginning.
-    link.rows("begin an export", sql::LAST_NUMBER, &[]).await?;
+    link.hold_snapshot().await?;
     Ok(link)
 }
 
@@ -74,7 +64,13 @@ impl Snapshot for PostgresSnapshot {
     fn archive(&mut self, table: ArchiveTable, after: Option<Cursor>) -> StoreFuture<'_, ArchivePage> {
         Box::pin(async move {
             let page = self.page(table, after.as_ref()).await;
-            page.map_err(|trouble| StoreError::of_one_request(trouble.into_failure()))
+            page.map_err(logged)
         })
     }
+}
+
+fn logged(trouble: Trouble) -> StoreError {
+    let failure = trouble.into_failure();
+    tracing::warn!(cause = describe(&failure), "the export failed");
+    StoreError::of_one_request(failure)
 }

@@ -15,7 +15,7 @@ pub(super) const BEGIN_READING: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ RE
 /// Says that this transaction may draw numbers of claims, for [`WAIT_FOR_WRITERS`] to wait for; and what the server
 /// makes of a commit *now*, since settings can change under a connection.
 pub(super) const ENTER: &str = "SELECT pg_advisory_xact_lock_shared($1)::text, \
-     current_setting('fsync'), current_setting('synchronous_commit')";
+     current_setting('fsync'), current_setting('synchronous_commit'), current_setting('synchronous_standby_names') <> ''";
 
 /// Keeps out others that change rows which are there already: publishers, payments, corrections.
 pub(super) const ENTER_ALONE: &str = "SELECT pg_advisory_xact_lock($1)::text";
@@ -30,7 +30,22 @@ pub(super) const LAST_NUMBER: &str = "SELECT CASE WHEN is_called THEN last_value
 pub(super) const COUNT_OUTBOX: &str = "SELECT (SELECT count(*) FROM reward_outbox WHERE due_ms IS NOT NULL), \
      (SELECT count(*) FROM reward_outbox WHERE state = 'dead')";
 
-pub(super) const DRAW_NUMBERS: &str = "SELECT reward_claim_draw($1, $2)";
+/// Draws `count` consecutive numbers and returns the first and the last.
+///
+/// The lock keeps other sessions from drawing in between. Rolling back to the savepoint releases it at once, as does any
+/// error, and does not undo the draw. Send this as one message, so that a paused client never holds the lock.
+pub(super) fn draw_numbers(lock: i64, count: u64) -> String {
+    let draw = match count {
+        ..=100_000 => format!(
+            "SELECT min(n), max(n) FROM (SELECT nextval('reward_claim_number') FROM generate_series(1, {count})) AS drawn (n)"
+        ),
+        // Only an import skips this many. Unlike nextval, setval requires the UPDATE privilege.
+        _ => format!(
+            "SELECT n, setval('reward_claim_number', n - 1 + {count}) FROM nextval('reward_claim_number') AS n"
+        ),
+    };
+    format!("SAVEPOINT draw; SELECT pg_advisory_xact_lock({lock}); {draw}; ROLLBACK TO draw; RELEASE draw")
+}
 
 pub(super) const RAISE_FENCES: &str = "UPDATE resource_fence f \
      SET token = n.token, reset_from = n.reset_from, reset_at_ms = n.reset_at_ms, reset_reason = n.reset_reason \
@@ -144,7 +159,6 @@ pub(super) const PREPARED: &[&str] = &[
     ENTER,
     ENTER_ALONE,
     LAST_NUMBER,
-    DRAW_NUMBERS,
     RAISE_FENCES,
     INSERT_REVERSALS,
     INSERT_LEDGER,

@@ -1,161 +1,221 @@
-//! TLS to the server: what a URL asks for, whom it trusts, and the handshake.
+//! Turns libpq's TLS settings into a rustls configuration.
 //!
-//! | `sslmode` | `sslrootcert` | what it means |
+//! | `sslmode` | encrypted | checked |
 //! |---|---|---|
-//! | `disable` | | plain |
-//! | `prefer`, or none | | encrypted where the server can; anybody may play the server |
-//! | `require` | | encrypted, or no connection; anybody may play the server |
-//! | `verify-full` | | encrypted, with a certificate for this host by an authority that the system trusts |
-//! | any but `disable` | FILE | encrypted, with a certificate for this host by an authority in FILE |
+//! | `disable` | never | nothing |
+//! | `allow` | if the server requires it | nothing |
+//! | `prefer` (default) | if the server supports it | nothing |
+//! | `require` | always | the chain, if there is a CA file |
+//! | `verify-ca` | always | the chain, against the CA file |
+//! | `verify-full` | always | the chain and the host name; without `sslrootcert`, the system's CAs are trusted too |
 //!
-//! Over a local socket there is no TLS to be had: what insists on it is refused there.
+//! Settings in the connection string are stricter than in libpq in two ways. `sslrootcert` implies `verify-full` unless the
+//! mode is `disable` or `verify-ca`, and a mode that requires TLS fails on a Unix socket.
 
 use std::convert::Infallible;
 use std::io;
-use std::path::PathBuf;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use lease_tls::{Roots, trusted};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, InvalidDnsNameError, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
+use lease_tls::{Identity, Roots, trusted};
+use rustls::crypto::ring;
+use rustls::pki_types::{InvalidDnsNameError, ServerName};
+use rustls::version::{TLS12, TLS13};
+use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
 use tokio_rustls::TlsConnector;
 
+use super::certificates::{Check, ClientCertificate, Verifier};
+use super::conninfo::Conninfo;
 use crate::error::InvalidConfig;
 
-/// The protocol's name in the handshake, as PostgreSQL 17 asks for it; older servers do not look.
+/// The ALPN name, which PostgreSQL 17 requires for direct TLS.
 const PROTOCOL: &[u8] = b"postgresql";
 
-/// What a URL says about TLS.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Asked {
-    pub(super) mode: SslMode,
-    trust: Trust,
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Mode {
+    Disable,
+    Allow,
+    Prefer,
+    Require,
+    VerifyCa,
+    VerifyFull,
 }
 
-/// Whose certificates are believed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Trust {
-    Anybody,
-    System,
-    File(PathBuf),
+const MODES: &[(&str, Mode)] = &[
+    ("disable", Mode::Disable),
+    ("allow", Mode::Allow),
+    ("prefer", Mode::Prefer),
+    ("require", Mode::Require),
+    ("verify-ca", Mode::VerifyCa),
+    ("verify-full", Mode::VerifyFull),
+];
+
+#[derive(Clone)]
+pub(super) struct Tls {
+    mode: Mode,
+    /// Whether the mode also applies to Unix sockets.
+    is_explicit: bool,
+    connector: Handshakes,
 }
 
-/// What a URL says about TLS, and the URL without it: the driver knows neither `verify-full` nor files.
-pub(super) fn take_asked(url: &str) -> Result<(String, Asked), InvalidConfig> {
-    let (mut rest, mode) = take(url, "sslmode");
-    let file;
-    (rest, file) = take(&rest, "sslrootcert");
-    let (mode, unless_said) = match mode.as_deref() {
-        Some("disable") => (SslMode::Disable, Trust::Anybody),
-        None | Some("prefer") => (SslMode::Prefer, Trust::Anybody),
-        Some("require") => (SslMode::Require, Trust::Anybody),
-        Some("verify-full") => (SslMode::Require, Trust::System),
-        Some(_) => {
-            let problem = "its sslmode must be disable, prefer, require or verify-full".to_owned();
-            return Err(InvalidConfig::DatabaseUrl { problem });
-        }
-    };
-    let asked = match (mode, file) {
-        (SslMode::Disable, _) | (_, None) => Asked {
-            mode,
-            trust: unless_said,
-        },
-        // Whoever names an authority wants to know that it is the server.
-        (_, Some(file)) => Asked {
-            mode: SslMode::Require,
-            trust: Trust::File(PathBuf::from(file)),
-        },
-    };
-    Ok((rest, asked))
-}
-
-/// A parameter's value, and the URL without the parameter.
-fn take(url: &str, name: &str) -> (String, Option<String>) {
-    let is_url = ["postgres://", "postgresql://"]
-        .iter()
-        .any(|prefix| url.starts_with(prefix));
-    let (separator, begin) = if is_url {
-        // A password may hold any sign but `@`.
-        let credentials = url.find('@').unwrap_or(0);
-        let rest = url.get(credentials..).unwrap_or_default();
-        match rest.find('?') {
-            Some(at) => ('&', credentials + at + 1),
-            None => return (url.to_owned(), None),
-        }
-    } else {
-        (' ', 0)
-    };
-    let (head, parameters) = url.split_at_checked(begin).unwrap_or((url, ""));
-    let mut value = None;
-    let kept: Vec<_> = parameters
-        .split(separator)
-        .filter(|parameter| match parameter.split_once('=') {
-            Some((key, said)) if key == name => {
-                value = Some(if is_url { decoded(said) } else { said.to_owned() });
-                false
-            }
-            _ => true,
-        })
-        .collect();
-    let separator = separator.to_string();
-    (format!("{head}{}", kept.join(&separator)), value)
-}
-
-/// A value of a URL with its `%XX` read. What is no such pair stands for itself.
-fn decoded(value: &str) -> String {
-    let mut parts = value.split('%');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        let pair = part.split_at_checked(2);
-        let byte = pair.and_then(|(pair, _)| u8::from_str_radix(pair, 16).ok());
-        match (byte, pair) {
-            (Some(byte), Some((_, rest))) => {
-                bytes.push(byte);
-                bytes.extend_from_slice(rest.as_bytes());
-            }
-            _ => {
-                bytes.push(b'%');
-                bytes.extend_from_slice(part.as_bytes());
-            }
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
-impl Asked {
-    /// Makes handshakes as asked.
-    pub(super) fn handshakes(&self) -> Result<Handshakes, InvalidConfig> {
-        let says = |problem: String| InvalidConfig::DatabaseTls { problem };
+impl Tls {
+    pub(super) fn new(info: &Conninfo) -> Result<Self, InvalidConfig> {
+        let mode = mode(info)?;
         let provider = Arc::new(ring::default_provider());
-        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
-            .with_safe_default_protocol_versions()
-            .map_err(|error| says(error.to_string()))?;
-        let builder = match &self.trust {
-            Trust::Anybody => builder
-                .dangerous()
-                .with_custom_certificate_verifier(Arc::new(Anybody { provider })),
-            Trust::System => builder.with_root_certificates(
-                trusted(&Roots::System).map_err(|error| says(format!("sslmode=verify-full: {error}")))?,
-            ),
-            Trust::File(file) => {
-                let authority = Roots::File(file.clone());
-                let roots = trusted(&authority).map_err(|error| says(format!("sslrootcert: {error}")))?;
-                builder.with_root_certificates(roots)
-            }
+        let verifier = Verifier {
+            check: check(info, mode)?,
+            algorithms: provider.signature_verification_algorithms,
         };
-        let mut config = builder.with_no_client_auth();
+        let builder = ClientConfig::builder_with_provider(provider)
+            .with_protocol_versions(&versions(info)?)
+            .map_err(|_| {
+                info.invalid(
+                    "ssl_max_protocol_version",
+                    "must be at least TLSv1.2 and the minimum version",
+                )
+            })?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
+        let mut config = match client_certificate(info, mode)? {
+            Some(certificate) => builder.with_client_cert_resolver(Arc::new(certificate)),
+            None => builder.with_no_client_auth(),
+        };
         config.alpn_protocols = vec![PROTOCOL.to_vec()];
-        Ok(Handshakes {
-            connector: TlsConnector::from(Arc::new(config)),
+        config.enable_sni = info
+            .choice("sslsni", &[("0", false), ("1", true)])?
+            .unwrap_or(true);
+        Ok(Self {
+            mode,
+            is_explicit: info.is_explicit("sslmode") || info.is_explicit("sslrootcert"),
+            connector: Handshakes {
+                connector: Arc::new(config).into(),
+            },
         })
     }
+
+    /// The attempts to make on an address, or on a Unix socket for `None`.
+    pub(super) const fn modes(&self, address: Option<IpAddr>) -> &'static [SslMode] {
+        if address.is_none() && !self.is_explicit {
+            return &[SslMode::Disable];
+        }
+        match self.mode {
+            Mode::Disable => &[SslMode::Disable],
+            Mode::Allow => &[SslMode::Disable, SslMode::Require],
+            Mode::Prefer => &[SslMode::Prefer],
+            Mode::Require | Mode::VerifyCa | Mode::VerifyFull => &[SslMode::Require],
+        }
+    }
+
+    pub(super) fn connector(&self) -> Handshakes {
+        self.connector.clone()
+    }
+}
+
+fn mode(info: &Conninfo) -> Result<Mode, InvalidConfig> {
+    let mode = info.choice("sslmode", MODES)?;
+    // The environment must not weaken the verification that the connection string asks for.
+    let mode = mode.filter(|mode| {
+        *mode != Mode::Disable || info.is_explicit("sslmode") || !info.is_explicit("sslrootcert")
+    });
+    Ok(match (mode, info.get("sslrootcert")) {
+        (Some(Mode::Disable), _) => {
+            for name in ["sslrootcert", "sslcert", "sslkey"]
+                .into_iter()
+                .filter(|name| info.get(name).is_some())
+            {
+                tracing::warn!("{} has no effect with sslmode=disable", info.label(name));
+            }
+            Mode::Disable
+        }
+        (None | Some(Mode::VerifyFull), Some("system")) => Mode::VerifyFull,
+        // Anyone can get a certificate from a public CA, so only the name identifies the server.
+        (_, Some("system")) => {
+            return Err(info.invalid("sslmode", "must be verify-full with sslrootcert=system"));
+        }
+        (Some(Mode::VerifyCa), _) => Mode::VerifyCa,
+        _ if info.is_explicit("sslrootcert") => Mode::VerifyFull,
+        _ => mode.unwrap_or(Mode::Prefer),
+    })
+}
+
+fn check(info: &Conninfo, mode: Mode) -> Result<Check, InvalidConfig> {
+    let load = |roots: Roots| {
+        trusted(&roots).map_err(|error| unusable(format!("{}: {error}", info.label("sslrootcert"))))
+    };
+    let default = info
+        .home_file(".postgresql/root.crt")
+        .filter(|_| mode >= Mode::Require);
+    let roots: RootCertStore = match (mode, info.get("sslrootcert"), default) {
+        (Mode::Disable, ..) => return Ok(Check::Nothing),
+        (_, Some("system"), _) | (Mode::VerifyFull, None, None) => load(Roots::System)?,
+        (_, Some(file), _) => load(Roots::File(file.into()))?,
+        (Mode::VerifyFull, None, Some(file)) => {
+            let system = trusted(&Roots::System).into_iter().flat_map(|store| store.roots);
+            system.chain(load(Roots::File(file))?.roots).collect()
+        }
+        (_, None, Some(file)) => load(Roots::File(file))?,
+        (Mode::VerifyCa, None, None) => {
+            return Err(info.invalid(
+                "sslmode",
+                "is verify-ca, which needs a CA file; set sslrootcert or use verify-full",
+            ));
+        }
+        (_, None, None) => return Ok(Check::Nothing),
+    };
+    if let Some(list) = info.home_file(".postgresql/root.crl") {
+        tracing::warn!(
+            "ignoring {}: certificate revocation lists are not supported",
+            list.display()
+        );
+    }
+    Ok(if mode == Mode::VerifyFull {
+        Check::ChainAndName(roots)
+    } else {
+        Check::Chain(roots)
+    })
+}
+
+fn versions(info: &Conninfo) -> Result<Vec<&'static SupportedProtocolVersion>, InvalidConfig> {
+    let names = [("TLSv1", 0), ("TLSv1.1", 1), ("TLSv1.2", 2), ("TLSv1.3", 3)];
+    let min = info.choice("ssl_min_protocol_version", &names)?.unwrap_or(2);
+    let max = info.choice("ssl_max_protocol_version", &names)?.unwrap_or(3);
+    let versions = [(3, &TLS13), (2, &TLS12)].into_iter();
+    Ok(versions
+        .filter_map(|(minor, version)| (min..=max).contains(&minor).then_some(version))
+        .collect())
+}
+
+fn client_certificate(info: &Conninfo, mode: Mode) -> Result<Option<ClientCertificate>, InvalidConfig> {
+    if mode == Mode::Disable || info.get("sslcertmode") == Some("disable") {
+        return Ok(None);
+    }
+    match (
+        info.file("sslcert", ".postgresql/postgresql.crt"),
+        info.file("sslkey", ".postgresql/postgresql.key"),
+    ) {
+        (Some(certificate), Some(key)) => {
+            let files = ClientCertificate(Identity { certificate, key });
+            files.load().map_err(unusable)?;
+            Ok(Some(files))
+        }
+        (Some(file), None) => Err(unusable(format!(
+            "the client certificate {} has no key; set sslkey",
+            file.display()
+        ))),
+        (None, _) if info.get("sslkey").is_some() => {
+            Err(info.invalid("sslkey", "needs a certificate; set sslcert"))
+        }
+        (None, _) => Ok(None),
+    }
+}
+
+const fn unusable(problem: String) -> InvalidConfig {
+    InvalidConfig::DatabaseTls { problem }
 }
 
 /// Makes handshakes.
@@ -232,93 +292,5 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Encrypted<S> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_shutdown(context)
-    }
-}
-
-/// Believes every certificate: whoever listens in reads nothing, whoever stands between reads all. Asked for by `require`
-/// without an authority, as with other clients of PostgreSQL.
-#[derive(Debug)]
-struct Anybody {
-    provider: Arc<CryptoProvider>,
-}
-
-impl ServerCertVerifier for Anybody {
-    fn verify_server_cert(
-        &self,
-        _end_entity: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
-        _server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        _now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let known = &self.provider.signature_verification_algorithms;
-        verify_tls12_signature(message, certificate, signature, known)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let known = &self.provider.signature_verification_algorithms;
-        verify_tls13_signature(message, certificate, signature, known)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider
-            .signature_verification_algorithms
-            .supported_schemes()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn asked(url: &str) -> (String, Asked) {
-        take_asked(url).unwrap()
-    }
-
-    #[test]
-    fn what_a_url_says_of_tls_is_taken_out_of_it() {
-        let system = Asked {
-            mode: SslMode::Require,
-            trust: Trust::System,
-        };
-        let of_file = Asked {
-            mode: SslMode::Require,
-            trust: Trust::File("/etc/a b/ca%.pem".into()),
-        };
-        let rest = "postgres://me:p?x@db:5/rewards?connect_timeout=3";
-        let said = "postgres://me:p?x@db:5/rewards?sslmode=verify-full&connect_timeout=3";
-        assert_eq!(asked(said), (rest.to_owned(), system.clone()));
-        let said = format!("{rest}&sslrootcert=%2Fetc%2Fa%20b/ca%25.pem");
-        assert_eq!(asked(&said), (rest.to_owned(), of_file.clone()));
-        let said = format!("{rest}&sslrootcert=%2Fetc%2Fa%20b/ca%.pem&sslmode=require");
-        assert_eq!(asked(&said), (rest.to_owned(), of_file));
-        let rest = "host=db user=me password='a  b'";
-        assert_eq!(
-            asked(&format!("{rest} sslmode=verify-full")),
-            (rest.to_owned(), system)
-        );
-        let plain = asked("host=db sslmode=disable sslrootcert=/ca.pem").1;
-        assert_eq!((plain.mode, plain.trust), (SslMode::Disable, Trust::Anybody));
-        let unsaid = asked("postgres://db/rewards").1;
-        assert_eq!((unsaid.mode, unsaid.trust), (SslMode::Prefer, Trust::Anybody));
-        let unknown = take_asked("postgres://me:hunter2@db/?sslmode=verify-ca");
-        assert!(
-            matches!(&unknown, Err(InvalidConfig::DatabaseUrl { problem }) if !problem.contains("hunter2")),
-            "{unknown:?}"
-        );
     }
 }

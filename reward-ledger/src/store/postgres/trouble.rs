@@ -1,9 +1,11 @@
 //! What can go wrong with one try of a transaction, by what is to be done about it.
 
+use std::error::Error;
+
 use tokio_postgres::error::SqlState;
 
 use super::group::Answers;
-use crate::error::StorageFailure;
+use crate::error::{Cause, StorageFailure};
 
 /// Why one try did not answer.
 #[derive(Debug)]
@@ -45,14 +47,14 @@ impl Trouble {
     }
 
     /// Sorts an error of a commit: it was certainly not made only where the server says so.
-    pub(super) fn of_commit(error: tokio_postgres::Error, answers: Answers) -> Self {
+    pub(super) fn of_commit(error: tokio_postgres::Error) -> Self {
         let not_made = error
             .code()
             .is_some_and(|code| is_conflict(code) || matches!(code.code().get(..2), Some("23" | "25")));
         let failure = failed("commit", error);
         match not_made {
             true => Self::Overtaken(failure),
-            false => Self::Unknown { failure, answers },
+            false => Self::Lost(failure),
         }
     }
 
@@ -60,7 +62,7 @@ impl Trouble {
     pub(super) fn timed_out(action: &'static str) -> Self {
         Self::Lost(StorageFailure::Database {
             action,
-            source: "the server did not answer in time".into(),
+            source: "the server did not respond in time".into(),
         })
     }
 
@@ -71,18 +73,40 @@ impl Trouble {
             | Self::Refused(failure)
             | Self::Unknown { failure, .. } => failure,
             Self::OneByOne => StorageFailure::Database {
-                action: "do a job for itself",
-                source: "it is for itself already".into(),
+                action: "run a request separately",
+                source: "the batch cannot be split further".into(),
             },
         }
     }
 }
 
-pub(super) fn failed(action: &'static str, error: tokio_postgres::Error) -> StorageFailure {
+pub(super) fn failed(action: &'static str, error: impl Into<Cause>) -> StorageFailure {
     StorageFailure::Database {
         action,
         source: error.into(),
     }
+}
+
+/// An error and its causes, on one line.
+pub(super) fn describe(error: &(impl Error + ?Sized)) -> String {
+    let causes = std::iter::successors(error.source(), |cause| (*cause).source());
+    causes
+        .fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
+        .replace('\n', " ")
+}
+
+/// The server's error code, if the failure has one.
+pub(super) fn sql_state(failure: &StorageFailure) -> Option<&SqlState> {
+    failure.source()?.downcast_ref::<tokio_postgres::Error>()?.code()
+}
+
+/// Whether one request's data is at fault rather than the database: a corrupt row, or a value that the server cannot
+/// store (classes 22 and 54).
+pub(super) fn is_of_one_request(failure: &StorageFailure) -> bool {
+    failure.is_of_one_request()
+        || sql_state(failure)
+            .filter(|code| **code != SqlState::SEQUENCE_GENERATOR_LIMIT_EXCEEDED)
+            .is_some_and(|code| matches!(code.code().get(..2), Some("22" | "54")))
 }
 
 /// Two sessions in each other's way; a row of the same key is one, too: it is read at the next try.

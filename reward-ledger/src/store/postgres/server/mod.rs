@@ -3,6 +3,8 @@
 //! It runs what is installed (Debian: the package `postgresql`; `scripts/test` installs it). As root it runs as the
 //! user `postgres`, since the server refuses root.
 
+mod pgbouncer;
+
 use std::fs;
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
@@ -15,8 +17,9 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 use tokio::sync::OnceCell;
-use tokio_postgres::{Client, NoTls};
+use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
+pub use self::pgbouncer::PgBouncer;
 use crate::clock::monotonic_now;
 
 /// How long a server may take to answer, on a busy machine.
@@ -66,7 +69,7 @@ impl PostgresServer {
     /// # Cancel safety
     /// Safe: a server that is half started ends with the call.
     pub async fn start(settings: &[(&str, &str)]) -> io::Result<Self> {
-        Self::start_with(settings, &[], None).await
+        Self::start_with(settings, &[], None, None).await
     }
 
     /// Starts one that is also reached over TCP, at this address of loopback.
@@ -79,7 +82,7 @@ impl PostgresServer {
     pub async fn start_at(address: SocketAddr) -> io::Result<Self> {
         let (host, port) = (address.ip().to_string(), address.port().to_string());
         let settings = [("listen_addresses", host.as_str()), ("port", &port)];
-        Self::start_with(&settings, &[], Some(address.port())).await
+        Self::start_with(&settings, &[], Some(address.port()), None).await
     }
 
     /// Starts one that is also reached over TCP, on loopback, and speaks TLS there with this certificate and its key, both
@@ -101,13 +104,25 @@ impl PostgresServer {
             ("ssl_key_file", "../server.key"),
         ];
         let files = [("server.pem", certificate), ("server.key", key)];
-        Self::start_with(&settings, &files, Some(port)).await
+        Self::start_with(&settings, &files, Some(port), None).await
+    }
+
+    /// Starts a streaming standby of this server.
+    ///
+    /// # Errors
+    /// As [`PostgresServer::start`].
+    ///
+    /// # Cancel safety
+    /// As [`PostgresServer::start`].
+    pub async fn standby(&self) -> io::Result<Self> {
+        Self::start_with(&[], &[], None, Some(self)).await
     }
 
     async fn start_with(
         settings: &[(&str, &str)],
         files: &[(&str, &str)],
         port: Option<u16>,
+        primary: Option<&Self>,
     ) -> io::Result<Self> {
         let programs = programs()?;
         let dir = tempfile::Builder::new().prefix("ledger-postgres-").tempdir()?;
@@ -115,16 +130,16 @@ impl PostgresServer {
         if let Some((uid, gid)) = user {
             chown(dir.path(), Some(uid), Some(gid))?;
         }
-        let made = as_user(&programs.join("initdb"), user)
-            .args([
-                "--auth=trust",
-                "--no-sync",
-                "--encoding=UTF8",
-                "--locale=C",
-                "-U",
-                USER,
-                "-D",
-            ])
+        let mut make = as_user(
+            &programs.join(primary.map_or("initdb", |_| "pg_basebackup")),
+            user,
+        );
+        match primary {
+            Some(primary) => make.args(["-R", "--checkpoint=fast", "-d", &primary.url(USER)]),
+            None => make.args(["--auth=trust", "--encoding=UTF8", "--locale=C", "-U", USER]),
+        };
+        let made = make
+            .args(["--no-sync", "-D"])
             .arg(dir.path().join("data"))
             .current_dir(dir.path())
             .output()?;
@@ -167,7 +182,7 @@ impl PostgresServer {
             port,
             databases: AtomicU32::new(0),
         };
-        server.wait_until_it_answers().await?;
+        wait_until_it_answers(&server.url(USER), &server.dir).await?;
         Ok(server)
     }
 
@@ -221,21 +236,74 @@ impl PostgresServer {
         &self.dir
     }
 
-    async fn wait_until_it_answers(&self) -> io::Result<()> {
-        let until = monotonic_now() + START_TIME_MAX;
-        let url = self.url(USER);
-        loop {
-            let error = match connect(&url).await {
-                Ok(_) => return Ok(()),
-                Err(error) => error,
-            };
-            if monotonic_now() > until {
-                let log = self.log();
-                return Err(io::Error::other(format!("it does not answer: {error:?}\n{log}")));
-            }
-            tokio::time::sleep(LOOK_EVERY).await;
+    /// The `postgres://` URI of a database, as `--store` takes it.
+    #[must_use]
+    pub fn uri(&self, role: &str, database: &str) -> String {
+        socket_uri(&self.dir, self.port.unwrap_or(5432), role, database)
+    }
+
+    /// Creates a migrated database and a role with only DML on its tables and `USAGE, SELECT` on its sequences. Returns
+    /// the name of both.
+    ///
+    /// # Panics
+    /// If either cannot be created.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    #[expect(clippy::expect_used, reason = "a test cannot go on without its database")]
+    pub async fn restricted_database(&self) -> String {
+        let url = self.database().await;
+        let (_, name) = url.rsplit_once('=').expect("the URL ends with the name");
+        drop(
+            super::PostgresStore::open(&url)
+                .await
+                .expect("the owner migrates"),
+        );
+        let grants = format!(
+            "CREATE ROLE {name} LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC; \
+             GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {name}; \
+             GRANT USAGE, SELECT ON ALL SEQUENCES IN SCHEMA public TO {name}"
+        );
+        execute(&url, &grants).await.expect("the role is created");
+        name.to_owned()
+    }
+}
+
+/// Runs SQL in a new session, and returns the first column of each row as text.
+///
+/// # Errors
+/// The server's.
+///
+/// # Cancel safety
+/// The statements may still run.
+pub async fn execute(url: &str, sql: &str) -> io::Result<Vec<String>> {
+    let client = connect(url).await.map_err(io::Error::other)?;
+    let mut values = Vec::new();
+    for message in client.simple_query(sql).await.map_err(io::Error::other)? {
+        if let SimpleQueryMessage::Row(row) = message {
+            values.push(row.get(0).unwrap_or_default().to_owned());
         }
     }
+    Ok(values)
+}
+
+fn socket_uri(dir: &Path, port: u16, role: &str, database: &str) -> String {
+    let host = dir.to_string_lossy().replace('/', "%2F");
+    format!("postgres://{role}@{host}:{port}/{database}")
+}
+
+async fn wait_until_it_answers(url: &str, dir: &Path) -> io::Result<()> {
+    let until = monotonic_now() + START_TIME_MAX;
+    while let Err(error) = connect(url).await {
+        if monotonic_now() > until {
+            let log = fs::read_to_string(dir.join("log")).unwrap_or_default();
+            return Err(io::Error::other(format!(
+                "the server did not start: {error:?}\n{log}"
+            )));
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    Ok(())
 }
 
 impl Drop for PostgresServer {
@@ -275,7 +343,9 @@ fn programs() -> io::Result<PathBuf> {
     let on_path = std::env::var_os("PATH")
         .iter()
         .flat_map(std::env::split_paths)
-        .find(|dir| dir.join("initdb").exists() && dir.join("postgres").exists());
+        // The path may have links to only some of the programs.
+        .filter_map(|dir| Some(dir.join("initdb").canonicalize().ok()?.parent()?.to_owned()))
+        .find(|dir| dir.join("postgres").exists());
     if let Some(dir) = on_path {
         return Ok(dir);
     }

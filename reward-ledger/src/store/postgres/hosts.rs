@@ -1,0 +1,238 @@
+//! Tries each host in turn, as libpq does.
+//!
+//! The driver applies `connect_timeout` only to the TCP handshake, which the kernel completes for a frozen server. Here it
+//! covers the whole attempt on each address.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tokio::time::timeout;
+use tokio_postgres::Config;
+use tokio_postgres::config::LoadBalanceHosts;
+
+use super::Access;
+use super::connection::{CONNECT, Connection, Role};
+use super::conninfo::{Conninfo, files, invalid};
+use super::tls::Tls;
+use super::trouble::{Trouble, describe, failed};
+use crate::error::InvalidConfig;
+
+const DEFAULT_PORT: u16 = 5432;
+/// For each value of `target_session_attrs`, the roles to look for, in order.
+const TARGETS: &[(&str, &[Role])] = &[
+    ("any", &[Role::Any]),
+    ("read-write", &[Role::ReadWrite]),
+    ("read-only", &[Role::ReadOnly]),
+    ("primary", &[Role::Primary]),
+    ("standby", &[Role::Standby]),
+    ("prefer-standby", &[Role::Standby, Role::Any]),
+];
+
+/// The servers of a connection string, and how to connect to them.
+#[derive(Clone)]
+pub(super) struct Servers {
+    /// The settings common to all hosts.
+    pub(super) driver: Config,
+    pub(super) hosts: Vec<Host>,
+    pub(super) roles: &'static [Role],
+    timeout: Duration,
+    passfile: Option<PathBuf>,
+    tls: Tls,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Host {
+    /// A host name, an IP address or a socket directory.
+    pub(super) name: String,
+    pub(super) port: u16,
+    address: Option<IpAddr>,
+}
+
+impl Servers {
+    pub(super) fn new(info: &Conninfo, access: Access, patience: Duration) -> Result<Self, InvalidConfig> {
+        let (driver, hosts) = (driver(info)?, hosts(info)?);
+        let roles: &[Role] = match access {
+            Access::ReadWrite => &[Role::ReadWrite],
+            Access::ReadOnly if hosts.len() > 1 => &[Role::Primary, Role::Any],
+            Access::ReadOnly => &[Role::Any],
+        };
+        // A host that does not respond must leave time for the others.
+        let share = patience / u32::try_from(hosts.len()).unwrap_or(u32::MAX).max(1);
+        Ok(Self {
+            roles: info.choice("target_session_attrs", TARGETS)?.unwrap_or(roles),
+            timeout: driver.get_connect_timeout().copied().unwrap_or(share),
+            passfile: info
+                .file("passfile", ".pgpass")
+                .filter(|_| driver.get_password().is_none()),
+            tls: Tls::new(info)?,
+            driver,
+            hosts,
+        })
+    }
+
+    /// Connects to the first suitable server. The error has the cause for each host.
+    pub(super) async fn connect(&self) -> Result<Connection, Trouble> {
+        let (mut causes, mut may_recover) = (Vec::new(), false);
+        for role in self.roles {
+            causes.clear();
+            for host in self.ordered(self.hosts.clone()) {
+                let troubles = match self.connect_host(&host, *role).await {
+                    Ok(connection) => return Ok(connection),
+                    Err(troubles) => troubles,
+                };
+                for trouble in troubles {
+                    may_recover |= !matches!(trouble, Trouble::Refused(_));
+                    let cause = std::error::Error::source(&trouble.into_failure()).map(describe);
+                    causes.push(format!(
+                        "{} port {}: {}",
+                        host.name,
+                        host.port,
+                        cause.unwrap_or_default()
+                    ));
+                }
+            }
+        }
+        causes.dedup();
+        let failure = failed(
+            CONNECT,
+            match causes.is_empty() {
+                true => "no host is set; name one in the connection string or in PGHOST".to_owned(),
+                false => causes.join("; "),
+            },
+        );
+        Err(if may_recover {
+            Trouble::Lost(failure)
+        } else {
+            Trouble::Refused(failure)
+        })
+    }
+
+    async fn connect_host(&self, host: &Host, role: Role) -> Result<Connection, Vec<Trouble>> {
+        let mut troubles = Vec::new();
+        for address in self.resolve(host).await.map_err(|trouble| vec![trouble])? {
+            let mut config = self.driver.clone();
+            config.host(&host.name).port(host.port);
+            if let Some(address) = address {
+                config.hostaddr(address);
+            }
+            if let Some(password) = self.password(host) {
+                config.password(password);
+            }
+            for mode in self.tls.modes(address) {
+                let attempt = Connection::open(config.ssl_mode(*mode), self.tls.connector(), role);
+                match timeout(self.timeout, Box::pin(attempt)).await {
+                    Ok(Ok(connection)) => return Ok(connection),
+                    Ok(Err(trouble)) => troubles.push(trouble),
+                    Err(_) => {
+                        troubles.push(Trouble::timed_out(CONNECT));
+                        break;
+                    }
+                }
+            }
+        }
+        Err(troubles)
+    }
+
+    /// The addresses of a host; `None` stands for its Unix socket.
+    async fn resolve(&self, host: &Host) -> Result<Vec<Option<IpAddr>>, Trouble> {
+        if host.address.is_some() || host.name.starts_with('/') {
+            return Ok(vec![host.address]);
+        }
+        match timeout(
+            self.timeout,
+            tokio::net::lookup_host((host.name.as_str(), host.port)),
+        )
+        .await
+        {
+            Ok(Ok(found)) => Ok(self.ordered(found.map(|address| Some(address.ip())).collect())),
+            Ok(Err(error)) => Err(Trouble::Lost(failed(CONNECT, error))),
+            Err(_) => Err(Trouble::Lost(failed(CONNECT, "the host name lookup timed out"))),
+        }
+    }
+
+    fn ordered<T>(&self, mut items: Vec<T>) -> Vec<T> {
+        if self.driver.get_load_balance_hosts() == LoadBalanceHosts::Random {
+            items.sort_by_cached_key(|_| getrandom::u32().unwrap_or_default());
+        }
+        items
+    }
+
+    /// Read for each connection, so that a rotated password takes effect without a restart.
+    pub(super) fn password(&self, host: &Host) -> Option<String> {
+        let path = self.passfile.as_ref()?;
+        let user = self
+            .driver
+            .get_user()
+            .map(str::to_owned)
+            .or_else(|| std::env::var("USER").ok())?;
+        let database = self.driver.get_dbname().unwrap_or(&user);
+        let is_default_socket = matches!(host.name.as_str(), "/var/run/postgresql" | "/run/postgresql");
+        let names = [
+            host.name.as_str(),
+            if is_default_socket {
+                "localhost"
+            } else {
+                &host.name
+            },
+        ];
+        files::password(path, &names, [&host.port.to_string(), database, &user]).unwrap_or_else(|problem| {
+            tracing::warn!("ignoring the password file {problem}");
+            None
+        })
+    }
+}
+
+fn driver(info: &Conninfo) -> Result<Config, InvalidConfig> {
+    let mut config = info.driver()?;
+    if config.get_application_name().is_none() {
+        config.application_name(info.get("fallback_application_name").unwrap_or("reward-ledger"));
+    }
+    if let Some(password) = info.bytes("password") {
+        config.password(password);
+    }
+    if let Some(count) = info.number("keepalives_count")? {
+        config.keepalives_retries(count);
+    }
+    if let Some(mut millis) = info.number("tcp_user_timeout")? {
+        // libpq counts milliseconds, but existing connection strings use the driver's unit, seconds.
+        if millis < 1_000 {
+            millis *= 1_000;
+            tracing::warn!(
+                "a tcp_user_timeout below 1000 is read as seconds; write it in milliseconds: {millis}"
+            );
+        }
+        config.tcp_user_timeout(Duration::from_millis(millis.into()));
+    }
+    Ok(config)
+}
+
+fn hosts(info: &Conninfo) -> Result<Vec<Host>, InvalidConfig> {
+    let (names, addresses) = (info.list::<String>("host")?, info.list::<IpAddr>("hostaddr")?);
+    let (ports, count) = (info.list::<u16>("port")?, names.len().max(addresses.len()));
+    if !names.is_empty() && !addresses.is_empty() && names.len() != addresses.len() {
+        return Err(info.invalid("hostaddr", "must have one entry for each host"));
+    }
+    if ports.len() > 1 && ports.len() != count {
+        return Err(info.invalid("port", "must have one entry, or one for each host"));
+    }
+    let host = |at: usize| {
+        let address = addresses.get(at).copied().flatten();
+        let name = names
+            .get(at)
+            .cloned()
+            .flatten()
+            .or_else(|| Some(address?.to_string()));
+        Ok(Host {
+            name: name.ok_or_else(|| invalid("the host list has an empty entry; remove the extra comma"))?,
+            port: ports
+                .get(at)
+                .or(ports.first())
+                .copied()
+                .flatten()
+                .unwrap_or(DEFAULT_PORT),
+            address,
+        })
+    };
+    (0..count).map(host).collect()
+}

@@ -1,0 +1,139 @@
+//! A PgBouncer in transaction mode in front of a test server. It listens on a private socket and ends with the process.
+
+use std::os::unix::fs::chown;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::{env, fs, io};
+
+use super::{PostgresServer, USER, socket_uri, user_of, wait_until_it_answers};
+
+/// The first version that tracks prepared statements.
+const CURRENT: (u32, u32) = (1, 21);
+/// Runs the program until standard input closes, then removes its directory.
+const SUPERVISOR: &str =
+    "dir=$1; shift; \"$@\" >\"$dir/log\" 2>&1 & read -r _; kill -KILL $!; wait; rm -rf \"$dir\"";
+
+/// A running PgBouncer with three server connections per role and database, fewer than one ledger opens.
+#[derive(Debug)]
+pub struct PgBouncer {
+    dir: PathBuf,
+    supervisor: Child,
+}
+
+impl PgBouncer {
+    /// Starts PgBouncer 1.21 or later, which `scripts/pgbouncer` provides. If there is none, prints a message and returns
+    /// `None`.
+    ///
+    /// # Panics
+    /// If it does not start, or is missing under `CI=true`.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn start(server: &PostgresServer) -> Option<Self> {
+        let newest = installed().pop().filter(|(version, _)| *version >= CURRENT);
+        Self::start_or_skip(server, newest, 200).await
+    }
+
+    /// Like [`PgBouncer::start`], but runs the oldest installed version without support for prepared statements.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn start_without_prepared_statements(server: &PostgresServer) -> Option<Self> {
+        Self::start_or_skip(server, installed().into_iter().next(), 0).await
+    }
+
+    /// The `postgres://` URI for connecting through the pooler.
+    #[must_use]
+    pub fn uri(&self, role: &str, database: &str) -> String {
+        socket_uri(&self.dir, 6432, role, database)
+    }
+
+    #[expect(
+        clippy::expect_used,
+        clippy::print_stderr,
+        reason = "a fixture reports to whoever runs the tests"
+    )]
+    async fn start_or_skip(
+        server: &PostgresServer,
+        program: Option<Program>,
+        statements: u32,
+    ) -> Option<Self> {
+        let Some(program) = program else {
+            let missing = "PgBouncer is missing or too old; run scripts/pgbouncer";
+            assert!(!env::var("CI").is_ok_and(|value| value == "true"), "{missing}");
+            eprintln!("skipped: {missing}");
+            return None;
+        };
+        Some(
+            Self::spawn(server, program, statements)
+                .await
+                .expect("PgBouncer starts"),
+        )
+    }
+
+    async fn spawn(server: &PostgresServer, (version, path): Program, statements: u32) -> io::Result<Self> {
+        let dir = tempfile::Builder::new().prefix("ledger-pgbouncer-").tempdir()?;
+        let mut settings = format!(
+            "[databases]\n* = host={} port={} auth_user={USER}\n[pgbouncer]\nunix_socket_dir = {}\n\
+             auth_type = trust\nauth_file = users\npool_mode = transaction\ndefault_pool_size = 3\n",
+            server.dir.display(),
+            server.port.unwrap_or(5432),
+            dir.path().display()
+        );
+        if version >= CURRENT {
+            settings.push_str(&format!("max_prepared_statements = {statements}\n"));
+        }
+        if let Some((uid, gid)) = user_of(&dir)? {
+            chown(dir.path(), Some(uid), Some(gid))?;
+            settings.push_str(&format!("user = {USER}\n"));
+        }
+        fs::write(dir.path().join("pgbouncer.ini"), settings)?;
+        fs::write(dir.path().join("users"), format!("\"{USER}\" \"\"\n"))?;
+        let dir = dir.keep();
+        let mut command = Command::new("sh");
+        command
+            .args(["-c", SUPERVISOR, "sh"])
+            .args([&dir, &path])
+            .arg("pgbouncer.ini");
+        let supervisor = command
+            .current_dir(&dir)
+            .process_group(0)
+            .stdin(Stdio::piped())
+            .spawn()?;
+        let pooler = Self { dir, supervisor };
+        wait_until_it_answers(&pooler.uri(USER, USER), &pooler.dir).await?;
+        Ok(pooler)
+    }
+}
+
+impl Drop for PgBouncer {
+    fn drop(&mut self) {
+        // Waiting closes its standard input first.
+        let _gone = self.supervisor.wait();
+    }
+}
+
+/// A major and minor version, and the path of the program.
+type Program = ((u32, u32), PathBuf);
+
+/// Oldest first.
+fn installed() -> Vec<Program> {
+    let cache = env::var_os("XDG_CACHE_HOME")
+        .filter(|dir| !dir.is_empty())
+        .map(PathBuf::from);
+    let cache = cache.or_else(|| Some(env::home_dir()?.join(".cache")));
+    let built = cache.map(|cache| cache.join("lease-store/pgbouncer"));
+    let paths = built
+        .into_iter()
+        .chain(["pgbouncer".into(), "/usr/sbin/pgbouncer".into()]);
+    let mut found: Vec<_> = paths.filter_map(|path| Some((version(&path)?, path))).collect();
+    found.sort();
+    found
+}
+
+fn version(program: &Path) -> Option<(u32, u32)> {
+    let text = String::from_utf8(Command::new(program).arg("--version").output().ok()?.stdout).ok()?;
+    let mut numbers = text.strip_prefix("PgBouncer ")?.split('.');
+    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+}
