@@ -21,21 +21,25 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .ttl(5.secs())
         .acquire()
         .await?;
-    println!("granted: {}, for {:?} at least", lease.fence(), lease.remaining());
+    println!(
+        "granted: {}, valid for at least {:?}",
+        lease.fence(),
+        lease.remaining()
+    );
 
-    // Whoever else asks is told who holds it. With `.wait(10.secs())` it would stand in the queue.
+    // A second caller learns who holds the lease. With `.wait(10.secs())` it would queue.
     match client.lease("lock:reward:player-42").try_acquire().await {
         Err(AcquireError::Held { holder }) => println!("refused: held by {}", holder.owner),
         other => return Err(format!("the lease was granted twice: {other:?}").into()),
     }
 
-    // Each write carries `lease.fence()`, and what is written to refuses a lower token than it has seen.
+    // Each write carries `lease.fence()`, and the resource refuses tokens below the highest it has seen.
     let first = lease.token();
     lease.release().await?;
     let next = client.lease("lock:reward:player-42").acquire().await?;
-    println!("released and granted anew: {} > {first}", next.token());
+    println!("released and granted again: {} > {first}", next.token());
     if next.token() <= first {
-        return Err("a token has fallen".into());
+        return Err("the fencing token did not increase".into());
     }
 
     next.release().await?;

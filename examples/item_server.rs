@@ -1,10 +1,8 @@
-//! An item server that does what this project asks of outside systems, to try the publisher on and to see what its faults cost.
+//! A mock item server with idempotency keys, a status route and fault injection.
 //!
-//! `cargo run --release --example item_server`, then `POST /items` with an `Idempotency-Key`: each key is granted once.
-//! `GET /items/KEY` tells whether it was, `GET /effects` shows the books, and `PUT /switches` with
-//! `{"slow_ms": 100, "lose_answers": 3, "forget_keys": true, "forget_status": true, "refuse": true, "busy": true,
-//! "no_status": true}` breaks it. With
-//! `"check_tokens": true` it refuses stale tokens, for callers that hold the lease themselves.
+//! Run `cargo run --release --example item_server`, then `POST /items` with an `Idempotency-Key`. Each key is granted
+//! once. `GET /items/KEY` returns its status and `GET /effects` lists all effects. `PUT /switches` changes the faults
+//! of `--help` at run time, for example `{"slow_ms": 100, "lose_answers": 3, "busy": true}`.
 
 use std::error::Error;
 use std::io::Write as _;

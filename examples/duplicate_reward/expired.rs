@@ -29,7 +29,7 @@ impl Expired {
         let ended = events.find(|entry| entry.event == HistoryEvent::Ended);
         let granted = events.find(|entry| entry.event == HistoryEvent::Granted);
         let (Some(ended), Some(granted)) = (ended, granted) else {
-            return Err("the store remembers no grant after the first".into());
+            return Err("the lease history has no second grant".into());
         };
         Ok(Self {
             owner: ended.owner.to_string(),

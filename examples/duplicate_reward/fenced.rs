@@ -72,21 +72,21 @@ fn worker_a(stage: &Stage, thread: &mut Pausable) -> Result<LateWrite, Failure> 
         stage.look(Place::WorkerA).await?;
         lease.check()?;
         let left = lease.remaining().as_millis();
-        let step = Step::new(Place::WorkerA, format!("its lease stands for {left} ms"));
+        let step = Step::new(Place::WorkerA, format!("lease valid for {left} ms"));
         stage.timeline.add(step);
         Ok(lease)
     })?;
     stage
         .timeline
-        .add(Step::new(Place::WorkerA, "stops, with the lease in its hand").quiet());
+        .add(Step::new(Place::WorkerA, "pauses while holding the lease").quiet());
     thread.stop_for(stage.scene.pause);
     stage
         .timeline
-        .add(Step::new(Place::WorkerA, "goes on, as if no time had passed").quiet());
+        .add(Step::new(Place::WorkerA, "resumes, unaware of the pause").quiet());
     thread.run(async {
         let outcome = stage.claim(Place::WorkerA, &lease).await?;
         if let Err(lost) = lease.check() {
-            let step = Step::new(Place::WorkerA, format!("its lease is lost: {}", lost.reason));
+            let step = Step::new(Place::WorkerA, format!("lease lost: {}", lost.reason));
             stage.timeline.add(step.quiet());
         }
         Ok(late_write(&outcome))
@@ -116,10 +116,10 @@ async fn worker_b(stage: &Stage) -> Result<Duration, Failure> {
         .lease(stage.scene.lock)
         .ttl(stage.scene.ttl);
     if let Err(AcquireError::Held { holder }) = lease.clone().try_acquire().await {
-        let answer = format!("{} has it, with token {}", holder.owner, holder.token);
+        let answer = format!("held by {}, token {}", holder.owner, holder.token);
         stage
             .timeline
-            .add(Step::new(Place::WorkerB, "asks for the lease").answered(Place::Store, answer));
+            .add(Step::new(Place::WorkerB, "requests the lease").answered(Place::Store, answer));
     }
     let lease = lease.wait(stage.scene.pause + 5.secs()).acquire().await?;
     let at = stage.timeline.now();
@@ -130,7 +130,7 @@ async fn worker_b(stage: &Stage) -> Result<Duration, Failure> {
     lease.release().await?;
     stage
         .timeline
-        .add(Step::new(Place::WorkerB, "releases it").answered(Place::Store, "released"));
+        .add(Step::new(Place::WorkerB, "releases the lease").answered(Place::Store, "released"));
     Ok(at)
 }
 
@@ -151,9 +151,9 @@ impl Stage {
     async fn look(&self, worker: Place) -> Result<u64, Failure> {
         let receipt = self.ledger.get(self.scene.player, &self.scene.event).await?;
         let count = u64::from(receipt.is_some());
-        let answer = format!("{count} payments yet");
+        let answer = format!("{count} payments");
         self.timeline
-            .add(Step::new(worker, "was it paid?").answered(Place::Ledger, answer));
+            .add(Step::new(worker, "already paid?").answered(Place::Ledger, answer));
         Ok(count)
     }
 
@@ -195,7 +195,7 @@ fn answer(outcome: &ClaimOutcome) -> Answer {
     {
         let shown = applied.as_ref().map_or_else(|| "nothing".to_owned(), paid);
         return Answer::Refused(format!(
-            "refused: {presented} is stale, {seen} was seen. Shown: {shown}"
+            "refused: stale token, {presented} < {seen}. Receipt: {shown}"
         ));
     }
     Answer::Refused(format!("{outcome:?}"))
@@ -204,7 +204,7 @@ fn answer(outcome: &ClaimOutcome) -> Answer {
 fn paid(receipt: &Receipt) -> String {
     let token = receipt
         .token()
-        .map_or_else(String::new, |token| format!(" by token {token}"));
+        .map_or_else(String::new, |token| format!(" with token {token}"));
     format!(
         "payment {}: {} {}{token}",
         receipt.claim_id(),

@@ -2,9 +2,8 @@
 //!
 //! `cargo run --release --example duplicate_reward`
 //!
-//! Everything here is real and in this process: the lease store, the client, the ledger, and worker A, a thread that
-//! stops for longer than its lock lives. Times are scaled down from the usual seconds: `--ttl-ms 5000 --pause-ms 5100`
-//! plays it at full length. Each figure is counted from the tables afterwards.
+//! The lease store, the client and the ledger run in this process. Worker A is a thread that pauses for longer than its
+//! TTL. Durations are scaled down; `--ttl-ms 5000 --pause-ms 5100` uses realistic ones.
 
 #![expect(clippy::print_stdout, reason = "an example speaks to whoever runs it")]
 
@@ -42,7 +41,7 @@ struct Arguments {
     /// Time to live of the lock, in milliseconds.
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(TTL_MS_MIN..=TTL_MS_MAX))]
     ttl_ms: u64,
-    /// How long worker A stops in the middle of its work, in milliseconds; by default for twice the ttl.
+    /// How long worker A pauses, in milliseconds (default: twice the TTL).
     #[arg(long)]
     pause_ms: Option<u64>,
 }
@@ -107,8 +106,9 @@ async fn main() -> Result<ExitCode, Failure> {
     let pause_ms = arguments.pause_ms.unwrap_or(2 * ttl_ms);
     if pause_ms < ttl_ms + PAUSE_OVER_TTL_MS_MIN {
         let least = ttl_ms + PAUSE_OVER_TTL_MS_MIN;
-        let what =
-            format!("--pause-ms must be at least {least} with a ttl of {ttl_ms} ms: else there is no race");
+        let what = format!(
+            "--pause-ms must be at least {least} for a TTL of {ttl_ms} ms, or the lock will not expire"
+        );
         Arguments::command()
             .error(ErrorKind::ValueValidation, what)
             .exit();
@@ -117,12 +117,9 @@ async fn main() -> Result<ExitCode, Failure> {
     let paint = Paint::of_stdout();
 
     println!("{}", introduction(&scene));
-    println!(
-        "{}",
-        paint.title("ACT ONE   a plain lock that expires, as with SET NX PX")
-    );
+    println!("{}", paint.title("RUN 1   a plain expiring lock (SET NX PX)"));
     let plain = plain_lock::play(&scene, paint).await?;
-    println!("{}", paint.title("ACT TWO   the same, with a fencing token"));
+    println!("{}", paint.title("RUN 2   a lease with a fencing token"));
     let fenced = fenced::play(&scene, paint).await?;
     println!("{}", verdict(&scene, &plain, &fenced, paint));
 
@@ -138,7 +135,7 @@ async fn main() -> Result<ExitCode, Failure> {
     }
     println!(
         "{}",
-        paint.wrong("This is not what was to be shown: two payments in act one, one in act two.")
+        paint.wrong("Unexpected result: run 1 should pay twice and run 2 once.")
     );
     Ok(ExitCode::FAILURE)
 }
@@ -155,11 +152,10 @@ fn introduction(scene: &Scene) -> String {
     } = scene;
     let (ttl, pause) = (ttl.as_millis(), pause.as_millis());
     format!(
-        "\nPlayer {player} has earned {amount} gold, once: {event}.\n\
-         The queue delivers the message to two workers, as queues do now and then. A lock keeps them apart:\n\
-         `{lock}`, which lives {ttl} ms. Worker A takes it, looks whether the gold was paid, sees\n\
-         that the lock is its own, and then stops for {pause} ms: a garbage collection, a starved machine. Nothing\n\
-         fails, and nobody does anything wrong.\n"
+        "\nPlayer {player} has earned {amount} gold for {event}.\n\
+         The queue delivers the message to two workers. Both use the lock `{lock}` (TTL {ttl} ms).\n\
+         Worker A acquires it, checks that the reward is unpaid and that it still holds the lock,\n\
+         then pauses for {pause} ms, as it might during garbage collection.\n"
     )
 }
 
@@ -167,9 +163,9 @@ fn verdict(scene: &Scene, plain: &Outcome, fenced: &Outcome, paint: Paint) -> St
     let line = |name: &str, outcome: &Outcome| {
         let Counted { payments, gold } = outcome.counted;
         let late = match &outcome.late_write {
-            LateWrite::Taken => "taken like any other".to_owned(),
+            LateWrite::Taken => "accepted".to_owned(),
             LateWrite::RefusedAndShown { presented, seen } => {
-                format!("refused ({presented} < {seen}), and A was shown B's receipt")
+                format!("refused ({presented} < {seen}); A received B's receipt")
             }
             LateWrite::Other(what) => what.clone(),
         };
@@ -182,14 +178,17 @@ fn verdict(scene: &Scene, plain: &Outcome, fenced: &Outcome, paint: Paint) -> St
     };
     let heading = format!(
         "  {:<16} {:>8}   {:>14}   {}",
-        "", "payments", "player got", "A's late write"
+        "", "payments", "total paid", "A's late write"
     );
     format!(
-        "{}\n{}\n{}\n{}\n\n\
-         The lock did what it promised both times: one holder at a time, for a while. What no lock can do is stop a\n\
-         worker that was paused between its last look and its write. The ledger can: it keeps the highest token that it\n\
-         has seen, and refuses lower ones. Beside that, its unique key grants each event of a player once.\n",
-        paint.title("WHAT THE TABLES SAY"),
+        "{}\n\
+         {}\n\
+         {}\n\
+         {}\n\
+         \nThe lock worked correctly in both runs, but no lock can stop a worker that pauses between\n\
+         its last check and its write. The ledger can: it stores the highest token it has seen and\n\
+         refuses lower ones. Its unique key also limits each player to one grant per event.\n",
+        paint.title("RESULT"),
         heading,
         line("plain lock", plain),
         line("fencing token", fenced),

@@ -76,11 +76,11 @@ fn worker_a(stage: &Stage, thread: &mut Pausable) -> Result<LateWrite, Failure> 
     })?;
     stage
         .timeline
-        .add(Step::new(Place::WorkerA, "stops, with the lock in its hand").quiet());
+        .add(Step::new(Place::WorkerA, "pauses while holding the lock").quiet());
     thread.stop_for(stage.scene.pause);
     stage
         .timeline
-        .add(Step::new(Place::WorkerA, "goes on, as if no time had passed").quiet());
+        .add(Step::new(Place::WorkerA, "resumes, unaware of the pause").quiet());
     let paid_before = stage.count();
     let step = stage.pay(Place::WorkerA);
     stage
@@ -115,7 +115,7 @@ impl Stage {
             Stored::Yes { .. } => "OK".to_owned(),
             Stored::No {
                 current: Some(holder),
-            } => format!("nil: {holder} has it"),
+            } => format!("nil: held by {holder}"),
             Stored::No { current: None } => "nil".to_owned(),
         };
         Step::new(worker, asks).answered(Place::Store, answer)
@@ -127,9 +127,9 @@ impl Stage {
 
     fn look(&self, worker: Place) -> usize {
         let count = self.count();
-        let answer = format!("{count} payments yet");
+        let answer = format!("{count} payments");
         self.timeline
-            .add(Step::new(worker, "was it paid?").answered(Place::Ledger, answer));
+            .add(Step::new(worker, "already paid?").answered(Place::Ledger, answer));
         count
     }
 
@@ -149,7 +149,7 @@ impl Stage {
         let answer = if self.lock.give_back(owner).await? {
             "deleted"
         } else {
-            "not its own"
+            "not the owner"
         };
         let step = Step::new(worker, "deletes the lock").answered(Place::Store, answer);
         self.timeline.add(step);

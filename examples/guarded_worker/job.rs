@@ -26,13 +26,13 @@ pub(crate) struct Job {
 /// A job was not finished. Its message goes back to the queue.
 #[derive(Debug, Error)]
 pub(crate) enum JobError {
-    #[error("no lease")]
+    #[error("could not acquire the lease")]
     Acquire(#[from] AcquireError),
-    #[error("stopped in the middle of the work")]
+    #[error("work interrupted")]
     Lost(#[from] Lost),
-    #[error("not a valid claim")]
+    #[error("invalid claim")]
     Invalid(#[from] InvalidClaim),
-    #[error("the ledger gave no answer")]
+    #[error("ledger request failed")]
     Claim(#[from] ClaimError),
 }
 
@@ -61,7 +61,7 @@ impl Job {
         let outcome = self.claim(&lease, gold, ledger).await?;
         if let Err(error) = lease.release().await {
             // The reward is granted all the same, and the lease ends with its ttl.
-            println!("    {}: not released: {error}", lease.name());
+            println!("    {}: release failed: {error}", lease.name());
         }
         Ok(outcome)
     }
@@ -85,7 +85,7 @@ impl Job {
                 Err(error) if attempt == CLAIM_ATTEMPTS_MAX || !error.is_retryable() => {
                     return Err(error.into());
                 }
-                Err(error) => println!("    {}: claimed again after: {error}", self.message),
+                Err(error) => println!("    {}: retrying the claim: {error}", self.message),
             }
             attempt += 1;
             tokio::time::sleep(50.millis()).await;

@@ -1,12 +1,10 @@
 //! A worker as it would run in production: take a message, hold its player's lease, do the work, grant the reward.
 //!
-//! `cargo run --release --example guarded_worker` runs alone, with a store in its own process. Against a server:
-//! `cargo run --release` in one terminal, `... --example guarded_worker -- --server` in others, each with a `--dir` of
-//! its own or none.
+//! `cargo run --release --example guarded_worker` uses an embedded store. Add `-- --server` to use a running server.
+//! Processes cannot share a `--dir`.
 //!
-//! What there is to see: a lease for each player, waited for; work that is dropped at a loss; a claim that carries the
-//! token and is sent again under the same attempt id if its answer is lost; a duplicate message that gets the first
-//! receipt; a refusal that shows what was granted instead; and a clean stop on Ctrl-C.
+//! It shows how to wait for a lease, cancel work when the lease is lost, retry a claim under the same attempt id, handle
+//! duplicate messages and stale tokens, and shut down on Ctrl-C.
 
 #![expect(clippy::print_stdout, reason = "an example speaks to whoever runs it")]
 
@@ -45,13 +43,13 @@ struct Arguments {
     /// The lease store's address; without it, one is started in this process.
     #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, default_missing_value = SERVER, conflicts_with = "embedded")]
     server: Option<String>,
-    /// Starts a lease store in this process. The default.
+    /// Start a lease store in this process (default).
     #[arg(long)]
     embedded: bool,
-    /// Rewards to grant. Every third message is delivered twice, as queues do.
+    /// Rewards to grant. Every third message is delivered twice.
     #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     jobs: u32,
-    /// Workers beside each other.
+    /// Number of concurrent workers.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=64))]
     workers: u8,
     /// The ledger's directory; by default a temporary one.
@@ -100,7 +98,7 @@ async fn run(arguments: Arguments) -> Result<End, Failure> {
     let audit = ledger.audit().await?;
     println!("\n{tally}");
     println!(
-        "ledger: {} rewards, {} gold in all, {}",
+        "ledger: {} rewards, {} gold in total, {}",
         audit.claims,
         audit.granted,
         soundness(&audit)
@@ -162,7 +160,7 @@ async fn finish(mut workers: Workers, stop: &watch::Sender<bool>) -> Result<Tall
             },
             pressed = tokio::signal::ctrl_c(), if !*stop.borrow() => {
                 pressed?;
-                println!("stopping: the messages in hand are finished first");
+                println!("shutting down after in-flight messages finish");
                 stop.send_replace(true);
             }
         }
@@ -184,16 +182,17 @@ async fn connect(
     match (&arguments.server, embedded) {
         (_, Some(store)) => Ok(builder.embedded(store.clone())?),
         (Some(server), None) => builder.connect(server).await.map_err(|error| {
-            let advice = "`cargo run --release` starts one; without --server this example brings its own";
+            let advice =
+                "start a server with `cargo run --release`, or omit --server to use an embedded store";
             format!("{}\n{advice}", chain(&error)).into()
         }),
-        (None, None) => Err("neither a server nor an embedded store".into()),
+        (None, None) => Err("no server or embedded store is configured".into()),
     }
 }
 
 fn soundness(audit: &AuditReport) -> String {
     match audit.violations_found {
-        0 => "every invariant holds".to_owned(),
+        0 => "audit clean".to_owned(),
         found => format!("{found} violations: {:?}", audit.violations),
     }
 }

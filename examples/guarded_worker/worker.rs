@@ -63,7 +63,7 @@ impl Worker {
                 println!("{name}  {message:<12} granted   {receipt}");
             } else {
                 tally.replayed += 1;
-                println!("{name}  {message:<12} repeated  {receipt}");
+                println!("{name}  {message:<12} replayed  {receipt}");
             }
             return;
         }
@@ -78,12 +78,12 @@ impl Worker {
             println!("{name}  {message:<12} refused   {outcome:?}");
             return;
         };
-        let why = format!("token {presented} is stale, {seen} was seen");
+        let why = format!("stale token, {presented} < {seen}");
         if let Some(receipt) = applied {
-            println!("{name}  {message:<12} refused   {why}; shown: {receipt}");
+            println!("{name}  {message:<12} refused   {why}; receipt: {receipt}");
         } else {
             // Another worker holds this player's lease by now, for another message. This one is still to be done.
-            println!("{name}  {message:<12} put back  {why}");
+            println!("{name}  {message:<12} requeued  {why}");
             self.queue.give_back(job);
         }
     }
@@ -92,7 +92,7 @@ impl Worker {
         let (name, message, error_text) = (&self.name, &job.message, chain(error));
         if error.is_retryable() {
             tally.delivered_again += 1;
-            println!("{name}  {message:<12} put back  {error_text}");
+            println!("{name}  {message:<12} requeued  {error_text}");
             self.queue.give_back(job);
         } else {
             tally.failed += 1;
@@ -122,7 +122,8 @@ impl fmt::Display for Tally {
         } = self;
         write!(
             f,
-            "messages: {granted} granted, {replayed} repeated, {refused} refused, {delivered_again} put back, {failed} failed"
+            "messages: {granted} granted, {replayed} replayed, {refused} refused, {delivered_again} \
+             requeued, {failed} failed"
         )
     }
 }

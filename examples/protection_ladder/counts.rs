@@ -34,7 +34,7 @@ impl Counts {
     /// For a label: one or two words.
     pub(crate) fn label(self) -> String {
         if self.are_zero() {
-            return "holds".to_owned();
+            return "safe".to_owned();
         }
         self.to_string()
     }
@@ -71,7 +71,7 @@ impl fmt::Display for Counts {
         .map(|(count, one, many)| format!("{count} {}", if count == 1 { one } else { many }))
         .collect();
         if parts.is_empty() {
-            f.write_str("nothing went wrong")
+            f.write_str("no failures")
         } else {
             f.write_str(&parts.join(", "))
         }

@@ -93,61 +93,55 @@ pub(crate) fn why(rung: Rung, scenario: Scenario) -> Option<&'static str> {
         return None;
     }
     Some(match (rung, scenario) {
-        (_, S::S8) => {
-            "Each call of the outside is a request of its own there, so a retry after a lost answer is more work."
-        }
+        (_, S::S8) => "Without an idempotency key, the downstream service treats a retry as a new request.",
         (_, S::S9) => {
-            "The intent to call the outside was only in the worker's memory. Whoever comes next sees that the reward is paid, and \
-             has nothing to do."
+            "The pending downstream call existed only in the worker's memory. The next worker sees the \
+             reward as paid and skips it."
         }
         (Rung::PublishedSql, S::S4) => {
-            "The fence is kept in each claim's row, so A's stale token passes for a reward that B has not come to yet. B's own \
-             INSERT .. ON CONFLICT DO NOTHING then returns no row, and B has nothing to answer with."
+            "The fence is stored per claim, so A's stale token passes for a reward that B has not \
+             reached. B's INSERT .. ON CONFLICT DO NOTHING then returns no row, so B has no receipt."
         }
         (Rung::PublishedSql, S::S6 | S::S7) => {
-            "fence_token < the new one refuses an equal token, so the holder's own second request is taken for a stale one, and no \
-             receipt is shown."
+            "The strict comparison refuses an equal token, so the holder's own retry is treated as \
+             stale and gets no receipt."
         }
         (Rung::PublishedSql, S::S11) => {
-            "An UPDATE of a claim row that is not there touches 0 rows, which looks like a stale token: all eight are sent away, and \
-             the reward is never paid."
+            "An UPDATE of a missing claim row affects 0 rows, which looks like a stale token. All eight \
+             claims are refused and the reward is never paid."
         }
         (Rung::CheckedToken, S::S6 | S::S7 | S::S11) => {
-            "An equal token must pass, since a holder writes more than once. So a token alone does not tell a retry from a new reward."
+            "An equal token must pass because a holder writes more than once, so a token cannot \
+             distinguish a retry from a new reward."
         }
         (Rung::UniqueKey, S::S6 | S::S7) => {
-            "Nothing is paid twice, but a key that is taken does not say by whom and with what. Whoever asked is told of an error, \
-             although its reward is paid."
+            "Nothing is paid twice, but the caller gets a duplicate-key error instead of a receipt."
         }
         (Rung::PlainLock, S::S3) => {
-            "The late SET does not look whose the lock is and takes it from B; and whatever the answer, A paid before it came."
+            "The late SET does not check the owner and takes the lock from B. A pays before the reply \
+             arrives."
         }
         (Rung::PlainLock, S::S10) => {
-            "A's DEL does not look whose the lock is: it deletes B's, so C is let in while B works."
+            "A's DEL does not check the owner. It deletes B's lock, so C enters while B is working."
         }
         (Rung::Watchdog, S::S1 | S::S14) => {
-            "A watchdog is a part of the worker: it stops with it. The table takes the late write like any other."
+            "The watchdog pauses with its worker. The table accepts the late write."
         }
         (Rung::Watchdog, S::S2 | S::S3 | S::S4) => {
-            "The watchdog cannot renew, or hears too late that it could not, and the work goes on meanwhile. The table takes the late \
-             write like any other."
+            "The work continues while renewals fail or arrive late. The table accepts the late write."
         }
         (Rung::Redlock, S::S1 | S::S2 | S::S3 | S::S4 | S::S14) => {
-            "A majority of masters agrees that the lock is B's by now. Nobody asks them when A writes."
+            "A majority of masters has granted the lock to B, but A's write does not consult them."
         }
         (Rung::LongerTtl, S::S1 | S::S3 | S::S4 | S::S14) => {
-            "The lock lives ten times as long, and a pause has no bound: when it is over, the late write lands like any other."
+            "A pause can outlast any TTL. The table accepts the late write."
         }
-        (Rung::LongerTtl, S::S2) => {
-            "This work happens to be over before the longer lock runs out. Work that takes longer pays twice."
-        }
+        (Rung::LongerTtl, S::S2) => "Work that outlasts the longer TTL is still paid twice.",
         (_, S::S6) => {
-            "All copies are under the same lock, which keeps other workers out and not the holder's own tasks."
+            "All copies run under one lock, which excludes other workers but not the holder's own tasks."
         }
-        (_, S::S7) => "The table has no key that would tell the retry from a new payment.",
-        (_, S::S11) => "A lock holds those who ask for it. The table takes the rest like any other.",
-        _ => {
-            "The lock ran out, and nothing tells the table. Between A's last look and its write no lock can stop A."
-        }
+        (_, S::S7) => "The table has no unique key to distinguish a retry from a new payment.",
+        (_, S::S11) => "The lock is advisory. The table accepts writes that bypass it.",
+        _ => "The lock expired between A's last check and its write, and the table cannot detect that.",
     })
 }

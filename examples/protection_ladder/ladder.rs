@@ -72,11 +72,11 @@ pub(crate) async fn climb(
             playing.spawn(async move {
                 let _room = room.acquire_owned().await?;
                 let played = tokio::time::timeout(SCENARIO_TIME_MAX, meet(rung, scenario, times, &servers));
-                let at = || format!("rung {} in {}", rung.number(), scenario.id());
+                let at = || format!("rung {} in {}", rung.number(), scenario.name());
                 match played.await {
                     Ok(Ok(cell)) => Ok(cell),
                     Ok(Err(error)) => Err(Failure::from(format!("{}: {error}", at()))),
-                    Err(_) => Err(Failure::from(format!("{} does not end", at()))),
+                    Err(_) => Err(Failure::from(format!("{} timed out", at()))),
                 }
             });
         }

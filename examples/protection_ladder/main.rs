@@ -1,14 +1,10 @@
-//! Ten protections of a reward against twelve things that go wrong, from a plain lock to the whole ledger, run for real and
-//! counted: plain Redis lock, compare-and-delete, longer TTL, watchdog, Redlock, the SQL that is usually published, a
-//! token that the ledger checks, unique key, receipts, outbox.
+//! Runs ten ways to protect a reward, from a plain Redis lock to a ledger with an outbox, against twelve faults.
 //!
 //! `cargo run --release --example protection_ladder -- --html ladder.html`
 //!
-//! Redis and PostgreSQL are those that are installed, started for this run on ports and in directories of their own; the
-//! lease store is our server in this process, the ledger ours on sled. Worker A is a thread with a runtime of its own,
-//! which stops as a whole. The table of rungs 1 to 5 is in this process's memory: it takes what it is given, as a table
-//! does. Every figure is counted from the tables and the outside servers' books of this run. Times are a tenth of those
-//! that users have: `--scale 1` plays them at full length.
+//! The example starts private instances of the installed Redis and PostgreSQL. The lease store and a sled ledger run in
+//! this process. Worker A is a thread with its own runtime, so it can be paused as a whole. Rungs 1 to 5 write to an
+//! in-memory table without constraints. Durations are scaled to a tenth; `--scale 1` runs them at full length.
 
 #![expect(clippy::print_stdout, reason = "an example speaks to whoever runs it")]
 
@@ -49,7 +45,7 @@ use crate::times::Times;
 /// What the ladder fails with where it cannot be run.
 type Failure = Box<dyn Error + Send + Sync>;
 
-/// Runs ten protections of a reward against what goes wrong, and counts.
+/// Runs ten ways to protect a reward against twelve faults and counts the failures.
 #[derive(Debug, Parser)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -57,29 +53,33 @@ type Failure = Box<dyn Error + Send + Sync>;
 )]
 #[command(name = "protection_ladder")]
 struct Arguments {
-    /// All times, as a part of those that users have: 0.03 to 1.
+    /// Scale factor for all durations, from 0.03 to 1 (a TTL of 3 s).
     #[arg(long, default_value_t = 0.1, value_parser = scale)]
     scale: f64,
-    /// Only these rungs and scenarios, such as `1,10` or `S1,S14` or `6,S7`.
+    /// Run only these rungs and scenarios, such as `1,10` or `6,paused-holder`.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Print JSON instead of the matrix.
     #[arg(long)]
     json: bool,
-    /// Print the matrix as Markdown, as docs/choosing.md has it.
+    /// Print the matrix as Markdown.
     #[arg(long, conflicts_with = "json")]
     markdown: bool,
-    /// Write a page with a drawn timeline of each race here.
+    /// Write an HTML report with a timeline of each race.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
 }
 
 fn scale(text: &str) -> Result<f64, String> {
-    let scale: f64 = text.parse().map_err(|_| "a number is needed".to_owned())?;
+    let scale: f64 = text.parse().map_err(|_| "expected a number".to_owned())?;
     if (Times::SCALE_MIN..=Times::SCALE_MAX).contains(&scale) {
         return Ok(scale);
     }
-    Err(format!("{} to {}", Times::SCALE_MIN, Times::SCALE_MAX))
+    Err(format!(
+        "must be between {} and {}",
+        Times::SCALE_MIN,
+        Times::SCALE_MAX
+    ))
 }
 
 /// What `--only` asks for.
@@ -91,9 +91,10 @@ fn chosen(only: &[String]) -> Result<(Vec<Rung>, Vec<Scenario>), Failure> {
             .find(|rung| rung.number().to_string() == *word);
         let scenario = Scenario::ALL
             .into_iter()
-            .find(|scenario| scenario.id().eq_ignore_ascii_case(word));
+            .find(|scenario| scenario.name() == word || scenario.id().eq_ignore_ascii_case(word));
         if rung.is_none() && scenario.is_none() {
-            return Err(format!("--only {word}: rungs are 1 to 10, scenarios S1 to S11 and S14").into());
+            let names = Scenario::ALL.map(Scenario::name).join(", ");
+            return Err(format!("--only {word}: expected a rung from 1 to 10 or one of {names}").into());
         }
         rungs.extend(rung);
         scenarios.extend(scenario);
@@ -125,7 +126,7 @@ async fn main() -> Result<ExitCode, Failure> {
     } else {
         println!("{}", matrix::text(&run));
         if let Some(file) = &arguments.html {
-            println!("The timelines: {}", file.display());
+            println!("Timelines written to {}", file.display());
         }
     }
     Ok(if surprises(&run).is_empty() {
@@ -140,9 +141,9 @@ fn surprises(run: &Run) -> Vec<String> {
     let is_one = |cell: &&ladder::Cell| !facts::fact(cell.rung, cell.scenario).is_shown_by(cell.counts);
     let told = |cell: &ladder::Cell| {
         format!(
-            "rung {} in {}: {:?} was expected, and there is: {}",
+            "rung {} in {}: expected {:?}, got {}",
             cell.rung.number(),
-            cell.scenario.id(),
+            cell.scenario.name(),
             facts::fact(cell.rung, cell.scenario),
             cell.counts
         )

@@ -1,18 +1,19 @@
-//! The matrix: rungs by scenarios, as text and as Markdown, and why each rung that fails fails.
+//! The matrix: scenarios by rungs, as text and as Markdown, and why each rung that fails fails.
 
 use std::fmt::Write as _;
 
 use crate::facts::why;
 use crate::ladder::Run;
 use crate::rung::Rung;
+use crate::scenario::Scenario;
 use crate::surprises;
 
-/// Characters of a rung's name.
-const NAME_WIDTH: usize = 34;
+/// Characters of a scenario's name.
+const NAME_WIDTH: usize = 21;
 /// Characters of a cell.
 const CELL_WIDTH: usize = 5;
 
-const LEGEND: &str = "7: done seven times too often   -1: never done   ?7: seven callers in good standing left without an answer";
+const LEGEND: &str = "N: duplicate effects   -N: lost effects   ?N: valid callers left without a receipt";
 
 /// For a terminal.
 pub(crate) fn text(run: &Run) -> String {
@@ -22,37 +23,38 @@ pub(crate) fn text(run: &Run) -> String {
         debug_assert!(written.is_ok(), "writing to a string cannot fail");
     };
     let heading: String = run
-        .scenarios
+        .rungs
         .iter()
-        .map(|scenario| format!("{:>CELL_WIDTH$}", scenario.id()))
+        .map(|rung| format!("{:>CELL_WIDTH$}", rung.number()))
         .collect();
-    line(format!("{:NAME_WIDTH$}{heading}", ""));
-    for &rung in &run.rungs {
-        let cells: String = cells(run, rung)
+    line(format!("{:NAME_WIDTH$}{heading}", "scenario / rung"));
+    for &scenario in &run.scenarios {
+        let cells: String = cells(run, scenario)
             .map(|cell| format!("{cell:>CELL_WIDTH$}"))
             .collect();
-        line(format!("{:>2} {:<30} {cells}", rung.number(), rung.name()));
+        line(format!("{:NAME_WIDTH$}{cells}", scenario.name()));
     }
     line(String::new());
     line(LEGEND.to_owned());
     line(format!(
-        "Locks live {} ms, those of rung 3 {} ms. Counted in this run, from the tables and the outside's own books.",
+        "Lock TTL: {} ms ({} ms on rung 3). Counts come from the tables and downstream records of this \
+         run.",
         run.times.ttl().as_millis(),
         run.times.long_ttl().as_millis()
     ));
     line(String::new());
     for &scenario in &run.scenarios {
-        line(format!("{}  {}", scenario.id(), scenario.title()));
+        line(format!("{:NAME_WIDTH$}{}", scenario.name(), scenario.title()));
     }
     for &rung in &run.rungs {
         let reasons = reasons(run, rung);
         line(String::new());
         line(format!("{}. {}", rung.number(), rung.name()));
         if reasons.is_empty() {
-            line("    Nothing went wrong.".to_owned());
+            line("    No failures.".to_owned());
         }
         for (scenarios, reason) in reasons {
-            line(format!("    {scenarios}: {reason}"));
+            line(format!("    {scenarios}:\n        {reason}"));
         }
     }
     out + &warnings(run)
@@ -69,7 +71,7 @@ fn warnings(run: &Run) -> String {
     });
     let surprises = surprises(run)
         .into_iter()
-        .map(|surprise| format!("\n*** Not what was to be shown: {surprise}\n"));
+        .map(|surprise| format!("\n*** Unexpected result: {surprise}\n"));
     skipped.chain(surprises).collect()
 }
 
@@ -80,23 +82,23 @@ pub(crate) fn markdown(run: &Run) -> String {
         let written = writeln!(out, "{text}");
         debug_assert!(written.is_ok(), "writing to a string cannot fail");
     };
-    let ids: Vec<_> = run.scenarios.iter().map(|scenario| scenario.id()).collect();
-    line(format!("| | rung | {} |", ids.join(" | ")));
-    line(format!("|---:|---|{}", "---:|".repeat(ids.len())));
-    for &rung in &run.rungs {
-        let cells: Vec<_> = cells(run, rung).collect();
+    let numbers: Vec<_> = run.rungs.iter().map(|rung| rung.number().to_string()).collect();
+    line(format!("| Scenario | Fault | {} |", numbers.join(" | ")));
+    line(format!("|---|---|{}", "---:|".repeat(numbers.len())));
+    for &scenario in &run.scenarios {
+        let cells: Vec<_> = cells(run, scenario).collect();
         line(format!(
             "| {} | {} | {} |",
-            rung.number(),
-            rung.name(),
+            scenario.name(),
+            scenario.title(),
             cells.join(" | ")
         ));
     }
     out + &warnings(run)
 }
 
-fn cells(run: &Run, rung: Rung) -> impl Iterator<Item = String> {
-    run.scenarios.iter().map(move |&scenario| {
+fn cells(run: &Run, scenario: Scenario) -> impl Iterator<Item = String> {
+    run.rungs.iter().map(move |&rung| {
         run.cell(rung, scenario)
             .map_or_else(|| "?".to_owned(), |cell| cell.counts.short())
     })
@@ -116,9 +118,9 @@ fn reasons(run: &Run, rung: Rung) -> Vec<(String, &'static str)> {
         match reasons.iter_mut().find(|(_, known)| *known == reason) {
             Some((scenarios, _)) => {
                 scenarios.push_str(", ");
-                scenarios.push_str(cell.scenario.id());
+                scenarios.push_str(cell.scenario.name());
             }
-            None => reasons.push((cell.scenario.id().to_owned(), reason)),
+            None => reasons.push((cell.scenario.name().to_owned(), reason)),
         }
     }
     reasons

@@ -80,7 +80,7 @@ impl OutsideServer {
             {
                 Ok(Heard::Done)
             }
-            Ok(answer) => Err(format!("the outside server answered {:?}", answer?).into()),
+            Ok(answer) => Err(format!("the downstream service returned {:?}", answer?).into()),
         }
     }
 }

@@ -47,8 +47,8 @@ impl Rung {
             Self::LongerTtl => "longer TTL, 3 s to 30 s",
             Self::Watchdog => "watchdog extends the TTL",
             Self::Redlock => "Redlock over three masters",
-            Self::PublishedSql => "published SQL transaction",
-            Self::CheckedToken => "lease token, ledger checks it",
+            Self::PublishedSql => "naive fenced SQL",
+            Self::CheckedToken => "token checked by the ledger",
             Self::UniqueKey => "+ unique event key",
             Self::Receipts => "+ idempotent receipts",
             Self::Outbox => "+ outbox, idempotency key",
@@ -59,34 +59,33 @@ impl Rung {
     pub(crate) const fn is(self) -> &'static str {
         match self {
             Self::PlainLock => {
-                "SET NX PX, and DEL when the work is done. The worker looks under the lock whether the reward was paid, then \
-                 inserts it into a table that no lock service can speak to."
+                "SET NX PX, then DEL. Under the lock, the worker checks whether the reward was paid and \
+                 inserts it into a table without constraints."
             }
             Self::OwnDelete => {
-                "The same, and the lock is deleted and extended by scripts that look first whose it is."
+                "As rung 1, with scripts that check the owner before they delete or extend the lock."
             }
-            Self::LongerTtl => "The same, with ten times the time to live.",
+            Self::LongerTtl => "As rung 2, with ten times the TTL.",
             Self::Watchdog => {
-                "As rung 2, and a task of the worker extends the lock after each third of its time to live."
+                "As rung 2, with a background task that renews the lock every third of its TTL."
             }
-            Self::Redlock => "As rung 2, on a majority of three Redis masters, by the crate rslock.",
+            Self::Redlock => "As rung 2, on a majority of three Redis masters, using the rslock crate.",
             Self::PublishedSql => {
-                "A lease with a fencing token, and the transaction that is usually published for it: UPDATE the claim row \
-                 WHERE fence_token < the new one, then INSERT .. ON CONFLICT DO NOTHING. On PostgreSQL."
+                "A fencing token and a commonly recommended PostgreSQL transaction: UPDATE the claim \
+                 row WHERE fence_token < the new token, then INSERT .. ON CONFLICT DO NOTHING."
             }
             Self::CheckedToken => {
-                "The lease's token goes with each claim, and the ledger refuses what is below the highest that it has seen for the \
-                 lease. No key is unique, and every try counts as a new one."
+                "Each claim carries the lease's token, and the ledger refuses tokens below the highest \
+                 seen for that lease. There is no unique key, so every retry counts as a new claim."
             }
             Self::UniqueKey => {
-                "A player is granted an event once. Whoever asks again is told that the key is taken, as by an INSERT that fails."
+                "A player is granted each event once. A repeated claim gets a duplicate-key error."
             }
-            Self::Receipts => {
-                "Whoever asks again for the same thing, with authority, gets the first receipt, byte for byte."
-            }
+            Self::Receipts => "A repeated claim with a valid token gets the original receipt, byte for byte.",
             Self::Outbox => {
-                "Claim and intent to call the outside commit together; a publisher calls, with one idempotency key for each \
-                 reward or payment attempt, and asks for the status where an answer is missing."
+                "The claim and its outbox row commit together. A publisher calls the downstream service \
+                 with one idempotency key per reward or payment attempt, and queries the status after a \
+                 lost reply."
             }
         }
     }

@@ -33,6 +33,25 @@ impl Scenario {
         Self::S14,
     ];
 
+    /// The name shown to people.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::S1 => "paused-holder",
+            Self::S2 => "failed-renewal",
+            Self::S3 => "late-renewal",
+            Self::S4 => "partition",
+            Self::S5 => "worker-crash",
+            Self::S6 => "duplicate-message",
+            Self::S7 => "lost-commit-reply",
+            Self::S8 => "lost-delivery-reply",
+            Self::S9 => "crash-after-commit",
+            Self::S10 => "late-release",
+            Self::S11 => "lock-bypass",
+            Self::S14 => "paused-payment",
+        }
+    }
+
+    /// The stable identifier in JSON output and page anchors.
     pub(crate) const fn id(self) -> &'static str {
         match self {
             Self::S1 => "S1",
@@ -52,66 +71,71 @@ impl Scenario {
 
     pub(crate) const fn title(self) -> &'static str {
         match self {
-            Self::S1 => "The holder stops for longer than its lock lives",
-            Self::S2 => "Renewals fail in the middle of the work",
+            Self::S1 => "The holder pauses for longer than the TTL",
+            Self::S2 => "Renewals fail during the work",
             Self::S3 => "A renewal arrives late",
-            Self::S4 => "The network is cut, and comes back",
-            Self::S5 => "The worker dies before it pays",
-            Self::S6 => "One request comes in several messages at once",
-            Self::S7 => "The commit is done, its answer is lost",
-            Self::S8 => "The outside did the work, its answer is lost",
-            Self::S9 => "The worker dies between commit and outside call",
-            Self::S10 => "A late release",
-            Self::S11 => "Claims race past the lock",
-            Self::S14 => "A payment, and a holder that stops",
+            Self::S4 => "The network is partitioned, then heals",
+            Self::S5 => "The worker crashes before it pays",
+            Self::S6 => "Eight copies of one message arrive at once",
+            Self::S7 => "The commit succeeds but its reply is lost",
+            Self::S8 => "The downstream call succeeds but its reply is lost",
+            Self::S9 => "The worker crashes between the commit and the downstream call",
+            Self::S10 => "A former holder releases late",
+            Self::S11 => "Eight claims bypass the lock",
+            Self::S14 => "The holder pauses during a payment",
         }
     }
 
     pub(crate) const fn story(self) -> &'static str {
         match self {
             Self::S1 => {
-                "A takes the lock, sees that nothing was paid, and stops as a whole: a garbage collection, a starved machine. The \
-                 lock runs out, B takes it and pays. A goes on and pays."
+                "A acquires the lock, finds the reward unpaid and pauses, as in a garbage collection. \
+                 The lock expires. B acquires it and pays. A resumes and pays."
             }
             Self::S2 => {
-                "A works for twice the ordinary time to live. Its link to the lock service breaks right after the grant, so no \
-                 renewal gets through. B takes over and pays; A finishes its work and pays."
+                "A works for twice the normal TTL. Its link to the lock service fails just after the \
+                 grant, so no renewal arrives. B takes over and pays. A finishes and pays."
             }
             Self::S3 => {
-                "A sends a renewal in time, and the packet is slow on its way: it arrives after the lock has run out and B was \
-                 granted it. Before A hears what became of it, it pays, too."
+                "A sends a renewal in time, but it arrives after the lock has expired and passed to B. \
+                 A pays before it receives the reply."
             }
             Self::S4 => {
-                "A has two rewards to pay under one lock, and so has B, since the queue delivered the messages twice. A is cut off \
-                 from the lock service. B takes over and pays the first; A's network heals, and A pays both; B pays the second."
+                "A and B each receive the same two rewards to pay under one lock. A is partitioned from \
+                 the lock service. B takes over and pays the first. The partition heals and A pays \
+                 both. B pays the second."
             }
-            Self::S5 => "A takes the lock, looks, and dies. B waits for the lock, looks, and pays.",
+            Self::S5 => {
+                "A acquires the lock, checks the reward and crashes. B waits for the lock, checks and pays."
+            }
             Self::S6 => {
-                "The queue delivers one request eight times, and the holder of the lock handles the copies side by side. Each looks, \
-                 and then each pays. All of them have the authority, so all are owed an answer."
+                "The queue delivers one request eight times, and the lock holder handles the copies \
+                 concurrently. All check, then all pay. Each is a valid caller and should get a receipt."
             }
             Self::S7 => {
-                "The database commits A's payment, and the answer is lost. A, which still holds the lock, sends the same request again."
+                "The database commits A's payment, but the reply is lost. A still holds the lock and \
+                 retries."
             }
             Self::S8 => {
-                "A pays and asks the item server for the item. The item is handed out, and the answer is lost. Whoever calls the \
-                 outside tries again. Counted at the item server."
+                "A pays and calls the item server, which grants the item. The reply is lost and the \
+                 call is retried. Effects are counted at the item server."
             }
             Self::S9 => {
-                "A pays, and dies before it asks the item server for the item. The message comes again, to B, which looks. Counted at \
-                 the item server."
+                "A pays and crashes before it calls the item server. The message is redelivered to B. \
+                 Effects are counted at the item server."
             }
             Self::S10 => {
-                "A stops as in S1, B is granted the lock and works. A wakes up, notices nothing to do and releases. C asks for the lock \
-                 while B is still at work."
+                "A pauses past the TTL and B acquires the lock. A resumes and releases. C requests the \
+                 lock while B is still working."
             }
             Self::S11 => {
-                "Eight claims come past the lock: a script, a second service, a bug. None holds it; where tokens are used, all show \
-                 the same one. They come past the queue as well, which is what prepares the claim row of rung 6."
+                "Eight claims bypass the lock, as a script or a second service might. Where tokens are \
+                 used, all carry the same one. They also bypass the queue, which creates the claim row \
+                 on rung 6."
             }
             Self::S14 => {
-                "A, with the lock of an order, sees no payment attempt and stops. B takes over, starts an attempt and has the gateway \
-                 charge the card. A goes on. Counted at the gateway."
+                "A locks an order, finds no payment attempt and pauses. B takes over, starts an attempt \
+                 and charges the card. A resumes. Effects are counted at the gateway."
             }
         }
     }

@@ -32,14 +32,14 @@ impl Servers {
         let redis = if wanted(Program::Redis) {
             RedisServer::start_all().await.map_err(|error| error.to_string())
         } else {
-            Err("it is not asked for".to_owned())
+            Err("not selected".to_owned())
         };
         let postgres = if wanted(Program::Postgres) {
             PostgresServer::start(&[])
                 .await
                 .map_err(|error| error.to_string())
         } else {
-            Err("it is not asked for".to_owned())
+            Err("not selected".to_owned())
         };
         Self { redis, postgres }
     }
@@ -52,7 +52,7 @@ impl Servers {
             Program::Postgres => self.postgres.as_ref().err(),
         }?;
         let (name, how) = (program.name(), program.how_to_get());
-        Some(format!("{name} does not start here ({error}); {how}"))
+        Some(format!("cannot start {name} ({error}); {how}"))
     }
 
     /// Where the masters are.
@@ -121,7 +121,7 @@ impl RedisServer {
         let client = redis::Client::open(format!("redis://{}/", self.address))?;
         loop {
             if let Some(status) = self.child.try_wait()? {
-                return Err(format!("redis-server ended: {status}").into());
+                return Err(format!("redis-server exited: {status}").into());
             }
             if client.get_multiplexed_async_connection().await.is_ok() {
                 return Ok(());

@@ -10,7 +10,7 @@ use crate::rung::Rung;
 use crate::scenario::Scenario;
 use crate::timeline::{Lane, Verdict, What};
 use crate::times::Times;
-use crate::{json, matrix, page, surprises};
+use crate::{chosen, json, matrix, page, surprises};
 
 /// Short, since every race waits for what happens and not for a time.
 const SHORT: Times = Times { scale: 0.05 };
@@ -45,7 +45,7 @@ async fn every_rung_holds_what_it_claims_and_fails_where_the_next_is_needed() {
     let told = json::of(&run);
     assert_eq!(told["cells"].as_array().unwrap().len(), run.cells.len());
     assert!(matrix::text(&run).lines().count() > run.rungs.len());
-    assert_eq!(matrix::markdown(&run).lines().count(), run.rungs.len() + 2);
+    assert_eq!(matrix::markdown(&run).lines().count(), run.scenarios.len() + 2);
 }
 
 fn everything_that_fails_is_explained(run: &Run) {
@@ -118,12 +118,25 @@ fn each_rung_holds_something_that_the_one_before_does_not() {
     );
 }
 
+#[test]
+fn scenarios_are_selected_by_name_or_by_id() {
+    let (rungs, scenarios) = chosen(&["6", "paused-holder", "s7"].map(String::from)).unwrap();
+    assert_eq!(rungs, [Rung::PublishedSql]);
+    assert_eq!(scenarios, [Scenario::S1, Scenario::S7]);
+    let error = chosen(&["pause".to_owned()]).unwrap_err().to_string();
+    assert!(error.contains("paused-holder"), "{error}");
+}
+
 /// The matrix of the document is of one run; what it shows must still be what is claimed.
 #[test]
 fn the_document_shows_a_matrix_that_the_facts_allow() {
     let document = include_str!("../../docs/choosing.md");
     for rung in Rung::ALL {
         let start = format!("| {} | {} |", rung.number(), rung.name());
+        assert!(document.contains(&start), "{start}");
+    }
+    for scenario in Scenario::ALL {
+        let start = format!("| {} | {} |", scenario.name(), scenario.title());
         let row = document.lines().find_map(|line| line.strip_prefix(&start));
         let cells: Vec<&str> = row
             .unwrap()
@@ -131,8 +144,8 @@ fn the_document_shows_a_matrix_that_the_facts_allow() {
             .split('|')
             .map(str::trim)
             .collect();
-        assert_eq!(cells.len(), Scenario::ALL.len(), "{rung:?}");
-        for (scenario, cell) in Scenario::ALL.into_iter().zip(cells) {
+        assert_eq!(cells.len(), Rung::ALL.len(), "{scenario:?}");
+        for (rung, cell) in Rung::ALL.into_iter().zip(cells) {
             let claimed = fact(rung, scenario);
             assert!(
                 claimed.is_shown_by(counts_of(cell)),

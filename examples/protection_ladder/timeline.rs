@@ -76,13 +76,13 @@ impl Mark {
     /// In words, without who did it.
     pub(crate) fn text(&self) -> String {
         match &self.what {
-            What::Granted(label) => format!("has the lock, {label}"),
+            What::Granted(label) => format!("acquires the lock, {label}"),
             What::Released(answer) => format!("releases: {answer}"),
-            What::Stops => "stops, with the lock in its hand".to_owned(),
-            What::Wakes => "goes on, as if no time had passed".to_owned(),
-            What::Dies => "dies".to_owned(),
-            What::CutOff => "is cut off from the lock service".to_owned(),
-            What::Heals => "reaches the lock service again".to_owned(),
+            What::Stops => "pauses while holding the lock".to_owned(),
+            What::Wakes => "resumes, unaware of the pause".to_owned(),
+            What::Dies => "crashes".to_owned(),
+            What::CutOff => "is partitioned from the lock service".to_owned(),
+            What::Heals => "reconnects to the lock service".to_owned(),
             What::Note(text) => text.clone(),
             What::Wrote { what, answer, .. } => format!("{what}: {answer}"),
         }

@@ -63,10 +63,7 @@ impl Worker {
         let free = held.is_some();
         match held {
             Some(held) => self.granted(held),
-            None => self
-                .stage
-                .timeline
-                .note(self.lane, "asks for the lock: it is held"),
+            None => self.stage.timeline.note(self.lane, "requests the lock: held"),
         }
         Ok(free)
     }
@@ -94,7 +91,7 @@ impl Worker {
     /// How often a reward was paid so far.
     pub(crate) async fn look(&self, event: &RewardEventId) -> Result<u64, Failure> {
         let paid = self.stage.books.look(event).await?;
-        let text = format!("looks: {} paid {paid} times", short(event));
+        let text = format!("checks: {} paid {paid} times", short(event));
         self.stage.timeline.note(self.lane, text);
         Ok(paid)
     }
@@ -115,7 +112,7 @@ impl Worker {
     /// Payment attempts of the order that are active.
     pub(crate) async fn look_order(&self) -> Result<u64, Failure> {
         let active = self.stage.books.look_order().await?;
-        let text = format!("looks: {active} active attempts of the order");
+        let text = format!("checks: {active} active payment attempts");
         self.stage.timeline.note(self.lane, text);
         Ok(active)
     }
@@ -139,7 +136,7 @@ impl Worker {
             },
         );
         if let Told::Done(_) = told {
-            self.call_outside("has the card charged", &attempt).await?;
+            self.call_outside("charges the card", &attempt).await?;
         }
         Ok(())
     }
@@ -156,11 +153,11 @@ impl Worker {
             let before = self.stage.outside.effects().len();
             let heard = self.stage.outside.ask(&shown).await?;
             let (verdict, answer) = match heard {
-                Heard::Nothing => (Verdict::AnswerLost, "no answer"),
+                Heard::Nothing => (Verdict::AnswerLost, "no reply"),
                 Heard::Done if before == self.stage.outside.effects().len() => {
-                    (Verdict::Replayed, "done before")
+                    (Verdict::Replayed, "already done")
                 }
-                Heard::Done if before > 0 => (Verdict::Again, "done, once more"),
+                Heard::Done if before > 0 => (Verdict::Again, "done, duplicate"),
                 Heard::Done => (Verdict::Done, "done"),
             };
             self.stage.timeline.add(
@@ -176,7 +173,7 @@ impl Worker {
                 return Ok(());
             }
         }
-        Err("the outside never answered".into())
+        Err("the downstream service never replied".into())
     }
 }
 
@@ -200,10 +197,7 @@ pub(crate) async fn pay(
     let told = stage.books.pay(&pay).await?;
     let (mut verdict, mut text) = stage.verdict_of(&told, event.as_str());
     if answer == Answer::IsLost {
-        (verdict, text) = (
-            Verdict::AnswerLost,
-            "committed, and the answer is lost".to_owned(),
-        );
+        (verdict, text) = (Verdict::AnswerLost, "committed, reply lost".to_owned());
     }
     stage.timeline.add(
         lane,
@@ -221,9 +215,9 @@ impl Stage {
     /// How a write on `subject` came out, as the drawing shows it.
     fn verdict_of(&self, told: &Told, subject: &str) -> (Verdict, String) {
         match told {
-            Told::Done(text) if self.was_done(subject) => (Verdict::Again, format!("{text}, once more")),
+            Told::Done(text) if self.was_done(subject) => (Verdict::Again, format!("{text}, duplicate")),
             Told::Done(text) => (Verdict::Done, text.clone()),
-            Told::Shown(text) => (Verdict::Replayed, format!("{text}, the first one")),
+            Told::Shown(text) => (Verdict::Replayed, format!("{text}, replayed")),
             Told::Refused(text) => (Verdict::Refused, text.clone()),
             Told::Taken(text) => (Verdict::Nothing, text.clone()),
         }

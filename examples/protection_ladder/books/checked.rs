@@ -72,14 +72,14 @@ impl Checked {
         Ok(match self.ledger.claim(claim.build()?).await? {
             ClaimOutcome::Applied(receipt) => Told::Done(shown(&receipt)),
             ClaimOutcome::Replayed(receipt) => match self.answering {
-                Answering::Tries => Told::Taken("the key is taken".to_owned()),
+                Answering::Tries => Told::Taken("duplicate key".to_owned()),
                 Answering::Receipts => Told::Shown(shown(&receipt)),
             },
             ClaimOutcome::Stale { presented, seen, .. } => {
                 Told::Refused(format!("stale, {presented} < {seen}"))
             }
             other @ (ClaimOutcome::Conflict { .. } | _) => {
-                return Err(format!("not an answer of this ladder: {other:?}").into());
+                return Err(format!("unexpected claim outcome: {other:?}").into());
             }
         })
     }
@@ -109,13 +109,13 @@ impl Checked {
         );
         Ok(match self.ledger.start_payment(start).await? {
             PaymentOutcome::Started(_) => Told::Done("started".to_owned()),
-            PaymentOutcome::Existing(_) => Told::Shown("started before".to_owned()),
+            PaymentOutcome::Existing(_) => Told::Shown("already started".to_owned()),
             PaymentOutcome::Stale { presented, seen, .. } => {
                 Told::Refused(format!("stale, {presented} < {seen}"))
             }
             PaymentOutcome::Blocked(active) => Told::Refused(format!("{} is active", active.attempt)),
             other @ (PaymentOutcome::TooMany { .. } | PaymentOutcome::Conflict(_) | _) => {
-                return Err(format!("not an answer of this ladder: {other:?}").into());
+                return Err(format!("unexpected claim outcome: {other:?}").into());
             }
         })
     }
@@ -126,5 +126,5 @@ fn shown(receipt: &Receipt) -> String {
 }
 
 fn fence(fence: Option<&Fence>) -> Result<Fence, Failure> {
-    Ok(fence.ok_or("this ledger takes fenced claims only")?.clone())
+    Ok(fence.ok_or("this ledger accepts only fenced claims")?.clone())
 }

@@ -104,14 +104,14 @@ impl Published {
         if updated == 0 {
             transaction.rollback().await?;
             return Ok(Told::Refused(
-                "0 rows updated, taken for a stale token".to_owned(),
+                "0 rows updated, treated as a stale token".to_owned(),
             ));
         }
         let inserted = transaction.query_opt(INSERT, &[&PLAYER, &event, &GOLD]).await?;
         transaction.commit().await?;
         Ok(match inserted {
             Some(row) => Told::Done(format!("ledger row {}", row.get::<_, i64>(0))),
-            None => Told::Taken("0 rows inserted, and no receipt".to_owned()),
+            None => Told::Taken("0 rows inserted, no receipt".to_owned()),
         })
     }
 
@@ -144,7 +144,7 @@ impl Published {
 }
 
 fn token(fence: Option<&Fence>) -> Result<i64, Failure> {
-    let fence = fence.ok_or("the published transaction needs a token")?;
+    let fence = fence.ok_or("the naive transaction needs a token")?;
     Ok(i64::try_from(fence.token.get())?)
 }
 

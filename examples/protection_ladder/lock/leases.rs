@@ -83,8 +83,8 @@ impl Held {
 
     pub(super) async fn give_back(self) -> String {
         match self.lease.release().await {
-            Ok(Released::Now) => "the lease is released".to_owned(),
-            Ok(_) => "the lease was released before".to_owned(),
+            Ok(Released::Now) => "lease released".to_owned(),
+            Ok(_) => "lease already released".to_owned(),
             Err(error) => error.to_string(),
         }
     }

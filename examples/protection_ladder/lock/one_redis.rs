@@ -77,18 +77,16 @@ async fn watch(lock: OneRedis, ttl: Duration) {
         match extended.await {
             Ok(true) => reached = true,
             Ok(false) => {
-                lock.asker.timeline.note(
-                    lock.asker.lane,
-                    "its watchdog hears that the lock is gone, and ends",
-                );
+                lock.asker
+                    .timeline
+                    .note(lock.asker.lane, "watchdog finds the lock lost and exits");
                 return;
             }
             Err(_) if reached => {
                 reached = false;
-                lock.asker.timeline.note(
-                    lock.asker.lane,
-                    "its watchdog cannot extend the lock, and logs that",
-                );
+                lock.asker
+                    .timeline
+                    .note(lock.asker.lane, "watchdog logs a failed renewal");
             }
             Err(_) => {}
         }
@@ -139,9 +137,9 @@ impl Held {
             call.invoke_async(&mut connection).await?
         };
         Ok(match (deleted, self.lock.scripts) {
-            (1, _) => "the lock is deleted",
-            (_, Scripts::Blind) => "there is no lock",
-            (_, Scripts::Compare | Scripts::CompareAndWatch) => "not its own, left as it is",
+            (1, _) => "lock deleted",
+            (_, Scripts::Blind) => "lock not found",
+            (_, Scripts::Compare | Scripts::CompareAndWatch) => "not the owner, lock unchanged",
         }
         .to_owned())
     }
@@ -165,15 +163,10 @@ impl Renewal {
                 .arg(millis(self.ttl))
                 .query_async(&mut self.connection)
                 .await?;
-            return Ok(format!("{answer}, a bare SET takes the lock from whoever has it"));
+            return Ok(format!("{answer}, an unconditional SET overwrites the holder"));
         }
         let extended = extend_own(&self.lock, &mut self.connection, self.ttl).await?;
-        Ok(if extended {
-            "extended"
-        } else {
-            "0, the lock is not its own"
-        }
-        .to_owned())
+        Ok(if extended { "extended" } else { "0, not the owner" }.to_owned())
     }
 }
 

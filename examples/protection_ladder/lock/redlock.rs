@@ -78,7 +78,7 @@ impl Held {
 
     pub(super) async fn give_back(self) -> String {
         self.manager.unlock(&self.lock).await;
-        "each master deletes the lock if it is still its own".to_owned()
+        "each master deletes the lock if the owner matches".to_owned()
     }
 }
 

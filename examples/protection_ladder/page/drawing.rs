@@ -36,7 +36,7 @@ pub(super) fn write(page: &mut String, cell: &Cell) -> std::fmt::Result {
     let (rows, height) = place(&cell.marks, words);
     let label = format!(
         "{} on rung {}: {}",
-        cell.scenario.id(),
+        cell.scenario.name(),
         cell.rung.number(),
         cell.counts
     );
@@ -70,8 +70,8 @@ impl Lane {
             Self::A => "A",
             Self::B => "B",
             Self::C => "C",
-            Self::Books => "books",
-            Self::Outside => "out",
+            Self::Books => "DB",
+            Self::Outside => "API",
         }
     }
 }

@@ -26,22 +26,31 @@ pub(crate) fn draw(run: &Run) -> String {
 fn write_page(page: &mut String, run: &Run) -> std::fmt::Result {
     writeln!(
         page,
-        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
+        "<!doctype html>\n\
+         <html lang=\"en\">\n\
+         <head>\n\
+         <meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
          <meta name=\"color-scheme\" content=\"light dark\">\n\
-         <title>The protection ladder</title>\n\n<style>\n{STYLE}</style>\n</head>\n<body>\n\
+         <title>The protection ladder</title>\n\
+         \n<style>\n\
+         {STYLE}</style>\n\
+         </head>\n\
+         <body>\n\
          <header><h1>The protection ladder</h1>\n\
-         <p>Ten protections of a reward, from a plain lock to the whole ledger, against twelve things that go wrong. Run for real, and \
-         counted from the tables and the outside servers' own books. Locks lived {} ms in this run, those of rung 3 {} ms.</p></header>\n<main>",
+         <p>Ten ways to protect a reward, from a plain lock to a ledger with an outbox, run against \
+         twelve faults. Counts come from the tables and downstream records of this run. Lock TTL: {} ms \
+         ({} ms on rung 3).</p></header>\n<main>",
         run.times.ttl().as_millis(),
         run.times.long_ttl().as_millis()
     )?;
     write_matrix(page, run)?;
     write_rungs(page, run)?;
     page.write_str(
-        "<p class=\"reading\">In the drawings below time goes down, in milliseconds. A thick bar is a lock that is held; dashed, its \
-         holder only believes so. An arrow is a write. Its tip: \u{2713} done, 2 done once more, \u{2715} refused, = the first receipt \
-         again, ? nothing to answer with, \u{2026} the answer is lost. A cross on a track: the worker stops, is cut off, or dies.</p>\n",
+        "<p class=\"reading\">In the timelines, time runs downward in milliseconds. A solid bar is a \
+         held lock; a dashed bar is a lock that its holder has lost without knowing. An arrow is a \
+         write: \u{2713} applied, 2 duplicate, \u{2715} refused, = receipt replayed, ? no receipt, \
+         \u{2026} reply lost. A cross marks a pause, partition or crash.</p>\n",
     )?;
     for &scenario in &run.scenarios {
         write_scenario(page, run, scenario)?;
@@ -50,12 +59,15 @@ fn write_page(page: &mut String, run: &Run) -> std::fmt::Result {
 }
 
 fn write_matrix(page: &mut String, run: &Run) -> std::fmt::Result {
-    page.write_str("<section aria-labelledby=\"matrix\"><h2 id=\"matrix\">What went wrong</h2>\n<table class=\"matrix\"><thead><tr><th scope=\"col\">rung</th>")?;
+    page.write_str(
+        "<section aria-labelledby=\"matrix\"><h2 id=\"matrix\">Results</h2>\n\
+     <table class=\"matrix\"><thead><tr><th scope=\"col\">rung</th>",
+    )?;
     for scenario in &run.scenarios {
-        let (id, title) = (scenario.id(), escaped(scenario.title()));
+        let (id, name, title) = (scenario.id(), scenario.name(), escaped(scenario.title()));
         write!(
             page,
-            "<th scope=\"col\"><a href=\"#{id}\" title=\"{title}\">{id}</a></th>"
+            "<th scope=\"col\"><a href=\"#{id}\" title=\"{title}\">{name}</a></th>"
         )?;
     }
     page.write_str("</tr></thead><tbody>\n")?;
@@ -78,9 +90,10 @@ fn write_matrix(page: &mut String, run: &Run) -> std::fmt::Result {
         page.write_str("</tr>\n")?;
     }
     page.write_str(
-        "</tbody></table>\n<p class=\"legend\"><span class=\"bad\">7</span> done seven times too often \
-         <span class=\"bad\">-1</span> never done <span class=\"meh\">?7</span> seven callers in good standing left without an answer \
-         <span class=\"good\">0</span> nothing went wrong</p>\n",
+        "</tbody></table>\n\
+         <p class=\"legend\"><span class=\"bad\">N</span> duplicate effects <span \
+         class=\"bad\">-N</span> lost effects <span class=\"meh\">?N</span> valid callers left without \
+         a receipt <span class=\"good\">0</span> no failures</p>\n",
     )?;
     for (rung, reason) in &run.skipped {
         writeln!(
@@ -105,11 +118,12 @@ fn write_rungs(page: &mut String, run: &Run) -> std::fmt::Result {
 }
 
 fn write_scenario(page: &mut String, run: &Run, scenario: Scenario) -> std::fmt::Result {
-    let (id, title) = (scenario.id(), escaped(scenario.title()));
+    let (id, name, title) = (scenario.id(), scenario.name(), escaped(scenario.title()));
     let story = escaped(scenario.story());
     writeln!(
         page,
-        "<section class=\"scenario\" aria-labelledby=\"{id}\"><h2 id=\"{id}\"><b>{id}</b> {title}</h2>\n<p>{story}</p>\n<div class=\"races\">"
+        "<section class=\"scenario\" aria-labelledby=\"{id}\"><h2 id=\"{id}\"><b>{name}</b> \
+         {title}</h2>\n<p>{story}</p>\n<div class=\"races\">"
     )?;
     let mut open = opened(run, scenario);
     for &rung in &run.rungs {

@@ -48,11 +48,9 @@ pub(super) async fn before_the_outside_call(stage: &Arc<Stage>) -> Result<Counts
     let mut b = Worker::join(stage, Lane::B).await?;
     b.take().await?;
     if b.look_and_pay(&event).await?.is_some() {
-        b.call_outside("asks for the item", event.as_str()).await?;
+        b.call_outside("requests the item", event.as_str()).await?;
     } else {
-        stage
-            .timeline
-            .note(Lane::B, "finds nothing left to do: the message is done");
+        stage.timeline.note(Lane::B, "finds the reward paid and skips it");
     }
     b.give_back().await;
     if let Some(publisher) = stage.publisher()? {
@@ -78,7 +76,7 @@ pub(super) fn published(stage: &Stage) -> What {
     What::Wrote {
         to: Lane::Outside,
         what: "the publisher delivers the outbox row".to_owned(),
-        answer: format!("delivered, {} done outside", stage.outside.effects().len()),
+        answer: format!("delivered, {} applied downstream", stage.outside.effects().len()),
         verdict: crate::timeline::Verdict::Done,
     }
 }

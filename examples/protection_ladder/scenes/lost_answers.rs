@@ -38,7 +38,7 @@ pub(super) async fn of_the_outside(stage: &Arc<Stage>) -> Result<Counts, Failure
         stage.timeline.add(Lane::Books, published(stage));
         publisher.stop().await;
     } else {
-        a.call_outside("asks for the item", event.as_str()).await?;
+        a.call_outside("requests the item", event.as_str()).await?;
     }
     a.give_back().await;
     let items = stage.outside.effects().iter().map(|_| 1).sum::<u64>();

@@ -66,14 +66,16 @@ async fn side_by_side(
             let looked = stage.books.look(&event).await;
             all_looked.wait().await;
             if looked? > 0 {
-                return Err(Failure::from("paid before anybody paid"));
+                return Err(Failure::from(
+                    "the reward was already paid at the start of the scenario",
+                ));
             }
             pay(&stage, lane, fence, &event, Answer::Comes).await
         });
     }
     stage
         .timeline
-        .note(lane, format!("{COPIES} copies look, and none sees a payment"));
+        .note(lane, format!("{COPIES} copies check and find no payment"));
     let mut told = Vec::new();
     while let Some(copy) = copies.join_next().await {
         told.push(copy??);

@@ -31,7 +31,7 @@ pub(super) async fn renewals_fail(stage: &Arc<Stage>) -> Result<Counts, Failure>
             } else {
                 wait_for(b_paid).await;
             }
-            of_a.timeline.note(Lane::A, "has done its work");
+            of_a.timeline.note(Lane::A, "finishes its work");
             a.pay(&paid, Answer::Comes).await?;
             of_a.each_link(Link::open);
             a.give_back().await;
@@ -61,8 +61,7 @@ pub(super) async fn renewal_is_late(stage: &Arc<Stage>) -> Result<Counts, Failur
                 None => return Err("A holds the lock".into()),
             };
             of_a.each_link(Link::hold);
-            of_a.timeline
-                .note(Lane::A, "sends a renewal, which is slow on its way");
+            of_a.timeline.note(Lane::A, "sends a renewal, which is delayed");
             give(at_work);
             let works = async {
                 wait_for(b_paid).await;
@@ -73,8 +72,7 @@ pub(super) async fn renewal_is_late(stage: &Arc<Stage>) -> Result<Counts, Failur
             let (answer, told) = tokio::join!(renewal.send(), works);
             told?;
             let answer = answer.unwrap_or_else(|error| error.to_string());
-            of_a.timeline
-                .note(Lane::A, format!("its renewal has arrived: {answer}"));
+            of_a.timeline.note(Lane::A, format!("renewal arrives: {answer}"));
             give(heard);
             a.give_back().await;
             Ok(())

@@ -95,10 +95,10 @@ impl Outside {
 
     fn work(&self, switches: Switches, headers: &HeaderMap, body: &Bytes) -> Response {
         let Some(key) = text(headers, "idempotency-key") else {
-            return refuse(StatusCode::BAD_REQUEST, "an Idempotency-Key is needed");
+            return refuse(StatusCode::BAD_REQUEST, "the Idempotency-Key header is required");
         };
         let Ok(body) = serde_json::from_slice::<Value>(body) else {
-            return refuse(StatusCode::BAD_REQUEST, "a JSON body is needed");
+            return refuse(StatusCode::BAD_REQUEST, "a JSON body is required");
         };
         let amount = body
             .get("amount")
@@ -107,10 +107,10 @@ impl Outside {
             .zip(switches.amount_max)
             .is_some_and(|(amount, max)| amount.unsigned_abs() > max);
         if switches.refuse || is_too_much {
-            return refuse(StatusCode::UNPROCESSABLE_ENTITY, "this is never done");
+            return refuse(StatusCode::UNPROCESSABLE_ENTITY, "request rejected permanently");
         }
         if switches.busy {
-            return refuse(StatusCode::TOO_MANY_REQUESTS, "come back later");
+            return refuse(StatusCode::TOO_MANY_REQUESTS, "busy; retry later");
         }
         let fence = switches.check_tokens.then(|| fence(headers, &body)).flatten();
         let memory = if switches.forget_keys {
@@ -126,7 +126,7 @@ impl Outside {
             }
             Done::OtherBody => refuse(
                 StatusCode::UNPROCESSABLE_ENTITY,
-                "the key was used for something else",
+                "the idempotency key was used for a different request",
             ),
             Done::Stale { highest } => refuse(
                 StatusCode::PRECONDITION_FAILED,
@@ -156,14 +156,14 @@ async fn work(State(outside): State<Outside>, headers: HeaderMap, body: Bytes) -
         // The work is done, and nobody will ever hear of it from here.
         std::future::pending::<()>().await;
     }
-    answer.unwrap_or_else(|_| refuse(StatusCode::INTERNAL_SERVER_ERROR, "the work panicked"))
+    answer.unwrap_or_else(|_| refuse(StatusCode::INTERNAL_SERVER_ERROR, "the request handler panicked"))
 }
 
 /// Whether the work of a key was done. While it is being done that is not known yet: "not done" would be a promise.
 async fn status(State(outside): State<Outside>, Path(key): Path<String>) -> Response {
     let switches = *outside.switches();
     if switches.no_status {
-        return refuse(StatusCode::NOT_IMPLEMENTED, "no status is told");
+        return refuse(StatusCode::NOT_IMPLEMENTED, "status queries are disabled");
     }
     let (number, is_under_way) = {
         let books = outside.books();
@@ -176,7 +176,7 @@ async fn status(State(outside): State<Outside>, Path(key): Path<String>) -> Resp
         None if is_under_way => {
             (StatusCode::ACCEPTED, Json(json!({ "status": "under way" }))).into_response()
         }
-        Some(_) | None => refuse(StatusCode::NOT_FOUND, "this was not done"),
+        Some(_) | None => refuse(StatusCode::NOT_FOUND, "no request was applied under this key"),
     }
 }
 

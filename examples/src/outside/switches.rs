@@ -1,36 +1,36 @@
 use clap::Args;
 use serde_json::Value;
 
-/// What is wrong with an outside server.
+/// A mock downstream service with fault injection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "they are switches, each of its own")]
 pub struct Switches {
-    /// Milliseconds that each request takes longer.
+    /// Delay each request by this many milliseconds.
     #[arg(long, default_value_t = 0)]
     pub slow_ms: u64,
-    /// Requests whose answer is lost after the work was done; counts down.
+    /// Apply this many requests without replying.
     #[arg(long, default_value_t = 0)]
     pub lose_answers: u64,
-    /// Do the same key again, as after the deduplication window.
+    /// Apply repeated keys again, as if they had expired.
     #[arg(long)]
     pub forget_keys: bool,
-    /// Say of every key that it was not done, as after the deduplication window.
+    /// Answer every status query with 404, as if the key had expired.
     #[arg(long)]
     pub forget_status: bool,
-    /// Refuse everything, for good.
+    /// Reject every request with 422.
     #[arg(long)]
     pub refuse: bool,
-    /// Refuse, for good, to give or take back more than this at once.
+    /// Reject grants and reversals above this amount with 422.
     #[arg(long)]
     pub amount_max: Option<u64>,
-    /// Do nothing now.
+    /// Answer every request with 429.
     #[arg(long)]
     pub busy: bool,
-    /// Do not tell the status of keys.
+    /// Answer status queries with 501.
     #[arg(long)]
     pub no_status: bool,
-    /// Refuse a new key whose token is below the highest seen for its resource. For callers that hold the lease themselves:
-    /// a ledger has looked at the token already, and what it sends again may come after newer ones.
+    /// Reject new keys with a stale fencing token. Only for callers that hold the lease: the ledger has already checked
+    /// the token, and its retries may arrive after newer ones.
     #[arg(long)]
     pub check_tokens: bool,
     /// Of the request being worked on: its answer is lost.
