@@ -38,7 +38,7 @@ fn main() -> Result<ExitCode, Error> {
     let json = serde_json::to_string_pretty(&report::json(&results, &options, &machine))?;
     fs::write(out.join("comparison.json"), json)?;
     fs::write(out.join("comparison.svg"), chart::svg(&results))?;
-    say(format_args!("the report is in {}", out.display()));
+    say(format_args!("report written to {}", out.display()));
     let held = verdicts(&results).iter().all(|verdict| verdict.holds);
     Ok(if held {
         ExitCode::SUCCESS

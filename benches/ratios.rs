@@ -83,7 +83,7 @@ fn main() -> Result<ExitCode, Error> {
         run.stalls(&mut findings)?;
     }
     println!("## Budgets\n\n{}", findings.table());
-    println!("load at the end {}", host::load());
+    println!("final load average: {}", host::load());
     Ok(if findings.all_hold() {
         ExitCode::SUCCESS
     } else {
@@ -105,7 +105,7 @@ impl Run {
 
     fn memory(&self, findings: &mut Findings) -> Result<(), Error> {
         let each = machine_times::bytes_of_one_lease()?;
-        println!("## Memory\n\n{each:.0} bytes a live lease: what the process grew by.\n");
+        println!("## Memory\n\n{each:.0} bytes per live lease (process growth).\n");
         findings.note(Figure::LeaseBytes, each);
         Ok(())
     }
@@ -113,12 +113,12 @@ impl Run {
     fn machine(&self, findings: &mut Findings) -> Result<(), Error> {
         let times = machine_times::measure(self.effort)?;
         println!(
-            "## Machine, {LEASES} live leases, entries of {BATCH} commands\n\n{}",
+            "## State machine, {LEASES} live leases, {BATCH} commands per entry\n\n{}",
             times.table
         );
         findings.note(Figure::ApplyAcquire, times.acquire_us);
         let decoded = decoding::one_set_us(self.effort.pick(100_000, 20_000))?;
-        println!("Decoding one `SET` of 64 that came at once: {decoded:.2} us.\n");
+        println!("Decoding one `SET` in a pipeline of 64: {decoded:.2} us.\n");
         findings.note(Figure::DecodeRequest, decoded);
         Ok(())
     }
@@ -162,15 +162,15 @@ impl Run {
         let (mut alone, mut one, mut on_current, mut on_multi) = (vec![], vec![], vec![], vec![]);
         for round in 1..=rounds {
             say(format_args!(
-                "embedded on disk beside the bare disk, round {round} of {rounds}"
+                "embedded on disk vs. fdatasync loop, round {round} of {rounds}"
             ));
             alone.push(bare.rate(time)?);
             on_current.push(current.rate(CALLERS, time)?);
             on_multi.push(multi.rate(CALLERS, time)?);
             one.push(current.rate(1, time)?);
         }
-        println!("## Embedded on disk: commands per second, {rounds} rounds in turns, medians\n");
-        println!("| | a second | beside the bare loop, median of the rounds' ratios |\n|---|---|---|");
+        println!("## Embedded on disk: commands per second, median of {rounds} interleaved rounds\n");
+        println!("| | per second | median ratio to the fdatasync loop |\n|---|---|---|");
         println!(
             "| bare fdatasync loop, one record of 120 bytes | {:.0} | 1 |",
             median(&alone)
@@ -190,14 +190,14 @@ impl Run {
         let (mut alone, mut one, mut many) = (vec![], vec![], vec![]);
         for round in 1..=rounds {
             say(format_args!(
-                "the ledger beside the bare disk, round {round} of {rounds}"
+                "ledger vs. fdatasync loop, round {round} of {rounds}"
             ));
             alone.push(bare.rate(time)?);
             many.push(claims.rate(CALLERS, time)?);
             one.push(claims.rate(1, time)?);
         }
-        println!("## Ledger on sled: claims per second, {rounds} rounds in turns, medians\n");
-        println!("| | a second | beside the bare loop, median of the rounds' ratios |\n|---|---|---|");
+        println!("## Ledger on sled: claims per second, median of {rounds} interleaved rounds\n");
+        println!("| | per second | median ratio to the fdatasync loop |\n|---|---|---|");
         println!(
             "| bare fdatasync loop, one record of 120 bytes | {:.0} | 1 |",
             median(&alone)
@@ -206,7 +206,7 @@ impl Run {
         let ratio = ratio_line("256 callers", &many, &alone);
         findings.note(Figure::ClaimRate, ratio);
         let group = median_ratio(&many, &one);
-        println!("\n256 callers beside one: {group:.2}.\n");
+        println!("\n256 callers / one caller: {group:.2}.\n");
         findings.note(Figure::ClaimGroup, group);
         claims.close()
     }
@@ -234,15 +234,15 @@ impl Run {
         let (mut hand, mut call, mut one, mut many) = (vec![], vec![], vec![], vec![]);
         for round in 1..=rounds {
             say(format_args!(
-                "the ledger in PostgreSQL beside a transaction of one's own, round {round} of {rounds}"
+                "ledger in PostgreSQL vs. hand-written transaction, round {round} of {rounds}"
             ));
             hand.push(by_hand.rate(time)?);
             many.push(claims.rate(CALLERS_OF_DATABASE, time)?);
             call.push(in_one_call.rate(time)?);
             one.push(claims.rate(1, time)?);
         }
-        println!("## Ledger in PostgreSQL: claims per second, {rounds} rounds in turns, medians\n");
-        println!("| | a second | beside the transaction, median of the rounds' ratios |\n|---|---|---|");
+        println!("## Ledger in PostgreSQL: claims per second, median of {rounds} interleaved rounds\n");
+        println!("| | per second | median ratio to the hand-written transaction |\n|---|---|---|");
         println!(
             "| hand-written transaction of six statements, 64 connections | {:.0} | 1 |",
             median(&hand)
@@ -257,8 +257,8 @@ impl Run {
 
     fn publisher(&self, database: &Database, findings: &mut Findings) -> Result<(), Error> {
         let rows = self.effort.pick(DELIVERED.0, DELIVERED.1);
-        println!("## Publisher: {rows} deliveries over HTTP to an item server of examples/\n");
-        println!("| ledger | deliveries a second |\n|---|---|");
+        println!("## Publisher: {rows} deliveries over HTTP to the example item server\n");
+        println!("| ledger | deliveries per second |\n|---|---|");
         let places = [
             (
                 "on sled",
@@ -272,7 +272,7 @@ impl Run {
             ),
         ];
         for (what, kept, figure) in places {
-            say(format_args!("the publisher of a ledger {what}"));
+            say(format_args!("publisher, ledger {what}"));
             let rate = Flavour::CurrentThread.runtime()?.block_on(async {
                 let ledger = kept.open().await?;
                 let rate = deliveries::rate(&ledger, rows).await?;
@@ -288,8 +288,8 @@ impl Run {
 
     fn audit(&self, database: &Database, findings: &mut Findings) -> Result<(), Error> {
         let claims = self.effort.pick(AUDITED.0, AUDITED.1);
-        println!("## Audit: in a process of its own\n");
-        println!("| ledger | claims | time | memory at the most |\n|---|---|---|---|");
+        println!("## Audit, in a separate process\n");
+        println!("| ledger | claims | time | peak memory |\n|---|---|---|---|");
         let (sled, postgres) = (
             Kept::Sled(self.scratch.child("audited")),
             Kept::Postgres(database.create()?),
@@ -304,9 +304,9 @@ impl Run {
             ),
         ];
         for (what, kept, time, memory) in places {
-            say(format_args!("{claims} claims {what}, to be audited"));
+            say(format_args!("loading {claims} claims {what} for the audit"));
             kept.fill(claims)?;
-            say(format_args!("the audit {what}"));
+            say(format_args!("audit {what}"));
             let audit = kept.audit(claims)?;
             let (seconds, mib) = (audit.lasted.as_secs_f64(), mebibytes(audit.bytes_at_most));
             println!("| {what} | {claims} | {seconds:.1} s | {mib:.0} MiB |");
@@ -321,35 +321,35 @@ impl Run {
     }
 
     fn stalls(&self, findings: &mut Findings) -> Result<(), Error> {
-        println!("## Stalls: acquires of another caller meanwhile, current_thread\n");
+        println!("## Stalls: concurrent acquire latency, current_thread\n");
         let (rounds, leases) = self.effort.pick((5, LEASES), (1, LEASES_QUICK));
         if leases != LEASES {
-            println!("A quick run: {leases} leases in place of 1,000,000.\n");
+            println!("Quick run: {leases} leases instead of 1,000,000.\n");
         }
         println!(
-            "| | longest | p99.9 | median | acquires | it lasted | kept from running |\n|---|---|---|---|---|---|---|"
+            "| | max | p99.9 | median | acquires | duration | CPU wait |\n|---|---|---|---|---|---|---|"
         );
         let events: [(&str, Event, Place, Figure); 4] = [
             (
-                "all leases end, in memory",
+                "mass expiry, in memory",
                 stalls::expiry,
                 Place::Memory,
                 Figure::ExpiryInMemory,
             ),
             (
-                "all leases end, on disk",
+                "mass expiry, on disk",
                 stalls::expiry,
                 Place::Disk,
                 Figure::ExpiryOnDisk,
             ),
             (
-                "a snapshot of all, in memory",
+                "snapshot, in memory",
                 stalls::snapshot,
                 Place::Memory,
                 Figure::SnapshotInMemory,
             ),
             (
-                "a snapshot of all, on disk",
+                "snapshot, on disk",
                 stalls::snapshot,
                 Place::Disk,
                 Figure::SnapshotOnDisk,
@@ -380,7 +380,7 @@ impl Run {
                 findings.note(figure, millis(stall.acquires.max()));
             }
         }
-        println!("\nThe budget is held to the calmest round of each: the one that others disturbed least.");
+        println!("\nEach budget is checked against the round with the least CPU wait.");
         println!();
         Ok(())
     }

@@ -23,7 +23,7 @@ const ENTRIES: usize = 5;
 /// What scripts do that take all they may. The first ends by itself.
 const KINDS: [(&str, &str); 14] = [
     (
-        "releases what is its own, as lock libraries do",
+        "compare-and-delete release",
         "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0",
     ),
     ("counts", "for i = 1, 1e9 do end"),
@@ -33,25 +33,25 @@ const KINDS: [(&str, &str); 14] = [
         "local function f(a) return a end while true do f(1) end",
     ),
     (
-        "shows numbers",
+        "formats numbers",
         "local s for i = 1, 1e9 do s = tostring(i / 7) end",
     ),
     (
-        "reads numbers",
+        "parses numbers",
         "local s for i = 1, 1e9 do s = tonumber('123456.789') end",
     ),
     (
-        "makes texts",
+        "concatenates strings",
         "local s = ARGV[2] for i = 1, 1e9 do local t = s .. i end",
     ),
-    ("makes tables", "local t = {} for i = 1, 1e9 do t[i] = {} end"),
+    ("creates tables", "local t = {} for i = 1, 1e9 do t[i] = {} end"),
     (
-        "fills a table by names",
+        "fills a table with string keys",
         "local t = {} for i = 1, 1e9 do t['k' .. i] = i end",
     ),
-    ("looks", "for i = 1, 1e9 do redis.call('get', KEYS[1]) end"),
+    ("reads a key", "for i = 1, 1e9 do redis.call('get', KEYS[1]) end"),
     (
-        "looks at many keys",
+        "reads many keys",
         "for i = 1, 1e9 do redis.call('exists', unpack(KEYS)) end",
     ),
     (
@@ -59,11 +59,11 @@ const KINDS: [(&str, &str); 14] = [
         "for i = 1, 1900 do redis.call('pexpire', KEYS[1], 600000 + i) end",
     ),
     (
-        "takes keys",
+        "sets keys",
         "for i = 1, 1900 do redis.call('set', 'k' .. i, ARGV[1], 'PX', 600000) end",
     ),
     (
-        "takes and deletes",
+        "sets and deletes",
         "for i = 1, 900 do redis.call('set', 'k', ARGV[1] .. i) redis.call('del', 'k') end",
     ),
 ];
@@ -71,7 +71,8 @@ const KINDS: [(&str, &str); 14] = [
 fn main() -> Result<(), Error> {
     println!("{}\n", host::describe());
     println!(
-        "| each script | one alone | {BATCH_COMMANDS_MAX} in one entry, the slowest of {ENTRIES} |\n|---|---|---|"
+        "| script | single run | {BATCH_COMMANDS_MAX} per entry, max of {ENTRIES} entries |\n\
+         |---|---|---|"
     );
     for (what, text) in KINDS {
         let alone = slowest(text, 1)?;

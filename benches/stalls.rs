@@ -21,8 +21,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 type Event = (&'static str, fn(&Embedded, u64) -> Result<Stall, Error>);
 
 const EVENTS: [Event; 2] = [
-    ("1,000,000 leases end", expiry),
-    ("a snapshot of 1,000,000", snapshot),
+    ("1,000,000 leases expire", expiry),
+    ("snapshot of 1,000,000 leases", snapshot),
 ];
 
 fn main() -> Result<(), Error> {
@@ -35,7 +35,8 @@ fn main() -> Result<(), Error> {
     let scratch = Scratch::below(&below)?;
     println!("{}; files on {}\n", host::describe(), scratch.file_system());
     println!(
-        "| | runtime | longest | p99.9 | median | acquires | it lasted | kept from running |\n|---|---|---|---|---|---|---|---|"
+        "| | runtime | max | p99.9 | median | acquires | duration | CPU wait |\n\
+         |---|---|---|---|---|---|---|---|"
     );
     for flavour in Flavour::BOTH {
         for (what, event) in EVENTS {

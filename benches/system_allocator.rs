@@ -13,7 +13,7 @@ fn main() -> Result<(), Error> {
     };
     println!("{}\n", host::describe());
     let each = machine_times::bytes_of_one_lease()?;
-    println!("{each:.0} bytes a live lease: what the process grew by.\n");
+    println!("{each:.0} bytes per live lease (process growth).\n");
     let times = machine_times::measure(options.effort)?;
     println!(
         "{LEASES} live leases, entries of {BATCH} commands\n\n{}",

@@ -51,7 +51,7 @@ impl Kept {
         match text.split_once(':') {
             Some(("sled", dir)) => Ok(Self::Sled(dir.into())),
             Some(("postgres", url)) => Ok(Self::Postgres(url.to_owned())),
-            _ => Err(format!("{CHILD}: no ledger is at {text}").into()),
+            _ => Err(format!("{CHILD}: no ledger found at {text}").into()),
         }
     }
 
@@ -97,7 +97,11 @@ impl Kept {
                     bytes_at_most: *bytes_at_most,
                 })
             }
-            _ => Err(format!("the audit of {claims} claims says {text:?}, {}", output.status).into()),
+            _ => Err(format!(
+                "the audit of {claims} claims reported {text:?}, {}",
+                output.status
+            )
+            .into()),
         }
     }
 }

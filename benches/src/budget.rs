@@ -74,21 +74,21 @@ pub struct Budget {
 pub const BUDGETS: [Budget; 19] = [
     Budget {
         figure: Figure::ApplyAcquire,
-        what: "machine: apply of one acquire, 1,000,000 live leases of mixed ttls, median",
+        what: "state machine: apply one acquire, 1,000,000 live leases, mixed TTLs, median",
         bound: Bound::AtMost(1.5),
         unit: "us",
         source: "apply is serial: at 1.5 us it leaves room for 300,000 commands a second and half of the core",
     },
     Budget {
         figure: Figure::DecodeRequest,
-        what: "RESP: decoding one SET NX PX of 64 that came at once, median",
+        what: "RESP: decode one SET NX PX in a pipeline of 64, median",
         bound: Bound::AtMost(0.3),
         unit: "us",
         source: "a tenth of the core at 300,000 requests a second",
     },
     Budget {
         figure: Figure::LeaseBytes,
-        what: "machine: memory of one live lease, name and owner of 24 bytes",
+        what: "state machine: memory per live lease, 24-byte name and owner",
         bound: Bound::AtMost(300.0),
         unit: "bytes",
         source: "the default limit of 4,000,000 leases stays near a gigabyte",
@@ -116,65 +116,65 @@ pub const BUDGETS: [Budget; 19] = [
     },
     Budget {
         figure: Figure::ExpiryInMemory,
-        what: "in memory: longest acquire while 1,000,000 leases end",
+        what: "in memory: max acquire latency while 1,000,000 leases expire",
         bound: Bound::AtMost(50.0),
         unit: "ms",
         source: "a tenth of the shortest election timeout, and no caller's timeout",
     },
     Budget {
         figure: Figure::ExpiryOnDisk,
-        what: "on disk: longest acquire while 1,000,000 leases end",
+        what: "on disk: max acquire latency while 1,000,000 leases expire",
         bound: Bound::AtMost(50.0),
         unit: "ms",
         source: "as in memory",
     },
     Budget {
         figure: Figure::SnapshotInMemory,
-        what: "in memory: longest acquire during a snapshot of 1,000,000 leases",
+        what: "in memory: max acquire latency during a snapshot of 1,000,000 leases",
         bound: Bound::AtMost(50.0),
         unit: "ms",
-        source: "as for leases that end",
+        source: "as for mass expiry",
     },
     Budget {
         figure: Figure::SnapshotOnDisk,
-        what: "on disk: longest acquire during a snapshot of 1,000,000 leases",
+        what: "on disk: max acquire latency during a snapshot of 1,000,000 leases",
         bound: Bound::AtMost(50.0),
         unit: "ms",
-        source: "as for leases that end",
+        source: "as for mass expiry",
     },
     Budget {
         figure: Figure::ClaimRate,
-        what: "ledger on sled: 256 claims at once / bare fdatasync loop",
+        what: "ledger on sled: 256 callers / bare fdatasync loop",
         bound: Bound::AtLeast(1.0),
         unit: "times",
         source: "group commit must win back what sled writes and syncs beside the one record",
     },
     Budget {
         figure: Figure::ClaimGroup,
-        what: "ledger on sled: 256 claims at once / one caller",
+        what: "ledger on sled: 256 callers / one caller",
         bound: Bound::AtLeast(3.0),
         unit: "times",
         source: "group commit: one barrier serves a group of claims",
     },
     Budget {
         figure: Figure::ClaimsInPostgres,
-        what: "ledger in PostgreSQL: 64 claims at once / hand-written transaction, 64 connections",
+        what: "ledger in PostgreSQL: 64 callers / hand-written transaction, 64 connections",
         bound: Bound::AtLeast(1.5),
         unit: "times",
-        source: "whoever gives up a transaction of their own must gain by it",
+        source: "the ledger must be faster than the transaction it replaces",
     },
     Budget {
         figure: Figure::DeliveriesOfSled,
         what: "publisher, ledger on sled: deliveries to a local server",
         bound: Bound::AtLeast(2_000.0),
-        unit: "a second",
+        unit: "per second",
         source: "a season's end pays a million players within ten minutes",
     },
     Budget {
         figure: Figure::DeliveriesOfPostgres,
         what: "publisher, ledger in PostgreSQL: deliveries to a local server",
         bound: Bound::AtLeast(2_000.0),
-        unit: "a second",
+        unit: "per second",
         source: "as on sled",
     },
     Budget {
@@ -186,7 +186,7 @@ pub const BUDGETS: [Budget; 19] = [
     },
     Budget {
         figure: Figure::AuditBytesOfSled,
-        what: "audit of 1,000,000 claims on sled: memory of its process at the most",
+        what: "audit of 1,000,000 claims on sled: peak memory",
         bound: Bound::AtMost(768.0),
         unit: "MiB",
         source: "sled's page cache of 256 MiB, held with what sled keeps of each page, and no row more than a page of the audit",
@@ -200,7 +200,7 @@ pub const BUDGETS: [Budget; 19] = [
     },
     Budget {
         figure: Figure::AuditBytesOfPostgres,
-        what: "audit of 1,000,000 claims in PostgreSQL: memory of its process at the most",
+        what: "audit of 1,000,000 claims in PostgreSQL: peak memory",
         bound: Bound::AtMost(64.0),
         unit: "MiB",
         source: "no row more than a page of the audit",
@@ -247,7 +247,7 @@ impl Findings {
                 Bound::AtLeast(least) => format!("at least {least} {unit}"),
             };
             let verdict = if budget.bound.holds(value) {
-                "holds"
+                "met"
             } else {
                 "**missed**"
             };

@@ -24,7 +24,7 @@ impl Database {
             .runtime()?
             .block_on(PostgresServer::start(&[]))?;
         let file_system = on_a_disk(server.socket_dir())
-            .map_err(|in_memory| format!("{in_memory}: name a folder on a disk by TMPDIR"))?;
+            .map_err(|in_memory| format!("{in_memory}: set TMPDIR to a directory on a disk"))?;
         Ok(Self { server, file_system })
     }
 

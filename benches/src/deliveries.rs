@@ -34,7 +34,7 @@ pub async fn rate(ledger: &Ledger, rows: u32) -> Result<f64, Error> {
     publisher
         .published_until(|published| published.delivered >= u64::from(rows))
         .await
-        .ok_or("the publisher ended")?;
+        .ok_or("the publisher exited")?;
     let rate = f64::from(rows) / watch.elapsed().as_secs_f64();
     let published = publisher.stop().await;
     let mut done = outside.effects();

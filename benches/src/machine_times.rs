@@ -26,7 +26,7 @@ pub struct MachineTimes {
 pub fn measure(effort: Effort) -> Result<MachineTimes, Error> {
     let batches = effort.pick(4_000, 1_000);
     let mut table =
-        String::from("| command | ttls | apply, median | apply, mean | decode, apply and let go, median |\n");
+        String::from("| command | TTLs | apply, median | apply, mean | decode, apply and drop, median |\n");
     table.push_str("|---|---|---|---|---|\n");
     let (equal, _) = Machine::measured(Ttls::Equal, batches)?;
     table.push_str(&equal.rows("equal"));
@@ -36,7 +36,7 @@ pub fn measure(effort: Effort) -> Result<MachineTimes, Error> {
     // Writing to a string cannot fail.
     let _ = writeln!(
         table,
-        "\nThe slowest entry while it grew to {LEASES}: {:.1} ms.",
+        "\nSlowest entry while growing to {LEASES} leases: {:.1} ms.",
         millis(growth)
     );
     table.push_str(&mixed.view(batches)?);
@@ -99,7 +99,7 @@ impl Times {
 impl Machine {
     /// Entries of each kind in turns, and the slowest entry until all leases lived.
     fn measured(ttls: Ttls, batches: usize) -> Result<(Self, Duration), Error> {
-        say(format_args!("the machine with 1,000,000 leases, ttls {ttls:?}"));
+        say(format_args!("state machine with 1,000,000 leases, TTLs {ttls:?}"));
         let mut population = Population::new(ttls)?;
         let growth = population.grow_to(LEASES)?;
         let mut machine = Self {
@@ -148,7 +148,8 @@ impl Machine {
         }
         drop(view);
         Ok(format!(
-            "A view: {:.2} ms. Entries of {BATCH} renewals anywhere while it is held: {:.2} ms at the most, {:.2} ms at the median.\n",
+            "Snapshot view: {:.2} ms. Entries of {BATCH} random renewals while it is held: max {:.2} \
+             ms, median {:.2} ms.\n",
             millis(taken),
             millis(after.max()),
             millis(after.median())

@@ -229,7 +229,7 @@ impl Population {
 
     fn any(&mut self) -> Result<Live, Error> {
         let at = self.random.below(self.live.len());
-        Ok(*self.live.get(at).ok_or("nothing lives")?)
+        Ok(*self.live.get(at).ok_or("no live leases")?)
     }
 
     fn ttl(&mut self) -> Result<Ttl, Error> {
@@ -248,7 +248,7 @@ fn key(n: u64) -> Result<LeaseKey, Error> {
 fn expect_all(outcomes: &[Outcome], is_right: impl Fn(&Outcome) -> bool) -> Result<(), Error> {
     match outcomes.iter().find(|outcome| !is_right(outcome)) {
         None => Ok(()),
-        Some(other) => Err(format!("another answer than measured for: {other:?}").into()),
+        Some(other) => Err(format!("unexpected outcome: {other:?}").into()),
     }
 }
 

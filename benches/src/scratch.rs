@@ -25,7 +25,7 @@ impl Scratch {
     pub fn below(dir: &Path) -> Result<Self, Error> {
         let dir = tempfile::Builder::new().prefix("bench-").tempdir_in(dir)?;
         let file_system = on_a_disk(dir.path())
-            .map_err(|in_memory| format!("{in_memory}: name a folder on a disk with --dir"))?;
+            .map_err(|in_memory| format!("{in_memory}: set --dir to a directory on a disk"))?;
         Ok(Self { dir, file_system })
     }
 

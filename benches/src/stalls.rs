@@ -75,7 +75,7 @@ pub fn expiry(embedded: &Embedded, leases: u64) -> Result<Stall, Error> {
             // Those that were granted end by themselves before the next ones do.
             names = names.end..names.end + leases;
         }
-        Err("filling took longer each time than planned: leases ended before all were granted".into())
+        Err("setup was too slow: leases expired before all were granted".into())
     })
 }
 
@@ -220,7 +220,7 @@ async fn fill_from(store: LeaseStore, next: Arc<AtomicU64>, last: u64, ends: End
 
 fn give_up_after(clock: Stopwatch) -> Result<(), Error> {
     if clock.elapsed() > AT_MOST {
-        return Err(format!("not over within {AT_MOST:?}").into());
+        return Err(format!("timed out after {AT_MOST:?}").into());
     }
     Ok(())
 }

@@ -28,19 +28,15 @@ const STYLE: &str = ".title{font-size:16px;font-weight:700}.head{font-size:13px;
 #[must_use]
 pub fn svg(results: &Results) -> String {
     let mut chart = Chart::default();
-    chart.line(22.0, "title", "Operations a second");
+    chart.line(22.0, "title", "Operations per second");
     let counts: Vec<String> = connections(results).iter().map(ToString::to_string).collect();
     chart.line(
         18.0,
         "quiet",
-        &format!("{} callers at once; medians of the rounds.", counts.join(", ")),
+        &format!("{} concurrent clients; median of all rounds.", counts.join(", ")),
     );
-    chart.line(
-        LINE,
-        "quiet",
-        "A longer bar is better. One that is cut is longer than it is drawn.",
-    );
-    chart.line(26.0, "head", "Where an acknowledged change is");
+    chart.line(LINE, "quiet", "Higher is better. A broken bar exceeds the scale.");
+    chart.line(26.0, "head", "Where an acknowledged write is stored");
     for system in systems(results) {
         chart.line(LINE, "", system.title());
         chart.text(WIDTH - MARGIN, "quiet end", system.kept());
@@ -95,7 +91,7 @@ impl Chart {
             .unwrap_or(1.0);
         self.line(32.0, "head", &capital(work.title()));
         if work == Work::HandOver {
-            self.line(LINE, "quiet", "The median time: here a shorter bar is better.");
+            self.line(LINE, "quiet", "Median latency; lower is better.");
         }
         for (system, bars) in rows {
             self.line(20.0, "", system.title());

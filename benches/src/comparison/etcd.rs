@@ -99,7 +99,7 @@ impl Caller for EtcdCaller {
         let lease = self.grant().await?;
         let put = put_if_absent(&name, &self.owner, lease);
         if self.channel.call(TXN, &put).await?.number(2) != 1 {
-            return Err(format!("{name} was there").into());
+            return Err(format!("{name} already exists").into());
         }
         let number = u64::from_ne_bytes(lease.to_ne_bytes());
         Ok(Held { name, number })

@@ -150,7 +150,7 @@ impl Stream {
 
     async fn refusal(&mut self) -> Error {
         match self.end().await {
-            Ok(()) => "the answer has no message".into(),
+            Ok(()) => "the response has no message".into(),
             Err(refused) => refused,
         }
     }
@@ -167,7 +167,7 @@ impl Stream {
         }
         match &mut self.answer {
             Answer::Begun(body) => Ok(body),
-            Answer::Awaited(_) => Err("the answer has not begun".into()),
+            Answer::Awaited(_) => Err("the response has not started".into()),
         }
     }
 }
@@ -187,7 +187,7 @@ fn take_message(unread: &mut BytesMut) -> Result<Option<Bytes>, Error> {
         return Ok(None);
     }
     if prefix.get_u8() != 0 {
-        return Err("the answer is compressed, which was not asked for".into());
+        return Err("unexpected compressed response".into());
     }
     let len = usize::try_from(prefix.get_u32())?;
     if prefix.len() < len {

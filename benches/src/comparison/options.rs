@@ -50,16 +50,16 @@ pub enum Asked {
 pub fn help() -> String {
     let keys = |keys: Vec<&str>| keys.join(", ");
     format!(
-        "cargo bench -p benches --bench comparison -- [OPTIONS]\n\n\
-         --only NAME          a system or a work, may be repeated; all by default\n\
-         \x20                    systems: {}\n\
-         \x20                    works:   {}\n\
-         --connections N      may be repeated; 1, 64 and 256 by default\n\
-         --rounds N           rounds in turns, 11 by default\n\
-         --seconds S          the time of one turn, 0.3 by default\n\
-         --dir DIR            where the servers keep their files meanwhile: a folder on a disk\n\
-         --out DIR            where comparison.md, comparison.json and comparison.svg go\n\
-         --server FILE        a lease-store server that is built already",
+        "cargo bench -p benches --bench comparison -- [OPTIONS]\n\
+         \n--only NAME          system or workload to run; repeatable (default: all)\n\
+         \x20                    systems:   {}\n\
+         \x20                    workloads: {}\n\
+         --connections N      concurrent clients; repeatable (default: 1, 64 and 256)\n\
+         --rounds N           interleaved rounds (default: 11)\n\
+         --seconds S          duration of each measurement (default: 0.3)\n\
+         --dir DIR            directory for server data; must be on a disk\n\
+         --out DIR            directory for comparison.md, comparison.json and comparison.svg\n\
+         --server FILE        use this lease-store binary instead of building one",
         keys(System::ALL.map(System::key).to_vec()),
         keys(Work::ALL.map(Work::key).to_vec()),
     )
@@ -114,7 +114,7 @@ impl Options {
                 self.time = Duration::try_from_secs_f64(seconds)?;
                 if self.time > TURN_MAX {
                     return Err(
-                        format!("a turn takes {TURN_MAX:?} at the most: ask for more --rounds").into(),
+                        format!("--seconds is limited to {TURN_MAX:?}; increase --rounds instead").into(),
                     );
                 }
             }
@@ -130,7 +130,7 @@ impl Options {
         let system = System::ALL.into_iter().find(|system| system.key() == name);
         let work = Work::ALL.into_iter().find(|work| work.key() == name);
         if system.is_none() && work.is_none() {
-            return Err(format!("there is no {name}\n\n{}", help()).into());
+            return Err(format!("unknown system or workload {name}\n\n{}", help()).into());
         }
         self.systems.extend(system);
         self.works.extend(work);
@@ -146,7 +146,7 @@ fn all_if_none<T: Copy>(picked: &mut Vec<T>, all: &[T]) {
 
 fn at_least_one(argument: &str, value: &str) -> Result<usize, Error> {
     match value.parse() {
-        Ok(0) | Err(_) => Err(format!("{argument} takes a whole number of at least 1").into()),
+        Ok(0) | Err(_) => Err(format!("{argument} must be a positive integer").into()),
         Ok(number) => Ok(number),
     }
 }

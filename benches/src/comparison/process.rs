@@ -70,7 +70,7 @@ impl Process {
                 let said = self.said();
                 let from = said.floor_char_boundary(said.len().saturating_sub(SHOWN_BYTES_MAX));
                 let end = said.get(from..).unwrap_or_default();
-                Err(format!("a server ended ({status}); it said: {end}").into())
+                Err(format!("a server exited ({status}): {end}").into())
             }
         }
     }
@@ -103,7 +103,7 @@ pub async fn wait_until<T>(
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
-    Err(format!("not within {READY_WITHIN:?}: {what}").into())
+    Err(format!("timed out after {READY_WITHIN:?} waiting until {what}").into())
 }
 
 /// An address of loopback that is free now.

@@ -146,7 +146,7 @@ pub const PROMISES: [Promise; 14] = [
         15.0,
     ),
     at_most(
-        "one node: hand-over among 64, median",
+        "one node: lock handover among 64 clients, median",
         cell(Work::HandOver, 64, System::OneNode),
         2_000.0,
     ),

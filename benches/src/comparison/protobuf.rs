@@ -91,13 +91,13 @@ impl Fields {
                 LENGTH => {
                     let len = usize::try_from(varint(&mut message)?)?;
                     if len > message.len() {
-                        return Err("a field of protocol buffers is cut short".into());
+                        return Err("truncated protobuf field".into());
                     }
                     fields.bytes.push((field, message.split_to(len)));
                 }
                 FIXED_64 => drop(message.try_get_u64()?),
                 FIXED_32 => drop(message.try_get_u32()?),
-                kind => return Err(format!("protocol buffers have no kind {kind}").into()),
+                kind => return Err(format!("unknown protobuf wire type {kind}").into()),
             }
         }
         Ok(fields)
@@ -127,7 +127,7 @@ fn varint(message: &mut Bytes) -> Result<u64, Error> {
             return Ok(value);
         }
     }
-    Err("a number of protocol buffers is too long".into())
+    Err("protobuf varint is too long".into())
 }
 
 #[cfg(test)]

@@ -15,11 +15,11 @@ use crate::host;
 #[must_use]
 pub fn markdown(results: &Results, options: &Options, machine: &str) -> String {
     let mut out = String::new();
-    let _ = writeln!(out, "# lease-store beside Redis and etcd\n");
+    let _ = writeln!(out, "# lease-store compared with Redis and etcd\n");
     let _ = writeln!(
         out,
-        "{machine}. {} rounds in turns of {:?} each; medians of the rounds. Load of the last minute at the start and after \
-         each round: {}. The generator ran on the same machine.\n",
+        "{machine}. Median of {} interleaved rounds, {:?} per measurement. One-minute load average at \
+         the start and after each round: {}. The load generator ran on the same host.\n",
         options.rounds,
         options.time,
         results.loads.join(", "),
@@ -50,10 +50,11 @@ pub(super) fn connections(results: &Results) -> Vec<usize> {
 }
 
 fn guarantees(results: &Results, out: &mut String) {
-    let _ = writeln!(out, "## What was guaranteed\n");
+    let _ = writeln!(out, "## Guarantees\n");
     let _ = writeln!(
         out,
-        "| | durable | replicated | survives a node | linearizable | fenced |\n|---|---|---|---|---|---|"
+        "| | durable | replicated | survives node loss | linearizable | fenced |\n\
+         |---|---|---|---|---|---|"
     );
     for system in systems(results) {
         let has = system.guarantees();
@@ -75,12 +76,9 @@ fn ratios(verdicts: &[Verdict], out: &mut String) {
     if verdicts.is_empty() {
         return;
     }
-    let _ = writeln!(
-        out,
-        "## What is promised\n\n| | bound | measured | |\n|---|---|---|---|"
-    );
+    let _ = writeln!(out, "## Targets\n\n| | target | measured | |\n|---|---|---|---|");
     for verdict in verdicts {
-        let word = if verdict.holds { "holds" } else { "**falls short**" };
+        let word = if verdict.holds { "met" } else { "**missed**" };
         let _ = writeln!(
             out,
             "| {} | {} | {:.2} | {word} |",
@@ -110,9 +108,12 @@ fn figures(results: &Results, work: Work, out: &mut String) {
     if rows.is_empty() {
         return;
     }
-    let heads: Vec<String> = counts.iter().map(|count| format!("{count} at once")).collect();
+    let heads: Vec<String> = counts
+        .iter()
+        .map(|count| format!("concurrency {count}"))
+        .collect();
     let _ = writeln!(out, "## {}\n", capital(work.title()));
-    let _ = writeln!(out, "A second; then the median and the 99th percentile of one.\n");
+    let _ = writeln!(out, "Operations per second (median latency, p99 latency).\n");
     let _ = writeln!(
         out,
         "| | {} |\n|---|{}",

@@ -92,5 +92,5 @@ impl Connection {
 
 /// An answer that the work does not need.
 pub(crate) fn unexpected(to: &str, reply: &Reply) -> Error {
-    format!("the answer to {to} is {reply:?}").into()
+    format!("unexpected reply to {to}: {reply:?}").into()
 }

@@ -34,11 +34,11 @@ pub fn run(options: &Options, below: &Path) -> Result<Results, Error> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let mut systems = Vec::new();
     for system in &options.systems {
-        say(format_args!("starts {}", system.title()));
+        say(format_args!("starting {}", system.title()));
         match starter.start(*system, &runtime)? {
             Some(running) => systems.push(running),
             None => say(format_args!(
-                "{} is not installed and is left out; to get it: {}",
+                "skipping {}: not installed ({})",
                 system.title(),
                 system.how_to_get()
             )),

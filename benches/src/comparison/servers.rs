@@ -221,7 +221,7 @@ fn start_nodes(
 }
 
 async fn find_leader(processes: &mut [Process], tls: Option<&Client>) -> Result<SocketAddr, Error> {
-    wait_until("the lease store serves", processes, async |processes| {
+    wait_until("lease-store is ready", processes, async |processes| {
         let nodes: Option<Vec<SocketAddr>> =
             processes.iter().map(|node| resp_address(&node.said())).collect();
         for node in nodes? {
@@ -284,7 +284,7 @@ fn start_redis(
 
 async fn redis_is_ready(master: SocketAddr, system: System, processes: &mut [Process]) -> Result<(), Error> {
     let replicas = if system == System::RedisReplicated { 2 } else { 0 };
-    wait_until("Redis serves, with its replicas", processes, async |_| {
+    wait_until("Redis and its replicas are ready", processes, async |_| {
         let mut connection = Connection::open(master).await.ok()?;
         connection.call(&["SET", "ready", "yes"]).await.ok()?;
         let reply = connection.call(&["WAIT", "2", "1000"]).await.ok()?;

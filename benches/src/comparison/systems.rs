@@ -90,8 +90,8 @@ impl System {
         match self {
             Self::EmbeddedMemory | Self::RedisMemory => "in memory",
             Self::EmbeddedDisk | Self::OneNode | Self::OneNodeTls | Self::RedisSynced => "on one disk",
-            Self::ThreeNodes | Self::Etcd => "on two disks of three",
-            Self::RedisReplicated => "on a disk and in a replica",
+            Self::ThreeNodes | Self::Etcd => "on two of three disks",
+            Self::RedisReplicated => "on one disk and a replica",
         }
     }
 
@@ -109,7 +109,7 @@ impl System {
             Self::EmbeddedDisk | Self::OneNode | Self::OneNodeTls => Guarantees {
                 durable: "yes",
                 replicated: "no",
-                survives_a_node: "no (its disk does)",
+                survives_a_node: "no (data stays on disk)",
                 linearizable: "yes",
                 fenced: "yes",
             },
@@ -124,20 +124,20 @@ impl System {
                 durable: "no",
                 replicated: "no",
                 survives_a_node: "no",
-                linearizable: "while it runs",
+                linearizable: "until a restart",
                 fenced: "no",
             },
             Self::RedisSynced => Guarantees {
                 durable: "yes",
                 replicated: "no",
-                survives_a_node: "no (its disk does)",
-                linearizable: "while it runs",
+                survives_a_node: "no (data stays on disk)",
+                linearizable: "until a restart",
                 fenced: "no",
             },
             Self::RedisReplicated => Guarantees {
-                durable: "yes; WAIT does not promise the replica's disk",
+                durable: "yes; WAIT does not guarantee a replica fsync",
                 replicated: "yes, one of two",
-                survives_a_node: "not surely: a failover may take the other replica",
+                survives_a_node: "not always: failover may promote the other replica",
                 linearizable: "no",
                 fenced: "no",
             },
@@ -145,7 +145,7 @@ impl System {
                 durable: "yes, on a majority; renewals no",
                 replicated: "yes; renewals no",
                 survives_a_node: "yes",
-                linearizable: "yes; leases and time aside",
+                linearizable: "yes, except lease expiry",
                 fenced: "by the key's create revision",
             },
         }

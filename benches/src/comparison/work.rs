@@ -57,11 +57,11 @@ impl Work {
     #[must_use]
     pub const fn title(self) -> &'static str {
         match self {
-            Self::Set => "acquire by SET NX PX",
-            Self::Acquire => "acquire by the system's own means",
+            Self::Set => "acquire with SET NX PX",
+            Self::Acquire => "acquire with the native API",
             Self::AcquireRelease => "acquire and release (pairs)",
             Self::Renew => "renew",
-            Self::HandOver => "contended hand-over, release to next grant",
+            Self::HandOver => "contended handover, release to next grant",
             Self::Mixed => "mixed: 5 renewals, 2 acquires, 2 releases, 1 read",
         }
     }
