@@ -1,9 +1,9 @@
-"""Runs the recipes of docs/ledger-http.md as they stand there, and compares what they print with what the page shows.
+"""Runs the examples in the ledger's documentation and compares their output with what the pages show.
 
 Usage: ledger_recipes.py PROGRAM [--without-node]
 
-PROGRAM is the ledger's binary: it stands for target/release/reward-ledger, a free port for 7430, and what builds is left
-out. `[..]` in an output is any text within a line.
+PROGRAM is the ledger's binary: the examples find it on PATH as reward-ledger. A free port replaces 7430.
+`[..]` in an output matches any text within a line.
 """
 
 import os
@@ -16,7 +16,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-PAGE = Path(__file__).parents[2] / "docs" / "ledger-http.md"
+PAGES = [Path(__file__).parents[2] / "docs" / name for name in ("ledger-http.md", "ledger-cli.md")]
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```\n(?:\n```text\n(.*?)^```\n)?", re.MULTILINE | re.DOTALL)
 # A busy machine, and a recipe that starts four processes.
 WITHIN_S = 120
@@ -35,7 +35,7 @@ def free_port():
 
 def recipes():
     """Language, code and expected output of each block that is meant to be run."""
-    for language, code, expected in BLOCK.findall(PAGE.read_text()):
+    for language, code, expected in BLOCK.findall("\n".join(page.read_text() for page in PAGES)):
         if language == "text":
             raise SystemExit("an output stands without its recipe")
         if language not in RUNNERS:
@@ -53,9 +53,8 @@ def check(code, printed, expected):
 
 def serve(code, expected, place):
     """Starts what serves in a group of its own, and waits for all that it is to print."""
-    commands = "".join(line for line in code.splitlines(keepends=True) if not line.startswith("cargo "))
     serving = subprocess.Popen(
-        ["bash", "-c", commands], cwd=place, stdout=subprocess.PIPE, text=True, start_new_session=True
+        ["bash", "-c", code], cwd=place, stdout=subprocess.PIPE, text=True, start_new_session=True
     )
     signal.alarm(WITHIN_S)
     printed = "".join(serving.stdout.readline() for _ in expected.splitlines())
@@ -67,10 +66,11 @@ def main():
     program = Path(sys.argv[1]).resolve()
     left_out = {"js"} if "--without-node" in sys.argv[2:] else set()
     place = Path(tempfile.mkdtemp())
-    (place / "target" / "release").mkdir(parents=True)
-    (place / "target" / "release" / "reward-ledger").symlink_to(program)
+    (place / "bin").mkdir()
+    (place / "bin" / "reward-ledger").symlink_to(program)
     port = f":{free_port()}"
     environment = {name: value for name, value in os.environ.items() if not name.startswith("REWARD_LEDGER_")}
+    environment["PATH"] = os.pathsep.join([str(place / "bin"), environment["PATH"]])
     os.environ.clear()
     os.environ.update(environment)
     served, ran = [], {language: 0 for language in RUNNERS}

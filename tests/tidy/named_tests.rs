@@ -104,16 +104,16 @@ fn invariants(text: &str) -> Vec<usize> {
 
 #[test]
 fn every_invariant_names_a_test_that_exists() {
-    let text = must_read("ARCHITECTURE.md");
+    let text = must_read("docs/invariants.md");
     expect_none(
-        missing_tests("ARCHITECTURE.md", &text, &RUST_FILES),
-        "Each invariant stands in a table whose last column is `held by`, with the names of real tests in backticks.",
+        missing_tests("docs/invariants.md", &text, &RUST_FILES),
+        "Each invariant stands in a table whose last column is `Tests`, with the names of real tests in backticks.",
     );
     let numbers = invariants(&text);
     let in_order: Vec<usize> = (1..=numbers.len()).collect();
     assert!(
         !numbers.is_empty(),
-        "ARCHITECTURE.md has no table of invariants (| I1 | .. | `test` |)"
+        "docs/invariants.md has no table of invariants (| I1 | .. | `test` |)"
     );
     assert_eq!(
         numbers, in_order,

@@ -5,7 +5,7 @@
 //! which all answers are right. None of them asks how the store works: only what was asked, what was answered, and when.
 //! An attempt without an answer may have been applied or not, and stays open for ever.
 //!
-//! The letters of [`Rule`] are those of the lease checks in ARCHITECTURE.md's sense: what a lock service promises.
+//! `docs/reliability.md` lists the code of each [`Rule`].
 
 mod certain;
 mod check;
