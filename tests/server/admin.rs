@@ -167,6 +167,13 @@ fn peers_that_send_nothing_take_few_connections_and_hold_up_no_shutdown() {
     use std::io::Write as _;
     let node = Launch::in_memory().start();
     let connect = || std::net::TcpStream::connect(node.admin()).unwrap();
+    let mut refused: Vec<_> = (0..64).map(|_| connect()).collect();
+    for socket in &mut refused {
+        socket
+            .write_all(b"GET /v1/backup HTTP/1.1\r\nhost: x\r\n\r\n")
+            .unwrap();
+        socket.peek(&mut [0]).unwrap();
+    }
     let mut half: Vec<_> = (0..32).map(|_| connect()).collect();
     for socket in &mut half {
         socket.write_all(b"GET /healthz HT").unwrap();

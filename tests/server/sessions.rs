@@ -141,7 +141,7 @@ fn the_small_commands_answer_as_redis_does() {
             " NOLOOP",
         ] {
             let refused = client.say(&format!("CLIENT TRACKING ON{followed}"));
-            assert!(refused.starts_with("-ERR no key is followed here"), "{refused}");
+            assert!(refused.starts_with("-ERR client-side caching"), "{refused}");
         }
         expect(
             &mut client,

@@ -174,6 +174,14 @@ fn parse(text: &str) -> Option<Answer> {
     })
 }
 
+/// Returns the value of a series in `/metrics`, or `None` if the server or the series is not there.
+#[must_use]
+pub fn metric(address: SocketAddr, series: &str) -> Option<f64> {
+    let body = Request::new("GET", "/metrics").send(address).ok()?.body;
+    body.lines()
+        .find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -185,12 +193,4 @@ mod tests {
         assert_eq!(answer.header("content-length"), Some("2"));
         assert!(parse("HTTP/1.1 200 OK\r\n").is_none());
     }
-}
-
-/// Returns the value of a series in `/metrics`, or `None` if the server or the series is not there.
-#[must_use]
-pub fn metric(address: SocketAddr, series: &str) -> Option<f64> {
-    let body = Request::new("GET", "/metrics").send(address).ok()?.body;
-    body.lines()
-        .find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
 }

@@ -20,6 +20,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use axum::{Extension, Router};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{StreamExt as _, TryFutureExt as _};
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -29,10 +31,9 @@ use lease_process::{descriptors, panics};
 use lease_tls::{Server, Stream};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 
 pub(crate) use self::permission::Permission;
-use crate::runtime::{AsyncRuntime as _, Tokio};
+use crate::runtime::{AsyncRuntime as _, Rt as _, Tokio};
 use crate::store::LeaseStore;
 
 /// Connections at once: people, probes and a scraper or two. A further one replaces the oldest, so a health check
@@ -114,13 +115,13 @@ impl Admin {
     pub(crate) async fn run(self, mut stop: watch::Receiver<()>) {
         let routes = routes::routes(self.state);
         let mut slots = Slots::new(descriptors::for_internal_listener(CONNECTIONS_MAX));
-        let mut open = JoinSet::new();
+        let mut open = FuturesUnordered::new();
         loop {
             let accepted = tokio::select! {
                 biased;
                 // A change or a closed channel: the server stops.
                 _ = stop.changed() => break,
-                Some(_) = open.join_next() => continue,
+                Some(_) = open.next() => continue,
                 accepted = self.socket.accept() => accepted,
             };
             match accepted {
@@ -132,7 +133,7 @@ impl Admin {
                     connections::configure(&socket);
                     let socket = encrypted(socket, self.tls.clone(), peer);
                     let served = Box::pin(serve(socket, routes.clone(), stop.clone(), Arc::clone(&slot)));
-                    open.spawn(panics::contained(slot.run(served)));
+                    open.push(Tokio::spawn_on(0, panics::contained(slot.run(served))));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept an admin connection");
@@ -140,7 +141,7 @@ impl Admin {
                 }
             }
         }
-        let ended = async { while open.join_next().await.is_some() {} };
+        let ended = async { while open.next().await.is_some() {} };
         let _ = Tokio::timeout(2 * END_WITHIN, ended).await;
     }
 }
@@ -174,10 +175,12 @@ async fn serve(
     let routes = TowerToHyperService::new(routes.layer(Extension(progress.clone())));
     let service = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
         // A backup is the only long request that is expensive to repeat.
-        if request.uri().path() == "/v1/backup" {
-            slot.protect();
-        }
-        routes.call(request)
+        let backup = (request.uri().path() == "/v1/backup").then(|| Arc::clone(&slot));
+        routes.call(request).inspect_ok(move |response| {
+            if let Some(slot) = backup.filter(|_| response.status().is_success()) {
+                slot.protect();
+            }
+        })
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())

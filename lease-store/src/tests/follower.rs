@@ -179,7 +179,7 @@ async fn follower() -> LeaseStore {
         keeper,
         steward,
         forward: leader,
-        last_contact: std::sync::Mutex::default(),
+        last_contact: Mutex::default(),
         role,
     })
 }
