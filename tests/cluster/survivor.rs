@@ -75,6 +75,16 @@ fn a_survivors_directory_restores_with_its_token_floor_and_hold_off() {
 }
 
 #[test]
+fn a_restore_without_a_hold_off_warns() {
+    let (source, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    Launch::in_directory(source.path()).start().stop();
+    let [from, to] = [&source, &target].map(|directory| directory.path().to_str().unwrap());
+    let restored = run_command(["restore", from, "--data-dir", to]);
+    restored.expect_clean();
+    assert!(restored.stderr.contains("there is no hold-off"), "{restored:?}");
+}
+
+#[test]
 fn store_data_and_backups_are_private() {
     let root = tempfile::tempdir().unwrap();
     let (data, backup) = (root.path().join("data"), root.path().join("backup"));

@@ -134,11 +134,17 @@ pub(crate) async fn start_anew(args: RestoreArgs) -> Result<Shown, BackupCommand
         restored.floor,
         restored.hold_off
     );
-    let note = format!(
+    let mut note = format!(
         "start it with: lease-store --data-dir {}{node}\nto rebuild a cluster, also pass --peer-listen HOST:PORT, then add \
          empty nodes with lease-store cluster add. Never restart the old nodes",
         directory.display()
     );
+    if args.hold_off.is_none() && restored.hold_off.is_zero() {
+        note.push_str(
+            "\nwarning: the source has no lease with a TTL, so there is no hold-off. If clients may hold newer leases, \
+             restore again with --hold-off set to their longest TTL",
+        );
+    }
     let note = Some(note);
     Ok(Shown { output, note })
 }
