@@ -27,8 +27,9 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
                 for (peer, member) in members.filter(|(peer, _)| **peer != own) {
                     transport.introduce(*peer, &member.address);
                 }
-                let changed = if current.state.is_leader() {
-                    let Some(shared) = shared.upgrade() else { return };
+                let changed = if current.state.is_leader()
+                    && let Some(shared) = shared.upgrade()
+                {
                     // Fails only if Raft has stopped, which closes the watch too.
                     let _ = shared.raft.trigger().heartbeat().await;
                     drop(shared);
