@@ -208,7 +208,12 @@ impl<R: Rt> Store<R> {
     pub async fn wait_for_vote(&self, node: u64, within: Duration) {
         let deadline = R::now() + within;
         let votes = |member: &MemberStatus| member.node == node && member.standing == Standing::Voter;
-        while !self.status().members.iter().any(votes) && R::now() < deadline {
+        // Until the joint configuration ends, the cluster still needs a quorum of the old voters.
+        let is_promoted = || {
+            let status = self.status();
+            !status.change_under_way && status.members.iter().any(votes)
+        };
+        while !is_promoted() && R::now() < deadline {
             R::sleep(ASK_AGAIN_AFTER).await;
         }
     }
