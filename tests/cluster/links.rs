@@ -83,7 +83,8 @@ fn catch_up_at_5_mbit(arguments: &[&str]) -> bool {
     for (key, bytes) in std::iter::repeat_n(10_000, 200).chain([1_000_000]).enumerate() {
         assert_eq!(client.say(&format!("SET {key} {}", "v".repeat(bytes))), "+OK");
     }
-    let goal = status(&trio, leader, "applied_index");
+    // The reported applied index can lag behind the last reply.
+    let goal = status(&trio, leader, "last_index");
     let _thin = trio.wires().impair(Impairment::Bandwidth(5_000));
     let began = now();
     trio.start(follower);

@@ -1,7 +1,7 @@
 //! `fence watch`: events as they happen, and a server that goes away meanwhile.
 
 use serde_json::{Value, json};
-use tests::clock::wait_until;
+use tests::clock::{Deadline, SOON, wait_until};
 use tests::fence::fence;
 use tests::launch::Launch;
 use tests::node::Node;
@@ -55,16 +55,21 @@ fn a_lost_connection_is_said_and_the_next_server_is_listened_to() {
     let (near, far) = (Launch::in_memory().start(), Launch::in_memory().start());
     let network = Proxy::before(near.resp());
     let servers = format!("{},{}", network.address(), far.resp());
-    let arguments = ["watch", "job", "--count", "1", "--servers", servers.as_str()];
+    let arguments = ["watch", "job", "--count", "3", "--servers", servers.as_str()];
     let watching = fence(near.resp(), arguments);
     wait_for_listener(&near, "PUBSUB NUMSUB lease:job", "[\"lease:job\", :1]");
+    // A cut before the subscription is confirmed would be a failure to connect, not a lost connection.
+    let first = acquire(&near, "job");
+    run(&near, &format!("release job {first}")).expect_clean();
+    let ended = |text: &str| text.contains("ended").then_some(());
+    assert!(watching.stdout().wait_for(Deadline::after(SOON), ended).is_some());
     network.cut();
     wait_for_listener(&far, "PUBSUB NUMSUB lease:job", "[\"lease:job\", :1]");
     let token = acquire(&far, "job");
     let exit = watching.wait();
     exit.expect_clean();
     let said = format!("job\tgranted\ttoken {token}\t");
-    assert!(exit.stdout.starts_with(&said), "{exit:?}");
+    assert!(exit.stdout.lines().nth(2).unwrap().starts_with(&said), "{exit:?}");
     for words in ["the connection was lost", "reconnected; events may be missing"] {
         assert!(exit.stderr.contains(words), "{exit:?}");
     }

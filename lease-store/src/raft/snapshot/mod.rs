@@ -43,8 +43,8 @@ pub enum SnapshotError {
     /// Its bytes are not what was written.
     #[error(
         "the snapshot {name} is damaged: {reason}. Move it away so that the node recovers from the \
-         previous snapshot and the log. If those are insufficient, the node refuses to start: in a \
-         cluster, remove it and add it under a new id; restore a single node from a backup"
+         previous snapshot and the log. If those are insufficient, the node refuses to start. In a \
+         cluster, remove this node and add it under a new id; restore a single node from a backup"
     )]
     Damaged {
         /// The file.
