@@ -2,7 +2,7 @@
 FROM rust:1.95-slim-bookworm AS build
 WORKDIR /source
 COPY . .
-RUN cargo build --release --locked -p lease-store -p fence-client -p reward-ledger
+RUN cargo build --profile production --locked -p lease-store -p fence-client -p reward-ledger
 
 FROM debian:bookworm-slim
 RUN apt-get update \
@@ -10,7 +10,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 7420 --home-dir /data lease-store \
     && install --directory --owner lease-store --mode 0700 /data
-COPY --from=build /source/target/release/lease-store /source/target/release/fence /source/target/release/reward-ledger /usr/local/bin/
+COPY --from=build /source/target/production/lease-store /source/target/production/fence /source/target/production/reward-ledger /usr/local/bin/
 USER 7420
 VOLUME /data
 ENV LEASE_STORE_DATA_DIR=/data

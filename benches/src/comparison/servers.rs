@@ -147,7 +147,7 @@ fn build_server() -> Result<PathBuf, Error> {
         .stdin(Stdio::null())
         .stderr(Stdio::inherit());
     if !cfg!(debug_assertions) {
-        command.arg("--release");
+        command.arg("--profile=production");
     }
     // What cargo told this program about its package: the build script of ring would take it for a change.
     for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()) {

@@ -159,7 +159,7 @@ impl System {
             | Self::EmbeddedDisk
             | Self::OneNode
             | Self::OneNodeTls
-            | Self::ThreeNodes => "cargo build --release -p lease-store",
+            | Self::ThreeNodes => "cargo build --profile production -p lease-store",
             Self::RedisMemory | Self::RedisSynced | Self::RedisReplicated => {
                 "apt-get install redis-server, or https://redis.io/download"
             }

@@ -9,9 +9,12 @@
 //!
 //! [`orders`] says what shall fail, [`calls`] and [`clock`] stand in front of libc, [`unsynced`] can take back. Linux only;
 //! elsewhere the library is empty.
-#![expect(
-    unsafe_code,
-    reason = "a library that stands in front of libc is C: the one place of this repository that needs it"
+#![cfg_attr(
+    target_os = "linux",
+    expect(
+        unsafe_code,
+        reason = "a library that stands in front of libc is C: the one place of this repository that needs it"
+    )
 )]
 
 #[cfg(target_os = "linux")]
