@@ -1,6 +1,6 @@
-# The doors of this repository. Everything they do is in scripts/, which CI calls too.
+# Shortcuts for the commands in scripts/.
 
-.PHONY: verify fix test quick bench advisories
+.PHONY: verify fix test quick soak bench advisories
 
 verify:      ## Check format, lints, features, documentation, dependencies. Writes nothing.
 	scripts/verify
@@ -13,6 +13,9 @@ test:        ## Everything: verify, all tests, the examples.
 
 quick:       ## Format, lints, tests.
 	scripts/test --quick
+
+soak:        ## Release builds and long runs of the simulation, nemesis and fuzzers.
+	scripts/soak
 
 bench:       ## Every benchmark; docs/benchmarks.md explains the figures.
 	cargo bench -p benches

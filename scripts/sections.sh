@@ -7,6 +7,22 @@
 #   need_python WHY       the same for python3 with venv and pip, which Debian has in a package of their own
 
 export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-auto}"
+repository=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+
+# rustup may have the pinned compiler under another name, such as `stable`, and be unable to download it again.
+use_installed_toolchain() {
+    local pinned name
+    pinned=$(sed -n 's/^channel = "\(.*\)"/\1/p' "$repository/rust-toolchain.toml")
+    [[ -z ${RUSTUP_TOOLCHAIN:-} ]] && command -v rustup >/dev/null || return 0
+    ! RUSTUP_AUTO_INSTALL=0 rustup run "$pinned" rustc --version >/dev/null 2>&1 || return 0
+    for name in $(rustup toolchain list 2>/dev/null | cut -d ' ' -f 1); do
+        if [[ $(rustup run "$name" rustc --version 2>/dev/null) == "rustc $pinned "* ]]; then
+            export RUSTUP_TOOLCHAIN=$name
+            return
+        fi
+    done
+}
+use_installed_toolchain
 
 begin() {
     script=$1
@@ -52,15 +68,23 @@ need_python() {
 # there_or_installed PACKAGE WHY TEST..: whether TEST holds, now or once PACKAGE is installed.
 there_or_installed() {
     local package=$1 why=$2
+    local install=(apt-get install -y -qq --no-install-recommends "$package")
     shift 2
     "$@" >/dev/null 2>&1 && return 0
     if [[ $(id -u) == 0 ]] && command -v apt-get >/dev/null; then
         printf 'installing %s: %s\n' "$package" "$why"
-        { DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "$package" ||
-            { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "$package"; }; } >/dev/null
+        { DEBIAN_FRONTEND=noninteractive "${install[@]}" ||
+            { apt-get update -qq && DEBIAN_FRONTEND=noninteractive "${install[@]}"; }; } >/dev/null
         "$@" >/dev/null 2>&1 && return 0
     fi
     return 1
+}
+
+# A seed that follows from the committed code: each change tries new cases, and repeats them whenever it is tested.
+seed_of_the_code() {
+    local code
+    code=$(git rev-parse HEAD:{Cargo.lock,lease-core,lease-store,fence-client,reward-ledger,tests/src} 2>/dev/null | cksum) || code=0
+    printf '%s' "${code%% *}"
 }
 
 elapsed_since() {
@@ -82,7 +106,9 @@ close() {
     printf '\n'
 }
 
-# The programs, unoptimised, in the one build that the tests start too (tests/src/artifact.rs).
+# Sets LEASE_TEST_PROGRAMS to the directory of the programs under test, and builds them unless it was set already.
 build_programs() {
-    cargo build --quiet --locked --package={lease-store,fence-client,reward-ledger,faults}
+    [[ -z ${LEASE_TEST_PROGRAMS:-} ]] || return 0
+    (cd "$repository" && cargo build --quiet --locked --package={lease-store,fence-client,reward-ledger,faults})
+    export LEASE_TEST_PROGRAMS=$(cd "$repository" && cd "${CARGO_TARGET_DIR:-target}/debug" && pwd)
 }

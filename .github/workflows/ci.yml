@@ -25,6 +25,14 @@ jobs:
       # As root: it installs what the tests need beside Rust, and mounts a small disk to fill up. Nothing may be skipped.
       - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run
 
+  soak:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true scripts/soak
+
   # An advisory appears without any change of ours: asked every day, and it never blocks a pull request.
   advisories:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -47,7 +47,8 @@ impl Runbook {
                 std::env::var("CI").as_deref() != Ok("true"),
                 "openssl is not installed"
             );
-            println!("skipped: openssl is not installed");
+            let text = b"\n!!! SKIPPED: the runbooks (install openssl)\n";
+            std::io::Write::write_all(&mut std::io::stderr(), text).unwrap();
             return None;
         }
         let blocks = text.split("```sh\n").skip(1);

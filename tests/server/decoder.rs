@@ -1,4 +1,4 @@
-//! What clients and operators send, with bytes that are almost right: some thousand times, and for a minute under CI=true.
+//! What clients and operators send, with bytes that are almost right: some thousand times.
 //!
 //! `LEASE_FUZZ_SECONDS` sets another time. Whatever is read must be the same in one piece and in any pieces.
 

@@ -4,10 +4,7 @@ use std::time::Duration;
 
 use crate::clock::Deadline;
 
-/// A minute in CI.
-const CI_SECONDS: u64 = 60;
-
-/// So many cases; for a minute under `CI=true`; or for as many seconds as `LEASE_FUZZ_SECONDS` says.
+/// So many cases, or for as many seconds as `LEASE_FUZZ_SECONDS` says.
 #[derive(Debug)]
 pub struct Effort {
     cases: u64,
@@ -20,13 +17,10 @@ impl Effort {
     #[must_use]
     pub fn of(cases: u64) -> Self {
         let asked = std::env::var("LEASE_FUZZ_SECONDS").ok();
-        let seconds = match asked {
-            Some(asked) => {
-                let seconds = asked.parse::<u64>();
-                Some(seconds.unwrap_or_else(|_| panic!("harness: LEASE_FUZZ_SECONDS is {asked}, no number")))
-            }
-            None => (std::env::var("CI").as_deref() == Ok("true")).then_some(CI_SECONDS),
-        };
+        let seconds = asked.map(|asked| {
+            let seconds = asked.parse::<u64>();
+            seconds.unwrap_or_else(|_| panic!("harness: LEASE_FUZZ_SECONDS is {asked}, no number"))
+        });
         Self {
             cases,
             deadline: seconds.map(|seconds| Deadline::after(Duration::from_secs(seconds))),
