@@ -18,8 +18,11 @@ pub enum InvalidEventId {
         /// The first such character.
         found: char,
     },
-    /// The id looks random. A retry that mints a fresh id is paid again; build it from what the reward is.
-    #[error("the id looks random: it contains {look}")]
+    /// The id looks random. A retry that generates a new id would be paid again.
+    #[error(
+        "reward event id looks random: it contains {look}; if every retry sends the same id, set allow_random_event_id \
+         (--allow-random-event-id on the command line, parse_allowing_random_look in Rust)"
+    )]
     LooksRandom {
         /// What was found.
         look: RandomLook,

@@ -19,10 +19,10 @@ pub use parts::EventParts;
 pub use random_look::RandomLook;
 
 use crate::limits::EVENT_ID_BYTES_MAX;
-use crate::types::{InvalidField, PlayerId, check_length};
+use crate::types::{InvalidField, PlayerId, check_length, spelling};
 
-/// What a reward is for, such as `season-2026-week-34:player-42:rank-3`. 1 to 256 visible ASCII characters: two
-/// spellings that only look alike would be two events.
+/// Identifies a reward, such as `season-2026-week-34:player-42:rank-3`: 1 to 256 bytes of UTF-8 in any script, without
+/// whitespace, control characters or invisible characters.
 ///
 /// ```
 /// use reward_ledger::RewardEventId;
@@ -51,7 +51,7 @@ impl RewardEventId {
     /// [`InvalidEventId`] where the text breaks a rule, looks random, or spells a typed form in a second way.
     pub fn parse(text: impl AsRef<str>) -> Result<Self, InvalidEventId> {
         let id = Self::parse_allowing_random_look(text)?;
-        match random_look::find(id.as_str()) {
+        match random_look::find(&spelling::fold(id.as_str())) {
             Some(look) => Err(InvalidEventId::LooksRandom { look }),
             None => Ok(id),
         }
@@ -65,7 +65,7 @@ impl RewardEventId {
     pub fn parse_allowing_random_look(text: impl AsRef<str>) -> Result<Self, InvalidEventId> {
         let text = text.as_ref();
         check_length("reward event id", 1, EVENT_ID_BYTES_MAX, text.len())?;
-        if let Some(found) = text.chars().find(|c| !c.is_ascii_graphic()) {
+        if let Some(found) = forbidden_character(text) {
             return Err(InvalidEventId::Character {
                 part: "reward event id",
                 found,
@@ -96,6 +96,16 @@ impl RewardEventId {
     pub fn parts(&self) -> Option<EventParts<'_>> {
         parts::split(&self.0)
     }
+}
+
+/// U+FFFD is refused because it replaces undecodable bytes, which would make different ids equal.
+fn forbidden_character(text: &str) -> Option<char> {
+    let previous = std::iter::once(' ').chain(text.chars());
+    let found = previous.zip(text.chars()).find(|&(previous, c)| {
+        let joins = spelling::is_joiner(c) && !previous.is_ascii();
+        c.is_whitespace() || c.is_control() || c == '\u{fffd}' || (spelling::is_invisible(c) && !joins)
+    });
+    found.map(|(_, c)| c)
 }
 
 impl AsRef<str> for RewardEventId {

@@ -118,11 +118,44 @@ fn an_id_of_another_form_is_taken_and_has_no_parts() {
 }
 
 #[test]
-fn an_id_is_visible_ascii_of_bounded_length() {
-    for bad in ["", "a b", "a\tb", "a\0", "caf\u{e9}", &*"x".repeat(257)] {
+fn an_id_is_visible_text_of_bounded_length() {
+    let (long, long_hangul) = ("x".repeat(257), "추".repeat(86));
+    for bad in [
+        "",
+        "a b",
+        "a\tb",
+        "a\0",
+        "a\u{a0}b",
+        "추석\u{3000}",
+        "추석\u{3164}",
+        "\u{feff}a",
+        "a\u{200b}",
+        "a\u{200d}b",
+        "a\u{202e}b",
+        "caf\u{fffd}",
+        &long,
+        &long_hangul,
+    ] {
         assert!(RewardEventId::parse(bad).is_err(), "{bad:?}");
     }
-    assert!(RewardEventId::parse("x".repeat(256)).is_ok());
+    for good in [
+        "추석-출석-2026",
+        "caf\u{e9}",
+        "春節:1",
+        "می\u{200c}روم",
+        "❤\u{fe0f}",
+        &*"x".repeat(256),
+    ] {
+        assert_eq!(RewardEventId::parse(good).unwrap().as_str(), good);
+    }
+}
+
+#[test]
+fn the_refusal_of_a_stripe_id_names_the_override() {
+    for id in ["pi_3MtwBwLkdIwHu7ix28a3tqPa", "pi_3MtwBwLkdIwＨu7ix28a3tqPa"] {
+        let refused = RewardEventId::parse(id).unwrap_err().to_string();
+        assert!(refused.contains("allow_random_event_id"), "{refused}");
+    }
 }
 
 /// The rule of the design, at both sides of each of its edges.

@@ -70,7 +70,7 @@ const FORMS: [&str; 32] = [
     "",
     "a b",
     "a\tb",
-    "caf\u{e9}",
+    "caf\u{fffd}",
 ];
 
 /// Ids as player 42 claims them, and whether the library takes them; SQL must say the same.

@@ -17,6 +17,7 @@ mod player_id;
 mod receipt;
 mod receipt_bytes;
 mod reversal;
+pub(crate) mod spelling;
 #[cfg(test)]
 mod tests;
 mod unix_millis;
