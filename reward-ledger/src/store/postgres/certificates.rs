@@ -9,7 +9,9 @@ use rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
-use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme};
+use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use x509_cert::Certificate;
+use x509_cert::der::{Decode as _, Encode as _};
 
 /// What the server's certificate must prove.
 #[derive(Debug)]
@@ -58,7 +60,11 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        crypto::verify_tls12_signature(message, certificate, signed, &self.algorithms)
+        match ParsedCertificate::try_from(certificate) {
+            Ok(_) => crypto::verify_tls12_signature(message, certificate, signed, &self.algorithms),
+            // rustls checks a bare key only against the schemes of TLS 1.3, which TLS 1.2 servers also prefer.
+            Err(_) => self.verify_tls13_signature(message, certificate, signed),
+        }
     }
 
     fn verify_tls13_signature(
@@ -80,9 +86,15 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-/// The public key of a certificate.
+/// The public key of a certificate. rustls parses only version 3, but the PostgreSQL manual's recipe creates version 1.
 fn public_key(certificate: &CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'static>, Error> {
-    ParsedCertificate::try_from(certificate).map(|parsed| parsed.subject_public_key_info())
+    ParsedCertificate::try_from(certificate)
+        .map(|parsed| parsed.subject_public_key_info())
+        .or_else(|error| {
+            let parsed = Certificate::from_der(certificate);
+            let key = parsed.and_then(|parsed| parsed.tbs_certificate.subject_public_key_info.to_der());
+            key.map(Into::into).map_err(|_| error)
+        })
 }
 
 fn with_remedy(error: Error) -> Error {
@@ -101,8 +113,7 @@ fn with_remedy(error: Error) -> Error {
     } else {
         return error;
     };
-    let text = format!("{}; {remedy}", explain(&error).unwrap_or_default());
-    Error::Other(OtherError(Arc::new(std::io::Error::other(text))))
+    Error::General(format!("{}; {remedy}", explain(&error).unwrap_or_default()))
 }
 
 /// The files of `sslcert` and `sslkey`. Each handshake reads them, so a renewal needs no restart.

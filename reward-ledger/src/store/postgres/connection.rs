@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::task::JoinSet;
 use tokio_postgres::{AsyncMessage, Client, Config, SimpleQueryMessage, SimpleQueryRow};
+use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::tls::Handshakes;
 use super::trouble::{Trouble, failed};
 
 pub(super) const CONNECT: &str = "open a session";
@@ -33,11 +33,8 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) async fn open(config: &Config, tls: Handshakes, wanted: Role) -> Result<Self, Trouble> {
-        let (client, mut socket) = config
-            .connect(tls)
-            .await
-            .map_err(|error| Trouble::of(CONNECT, error))?;
+    pub(super) async fn open(config: &Config, tls: MakeRustlsConnect, wanted: Role) -> Result<Self, Trouble> {
+        let (client, mut socket) = config.connect(tls).await.map_err(not_connected)?;
         let skipped_replication = Arc::new(AtomicBool::new(false));
         let skipped = Arc::clone(&skipped_replication);
         let mut driver = JoinSet::new();
@@ -103,5 +100,12 @@ impl Connection {
     /// Waits until the connection closes.
     pub(super) async fn closed(&mut self) {
         self.driver.join_next().await;
+    }
+}
+
+fn not_connected(error: tokio_postgres::Error) -> Trouble {
+    match lease_tls::explain(&error) {
+        Some(cause) => Trouble::Lost(failed(CONNECT, format!("the TLS handshake failed: {cause}"))),
+        None => Trouble::of(CONNECT, error),
     }
 }

@@ -12,22 +12,15 @@
 //! Settings in the connection string are stricter than in libpq in two ways. `sslrootcert` implies `verify-full` unless the
 //! mode is `disable` or `verify-ca`, and a mode that requires TLS fails on a Unix socket.
 
-use std::convert::Infallible;
-use std::io;
 use std::net::IpAddr;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
 use lease_tls::{Identity, Roots, trusted};
 use rustls::crypto::ring;
-use rustls::pki_types::{InvalidDnsNameError, ServerName};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::config::SslMode;
-use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
-use tokio_rustls::TlsConnector;
+use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::certificates::{Check, ClientCertificate, Verifier};
 use super::conninfo::Conninfo;
@@ -60,7 +53,7 @@ pub(super) struct Tls {
     mode: Mode,
     /// Whether the mode also applies to Unix sockets.
     is_explicit: bool,
-    connector: Handshakes,
+    connector: MakeRustlsConnect,
 }
 
 impl Tls {
@@ -92,9 +85,7 @@ impl Tls {
         Ok(Self {
             mode,
             is_explicit: info.is_explicit("sslmode") || info.is_explicit("sslrootcert"),
-            connector: Handshakes {
-                connector: Arc::new(config).into(),
-            },
+            connector: MakeRustlsConnect::new(config),
         })
     }
 
@@ -111,7 +102,7 @@ impl Tls {
         }
     }
 
-    pub(super) fn connector(&self) -> Handshakes {
+    pub(super) fn connector(&self) -> MakeRustlsConnect {
         self.connector.clone()
     }
 }
@@ -216,81 +207,4 @@ fn client_certificate(info: &Conninfo, mode: Mode) -> Result<Option<ClientCertif
 
 const fn unusable(problem: String) -> InvalidConfig {
     InvalidConfig::DatabaseTls { problem }
-}
-
-/// Makes handshakes.
-#[derive(Clone)]
-pub(super) struct Handshakes {
-    connector: TlsConnector,
-}
-
-/// One handshake with a server.
-pub(super) struct Handshake {
-    connector: TlsConnector,
-    /// A local socket has no name, and is asked for none: there is no handshake then.
-    name: Result<ServerName<'static>, InvalidDnsNameError>,
-}
-
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for Handshakes {
-    type Stream = Encrypted<S>;
-    type TlsConnect = Handshake;
-    type Error = Infallible;
-
-    fn make_tls_connect(&mut self, host: &str) -> Result<Handshake, Infallible> {
-        Ok(Handshake {
-            connector: self.connector.clone(),
-            name: ServerName::try_from(host.to_owned()),
-        })
-    }
-}
-
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Handshake {
-    type Stream = Encrypted<S>;
-    type Error = io::Error;
-    type Future = Pin<Box<dyn Future<Output = io::Result<Encrypted<S>>> + Send>>;
-
-    fn connect(self, stream: S) -> Self::Future {
-        Box::pin(async move {
-            let name = self.name.map_err(io::Error::other)?;
-            self.connector.connect(name, stream).await.map(Encrypted)
-        })
-    }
-}
-
-/// An encrypted connection.
-#[derive(Debug)]
-pub(super) struct Encrypted<S>(tokio_rustls::client::TlsStream<S>);
-
-impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream for Encrypted<S> {
-    fn channel_binding(&self) -> ChannelBinding {
-        ChannelBinding::none()
-    }
-}
-
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Encrypted<S> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(context, into)
-    }
-}
-
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Encrypted<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(context, bytes)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(context)
-    }
 }
