@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::output::{progress_every, say_progress};
-use super::{Common, Ended, Failure, of_file, with_ledger, with_ledger_or_new};
+use super::{Common, Ended, Failure, of_file, with_ledger_or_new, with_ledger_read_only};
 use crate::archive::{self, Exporter};
 
 #[derive(Debug, Args)]
@@ -30,7 +30,7 @@ pub(super) struct ImportArgs {
 }
 
 pub(super) async fn export(args: ExportArgs) -> Result<Ended, Failure> {
-    with_ledger(&args.common, async |ledger| {
+    with_ledger_read_only(&args.common, async |ledger| {
         let mut exporter = Exporter::new(ledger.clone());
         let mut file = match &args.to {
             Some(path) => Some(File::create_new(path).map_err(of_file(path))?),

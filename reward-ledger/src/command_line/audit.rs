@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::Value;
 
 use super::output::{Format, progress_every, say_progress};
-use super::{Common, Ended, Failure, of_file, with_ledger};
+use super::{Common, Ended, Failure, of_file, with_ledger_read_only};
 use crate::audit::{AuditReport, Violation};
 use crate::json::{self, Books, Fields};
 
@@ -40,7 +40,7 @@ pub(super) async fn audit(args: AuditArgs) -> Result<Ended, Failure> {
         while lines.read(&mut books)? {}
     }
     let format = args.common.format();
-    with_ledger(&args.common, async |ledger| {
+    with_ledger_read_only(&args.common, async |ledger| {
         let mut findings = Findings::new(format);
         let mut say = |violation: &Violation| findings.say(violation);
         let progress = progress_every(PROGRESS_ROWS);

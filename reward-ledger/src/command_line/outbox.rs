@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use serde_json::Value;
 
 use super::output::Format;
-use super::{Common, Ended, Failure, with_ledger};
+use super::{Common, Ended, Failure, with_ledger, with_ledger_read_only};
 use crate::json;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::{Amended, OutboxQuery};
@@ -86,7 +86,7 @@ async fn list(args: ListArgs) -> Result<Ended, Failure> {
         OutboxQuery::Dead
     };
     let format = args.common.format();
-    with_ledger(&args.common, async |ledger| {
+    with_ledger_read_only(&args.common, async |ledger| {
         let mut after = None;
         loop {
             let found = ledger.deliveries(query, after, QUERY_ROWS_MAX).await?;
