@@ -23,8 +23,16 @@ const MISSING: &str = "SELECT format('GRANT %s ON %s TO %I;', string_agg(privile
          AND NOT has_function_privilege(p.oid, 'EXECUTE') \
      ) AS missing (privilege, object) \
      WHERE nspname = $1::text GROUP BY object ORDER BY object";
+/// Returns one CREATE POLICY statement for each table whose rows are all hidden from the role. Such a table looks empty.
+const HIDDEN: &str = "SELECT format('CREATE POLICY %I ON %I.%I TO %I USING (true);', \
+       'ledger_' || current_user, nspname, relname, current_user) \
+     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
+     WHERE nspname = $1::text AND relname = ANY ($2::text[]::name[]) AND row_security_active(c.oid) AND NOT EXISTS ( \
+       SELECT FROM pg_policy, unnest(polroles) AS role WHERE polrelid = c.oid AND polpermissive AND polcmd IN ('*', 'r') \
+         AND CASE role WHEN 0 THEN true ELSE pg_has_role(role, 'USAGE') END) \
+     ORDER BY relname";
 
-/// Fails with the GRANT statements that the role lacks. Objects of pending migrations are skipped.
+/// Fails with the grants and policies that the role lacks. Objects of pending migrations are skipped.
 pub(super) async fn check(
     link: &Link,
     config: &PostgresConfig,
@@ -47,7 +55,9 @@ pub(super) async fn check(
         .filter(|name| writes && *name != "reward_claim_draw")
         .collect();
     let params: Params<'_> = &[&schema, &wanted.0, &wanted.1, &functions];
-    let missing = link.rows("check the role's privileges", MISSING, params).await?;
+    let action = "check the role's privileges";
+    let mut missing = link.rows(action, MISSING, params).await?;
+    missing.extend(link.rows(action, HIDDEN, &[&schema, &wanted.0]).await?);
     if missing.is_empty() {
         return Ok(());
     }

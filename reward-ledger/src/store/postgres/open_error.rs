@@ -55,7 +55,7 @@ pub enum OpenPostgresError {
     /// The role lacks privileges on the ledger's objects.
     #[error("the database role lacks privileges; as the owner of the ledger's tables, run:\n{}", grants.join("\n"))]
     MissingPrivileges {
-        /// The GRANT statements to run.
+        /// The `GRANT` and `CREATE POLICY` statements to run.
         grants: Vec<String>,
     },
     /// No schema was named, and the database has a ledger that the role's search path does not reach.
