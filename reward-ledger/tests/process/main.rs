@@ -9,6 +9,7 @@
 
 mod outage;
 mod outside;
+mod postgres;
 mod program;
 mod publishing;
 mod secrets;

@@ -100,9 +100,9 @@ enum Access {
     ReadOnly,
 }
 
-/// Keeps claims in a PostgreSQL database, which any number of processes may use at once.
+/// Stores the ledger in a PostgreSQL database, which any number of processes can share.
 ///
-/// It runs on the tokio runtime that it was opened on, with time and I/O enabled, and stops with it.
+/// Its tasks run on the Tokio runtime that opened it, which must have the time and I/O drivers enabled.
 #[derive(Debug)]
 pub struct PostgresStore {
     lanes: Lanes,

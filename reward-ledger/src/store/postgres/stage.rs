@@ -1,20 +1,20 @@
-//! How far a group has come, for a test to do something there.
+//! The points in a transaction at which a test can inject a fault.
 
 use std::fmt;
 
-/// How far the transaction of a group has come.
+/// A point in a batch's transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum PostgresStage {
-    /// Nothing was sent yet.
+    /// Nothing has been sent.
     BeforeTransaction,
-    /// Everything was read and locked; nothing was written yet.
+    /// All rows are read and locked, and none is written.
     BeforeWrites,
-    /// Everything was written; the commit was not sent yet.
+    /// All rows are written, and `COMMIT` has not been sent.
     BeforeCommit,
-    /// The commit was sent, and its answer is thrown away where the hook fails.
+    /// `COMMIT` has been sent. If the hook fails, the response is discarded.
     AfterCommit,
-    /// A commit whose answer was lost is about to be looked up.
+    /// The response to a commit was lost, and its outcome is about to be queried.
     BeforeLookUp,
 }
 

@@ -1,7 +1,7 @@
-//! A PostgreSQL server of the tests' own: in a directory of its own, reached by a socket there, gone with its process.
+//! A temporary PostgreSQL server for tests. It listens on a private Unix socket, and is removed when the process exits.
 //!
-//! It runs what is installed (Debian: the package `postgresql`; `scripts/test` installs it). As root it runs as the
-//! user `postgres`, since the server refuses root.
+//! PostgreSQL must be installed (on Debian, the package `postgresql`). Under root, the server runs as the user
+//! `postgres`.
 
 mod pgbouncer;
 
@@ -31,7 +31,8 @@ const USER: &str = "postgres";
 /// Runs the server until the standard input ends, also because whoever holds it was killed; then nothing is left.
 /// Each line on it ends the server without a checkpoint, and starts it again. One that has only just begun ignores the signal.
 const KEEPER: &str = "dir=$1; shift; again=0; while [ $again = 0 ]; do \"$@\" >>\"$dir/log\" 2>&1 & server=$!; \
-    read -r _; again=$?; while kill -QUIT $server 2>/dev/null; do sleep 0.05; done; wait $server; done; rm -rf \"$dir\"";
+    read -r _; again=$?; kill -CONT $server 2>/dev/null; while kill -QUIT $server 2>/dev/null; do sleep 0.05; done; \
+    wait $server; done; rm -rf \"$dir\"";
 
 static SHARED: OnceCell<PostgresServer> = OnceCell::const_new();
 
@@ -47,10 +48,10 @@ pub struct PostgresServer {
 }
 
 impl PostgresServer {
-    /// The one that all tests of a process share.
+    /// Returns the server that all tests in this process share.
     ///
     /// # Panics
-    /// Where it does not start; the message says what to install.
+    /// If it does not start.
     ///
     /// # Cancel safety
     /// Safe.
@@ -61,18 +62,18 @@ impl PostgresServer {
             .await
     }
 
-    /// Starts one with these settings beside the usual ones.
+    /// Starts a server with these additional settings.
     ///
     /// # Errors
     /// PostgreSQL is not installed, or does not start.
     ///
     /// # Cancel safety
-    /// Safe: a server that is half started ends with the call.
+    /// Safe: cancellation stops the server.
     pub async fn start(settings: &[(&str, &str)]) -> io::Result<Self> {
         Self::start_with(settings, &[], None, None).await
     }
 
-    /// Starts one that is also reached over TCP, at this address of loopback.
+    /// Starts a server that also listens on this loopback address.
     ///
     /// # Errors
     /// As [`PostgresServer::start`].
@@ -85,8 +86,7 @@ impl PostgresServer {
         Self::start_with(&settings, &[], Some(address.port()), None).await
     }
 
-    /// Starts one that is also reached over TCP, on loopback, and speaks TLS there with this certificate and its key, both
-    /// as PEM.
+    /// Starts a server that also listens on a loopback port, with TLS. The certificate and the key are PEM text.
     ///
     /// # Errors
     /// As [`PostgresServer::start`].
@@ -186,10 +186,10 @@ impl PostgresServer {
         Ok(server)
     }
 
-    /// A new, empty database; answers with its URL.
+    /// Creates an empty database and returns its connection string.
     ///
     /// # Panics
-    /// Where it cannot be made.
+    /// If it cannot be created.
     ///
     /// # Cancel safety
     /// Safe.
@@ -202,35 +202,35 @@ impl PostgresServer {
         self.url(&name)
     }
 
-    /// Has all its processes quit at once, and starts it again: it recovers from its write-ahead log. Waits for neither.
+    /// Triggers an immediate shutdown and a restart with crash recovery. Does not wait for either.
     ///
     /// # Errors
-    /// Its keeper is gone.
+    /// The server's supervisor has exited.
     pub fn crash(&self) -> io::Result<()> {
         let mut leash = self.keeper.stdin.as_ref().ok_or(io::ErrorKind::BrokenPipe)?;
         leash.write_all(b"\n")
     }
 
-    /// What it has logged so far.
+    /// The server's log.
     #[must_use]
     pub fn log(&self) -> String {
         fs::read_to_string(self.dir.join("log")).unwrap_or_default()
     }
 
-    /// The URL of a database.
+    /// The superuser's connection string for a database.
     #[must_use]
     pub fn url(&self, database: &str) -> String {
         let port = self.port.map_or_else(String::new, |port| format!(" port={port}"));
         format!("host={}{port} user={USER} dbname={database}", self.dir.display())
     }
 
-    /// Its port over TCP; none where it has only a socket.
+    /// The TCP port, or `None` if the server listens only on a Unix socket.
     #[must_use]
     pub const fn port(&self) -> Option<u16> {
         self.port
     }
 
-    /// The directory of its socket, as clients in any language take it for a host.
+    /// The directory of the Unix socket, which clients accept as a host.
     #[must_use]
     pub fn socket_dir(&self) -> &Path {
         &self.dir
@@ -269,10 +269,33 @@ impl PostgresServer {
     }
 }
 
+/// Whether PostgreSQL is installed. If not, reports the calling test as skipped.
+///
+/// # Panics
+/// If it is missing under `CI=true`.
+#[must_use]
+pub fn installed_or_skip() -> bool {
+    programs().inspect_err(|error| skip(&error.to_string())).is_ok()
+}
+
+/// Reports the calling test as skipped, bypassing the test harness's output capture.
+///
+/// # Panics
+/// Under `CI=true`.
+pub fn skip(reason: &str) {
+    let thread = std::thread::current();
+    let test = thread.name().unwrap_or("a test");
+    assert!(
+        std::env::var("CI").as_deref() != Ok("true"),
+        "CI skips nothing: {reason}"
+    );
+    let _closed = io::stderr().write_all(format!("\n!!! SKIPPED: {test} ({reason})\n").as_bytes());
+}
+
 /// Runs SQL in a new session, and returns the first column of each row as text.
 ///
 /// # Errors
-/// The server's.
+/// The connection or a statement failed.
 ///
 /// # Cancel safety
 /// The statements may still run.
@@ -384,7 +407,7 @@ fn user_of(dir: &TempDir) -> io::Result<Option<(u32, u32)>> {
     match entry.and_then(|(uid, gid)| Some((number(uid)?, number(gid)?))) {
         Some(user) => Ok(Some(user)),
         None => Err(io::Error::other(
-            "root may not run PostgreSQL, and there is no user called postgres",
+            "PostgreSQL cannot run as root, and the user postgres does not exist",
         )),
     }
 }

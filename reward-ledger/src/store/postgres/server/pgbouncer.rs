@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::{env, fs, io};
 
-use super::{PostgresServer, USER, socket_uri, user_of, wait_until_it_answers};
+use super::{PostgresServer, USER, skip, socket_uri, user_of, wait_until_it_answers};
 
 /// The first version that tracks prepared statements.
 const CURRENT: (u32, u32) = (1, 21);
@@ -49,20 +49,14 @@ impl PgBouncer {
         socket_uri(&self.dir, 6432, role, database)
     }
 
-    #[expect(
-        clippy::expect_used,
-        clippy::print_stderr,
-        reason = "a fixture reports to whoever runs the tests"
-    )]
+    #[expect(clippy::expect_used, reason = "a test cannot go on without its pooler")]
     async fn start_or_skip(
         server: &PostgresServer,
         program: Option<Program>,
         statements: u32,
     ) -> Option<Self> {
         let Some(program) = program else {
-            let missing = "PgBouncer is missing or too old; run scripts/pgbouncer";
-            assert!(!env::var("CI").is_ok_and(|value| value == "true"), "{missing}");
-            eprintln!("skipped: {missing}");
+            skip("PgBouncer is missing or too old; run scripts/pgbouncer");
             return None;
         };
         Some(

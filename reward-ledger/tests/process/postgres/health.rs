@@ -1,0 +1,56 @@
+//! `/healthz` and the log when the database fails.
+
+use super::{ADVISORY_LOCKS, Service, own_server, shared_server, sql};
+
+#[tokio::test]
+async fn a_refused_statement_is_logged_and_leaves_no_lock() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = server.restricted_database().await;
+    let owner = server.url(&name);
+    let service = Service::start(&server.uri("postgres", &name), "");
+    service.grants_all(1..3);
+
+    // nextval fails while the lock on claim ids is held.
+    sql(&owner, "ALTER SEQUENCE reward_claim_number MAXVALUE 2").await;
+    assert_eq!(service.claim(3).0, 503);
+    assert_eq!(sql(&owner, ADVISORY_LOCKS).await, ["0"]);
+    service.wait_for_log("reached maximum value").await;
+    let is_unhealthy = |_| service.claim(3).0 == 503 && service.http.get("/healthz").0 == 503;
+    assert!((0..10).any(is_unhealthy));
+
+    sql(&owner, "ALTER SEQUENCE reward_claim_number NO MAXVALUE").await;
+    service.wait_for_health(200).await;
+    service.grants_all(3..4);
+}
+
+#[tokio::test]
+async fn an_idle_service_notices_a_revoked_privilege() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = server.restricted_database().await;
+    let owner = server.url(&name);
+    let service = Service::start(&server.uri(&name, &name), "");
+
+    sql(&owner, &format!("REVOKE INSERT ON reward_claim FROM {name}")).await;
+    service.wait_for_health(503).await;
+    service
+        .wait_for_log("GRANT INSERT ON TABLE public.reward_claim")
+        .await;
+
+    sql(&owner, &format!("GRANT INSERT ON reward_claim TO {name}")).await;
+    service.wait_for_health(200).await;
+    service.grants_all(1..2);
+}
+
+#[tokio::test]
+async fn an_idle_service_notices_a_stopped_server() {
+    let Some(server) = own_server().await else { return };
+    let service = Service::start(&server.uri("postgres", "postgres"), "");
+    service.wait_for_health(200).await;
+    drop(server);
+    service.wait_for_health(503).await;
+    service.wait_for_log("the database is unavailable").await;
+}

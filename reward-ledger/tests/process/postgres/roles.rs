@@ -1,0 +1,116 @@
+//! Privileges and schemas.
+
+use super::{
+    ADVISORY_LOCKS, Service, apply_remedy, can_be_read, claim, empty_database, fails, run, shared_server, sql,
+};
+use crate::done;
+
+#[tokio::test]
+async fn a_role_with_only_dml_serves_concurrent_claims() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = server.restricted_database().await;
+    let (owner, app) = (server.url(&name), server.uri(&name, &name));
+    let append_only =
+        format!("REVOKE UPDATE, DELETE ON reward_claim, reward_ledger, reward_reversal FROM {name}");
+    sql(&owner, &append_only).await;
+
+    let service = Service::start(&app, "");
+    service.grants_all(1..25);
+    service.accepts_other_writes(1);
+    done(&run(&app, &claim(25)), "applied");
+    assert_eq!(sql(&owner, ADVISORY_LOCKS).await, ["0"]);
+    done(&run(&app, "audit"), "25 claims");
+}
+
+#[tokio::test]
+async fn the_grants_that_a_refusal_lists_are_sufficient() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = empty_database(server).await;
+    let (owner, app) = (server.uri("postgres", &name), server.uri(&name, &name));
+    sql(&owner, &format!("CREATE ROLE {name} LOGIN")).await;
+    // The name must be quoted in SQL.
+    let schema = r#"--schema My"Ledger;"#;
+    let first = format!("{} {schema}", claim(1));
+    fails(run(&app, &first), &["reward-ledger migrate"]);
+    done(&run(&owner, &format!("migrate {schema}")), "up to date");
+
+    let refusal = fails(run(&app, &first), &["GRANT USAGE ON SCHEMA", "ON SEQUENCE"]);
+    apply_remedy(&owner, &refusal).await;
+    let service = Service::start(&app, schema);
+    service.grants_all(1..25);
+    service.accepts_other_writes(1);
+    done(&run(&app, &format!("audit {schema}")), "24 claims");
+    let public = "SELECT count(*) FROM pg_tables WHERE schemaname = 'public'";
+    assert_eq!(sql(&owner, public).await, ["0"]);
+}
+
+#[tokio::test]
+async fn a_role_with_only_select_runs_the_commands_that_read() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = empty_database(server).await;
+    let (owner, reader) = (server.uri("postgres", &name), server.uri(&name, &name));
+    done(&run(&owner, &claim(1)), "applied");
+    let grants = format!(
+        "CREATE ROLE {name} LOGIN; GRANT SELECT ON ALL TABLES IN SCHEMA public TO {name}; \
+         GRANT SELECT ON ALL SEQUENCES IN SCHEMA public TO {name}"
+    );
+    sql(&owner, &grants).await;
+    can_be_read(&reader);
+    fails(run(&reader, &claim(2)), &["GRANT INSERT"]);
+}
+
+/// Without a policy, the role would see an empty ledger.
+#[tokio::test]
+async fn row_level_security_is_refused_with_the_policies_to_create() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = server.restricted_database().await;
+    let (owner, app) = (server.uri("postgres", &name), server.uri(&name, &name));
+    done(&run(&owner, &claim(1)), "applied");
+    let enable = "SELECT format('ALTER TABLE %I ENABLE ROW LEVEL SECURITY;', tablename) \
+         FROM pg_tables WHERE schemaname = 'public'";
+    sql(&owner, &sql(&owner, enable).await.concat()).await;
+    can_be_read(&owner);
+
+    fails(run(&app, "audit"), &["CREATE POLICY"]);
+    apply_remedy(&owner, &fails(run(&app, &claim(1)), &["CREATE POLICY"])).await;
+    can_be_read(&app);
+    done(&run(&app, &claim(1)), "replayed");
+    done(&run(&app, &claim(2)), "applied");
+}
+
+#[tokio::test]
+async fn a_second_ledger_in_a_database_must_be_named() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = empty_database(server).await;
+    let (admin, user) = (server.uri("postgres", &name), server.uri(&name, &name));
+    let role = format!("CREATE ROLE {name} LOGIN; CREATE SCHEMA AUTHORIZATION {name}");
+    sql(&admin, &role).await;
+    done(&run(&user, &claim(1)), "applied");
+
+    fails(run(&admin, &claim(1)), &[&name, "--schema"]);
+    done(&run(&admin, &format!("{} --schema {name}", claim(1))), "replayed");
+    done(&run(&admin, &format!("{} --schema second", claim(1))), "applied");
+}
+
+/// The role's own schema comes first in its search path.
+#[tokio::test]
+async fn a_role_with_its_own_schema_uses_the_ledger_in_public() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = server.restricted_database().await;
+    let (admin, user) = (server.uri("postgres", &name), server.uri(&name, &name));
+    sql(&admin, &format!("CREATE SCHEMA AUTHORIZATION {name}")).await;
+    done(&run(&admin, &claim(1)), "applied");
+    done(&run(&user, &claim(1)), "replayed");
+}

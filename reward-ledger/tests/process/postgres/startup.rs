@@ -1,0 +1,82 @@
+//! The checks that run when a ledger opens.
+
+use super::{apply_remedy, claim, configure, empty_database, fails, own_server, run, shared_server, sql};
+use crate::done;
+
+#[tokio::test]
+async fn fsync_off_needs_the_named_override() {
+    let Some(server) = own_server().await else { return };
+    configure(&server, "fsync", "off").await;
+    let store = server.uri("postgres", "postgres");
+    fails(run(&store, &claim(1)), &["fsync", "--allow-fsync-off"]);
+    done(
+        &run(&store, &format!("{} --allow-fsync-off", claim(1))),
+        "applied",
+    );
+    done(&run(&store, "audit"), "no violation");
+}
+
+#[tokio::test]
+async fn synchronous_commit_off_is_refused_and_local_is_a_warning() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = empty_database(server).await;
+    let store = server.uri("postgres", &name);
+    let set = |value| format!("ALTER DATABASE {name} SET synchronous_commit = {value}");
+    sql(&store, &set("local")).await;
+    let exit = run(&store, &claim(1));
+    done(&exit, "applied");
+    assert!(exit.stderr.contains("synchronous_commit=local"), "{exit:#?}");
+
+    sql(&store, &set("off")).await;
+    let overridden = format!("{} --allow-fsync-off", claim(2));
+    fails(run(&store, &overridden), &["set synchronous_commit=on"]);
+}
+
+#[tokio::test]
+async fn an_unusable_sequence_is_refused_with_its_repair() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let store = server.uri("postgres", &empty_database(server).await);
+    done(&run(&store, &claim(1)), "applied");
+    for (player, change) in (2..).zip(["RESTART", "CACHE 20", "INCREMENT 2"]) {
+        sql(&store, &format!("ALTER SEQUENCE reward_claim_number {change}")).await;
+        fails(run(&store, "audit"), &["sequence reward_claim_number"]);
+        let refusal = fails(run(&store, &claim(player)), &["sequence reward_claim_number"]);
+        apply_remedy(&store, &refusal).await;
+        done(&run(&store, &claim(player)), "applied");
+    }
+    done(&run(&store, "audit"), "4 claims");
+}
+
+#[tokio::test]
+async fn a_new_ledger_needs_an_encoding_that_stores_all_identifiers() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let create = async |name: &str| {
+        let statement = format!("CREATE DATABASE {name} TEMPLATE template0 ENCODING '{name}'");
+        sql(&server.url("postgres"), &statement).await;
+        server.uri("postgres", name)
+    };
+    let korean = claim(1).replace("gold", "금화");
+    fails(
+        run(&create("latin1").await, &korean),
+        &["LATIN1", "ENCODING 'UTF8'"],
+    );
+
+    let store = create("sql_ascii").await;
+    done(&run(&store, &korean), "applied");
+    done(&run(&store, "export"), "금화");
+
+    // The ledger's rows and tables are ASCII, so relabeling the database gives an existing LATIN1 ledger.
+    let name = server.restricted_database().await;
+    let relabel =
+        format!("UPDATE pg_database SET encoding = pg_char_to_encoding('LATIN1') WHERE datname = '{name}'");
+    sql(&server.url("postgres"), &relabel).await;
+    let exit = run(&server.uri("postgres", &name), &claim(1));
+    done(&exit, "applied");
+    assert!(exit.stderr.contains("LATIN1"), "{exit:#?}");
+}
