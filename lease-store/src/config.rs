@@ -10,6 +10,7 @@ use lease_core::machine::{Limits, Quota};
 use lease_tls::Identity;
 use thiserror::Error;
 
+use crate::limit_overrides::LimitOverrides;
 use crate::timeouts::RaftTimeouts;
 use crate::token_floor::TokenFloor;
 
@@ -217,6 +218,7 @@ pub struct StoreConfig {
     pub(crate) node: u64,
     pub(crate) floor: TokenFloor,
     pub(crate) limits: Option<Limits>,
+    pub(crate) limit_overrides: Option<LimitOverrides>,
     pub(crate) quotas: Vec<Quota>,
     pub(crate) auth_timeout: Duration,
     pub(crate) lead_within: Duration,
@@ -245,6 +247,7 @@ impl StoreConfig {
             node: DEFAULT_NODE,
             floor: TokenFloor::WallClock,
             limits: None,
+            limit_overrides: None,
             quotas: Vec::new(),
             auth_timeout: AUTH_TIMEOUT_DEFAULT,
             lead_within: LEAD_WITHIN_DEFAULT,
@@ -278,6 +281,14 @@ impl StoreConfig {
     #[must_use]
     pub const fn limits(mut self, limits: Limits) -> Self {
         self.limits = Some(limits);
+        self
+    }
+
+    /// Changes some of the cluster-wide limits when this node becomes leader. The others keep the values given to
+    /// [`StoreConfig::limits`], or else the stored ones.
+    #[must_use]
+    pub const fn limit_overrides(mut self, overrides: LimitOverrides) -> Self {
+        self.limit_overrides = Some(overrides);
         self
     }
 

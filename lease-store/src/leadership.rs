@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use crate::clock::ClusterClock;
 use crate::error::StoreError;
 use crate::forward::{Forward, Forwarded};
+use crate::limit_overrides::LimitOverrides;
 use crate::raft::leadership::{LeadershipWatch, Leading as Elected, Role as RaftRole};
 use crate::raft::node::Standing;
 use crate::replica::{Node, Replica};
@@ -53,6 +54,7 @@ pub(crate) struct Leadership<R: Rt> {
     pub(crate) incarnation: u64,
     pub(crate) floor: TokenFloor,
     pub(crate) limits: Option<Limits>,
+    pub(crate) limit_overrides: LimitOverrides,
     pub(crate) quotas: Vec<Quota>,
     pub(crate) forward: Arc<dyn Forward>,
     /// One for each actor that follows the role: a channel with one waiter is deterministic in a simulation.
@@ -153,7 +155,11 @@ impl<R: Rt> Leadership<R> {
         let raise = floor.map(|floor| Command::RaiseTokenFloor { floor: floor.token });
         let mut commands: Vec<Command> = raise.into_iter().collect();
         commands.push(self.node_started());
-        commands.extend(self.limits.map(Command::SetLimits));
+        let stored = self.replica.look(LeaseMachine::limits);
+        let limits = self.limit_overrides.apply(self.limits.unwrap_or(stored));
+        if self.limits.is_some() || limits != stored {
+            commands.push(Command::SetLimits(limits));
+        }
         // Changing them counts all leases once.
         if !self.replica.look(|machine| machine.quotas().eq(&self.quotas)) {
             commands.push(Command::SetQuotas(self.quotas.clone()));

@@ -1,7 +1,7 @@
 //! The total limits as settings.
 
 use tests::clock::wait_until;
-use tests::{Launch, http};
+use tests::{Launch, Node, http, run_command};
 
 #[test]
 fn limits_follow_the_settings_and_a_restart_replays_the_old_ones() {
@@ -33,12 +33,32 @@ fn limits_follow_the_settings_and_a_restart_replays_the_old_ones() {
     );
     assert_eq!(http::metric(node.admin(), "lease_waiters_max"), Some(7.0));
     node.kill();
-    let node = Launch::in_directory(&data).start();
+    let node = Launch::in_directory(&data).args(["--max-leases", "2"]).start();
     assert_eq!(node.client().say("SET b v NX"), "+OK");
     assert_eq!(
         http::metric(node.admin(), "lease_state_machine_version"),
         Some(1.0)
     );
+}
+
+#[test]
+fn a_limit_that_is_not_set_keeps_its_stored_value_across_restarts_and_a_restore() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name| directory.path().join(name).to_str().unwrap().to_owned();
+    let start = |name, arguments: &[&str]| Launch::in_directory(path(name).as_ref()).args(arguments).start();
+    let limits = |node: &Node| {
+        ["lease_leases_held_max", "lease_waiters_max"].map(|name| http::metric(node.admin(), name).unwrap())
+    };
+    start("data", &["--max-leases", "5", "--max-waiters", "7"]).stop();
+    let node = start("data", &[]);
+    assert_eq!(limits(&node), [5.0, 7.0]);
+    node.stop();
+    let node = start("data", &["--max-waiters", "8"]);
+    assert_eq!(limits(&node), [5.0, 8.0]);
+    let admin = format!("http://{}", node.admin());
+    run_command(["backup", &path("backup"), "--admin", &admin]).expect_clean();
+    run_command(["restore", &path("backup"), "--data-dir", &path("restored")]).expect_clean();
+    assert_eq!(limits(&start("restored", &[])), [5.0, 8.0]);
 }
 
 #[test]

@@ -193,6 +193,7 @@ impl<R: Rt> Assembly<R> {
             incarnation: self.incarnation,
             floor: self.config.floor,
             limits: self.config.limits,
+            limit_overrides: self.config.limit_overrides.unwrap_or_default(),
             quotas: self.config.quotas.clone(),
             forward: Arc::clone(&self.forward),
             roles: roles.0,

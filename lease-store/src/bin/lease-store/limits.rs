@@ -5,11 +5,13 @@
 use std::num::NonZeroU64;
 
 use clap::Args;
-use lease_core::machine::Limits;
+use lease_store::LimitOverrides;
 
 /// The limits given by one configuration source.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Args)]
-#[command(next_help_heading = "Cluster-wide limits (the leader's values apply)")]
+#[command(
+    next_help_heading = "Cluster-wide limits (the leader's values apply; an unset limit keeps its stored value)"
+)]
 pub(crate) struct LimitSettings {
     /// Maximum number of leases held at once [default: 4000000]
     #[arg(long, env = "LEASE_STORE_MAX_LEASES", value_name = "N", value_parser = positive)]
@@ -40,17 +42,14 @@ impl LimitSettings {
         }
     }
 
-    pub(crate) fn resolve(self) -> Limits {
-        let default = Limits::default();
-        let or = |set: Option<NonZeroU64>, default| set.map_or(default, NonZeroU64::get);
-        Limits {
-            leases_max: or(self.max_leases, default.leases_max),
-            bytes_max: or(self.max_state_bytes, default.bytes_max),
-            waiters_max: or(self.max_waiters, default.waiters_max),
-            waiters_per_name_max: or(self.max_waiters_per_name, default.waiters_per_name_max),
-            requests_max: or(self.max_request_ids, default.requests_max),
-            ..default
-        }
+    pub(crate) fn resolve(self) -> LimitOverrides {
+        let mut limits = LimitOverrides::default();
+        limits.leases_max = self.max_leases.map(NonZeroU64::get);
+        limits.bytes_max = self.max_state_bytes.map(NonZeroU64::get);
+        limits.waiters_max = self.max_waiters.map(NonZeroU64::get);
+        limits.waiters_per_name_max = self.max_waiters_per_name.map(NonZeroU64::get);
+        limits.requests_max = self.max_request_ids.map(NonZeroU64::get);
+        limits
     }
 }
 

@@ -237,7 +237,7 @@ impl Settings {
             after_bytes: self.snapshot_after,
             entries_kept: self.entries_kept,
         };
-        let mut store = store.limits(self.limits.resolve());
+        let mut store = store.limit_overrides(self.limits.resolve());
         if let Some(Span(timeout)) = self.auth_timeout {
             store = store.auth_timeout(timeout);
         }
