@@ -16,6 +16,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use crate::error::TlsError;
 use crate::explain::{describe, readable};
 use crate::identity::Identity;
+use crate::pem::read_certificates;
 use crate::provider;
 use crate::reloading::Reloading;
 use crate::stream::Stream;
@@ -39,6 +40,7 @@ struct Loaded {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
     validity: Option<Validity>,
+    authority: Option<Validity>,
     /// Whether a peer with the same CA bundle would accept the certificate.
     verified: bool,
 }
@@ -79,8 +81,8 @@ impl Node {
     }
 
     fn new(node: Option<u64>, identity: Identity, authority: &Path) -> Result<Self, TlsError> {
-        let authority = Roots::File(authority.to_owned());
-        let files = [identity.files(), authority.files()].concat();
+        let authority = authority.to_owned();
+        let files = [identity.files(), vec![authority.clone()]].concat();
         let config = Reloading::open(files, move |previous| load(node, &identity, &authority, previous))?;
         Ok(Self {
             config: Arc::new(config),
@@ -91,6 +93,11 @@ impl Node {
     #[must_use]
     pub fn expires_at(&self) -> Option<SystemTime> {
         self.config.current().validity.map(Validity::expires_at)
+    }
+
+    /// When the CA that this node depends on expires. Reloads changed files first.
+    pub(crate) fn authority_expires_at(&self) -> Option<SystemTime> {
+        self.config.current().authority.map(Validity::expires_at)
     }
 
     /// Performs the handshake with a connecting peer, which must present a certificate.
@@ -135,12 +142,13 @@ impl Node {
 fn load(
     node: Option<u64>,
     identity: &Identity,
-    authority: &Roots,
+    authority: &Path,
     previous: Option<&Loaded>,
 ) -> Result<Loaded, TlsError> {
     let (chain, key) = identity.read()?;
     let validity = identity.check_validity(&chain, previous)?;
-    let roots = Arc::new(trusted(authority)?);
+    let roots = Arc::new(trusted(&Roots::File(authority.to_owned()))?);
+    let authority = Validity::of_authority(&chain, &read_certificates(authority)?);
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider())
         .build()
         .map_err(|error| TlsError::setup(&error))?;
@@ -165,6 +173,7 @@ fn load(
         server: Arc::new(server),
         client: Arc::new(client),
         validity,
+        authority,
         verified: verified.is_ok(),
     })
 }

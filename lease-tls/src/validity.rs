@@ -1,10 +1,13 @@
 //! The validity period of a certificate, and the metric that reports its end.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustls::pki_types::CertificateDer;
 use yasna::tags::TAG_UTCTIME;
 use yasna::{ASN1Result, BERReader, BERReaderSeq, Tag};
+
+use crate::node::Node;
 
 /// 9999-12-31T23:59:59Z, which RFC 5280 uses for "never expires".
 const NEVER: u64 = 253_402_300_799;
@@ -40,6 +43,28 @@ impl Validity {
         })
     }
 
+    /// The validity of the CA in `bundle` that expires first, among those that `chain` depends on, or among all if it
+    /// depends on none. A retired CA thus does not count, and a renewed one replaces its predecessor.
+    pub(crate) fn of_authority(chain: &[CertificateDer<'_>], bundle: &[CertificateDer<'_>]) -> Option<Self> {
+        let mut bundle: Vec<_> = bundle.iter().filter_map(parse).collect();
+        bundle.sort_by_key(|it| it.validity.not_after);
+        let latest: BTreeMap<_, _> = bundle.iter().map(|it| (&it.subject, it)).collect();
+        let mut issuers: Vec<_> = chain.iter().filter_map(parse).map(|it| it.issuer).collect();
+        let mut needed = BTreeMap::new();
+        while let Some(issuer) = issuers.pop() {
+            if let Some(&found) = latest.get(&issuer)
+                && needed.insert(&found.subject, found).is_none()
+            {
+                issuers.push(found.issuer.clone());
+            }
+        }
+        let counted = if needed.is_empty() { latest } else { needed };
+        counted
+            .values()
+            .map(|it| it.validity)
+            .min_by_key(|it| it.not_after)
+    }
+
     pub(crate) fn expires_at(self) -> SystemTime {
         UNIX_EPOCH + Duration::from_secs(self.not_after)
     }
@@ -68,16 +93,20 @@ fn date(seconds: u64) -> humantime::Rfc3339Timestamp {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(seconds.min(NEVER)))
 }
 
-/// Renders the expiry gauge in the Prometheus text format, for the certificates presented to clients and to peers.
-/// The result is empty if there is neither.
+/// Renders the expiry gauge in the Prometheus text format, for the certificates presented to clients and to peers
+/// and for the peer CA. The result is empty if there are none.
 #[must_use]
-pub fn expiry_metric(client: Option<SystemTime>, peer: Option<SystemTime>) -> String {
+pub fn expiry_metric(client: Option<SystemTime>, node: Option<&Node>) -> String {
     const NAME: &str = "lease_tls_certificate_expiry_timestamp_seconds";
     let sample = |(label, time): (&str, Option<SystemTime>)| {
         let seconds = time?.duration_since(UNIX_EPOCH).ok()?.as_secs();
         Some(format!("{NAME}{{certificate=\"{label}\"}} {seconds}\n"))
     };
-    let samples: String = [("client", client), ("peer", peer)]
+    let (peer, authority) = (
+        node.and_then(Node::expires_at),
+        node.and_then(Node::authority_expires_at),
+    );
+    let samples: String = [("client", client), ("peer", peer), ("ca", authority)]
         .into_iter()
         .filter_map(sample)
         .collect();

@@ -1,14 +1,29 @@
 //! Peers that show each other who they are.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
 
 use lease_tls::issue::{Issuer, Times};
 use tests::clock::wait_until;
 use tests::tunnel::{Certificates, Tunnel};
-use tests::{Client, artifact, http};
+use tests::{Client, Launch, artifact, http};
 
-use crate::trio::{NODES, Trio};
+use crate::trio::{NODES, Trio, free_address};
+
+const METRIC: &str = "lease_tls_certificate_expiry_timestamp_seconds";
+
+fn until(seconds: u64) -> Times {
+    Times::beginning(UNIX_EPOCH, Duration::from_secs(seconds))
+}
+
+fn expiry(server: &Tunnel, certificate: &str) -> Option<f64> {
+    http::metric(
+        server.address(),
+        &format!("{METRIC}{{certificate=\"{certificate}\"}}"),
+    )
+}
 
 /// Three nodes, each with the certificate of the node that `certificate` gives.
 fn form(certificates: &Certificates) -> Trio {
@@ -92,8 +107,6 @@ fn a_peer_with_the_certificate_of_another_node_or_authority_is_refused_and_the_r
 
 #[test]
 fn clients_and_peers_use_separate_certificates_and_metrics_report_their_expiry() {
-    const METRIC: &str = "lease_tls_certificate_expiry_timestamp_seconds";
-    let until = |seconds| Times::beginning(UNIX_EPOCH, Duration::from_secs(seconds));
     let (private, public) = (Certificates::new(), Issuer::new(until(5_000_000_000)).unwrap());
     let authority = private.folder().join("public-ca.pem");
     std::fs::write(&authority, public.certificate()).unwrap();
@@ -128,4 +141,95 @@ fn clients_and_peers_use_separate_certificates_and_metrics_report_their_expiry()
             "{metrics}"
         );
     }
+}
+
+#[test]
+fn metrics_report_the_expiry_of_the_ca_that_signed_the_peer_certificate() {
+    let certificates = Certificates::new();
+    let [own, retired, other] =
+        [4_000_000_000, 1_000, 3_900_000_000].map(|end| Issuer::new(until(end)).unwrap());
+    let renewed = Issuer::from_key(&own.key(), until(4_100_000_000)).unwrap();
+    let names = vec!["127.0.0.1".to_owned(), lease_tls::node_name(1)];
+    let issued = own.issue_for(names, until(5_000_000_000)).unwrap();
+    issued.write(certificates.folder(), "node-1").unwrap();
+    let install = |bundle: &[&Issuer]| {
+        let bundle: String = bundle.iter().map(|issuer| issuer.certificate()).collect();
+        std::fs::write(certificates.authority(), bundle).unwrap();
+    };
+    let start = || {
+        let data = tempfile::tempdir().unwrap();
+        let launch = Launch::in_directory(data.path()).args(certificates.of_node(1));
+        (
+            launch
+                .args(["--peer-listen", &free_address().to_string()])
+                .start(),
+            data,
+        )
+    };
+    let trusted = certificates.folder().join("client-ca.pem");
+    std::fs::write(&trusted, own.certificate()).unwrap();
+    install(&[&retired, &own]);
+    let (node, _data) = start();
+    let admin = Tunnel::to(node.admin(), &trusted);
+    assert_eq!(
+        [expiry(&admin, "peer"), expiry(&admin, "ca")],
+        [Some(5e9), Some(4e9)]
+    );
+    install(&[&own, &renewed]);
+    assert_eq!(expiry(&admin, "ca"), Some(4.1e9));
+    // A bundle of only the other nodes' CAs.
+    install(&[&other]);
+    let (node, _data) = start();
+    assert_eq!(expiry(&Tunnel::to(node.admin(), &trusted), "ca"), Some(3.9e9));
+}
+
+#[test]
+fn both_servers_keep_their_certificate_over_an_expired_one_and_retry_an_unreadable_key() {
+    // Root could read the key whatever its mode.
+    const UNPRIVILEGED: &str =
+        r#"[ "$(id -u)" != 0 ] || exec setpriv --bounding-set=-dac_override,-dac_read_search "$0" "$@""#;
+    let (certificates, issuer) = (Certificates::new(), Issuer::new(until(5_000_000_000)).unwrap());
+    std::fs::write(certificates.authority(), issuer.certificate()).unwrap();
+    let install = |seconds| {
+        let names = vec!["127.0.0.1".to_owned(), lease_tls::node_name(1)];
+        let issued = issuer.issue_for(names, until(seconds)).unwrap();
+        issued.write(certificates.folder(), "node-1").unwrap()
+    };
+    install(4_000_000_000);
+    let (data, address, files) = (
+        tempfile::tempdir().unwrap(),
+        free_address(),
+        certificates.of_node(1),
+    );
+    let launch = Launch::in_directory(data.path()).args(["--peer-listen", &free_address().to_string()]);
+    let node = launch.args(&files).shell(UNPRIVILEGED).start();
+    let launch = Launch::ledger(&address.to_string()).args(files.iter().take(4));
+    let ledger = launch.shell(UNPRIVILEGED).spawn();
+    wait_until("the ledger serves", || {
+        ledger.stdout().text().contains("ready").then_some(())
+    });
+    // Each scrape is a new handshake.
+    let [admin, service] =
+        [node.admin(), address].map(|server| Tunnel::to(server, &certificates.authority()));
+    let in_use = || {
+        [
+            expiry(&admin, "client"),
+            expiry(&admin, "peer"),
+            expiry(&service, "client"),
+        ]
+    };
+    let expect_logged = |words| {
+        for server in [&node, &ledger] {
+            wait_until(words, || server.stderr().text().contains(words).then_some(()));
+        }
+    };
+    install(1_000);
+    assert_eq!(in_use(), [Some(4e9); 3]);
+    expect_logged("the certificate expired at");
+    let key = install(4_100_000_000).key;
+    std::fs::set_permissions(&key, Permissions::from_mode(0o000)).unwrap();
+    assert_eq!(in_use(), [Some(4e9); 3]);
+    expect_logged("Permission denied");
+    std::fs::set_permissions(&key, Permissions::from_mode(0o600)).unwrap();
+    assert_eq!(in_use(), [Some(4.1e9); 3]);
 }

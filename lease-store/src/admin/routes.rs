@@ -15,7 +15,7 @@ use crate::store::{LeaseStore, MemberStatus, NodeStatus, Standing};
 
 /// The content type of Prometheus's text format.
 const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
-const NOT_READY: &str = "no leader: this node has no contact with a quorum, or its log is stalled\n";
+const NOT_READY: &str = "no leader: this node has no contact with a quorum, or its disk is stalled\n";
 
 pub(super) fn routes(state: AdminState) -> Router {
     Router::new()
@@ -51,11 +51,7 @@ async fn metrics(State(state): State<AdminState>) -> Response {
     let (store, status) = (&state.store, state.store.status());
     let expiry = lease_tls::expiry_metric(
         state.tls.as_ref().and_then(lease_tls::Server::expires_at),
-        store
-            .metrics()
-            .peer_tls
-            .get()
-            .and_then(lease_tls::Node::expires_at),
+        store.metrics().peer_tls.get(),
     );
     let gauges = Gauges {
         stats: store.stats(),
