@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use lease_core::wire::LeaderReply;
 use serde_json::Value;
 use tests::clock::{now, wait_until};
-use tests::{Node, http};
+use tests::{Launch, Node, http};
 
 use crate::disks::Disks;
 use crate::trio::{NODES, Trio, others};
@@ -83,4 +83,42 @@ fn a_node_is_not_ready_while_its_disk_or_a_majority_of_disks_hangs() {
         hung.iter().for_each(|id| disks.go_on(*id));
         wait_until_all_are_ready(&trio);
     }
+}
+
+#[test]
+fn an_idle_node_is_not_ready_while_its_disk_hangs() {
+    let disks = Disks::new();
+    let trio = disks.form();
+    let leader = trio.leader();
+    for id in [others(leader)[0], leader] {
+        disks.hang(id);
+        expect_not_ready(trio.node(id), now());
+        disks.go_on(id);
+        wait_until_all_are_ready(&trio);
+    }
+}
+
+#[test]
+fn an_idle_single_node_is_not_ready_while_its_disk_hangs_or_fails_and_appends_nothing() {
+    let (data, orders) = (
+        tempfile::tempdir().unwrap(),
+        tempfile::NamedTempFile::new().unwrap(),
+    );
+    let node = Launch::in_directory(data.path())
+        .faults(data.path(), orders.path())
+        .start();
+    let applied = || http::metric(node.admin(), "lease_raft_applied_index").unwrap();
+    let mut indexes = Vec::new();
+    for fault in ["sync hangs", "write hangs", "sync EIO"] {
+        std::fs::write(&orders, fault).unwrap();
+        expect_not_ready(&node, now());
+        std::fs::write(&orders, "").unwrap();
+        wait_until("the node is ready", || {
+            (http::get(node.admin(), "/readyz").status == 200).then_some(())
+        });
+        indexes.push(applied());
+    }
+    indexes.dedup();
+    assert_eq!(indexes.len(), 1, "{indexes:?}");
+    node.stop();
 }

@@ -20,6 +20,7 @@ mod tests;
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -216,6 +217,18 @@ impl DataDir {
         }
         let text = format!("incarnation {}\n", self.held.incarnation);
         self.held.write(MEMBER, &text)
+    }
+
+    /// Checks that the disk completes a write, by writing the lock file's content again and syncing it. It blocks.
+    pub(super) fn probe(&self) -> io::Result<()> {
+        match &self.held.place {
+            Place::Folder { lock } => {
+                lock.write_all_at(format!("{}\n", std::process::id()).as_bytes(), 0)?;
+                lock.sync_data()
+            }
+            #[cfg(any(test, feature = "test-util"))]
+            Place::Simulated(_) => Ok(()),
+        }
     }
 
     /// Lets another process have the directory. Nothing of it may be used afterwards.

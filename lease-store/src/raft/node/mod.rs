@@ -246,6 +246,14 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         self.shared.log.wait_synced().await
     }
 
+    /// Writes and syncs a few bytes outside the log, without occupying its writer.
+    pub(crate) async fn probe_disk(&self) -> std::io::Result<()> {
+        match self.shared.storage.clone() {
+            Storage::Directory(dir) => R::run_blocking(move || dir.probe()).await?,
+            Storage::Memory => Ok(()),
+        }
+    }
+
     /// Fails the node because an essential task ended.
     pub(crate) fn task_ended(&self, name: &'static str) {
         self.shared.failure.set(NodeFailure::Task { name });

@@ -84,5 +84,5 @@ const showNodes = (live) => {
   note.hidden = cluster.leader === cluster.node;
   note.textContent = cluster.leader
     ? `Replication lag is shown on the dashboard of the leader, node ${cluster.leader}.`
-    : "This node has no contact with a quorum, or its log is stalled. The data shown may be stale. Check the peers, network and disk.";
+    : "This node has no contact with a quorum, or its disk is stalled. The data shown may be stale. Check the peers, network and disk.";
 };
