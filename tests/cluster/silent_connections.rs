@@ -1,9 +1,10 @@
 //! Idle connections on any port cannot exhaust descriptors or lock out probes and peers.
 
+use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 
 use lease_core::wire::Reply;
-use tests::clock::wait_until;
+use tests::clock::{SOON, wait_until};
 use tests::{Client, Launch, http};
 
 use crate::trio::{NODES, Trio, free_address, others};
@@ -65,6 +66,53 @@ fn a_crowded_ledger_serves_new_requests() {
     let _crowd = crowd(address, 130);
     assert_eq!(http::get(address, "/v1/outbox").status, 200);
     assert!(!ledger.stderr().text().contains("Too many open files"));
+}
+
+/// Sends a request, keeping the connection open, and returns whether the answer has this status.
+fn is_answered(mut socket: &TcpStream, path: &str, token: &str, status: u16) -> bool {
+    let request = format!("HEAD {path} HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer {token}\r\n\r\n");
+    socket.set_read_timeout(Some(SOON)).unwrap();
+    let (mut head, mut byte) = (String::new(), [0]);
+    let sent = socket.write_all(request.as_bytes()).is_ok();
+    while sent && !head.ends_with("\r\n\r\n") && socket.read_exact(&mut byte).is_ok() {
+        head.extend(byte.map(char::from));
+    }
+    head.starts_with(&format!("HTTP/1.1 {status}"))
+}
+
+#[test]
+fn only_an_authorized_request_protects_a_ledger_connection() {
+    const TOKEN: &str = "0123456789abcdef0123456789abcdef";
+    let (address, file) = (free_address(), tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(&file, TOKEN).unwrap();
+    let launch = Launch::ledger(&address.to_string()).args(["--token-file".as_ref(), file.path()]);
+    let _ledger = launch.descriptors_max(128).spawn();
+    let pooled = wait_until("the ledger listens", || TcpStream::connect(address).ok());
+    assert!(is_answered(&pooled, "/v1/outbox", TOKEN, 200));
+    for (path, status) in [
+        ("/v1/outbox", 401),
+        ("/healthz", 200),
+        ("/metrics", 200),
+        ("/nowhere", 404),
+    ] {
+        let mut crowd = Vec::new();
+        for _ in 0..130 {
+            let socket = TcpStream::connect(address).unwrap();
+            assert!(
+                is_answered(&socket, path, "wrong", status),
+                "{path} after {}",
+                crowd.len()
+            );
+            crowd.push(socket);
+        }
+        assert!(is_answered(
+            &TcpStream::connect(address).unwrap(),
+            "/v1/outbox",
+            TOKEN,
+            200
+        ));
+        assert!(is_answered(&pooled, "/v1/outbox", TOKEN, 200), "{path}");
+    }
 }
 
 #[test]

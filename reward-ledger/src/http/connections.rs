@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use axum::Router;
+use axum::extract::Request;
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -37,7 +38,7 @@ const RESERVED_DESCRIPTORS: usize = 512;
 /// How patient the service is with its peers.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Patience {
-    /// Connections at once. A further one replaces the oldest that has sent no request, or is closed.
+    /// Connections at once. A further one replaces the oldest without an authorized request, or is closed.
     pub(super) connections_max: usize,
     /// How long a peer may take to send the head of a request, and how long it may be idle before one.
     pub(super) head_within: Duration,
@@ -138,6 +139,14 @@ async fn encrypted(peer: TcpStream, tls: Option<Server>) -> Option<Stream<TcpStr
     }
 }
 
+/// Exempts the request's connection from eviction. Must run after the access check.
+pub(super) async fn protect(mut request: Request) -> Request {
+    if let Some(slot) = request.extensions_mut().remove::<Arc<Slot>>() {
+        slot.protect();
+    }
+    request
+}
+
 /// Serves one connection.
 async fn connection(
     peer: Stream<TcpStream>,
@@ -148,8 +157,8 @@ async fn connection(
 ) {
     let peer = TokioIo::new(Moving::new(peer, patience.read_within));
     let routes = TowerToHyperService::new(routes);
-    let service = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
-        slot.protect();
+    let service = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
+        request.extensions_mut().insert(Arc::clone(&slot));
         routes.call(request)
     });
     let served = http1::Builder::new()

@@ -53,10 +53,11 @@ async fn serve(patience: Patience) -> Running {
     Running { address, stop, ended }
 }
 
-/// A connection that was served once: it has its place.
+/// A connection that has sent an authorized request: it has its place.
 async fn connected(address: SocketAddr) -> TcpStream {
     let mut peer = TcpStream::connect(address).await.unwrap();
-    peer.write_all(HEALTH).await.unwrap();
+    let authorized = b"GET /v1/outbox HTTP/1.1\r\nhost: localhost\r\n\r\n";
+    peer.write_all(&[authorized, HEALTH].concat()).await.unwrap();
     assert!(served(&mut peer).await);
     peer
 }

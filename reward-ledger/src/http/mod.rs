@@ -33,7 +33,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
-use axum::middleware::{from_fn, from_fn_with_state};
+use axum::middleware::{from_fn, from_fn_with_state, map_request};
 use axum::routing::{get, post};
 use thiserror::Error;
 use tokio::net::TcpListener;
@@ -187,6 +187,7 @@ fn routes(state: State) -> Router {
     let guarded = quick
         .merge(slow)
         .layer(from_fn_with_state(state.clone(), request::admit))
+        .layer(map_request(connections::protect))
         .layer(from_fn_with_state(state.clone(), access::check));
     Router::new()
         .route("/healthz", get(metrics::healthz))
