@@ -31,7 +31,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has no quorum contact, or its log is stalled. Check its network and disk."
+          summary: "{{ $labels.instance }} has no quorum contact, or its disk is stalled. Check its network and disk."
       - alert: LeaseStoreNodeBehind
         expr: lease_raft_applied_index < on (job) group_left max by (job) (lease_raft_applied_index) - 20000
         for: 5m
@@ -90,7 +90,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot reach its store, so claims fail. Check the database or disk."
+          summary: "{{ $labels.instance }} cannot read or write its store, so claims fail. Check the database or disk."
       - alert: RewardLedgerOutboxBacklog
         expr: max by (job) (reward_ledger_outbox_open) > 1000
         for: 10m

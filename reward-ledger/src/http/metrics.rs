@@ -8,7 +8,7 @@
 //! | `reward_ledger_http_connections_max` | gauge | effective connection limit |
 //! | `reward_ledger_log_lines_dropped_total` | counter | log lines lost because standard error was blocked or failed |
 //! | `reward_ledger_http_connections_refused_total` | counter | connections beyond the bound, closed unanswered |
-//! | `reward_ledger_store_answers` | gauge | 1, or 0 while the store does not say how far it has come; then the following are missing |
+//! | `reward_ledger_store_answers` | gauge | 1, or 0 while the store cannot read or write; the following are missing while it cannot read |
 //! | `reward_ledger_last_number` | gauge | number of the last claim or reversal |
 //! | `reward_ledger_outbox_open` | gauge | rows that publishers still have work with |
 //! | `reward_ledger_outbox_dead` | gauge | rows that a person should look at |
@@ -155,10 +155,11 @@ pub(super) async fn metrics(Shared(state): Shared<State>) -> Response {
     }
     let connections_max = metrics.connections_max.load(Ordering::Relaxed);
     let connections = metrics.connections.load(Ordering::Relaxed);
+    let is_serving = matches!(state.ledger.health(), Health::Serving);
     let mut gauges = vec![
         ("http_connections", u64::try_from(connections).unwrap_or(u64::MAX)),
         ("http_connections_max", connections_max as u64),
-        ("store_answers", u64::from(standing.is_some())),
+        ("store_answers", u64::from(is_serving && standing.is_some())),
     ];
     if let Some(standing) = standing {
         gauges.push(("last_number", standing.last.get()));
