@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lease_core::{Database, OwnerId};
+use lease_process::dns::Resolver;
 
 use crate::backoff::Backoff;
 use crate::caller::Caller;
@@ -107,7 +108,7 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the timeout for connecting and authenticating to one server. Default: 1 s.
+    /// Sets the timeout for connecting and authenticating to one server, excluding the DNS lookup. Default: 1 s.
     pub const fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.settings.connect_timeout = timeout;
         self
@@ -201,7 +202,12 @@ impl ClientBuilder {
     fn dialer(&mut self, endpoints: &str) -> Result<Dialer, ConnectError> {
         let endpoints = parse_servers(endpoints, &mut self.settings)
             .map_err(|source| ConnectError::Endpoint { source })?;
+        let resolvers = endpoints
+            .iter()
+            .map(|endpoint| Resolver::new(&endpoint.host, endpoint.port));
         Ok(Dialer {
+            resolvers: resolvers.collect(),
+            lookup_timeout: self.settings.operation_timeout,
             failover: Failover::new(endpoints),
             greeting: self.settings.greeting.clone(),
             encryption: self.encryption()?,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lease_core::wire::{ErrorWord, Reply, ReplyDecoder};
+use lease_process::dns::{REFRESH_WITHIN, Resolver};
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -23,6 +24,10 @@ use crate::transport::{Answered, Request};
 #[derive(Debug)]
 pub(crate) struct Dialer {
     pub(crate) failover: Failover,
+    /// One for each endpoint.
+    pub(crate) resolvers: Vec<Resolver>,
+    /// How long a host name that has never resolved is waited for.
+    pub(crate) lookup_timeout: Duration,
     pub(crate) encryption: Encryption,
     pub(crate) greeting: Greeting,
     /// How long one server may take to answer a new connection's greeting.
@@ -103,22 +108,30 @@ impl Dialer {
         Ok(self.open(greeted))
     }
 
+    /// Whether an address of this server is known.
+    pub(crate) fn is_resolved(&self, index: usize) -> bool {
+        self.resolvers.get(index).is_some_and(Resolver::is_resolved)
+    }
+
     fn open(&self, greeted: Greeted) -> Connection {
         Connection::open(greeted.stream, greeted.decoder, self.clock.clone())
     }
 
     async fn greet_one(&self, index: usize) -> Result<Greeted, CallError> {
         let endpoint = self.failover.endpoint(index).ok_or(CallError::Stopped)?;
-        let dialled = timeout(self.connect_timeout, async {
-            let stream = TcpStream::connect((endpoint.host.as_str(), endpoint.port)).await?;
-            stream.set_nodelay(true)?;
-            let mut stream = self.encryption.of(stream, &endpoint.host).await?;
-            Ok((self.greeting.exchange(&mut stream).await, stream))
-        });
+        let resolver = self.resolvers.get(index).ok_or(CallError::Stopped)?;
         let failed = |source: io::Error| CallError::Connect {
             endpoint: endpoint.to_string(),
             source,
         };
+        let addresses = resolver.resolve(REFRESH_WITHIN, self.lookup_timeout).await;
+        let addresses = addresses.map_err(failed)?;
+        let dialled = timeout(self.connect_timeout, async {
+            let stream = TcpStream::connect(addresses.as_slice()).await?;
+            stream.set_nodelay(true)?;
+            let mut stream = self.encryption.of(stream, &endpoint.host).await?;
+            Ok((self.greeting.exchange(&mut stream).await, stream))
+        });
         let (greeted, stream) = match dialled.await {
             Ok(dialled) => dialled.map_err(failed)?,
             Err(_) => return Err(failed(io::ErrorKind::TimedOut.into())),

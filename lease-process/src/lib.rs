@@ -1,27 +1,22 @@
-//! Keeps a server process either serving or visibly down. Shared by `lease-store` and `reward-ledger`.
+//! Keeps a process either working or visibly down. Shared by `lease-store`, `reward-ledger` and `fence-client`.
 
+#[cfg(unix)]
 pub mod connections;
+#[cfg(unix)]
 pub mod descriptors;
+pub mod dns;
+#[cfg(unix)]
 pub mod output;
+#[cfg(unix)]
 pub mod panics;
-
-/// Flushes the log when dropped. Keep it until `main` returns.
-#[derive(Debug)]
-#[must_use]
-pub struct Serving(());
 
 /// Sets the process up as a server: starts the log writer, makes panics fatal and raises the open file limit.
 ///
 /// This changes process-wide state, so only a binary should call it.
-pub fn serve() -> Serving {
-    output::start();
+#[cfg(unix)]
+pub fn serve() -> output::Writer {
+    let writer = output::start();
     panics::install_hook();
     descriptors::raise_limit();
-    Serving(())
-}
-
-impl Drop for Serving {
-    fn drop(&mut self) {
-        output::flush();
-    }
+    writer
 }

@@ -1,6 +1,6 @@
-//! Standard output and standard error that cannot block or fail a server.
+//! Standard output and standard error that cannot block or fail the process.
 //!
-//! After [`crate::serve`], log lines go through a bounded queue to a writer thread. A line is dropped and counted if the
+//! After [`start`], log lines go through a bounded queue to a writer thread. A line is dropped and counted if the
 //! queue is full or the write fails.
 
 use std::collections::VecDeque;
@@ -33,7 +33,7 @@ struct Queue {
 /// A writer to standard error that never fails. Each call to `write` must be a whole log line.
 #[derive(Debug, Clone, Copy)]
 pub enum Log {
-    /// Queues the line in a server, and writes it directly in any other command.
+    /// Queues the line after [`start`], and writes it directly before.
     Queued,
     /// Writes the line on the calling thread, which may block.
     Direct,
@@ -77,8 +77,21 @@ pub fn print(line: String) -> io::Result<()> {
     })
 }
 
-pub(crate) fn start() {
+/// Flushes the log when dropped. Keep it until `main` returns.
+#[derive(Debug)]
+#[must_use]
+pub struct Writer(());
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        flush();
+    }
+}
+
+/// Starts the writer thread. This changes process-wide state, so only a binary should call it, and only once.
+pub fn start() -> Writer {
     STARTED.store(spawn_writer("log", drain).is_ok(), Ordering::Relaxed);
+    Writer(())
 }
 
 /// Waits briefly for the queued lines to be written.

@@ -79,11 +79,17 @@ impl Launch {
     /// Runs `reward-ledger serve` in memory instead of a node. Use [`Launch::spawn`] to start it.
     #[must_use]
     pub fn ledger(listen: &str) -> Self {
+        Self::ledger_on("memory:", listen)
+    }
+
+    /// Like [`Launch::ledger`], on `store`.
+    #[must_use]
+    pub fn ledger_on(store: &str, listen: &str) -> Self {
         let launch = Self {
             binary: artifact::ledger_binary,
             ..Self::from_environment()
         };
-        launch.args(["serve", "--store", "memory:", "--listen", listen])
+        launch.args(["serve", "--store", store, "--listen", listen])
     }
 
     fn with<'a>(arguments: impl IntoIterator<Item = &'a OsStr>) -> Self {

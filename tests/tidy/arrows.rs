@@ -8,7 +8,7 @@ use crate::finding::{Finding, expect_none};
 use crate::workspace::{Dependency, METADATA, PRODUCTS, Package, must_read};
 
 /// An arrow between two products, and the only feature that may draw it.
-const ARROWS: [(&str, &str, Option<&str>); 11] = [
+const ARROWS: [(&str, &str, Option<&str>); 12] = [
     ("lease-tls", "lease-core", None),
     ("lease-store", "lease-core", None),
     ("fence-client", "lease-core", None),
@@ -17,6 +17,7 @@ const ARROWS: [(&str, &str, Option<&str>); 11] = [
     ("fence-client", "lease-tls", None),
     ("reward-ledger", "lease-tls", None),
     ("lease-store", "lease-process", None),
+    ("fence-client", "lease-process", None),
     ("reward-ledger", "lease-process", None),
     ("fence-client", "lease-store", Some("embedded")),
     ("reward-ledger", "fence-client", Some("lease-guard")),

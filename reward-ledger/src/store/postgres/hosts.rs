@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use lease_process::dns::Resolver;
 use tokio::time::timeout;
 use tokio_postgres::Config;
 use tokio_postgres::config::LoadBalanceHosts;
@@ -47,6 +48,7 @@ pub(super) struct Host {
     pub(super) name: String,
     pub(super) port: u16,
     address: Option<IpAddr>,
+    resolver: Resolver,
 }
 
 impl Servers {
@@ -139,16 +141,10 @@ impl Servers {
         if host.address.is_some() || host.name.starts_with('/') {
             return Ok(vec![host.address]);
         }
-        match timeout(
-            self.timeout,
-            tokio::net::lookup_host((host.name.as_str(), host.port)),
-        )
-        .await
-        {
-            Ok(Ok(found)) => Ok(self.ordered(found.map(|address| Some(address.ip())).collect())),
-            Ok(Err(error)) => Err(Trouble::Lost(failed(CONNECT, error))),
-            Err(_) => Err(Trouble::Lost(failed(CONNECT, "the host name lookup timed out"))),
-        }
+        // Waits as long as it can for a current answer, because a failover may have changed the record.
+        let found = host.resolver.resolve(self.timeout / 2, self.timeout).await;
+        let found = found.map_err(|error| Trouble::Lost(failed(CONNECT, error)))?;
+        Ok(self.ordered(found.iter().map(|address| Some(address.ip())).collect()))
     }
 
     fn ordered<T>(&self, mut items: Vec<T>) -> Vec<T> {
@@ -223,14 +219,13 @@ fn hosts(info: &Conninfo) -> Result<Vec<Host>, InvalidConfig> {
             .cloned()
             .flatten()
             .or_else(|| Some(address?.to_string()));
+        let name = name.ok_or_else(|| invalid("the host list has an empty entry; remove the extra comma"))?;
+        let port = ports.get(at).or(ports.first()).copied().flatten();
+        let port = port.unwrap_or(DEFAULT_PORT);
         Ok(Host {
-            name: name.ok_or_else(|| invalid("the host list has an empty entry; remove the extra comma"))?,
-            port: ports
-                .get(at)
-                .or(ports.first())
-                .copied()
-                .flatten()
-                .unwrap_or(DEFAULT_PORT),
+            resolver: Resolver::new(&name, port),
+            name,
+            port,
             address,
         })
     };
