@@ -40,6 +40,8 @@ struct State {
     before_release: Phase,
     terms: Terms,
     handles: usize,
+    /// Nobody renews it or raises its loss any more.
+    is_abandoned: bool,
 }
 
 /// What became of a confirmed renewal.
@@ -83,6 +85,7 @@ impl Hold {
             before_release: Phase::Held,
             terms,
             handles: 1,
+            is_abandoned: false,
         };
         Self {
             id,
@@ -122,7 +125,23 @@ impl Hold {
     /// Raises the loss if the deadline has passed.
     pub(crate) fn expire(&self) {
         let now = self.clock.now();
-        self.lose_if(|state| state.terms.over_at(now));
+        self.lose_if(|state| {
+            let abandoned = state.is_abandoned.then_some(LossReason::WatchdogStopped);
+            state.terms.over_at(now).or(abandoned)
+        });
+    }
+
+    /// Raises the loss of a lease that the watchdog has let go of, or has a failed release raise it. Logs nothing: this
+    /// may run while a panic of the logger unwinds.
+    pub(crate) fn abandon(&self) {
+        self.state.send_if_modified(|state| {
+            state.is_abandoned = true;
+            let was_held = state.phase == Phase::Held;
+            if was_held {
+                state.phase = Phase::Lost(LossReason::WatchdogStopped);
+            }
+            was_held
+        });
     }
 
     /// Raises a loss that the store reports.
@@ -131,24 +150,33 @@ impl Hold {
     }
 
     fn lose_if(&self, reason: impl FnOnce(&State) -> Option<LossReason>) {
-        self.state.send_if_modified(|state| {
+        let is_lost = self.state.send_if_modified(|state| {
             if state.phase != Phase::Held {
                 return false;
             }
             let Some(reason) = reason(state) else {
                 return false;
             };
-            tracing::warn!(lease = %self.fence, %reason, "lease lost");
             state.phase = Phase::Lost(reason);
             true
         });
+        if is_lost {
+            self.log_loss("lease lost");
+        }
+    }
+
+    /// For after the loss is raised and the lock is released, since a logger may block or panic.
+    fn log_loss(&self, message: &str) {
+        if let Phase::Lost(reason) = self.phase() {
+            tracing::warn!(lease = %self.fence, %reason, "{message}");
+        }
     }
 
     /// Takes a confirmed renewal over, unless it comes too late.
     pub(crate) fn extend(&self, deadline: Moment) -> Extended {
         let now = self.clock.now();
         let mut extended = Extended::NotWanted;
-        self.state.send_if_modified(|state| {
+        let is_lost = self.state.send_if_modified(|state| {
             match state.phase {
                 Phase::Held => {}
                 Phase::Lost(_) => {
@@ -162,7 +190,6 @@ impl Hold {
             state.terms.deadline = deadline;
             match before.or_else(|| state.terms.over_at(now)) {
                 Some(reason) => {
-                    tracing::warn!(lease = %self.fence, %reason, "lease lost before its renewal was confirmed");
                     state.phase = Phase::Lost(reason);
                     extended = Extended::TooLate;
                     true
@@ -173,6 +200,9 @@ impl Hold {
                 }
             }
         });
+        if is_lost {
+            self.log_loss("lease lost before its renewal was confirmed");
+        }
         extended
     }
 

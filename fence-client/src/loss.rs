@@ -21,6 +21,8 @@ pub enum LossReason {
     },
     /// The holder released the lease, or requested a release whose outcome is unknown.
     Released,
+    /// The client's renewal task panicked, or its runtime was shut down.
+    WatchdogStopped,
 }
 
 impl fmt::Display for LossReason {
@@ -31,6 +33,7 @@ impl fmt::Display for LossReason {
             Self::MaximumHold => f.write_str("its maximum hold time was reached"),
             Self::Ended { reason } => write!(f, "the store ended it ({reason})"),
             Self::Released => f.write_str("released by its holder"),
+            Self::WatchdogStopped => f.write_str("the client's watchdog stopped, so nothing renews it"),
         }
     }
 }

@@ -48,8 +48,7 @@ const SLEEP_MAX: Duration = Duration::from_millis(500);
 enum Message {
     /// Watch over a lease.
     Watch {
-        hold: Arc<Hold>,
-        caution: Caution,
+        watched: Watched,
         window: Window,
         maximum_until: Moment,
     },
@@ -92,12 +91,15 @@ impl WatchdogHandle {
         maximum_until: Moment,
     ) -> Result<(), CallError> {
         let message = Message::Watch {
-            hold,
-            caution,
+            watched: Watched { hold, caution },
             window,
             maximum_until,
         };
-        self.mailbox.send(message).await.map_err(|_| CallError::Stopped)
+        // A message that races with the closing of the mailbox is neither received nor dropped.
+        match self.mailbox.send(message).await {
+            Ok(()) if !self.mailbox.is_closed() => Ok(()),
+            Ok(()) | Err(_) => Err(CallError::Stopped),
+        }
     }
 
     /// Forgets a lease. If the mailbox is full the lease is forgotten at its next alarm.
@@ -111,9 +113,16 @@ impl WatchdogHandle {
     }
 }
 
+/// A lease is held only while this exists, so a watchdog that panics or is cancelled loses all of its leases.
 struct Watched {
     hold: Arc<Hold>,
     caution: Caution,
+}
+
+impl Drop for Watched {
+    fn drop(&mut self) {
+        self.hold.abandon();
+    }
 }
 
 struct Watchdog {
@@ -155,14 +164,13 @@ impl Watchdog {
     fn on_message(&mut self, message: Message) {
         match message {
             Message::Watch {
-                hold,
-                caution,
+                watched,
                 window,
                 maximum_until,
             } => {
-                let ttl = hold.ttl.as_duration();
-                self.roster.insert(hold.id, ttl, window, maximum_until);
-                self.watched.insert(hold.id, Watched { hold, caution });
+                let (id, ttl) = (watched.hold.id, watched.hold.ttl.as_duration());
+                self.roster.insert(id, ttl, window, maximum_until);
+                self.watched.insert(id, watched);
             }
             Message::Forget { id } => self.forget(id),
         }

@@ -4,6 +4,7 @@ mod connecting;
 mod lock;
 mod terminal;
 mod watch;
+mod watchdog;
 
 use serde_json::Value;
 use tests::fence::fence;

@@ -13,9 +13,11 @@ mod release;
 mod renew;
 mod watch;
 
+use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use lease_process::output::{Log, Writer};
 use tracing_subscriber::EnvFilter;
 
 use crate::connecting::Store;
@@ -77,15 +79,24 @@ fn parse() -> Cli {
     })
 }
 
+/// Moves writes to standard error off this thread, which must always be free to renew the lease and kill the command.
+fn write_in_background() -> Writer {
+    std::panic::set_hook(Box::new(|panic| {
+        let _ = Log::Queued.write(format!("fence: {panic}\n").as_bytes());
+    }));
+    lease_process::output::start()
+}
+
 fn main() -> ExitCode {
     let cli = parse();
+    let _writer = matches!(cli.command, Command::Lock(_)).then(write_in_background);
     cli.store.warn_of_unused_options();
     let filter = EnvFilter::try_from_env("FENCE_LOG").unwrap_or_else(|_| EnvFilter::new("error"));
     tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(std::io::stderr)
+        .with_writer(|| Log::Queued)
         .init();
-    // One thread: what lock does to its own signals holds for all of it.
+    // One thread: lock blocks signals for the calling thread only.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let ended = match runtime {
         Ok(runtime) => runtime.block_on(carry_out(&cli.store, cli.command)),

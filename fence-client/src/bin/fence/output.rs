@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use lease_process::output::Log;
 use serde_json::Value;
 
 /// Why a command could not be carried out.
@@ -50,18 +51,21 @@ impl Output {
 
     /// Writes a note to the error output, where the answer is somebody else's or is none.
     pub(crate) fn note(self, words: &str, json: &Value) {
-        let mut out = io::stderr().lock();
-        // Nobody may be there to read it.
-        let _gone = match self {
-            Self::Words => writeln!(out, "fence: {words}"),
-            Self::Json => writeln!(out, "{json}"),
-        };
+        write_note(&match self {
+            Self::Words => format!("fence: {words}\n"),
+            Self::Json => format!("{json}\n"),
+        });
     }
 }
 
 /// An error with its causes, on the error output.
 pub(crate) fn say_error(error: &(dyn Error + 'static)) {
-    let _gone = writeln!(io::stderr().lock(), "fence: {}", with_causes(error));
+    write_note(&format!("fence: {}\n", with_causes(error)));
+}
+
+fn write_note(line: &str) {
+    // It never fails: a line that cannot be written is dropped.
+    let _ = Log::Queued.write(line.as_bytes());
 }
 
 /// An error with its causes, in one line.

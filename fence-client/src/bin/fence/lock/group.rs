@@ -21,6 +21,17 @@ const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(5);
 pub(super) struct Group {
     child: Child,
     id: Pid,
+    /// From then on its id may be another group's.
+    is_gone: bool,
+}
+
+/// An error or a panic must not leave the command running without a lease.
+impl Drop for Group {
+    fn drop(&mut self) {
+        if !self.is_gone {
+            let _ = kill_process_group(self.id, Signal::KILL);
+        }
+    }
 }
 
 impl Group {
@@ -38,7 +49,11 @@ impl Group {
             .spawn()?;
         let id = child.id().and_then(|id| i32::try_from(id).ok());
         let id = id.and_then(Pid::from_raw).ok_or(io::ErrorKind::NotFound)?;
-        Ok(Self { child, id })
+        Ok(Self {
+            child,
+            id,
+            is_gone: false,
+        })
     }
 
     pub(super) const fn id(&self) -> Pid {
@@ -66,7 +81,7 @@ impl Group {
     ///
     /// # Cancel safety
     /// Cancel safe.
-    pub(super) async fn gone(&self) {
+    pub(super) async fn gone(&mut self) {
         loop {
             let dead = || {
                 waitid(
@@ -76,6 +91,7 @@ impl Group {
             };
             while let Ok(Some(_)) = dead() {}
             if test_kill_process_group(self.id).is_err() {
+                self.is_gone = true;
                 return;
             }
             tokio::time::sleep(LOOK_AGAIN_AFTER).await;

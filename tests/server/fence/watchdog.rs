@@ -1,0 +1,96 @@
+//! A lease that nothing renews is reported as lost, whatever happens to the log.
+
+use std::time::Duration;
+
+use fence_client::{FenceClient, Lease};
+use tests::clock::{SOON, wait_until};
+use tests::fence::fence_under;
+use tests::proxy::Proxy;
+use tests::{Launch, Node};
+use tokio::runtime::{Builder, Runtime};
+use tracing_subscriber::util::SubscriberInitExt as _;
+
+use super::run;
+
+/// A full device, a closed reader, a full pipe and a file size limit.
+const BROKEN_STDERR: [&str; 4] = [
+    "exec 2>/dev/full",
+    "mkfifo out; exec 3<>out 2>out 3<&-",
+    "mkfifo out; exec 2<>out; dd if=/dev/zero of=out oflag=nonblock 2>/dev/null",
+    "ulimit -f 0; exec 2>out",
+];
+/// Runs until it is killed or `fence` is gone.
+const JOB: &str = "echo running; while kill -0 $PPID; do sleep 0.1; done";
+
+#[test]
+fn the_command_is_killed_although_the_loss_cannot_be_logged() {
+    for fault in BROKEN_STDERR {
+        let node = Launch::in_memory().start();
+        let network = Proxy::before(node.resp());
+        let start = |name, server| {
+            let directory = tempfile::tempdir().unwrap();
+            let scratch = format!("SCRATCH={}", directory.path().display());
+            let script = format!("cd \"$SCRATCH\"; exec 9>&2; {fault}; exec \"$0\" \"$@\"");
+            let wrapper = [scratch.as_str(), "FENCE_LOG=warn", "sh", "-c", &script];
+            let arguments = ["lock", name, "--ttl", "3s", "--", "sh", "-c", JOB];
+            let fence = fence_under(&wrapper, server, arguments);
+            wait_until(fault, || fence.stdout().text().contains("running").then_some(()));
+            (fence, directory)
+        };
+        let running = [start("forced", node.resp()), start("cut", network.address())];
+        run(&node, "force forced --reason maintenance").expect_clean();
+        network.cut();
+        for (fence, _directory) in running {
+            // The job holds the output open, so this waits for its end too.
+            assert_eq!(fence.wait().code, Some(124), "{fault}");
+        }
+    }
+}
+
+fn runtime() -> Runtime {
+    Builder::new_current_thread().enable_all().build().unwrap()
+}
+
+async fn acquire(node: &Node, name: &str, ttl_seconds: u64) -> Lease {
+    let client = FenceClient::builder().connect(&node.resp().to_string()).await;
+    let request = client.unwrap().lease(name).ttl(Duration::from_secs(ttl_seconds));
+    request.acquire().await.unwrap()
+}
+
+async fn expect_lost(lease: &Lease, words: &str) {
+    let work = tokio::time::timeout(SOON, lease.run(std::future::pending::<()>()));
+    let lost = work.await.unwrap().unwrap_err();
+    assert!(lost.to_string().contains(words), "{lost}");
+    assert!(!lease.is_valid());
+}
+
+#[test]
+fn a_lease_is_lost_when_the_runtime_of_its_client_shuts_down() {
+    let node = Launch::in_memory().start();
+    let first = runtime();
+    // The watchdog has not yet received the second lease.
+    let leases = ["a", "b"].map(|name| first.block_on(acquire(&node, name, 3_600)));
+    drop(first);
+    for lease in &leases {
+        runtime().block_on(expect_lost(lease, "watchdog stopped"));
+    }
+}
+
+#[test]
+fn all_leases_are_lost_when_the_watchdog_panics() {
+    let node = Launch::in_memory().start();
+    runtime().block_on(async {
+        let client = FenceClient::builder().connect(&node.resp().to_string()).await;
+        let client = client.unwrap();
+        let acquire = |name, seconds| client.lease(name).ttl(Duration::from_secs(seconds)).acquire();
+        let other = acquire("other", 3_600).await.unwrap();
+        let forced = acquire("forced", 3).await.unwrap();
+        let subscriber = tracing_subscriber::fmt()
+            .with_writer(|| -> std::io::Sink { panic!("injected") })
+            .set_default();
+        assert_eq!(node.client().say("DEL forced"), ":1");
+        expect_lost(&other, "watchdog stopped").await;
+        drop(subscriber);
+        assert!(!forced.is_valid());
+    });
+}
