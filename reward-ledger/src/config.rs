@@ -68,7 +68,7 @@ impl LedgerBuilder {
         self
     }
 
-    /// Sets the expected amounts that audits check.
+    /// Sets the expected amounts that audits check. An audit also reports those that match no claim.
     pub fn expect_amounts(mut self, expectations: Expectations) -> Self {
         self.config.expectations = expectations;
         self

@@ -90,7 +90,7 @@ pub use crate::core::{
 };
 #[cfg(feature = "server")]
 pub use archive::{Exporter, ImportError, import};
-pub use audit::{AuditReport, Expectations, OutsideRecords, Violation};
+pub use audit::{AuditReport, Expectations, OutsideRecords, RecordDetails, Violation};
 pub use clock::{Clock, SystemClock};
 pub use config::LedgerBuilder;
 pub use error::{Certainty, ClaimError, InvalidConfig, OpenError, ResetError, StorageFailure, StoreError};

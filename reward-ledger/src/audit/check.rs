@@ -1,28 +1,36 @@
 //! What must hold of each row and what it is joined with.
 
+use lease_core::FenceToken;
+
+use super::expectations::Matching;
 use super::outside::Comparison;
 use super::{Against, AuditReport, OutsideRecords, Violation};
 use crate::store::{
     AttemptEntry, AttemptStanding, ClaimEntry, Entry, LedgerEntry, LedgerLine, Listing, OutboxEntry,
     PaymentEntry,
 };
-use crate::types::{Authority, Delivery, DeliveryState, Doubt, PaymentAttempt, PaymentStatus, PlayerId};
+use crate::types::{
+    Authority, ClaimId, Delivery, DeliveryState, Doubt, FenceState, PaymentAttempt, PaymentStatus, PlayerId,
+};
 
 /// Judges rows one at a time and counts.
 pub(super) struct Checker<'a, F, P> {
-    against: Against<'a>,
+    expectations: Vec<Matching<'a>>,
     found: F,
     progress: P,
     rows: u64,
     effects: Comparison<'a>,
     charges: Comparison<'a>,
+    /// Reversals that were delivered after their grant was discarded, without a reason: how many, and the first.
+    unexplained: Option<(u64, ClaimId)>,
     report: AuditReport,
 }
 
 impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
     pub(super) fn new(against: Against<'a>, found: F, progress: P) -> Self {
         Self {
-            against,
+            expectations: against.expectations.iter().copied().map(Matching::with).collect(),
+            unexplained: None,
             found,
             progress,
             rows: 0,
@@ -34,6 +42,10 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
 
     /// C6: what the outside did and no row accounts for was never granted, or never asked for.
     pub(super) fn finish(mut self) -> AuditReport {
+        self.warn();
+        for matching in std::mem::take(&mut self.expectations) {
+            matching.rest().for_each(|violation| self.violated(violation));
+        }
         for (key, times) in std::mem::take(&mut self.effects).rest() {
             let key = key.to_owned();
             self.violated(Violation::EffectWithoutClaim { key, times });
@@ -43,6 +55,26 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             self.violated(Violation::ChargeWithoutAttempt { attempt, times });
         }
         self.report
+    }
+
+    /// Says what the audit could not decide.
+    fn warn(&mut self) {
+        let report = &mut self.report;
+        match (self.effects.is_shown(), self.charges.is_shown()) {
+            (true, false) if report.payments > 0 => report
+                .warnings
+                .push("payments were not compared: the external records have no charges".to_owned()),
+            (false, true) if report.outbox_rows > 0 => report
+                .warnings
+                .push("deliveries were not compared: the external records have no effects".to_owned()),
+            _ => {}
+        }
+        if let Some((count, first)) = self.unexplained {
+            report.warnings.push(format!(
+                "reversals delivered after their grant was discarded: {count}, the first is {first}; \
+                 check that those players received the grant"
+            ));
+        }
     }
 
     pub(super) fn entry(&mut self, entry: &Entry) {
@@ -101,6 +133,10 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             }
             Some(_) => {}
         }
+        if !entry.has_answer {
+            let attempt = receipt.attempt().clone();
+            self.violated(Violation::AttemptMissing { claim_id, attempt });
+        }
         self.authority(entry);
         self.amount(entry);
         self.reversal(entry);
@@ -134,11 +170,7 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             }
             Authority::Fenced(fence) => fence,
         };
-        let state = entry.fence.as_ref();
-        let holds = state.is_some_and(|state| {
-            state.last_reset.is_some() || state.seen.is_some_and(|seen| seen >= fence.token)
-        });
-        if !holds {
+        if !fence_holds(entry.fence.as_ref(), fence.token) {
             self.violated(Violation::FenceFell {
                 claim_id: entry.receipt.claim_id(),
                 resource: fence.resource.clone(),
@@ -149,10 +181,10 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
 
     fn amount(&mut self, entry: &ClaimEntry) {
         let receipt = &entry.receipt;
-        for expectations in self.against.expectations {
-            if let Some(expected) = expectations.of(receipt)
-                && expected != receipt.amount()
-            {
+        let sets = self.expectations.iter_mut();
+        let amounts: Vec<_> = sets.filter_map(|set| set.amount_of(receipt)).collect();
+        for expected in amounts {
+            if expected != receipt.amount() {
                 self.violated(Violation::UnexpectedAmount {
                     claim_id: receipt.claim_id(),
                     event: receipt.event().clone(),
@@ -201,11 +233,40 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             return;
         };
         self.effects(delivery);
+        if let Some(grant) = &entry.grant {
+            self.taken_back(delivery, grant);
+        }
         match delivery.progress.state() {
             DeliveryState::Pending { .. } | DeliveryState::Leased { .. } => self.report.outbox_open += 1,
             DeliveryState::Delivered { .. } => self.report.delivered += 1,
             DeliveryState::Dead { .. } => self.report.outbox_dead += 1,
             DeliveryState::Discarded { .. } => self.report.discarded += 1,
+        }
+    }
+
+    /// C7: nothing is taken from a player that was not given. An operator settles it by discarding the grant.
+    fn taken_back(&mut self, reversal: &Delivery, grant: &Delivery) {
+        let is_done = |delivery: &Delivery| {
+            matches!(delivery.progress.state(), DeliveryState::Delivered { .. })
+                || self.effects.details(&delivery.idempotency_key()).is_some()
+        };
+        if !is_done(reversal) || is_done(grant) {
+            return;
+        }
+        let DeliveryState::Discarded { at: discarded } = grant.progress.state() else {
+            self.violated(Violation::ReversalWithoutGrant {
+                claim_id: grant.id,
+                reversal: reversal.id,
+                player: grant.receipt.player(),
+                state: grant.progress.state().name(),
+            });
+            return;
+        };
+        // 0.1.0 sent these unasked. Whoever discarded the grant may have given the reward by hand, or not.
+        if matches!(reversal.progress.state(), DeliveryState::Delivered { at } if at > discarded)
+            && reversal.progress.resend_reason().is_none()
+        {
+            self.unexplained.get_or_insert((0, reversal.id)).0 += 1;
         }
     }
 
@@ -216,6 +277,16 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         let Some(times) = self.effects.times(&key) else {
             return;
         };
+        let details = self.effects.details(&key).into_iter();
+        for difference in details.flat_map(|details| details.against_delivery(delivery)) {
+            self.violated(Violation::EffectValueDiffers {
+                id: delivery.id,
+                key: key.clone(),
+                field: difference.field,
+                reported: difference.reported,
+                recorded: difference.recorded,
+            });
+        }
         let agrees = match (delivery.progress.state(), delivery.progress.doubt()) {
             (DeliveryState::Delivered { .. }, _) => times == 1,
             (DeliveryState::Pending { .. } | DeliveryState::Dead { .. }, Doubt::NotDone) => times == 0,
@@ -241,6 +312,14 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
                 active: entry.active,
             });
         }
+        let fence = &entry.attempt.fence;
+        if !fence_holds(entry.fence.as_ref(), fence.token) {
+            self.violated(Violation::PaymentFenceFell {
+                attempt: entry.attempt.attempt.clone(),
+                resource: fence.resource.clone(),
+                token: fence.token,
+            });
+        }
         self.charges(&entry.attempt);
     }
 
@@ -250,6 +329,15 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         let Some(times) = self.charges.times(attempt.attempt.as_str()) else {
             return;
         };
+        let details = self.charges.details(attempt.attempt.as_str()).into_iter();
+        for difference in details.flat_map(|details| details.against_payment(attempt)) {
+            self.violated(Violation::ChargeValueDiffers {
+                attempt: attempt.attempt.clone(),
+                field: difference.field,
+                reported: difference.reported,
+                recorded: difference.recorded,
+            });
+        }
         let agrees = match attempt.status {
             PaymentStatus::Approved(_) => times == 1,
             PaymentStatus::Failed(_) => times == 0,
@@ -290,8 +378,13 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         }
     }
 
-    fn violated(&mut self, violation: Violation) {
+    pub(super) fn violated(&mut self, violation: Violation) {
         (self.found)(&violation);
         self.report.note(violation);
     }
+}
+
+/// F1: a fence is at least at every token that passed it, unless an operator reset it.
+fn fence_holds(state: Option<&FenceState>, token: FenceToken) -> bool {
+    state.is_some_and(|state| state.last_reset.is_some() || state.seen.is_some_and(|seen| seen >= token))
 }

@@ -1,56 +1,116 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::Violation;
 use crate::event_id::RewardEventId;
 use crate::limits::EXPECTATIONS_MAX;
 use crate::types::{Amount, InvalidField, Receipt, check_length};
 
-/// Amounts that the ledger must show: for each event of a kind, or for one event.
+/// Expected amounts, by event or by kind of event.
 ///
-/// An event of its own comes before its kind. Events that nothing is said of are not judged.
+/// An event's own amount takes precedence over that of its kind. Claims without an expectation are not compared.
+/// An audit reports an expectation that matches no claim, and one that is declared with two different amounts.
 #[derive(Debug, Clone, Default)]
 pub struct Expectations {
     kinds: BTreeMap<String, Amount>,
     events: BTreeMap<RewardEventId, Amount>,
+    /// Descriptions of the declarations that replaced a different amount.
+    conflicts: Vec<String>,
 }
 
 impl Expectations {
-    /// None yet.
+    /// Creates an empty set.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Each event of this kind grants this amount. The kind is that of a typed event id.
+    /// Expects at least one claim whose typed event id has this kind, and this amount in all of them.
     ///
     /// # Errors
-    /// [`InvalidField::Length`] past [`EXPECTATIONS_MAX`] of them.
+    /// [`InvalidField::Length`] if the set would exceed [`EXPECTATIONS_MAX`].
     pub fn kind(mut self, kind: impl Into<String>, amount: Amount) -> Result<Self, InvalidField> {
-        self.kinds.insert(kind.into(), amount);
-        self.checked()
+        let kind = kind.into();
+        let before = self.kinds.insert(kind.clone(), amount);
+        self.checked(("kind", &kind), before, amount)
     }
 
-    /// This event grants this amount.
+    /// Expects at least one claim of this event, and this amount in all of them.
     ///
     /// # Errors
-    /// [`InvalidField::Length`] past [`EXPECTATIONS_MAX`] of them.
+    /// [`InvalidField::Length`] if the set would exceed [`EXPECTATIONS_MAX`].
     pub fn event(mut self, event: RewardEventId, amount: Amount) -> Result<Self, InvalidField> {
-        self.events.insert(event, amount);
-        self.checked()
+        let before = self.events.insert(event.clone(), amount);
+        self.checked(("event", event.as_str()), before, amount)
     }
 
-    fn checked(self) -> Result<Self, InvalidField> {
-        check_length(
-            "expectations",
-            0,
-            EXPECTATIONS_MAX,
-            self.kinds.len() + self.events.len(),
-        )?;
+    fn checked(
+        mut self,
+        (what, name): (&str, &str),
+        before: Option<Amount>,
+        amount: Amount,
+    ) -> Result<Self, InvalidField> {
+        if let Some(before) = before.filter(|before| *before != amount) {
+            let conflict =
+                format!("{what} {name:?} is expected with both {before} and {amount}; keep one amount");
+            self.conflicts.push(conflict);
+        }
+        let len = self.kinds.len() + self.events.len() + self.conflicts.len();
+        check_length("expectations", 0, EXPECTATIONS_MAX, len)?;
         Ok(self)
     }
 
+    /// Removes the conflicts, for a caller that reports them with their place in its input.
+    #[cfg(feature = "server")]
+    pub(crate) fn take_conflicts(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.conflicts)
+    }
+}
+
+/// Expectations, and those of them that claims have matched.
+#[derive(Debug)]
+pub(super) struct Matching<'a> {
+    expectations: &'a Expectations,
+    kinds: BTreeSet<&'a str>,
+    events: BTreeSet<&'a RewardEventId>,
+}
+
+impl<'a> Matching<'a> {
+    pub(super) const fn with(expectations: &'a Expectations) -> Self {
+        Self {
+            expectations,
+            kinds: BTreeSet::new(),
+            events: BTreeSet::new(),
+        }
+    }
+
     /// The amount that this grant should have, if anything is said of it.
-    pub(super) fn of(&self, receipt: &Receipt) -> Option<Amount> {
-        let by_kind = || self.kinds.get(receipt.event().parts()?.kind?).copied();
-        self.events.get(receipt.event()).copied().or_else(by_kind)
+    pub(super) fn amount_of(&mut self, receipt: &Receipt) -> Option<Amount> {
+        let Expectations { kinds, events, .. } = self.expectations;
+        let kind = receipt.event().parts().and_then(|parts| parts.kind);
+        let by_kind = kind.and_then(|kind| kinds.get_key_value(kind));
+        let by_event = events.get_key_value(receipt.event());
+        self.kinds.extend(by_kind.map(|(kind, _)| kind.as_str()));
+        self.events.extend(by_event.map(|(event, _)| event));
+        let by_event = by_event.map(|(_, amount)| *amount);
+        by_event.or(by_kind.map(|(_, amount)| *amount))
+    }
+
+    /// What is left to report after the last claim.
+    pub(super) fn rest(&self) -> impl Iterator<Item = Violation> {
+        let conflicts = self.expectations.conflicts.iter().cloned();
+        let kinds = self.expectations.kinds.iter();
+        let kinds = kinds.filter(|(kind, _)| !self.kinds.contains(kind.as_str()));
+        let events = self.expectations.events.iter();
+        let events = events.filter(|(event, _)| !self.events.contains(event));
+        conflicts
+            .map(|problem| Violation::UnusableInput { problem })
+            .chain(kinds.map(|(kind, expected)| Violation::KindUnmatched {
+                kind: kind.clone(),
+                expected: *expected,
+            }))
+            .chain(events.map(|(event, expected)| Violation::EventUnmatched {
+                event: event.clone(),
+                expected: *expected,
+            }))
     }
 }

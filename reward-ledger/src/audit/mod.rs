@@ -3,19 +3,23 @@
 //! What is wrong with one row is [`check`]'s business, what the tables hold the store's.
 
 mod check;
+mod details;
 mod expectations;
 mod outside;
 mod report;
 #[cfg(test)]
 mod tests;
+mod violation;
 
 use std::collections::VecDeque;
 
+pub use details::RecordDetails;
 pub use expectations::Expectations;
 pub use outside::OutsideRecords;
-pub use report::{AuditReport, Violation};
+pub use report::AuditReport;
+pub use violation::Violation;
 
-use crate::error::StoreError;
+use crate::error::{StorageFailure, StoreError};
 use crate::store::{Cursor, Entry, Store, Table};
 use crate::types::{ClaimId, PlayerId};
 use check::Checker;
@@ -35,8 +39,17 @@ pub(crate) async fn audit(
     found: impl FnMut(&Violation),
     progress: impl FnMut(u64),
 ) -> Result<AuditReport, StoreError> {
-    let upto = store.complete_upto().await?;
     let mut checker = Checker::new(against, found, progress);
+    match store.standing().await {
+        Ok(_) => {}
+        Err(StoreError::Unavailable { failure, .. })
+            if matches!(*failure, StorageFailure::ImportUnfinished) =>
+        {
+            checker.violated(Violation::ImportUnfinished);
+        }
+        Err(error) => return Err(error),
+    }
+    let upto = store.complete_upto().await?;
     walk_players(store, upto, &mut checker).await?;
     for table in [Table::Outbox, Table::Attempts, Table::Payments] {
         let mut walk = Walk::new(store, table);

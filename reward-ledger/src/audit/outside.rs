@@ -1,9 +1,12 @@
 use std::collections::BTreeMap;
 
-/// What outside servers say they did: their own books, to be held against the ledger's. They are kept in memory, each key once.
+use super::RecordDetails;
+
+/// The records of downstream services and payment gateways, for an audit to compare with the ledger. They are kept in
+/// memory.
 ///
-/// There are two, of deliveries and of payments. Where only one has entries, the other was not shown, and nothing is held
-/// against it.
+/// With only effects, payments are not compared, and with only charges, deliveries are not; the report then has a
+/// warning. An empty set means that no effect happened.
 #[derive(Debug, Clone, Default)]
 pub struct OutsideRecords {
     effects: Book,
@@ -20,23 +23,35 @@ struct Entry {
     times: u32,
     /// Which key it is, from 0.
     number: usize,
+    /// Of the first time. A second is a violation whatever it says.
+    details: RecordDetails,
 }
 
 impl OutsideRecords {
-    /// None yet.
+    /// Creates an empty set.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The outside did what the delivery of this [idempotency key](crate::Delivery::idempotency_key) asks for, once more.
+    /// Records one execution of the delivery with this [idempotency key](crate::Delivery::idempotency_key).
     pub fn effect(&mut self, idempotency_key: &str) {
-        self.effects.note(idempotency_key);
+        self.effect_with(idempotency_key, RecordDetails::new());
     }
 
-    /// The gateway charged the payment attempt of this id, once more.
+    /// Like [`OutsideRecords::effect`], with values to compare.
+    pub fn effect_with(&mut self, idempotency_key: &str, details: RecordDetails) {
+        self.effects.note(idempotency_key, details);
+    }
+
+    /// Records one charge of the payment attempt with this id.
     pub fn charge(&mut self, attempt_id: &str) {
-        self.charges.note(attempt_id);
+        self.charge_with(attempt_id, RecordDetails::new());
+    }
+
+    /// Like [`OutsideRecords::charge`], with values to compare.
+    pub fn charge_with(&mut self, attempt_id: &str, details: RecordDetails) {
+        self.charges.note(attempt_id, details);
     }
 
     pub(super) fn effects(&self) -> Option<&Book> {
@@ -51,13 +66,20 @@ impl OutsideRecords {
 }
 
 impl Book {
-    fn note(&mut self, key: &str) {
+    fn note(&mut self, key: &str, details: RecordDetails) {
         if let Some(entry) = self.0.get_mut(key) {
             entry.times = entry.times.saturating_add(1);
             return;
         }
         let number = self.0.len();
-        self.0.insert(key.into(), Entry { times: 1, number });
+        self.0.insert(
+            key.into(),
+            Entry {
+                times: 1,
+                number,
+                details,
+            },
+        );
     }
 }
 
@@ -84,6 +106,15 @@ impl<'a> Comparison<'a> {
             *accounted = true;
         }
         Some(entry.times)
+    }
+
+    /// What the outside says about this key, if it did it.
+    pub(super) fn details(&self, key: &str) -> Option<&'a RecordDetails> {
+        Some(&self.book?.0.get(key)?.details)
+    }
+
+    pub(super) const fn is_shown(&self) -> bool {
+        self.book.is_some()
     }
 
     /// What the outside did, and how often, that no row accounts for.

@@ -280,7 +280,8 @@ async fn declared_amounts_are_compared_the_event_before_its_kind() {
     for (expectations, violations) in [
         (Expectations::new().kind("weekly", amount(5)).unwrap(), 0),
         (Expectations::new().kind("weekly", amount(6)).unwrap(), 1),
-        (Expectations::new().kind("daily", amount(6)).unwrap(), 0),
+        (Expectations::new().kind("daily", amount(6)).unwrap(), 1),
+        (Expectations::new().event(event("week-9"), amount(5)).unwrap(), 1),
         (
             Expectations::new()
                 .kind("weekly", amount(6))
@@ -295,6 +296,17 @@ async fn declared_amounts_are_compared_the_event_before_its_kind() {
         let found = report(&store, &expectations).await.violations;
         assert_eq!(found.len(), violations, "{expectations:?}: {found:?}");
         assert!(found.iter().all(|violation| violation.check() == "amount"));
+    }
+}
+
+#[tokio::test]
+async fn two_amounts_for_one_event_are_reported_even_if_the_last_is_right() {
+    let expect =
+        |set: Expectations, amount| set.event(event("week-2"), Amount::new(amount).unwrap()).unwrap();
+    let store = sound_store().await;
+    for (amounts, checks) in [([5, 5], &[][..]), ([6, 5], &["input"])] {
+        let expectations = amounts.into_iter().fold(Expectations::new(), expect);
+        assert_eq!(checks_of(&report(&store, &expectations).await), checks);
     }
 }
 
@@ -444,5 +456,6 @@ async fn two_active_payments_of_an_order_are_found() {
             rows.insert(keys::payment_of(&order, &attempt), Vec::new());
         }
     });
-    assert_eq!(checks.await, ["payment"]);
+    // Their fence was not written either.
+    assert_eq!(checks.await, ["F1", "payment"]);
 }

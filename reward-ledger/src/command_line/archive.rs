@@ -1,8 +1,8 @@
 //! `export` and `import`.
 
-use std::fs::File;
-use std::io::{self, BufReader, Write};
-use std::path::PathBuf;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Write};
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::json;
@@ -10,12 +10,16 @@ use serde_json::json;
 use super::output::{progress_every, say_progress};
 use super::{Common, Ended, Failure, of_file, with_ledger_or_new, with_ledger_read_only};
 use crate::archive::{self, Exporter};
+use crate::ledger::Ledger;
+
+/// Rows between two lines of progress.
+const PROGRESS_ROWS: u64 = 25_600;
 
 #[derive(Debug, Args)]
 pub(super) struct ExportArgs {
     #[command(flatten)]
     common: Common,
-    /// The file to write, which must not be there yet; the standard output unless said
+    /// Output file, which must not exist; removed if the export fails [default: standard output]
     #[arg(long, value_name = "FILE")]
     to: Option<PathBuf>,
 }
@@ -24,59 +28,81 @@ pub(super) struct ExportArgs {
 pub(super) struct ImportArgs {
     #[command(flatten)]
     common: Common,
-    /// The file to read; the standard input unless said
+    /// Input file [default: standard input]
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
 }
 
+/// An error with what was being done.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {action}")]
+struct Failed {
+    action: String,
+    source: Failure,
+}
+
+fn failed(action: String, source: impl Into<Failure>) -> Failure {
+    let source = source.into();
+    Failed { action, source }.into()
+}
+
 pub(super) async fn export(args: ExportArgs) -> Result<Ended, Failure> {
     with_ledger_read_only(&args.common, async |ledger| {
-        let mut exporter = Exporter::new(ledger.clone());
-        let mut file = match &args.to {
-            Some(path) => Some(File::create_new(path).map_err(of_file(path))?),
-            None => None,
+        let rows = match &args.to {
+            Some(path) => export_to_file(ledger, path).await,
+            None => write_export(ledger, io::stdout()).await,
         };
-        let mut progress = progress_every(PROGRESS_ROWS);
-        while let Some(text) = exporter.next().await? {
-            progress(exporter.rows());
-            match &mut file {
-                Some(file) => file.write_all(text.as_bytes())?,
-                None => io::stdout().lock().write_all(text.as_bytes())?,
-            }
-        }
-        if let Some(file) = &file {
-            file.sync_all()?;
-        }
-        say_progress(&format!("{} rows", exporter.rows()));
+        let target = args.to.as_deref().unwrap_or(Path::new("standard output"));
+        let rows = rows.map_err(|error| failed(format!("export to {}", target.display()), error))?;
+        say_progress(&format!("{rows} rows exported"));
         Ok(Ended::Done)
     })
     .await
 }
 
+async fn export_to_file(ledger: &Ledger, path: &Path) -> Result<u64, Failure> {
+    let file = File::create_new(path)?;
+    let written = write_export(ledger, &file).await;
+    let written = written.and_then(|rows| Ok(file.sync_all().map(|()| rows)?));
+    if written.is_err()
+        && let Err(error) = fs::remove_file(path)
+    {
+        say_progress(&format!(
+            "cannot remove the incomplete file {}: {error}",
+            path.display()
+        ));
+    }
+    written
+}
+
+async fn write_export(ledger: &Ledger, mut out: impl Write) -> Result<u64, Failure> {
+    let mut exporter = Exporter::new(ledger.clone());
+    let mut progress = progress_every(PROGRESS_ROWS);
+    while let Some(text) = exporter.next().await? {
+        progress(exporter.rows());
+        out.write_all(text.as_bytes())?;
+    }
+    out.flush()?;
+    Ok(exporter.rows())
+}
+
 pub(super) async fn import(args: ImportArgs) -> Result<Ended, Failure> {
     let format = args.common.format();
+    // First, so that a mistyped file name creates no ledger.
+    let input: Box<dyn BufRead> = match &args.from {
+        Some(path) => Box::new(BufReader::new(File::open(path).map_err(of_file(path))?)),
+        None => Box::new(BufReader::new(io::stdin())),
+    };
+    let name = args.from.as_deref().unwrap_or(Path::new("standard input"));
     with_ledger_or_new(&args.common, async |ledger| {
-        let progress = progress_every(PROGRESS_ROWS);
-        let rows = match &args.from {
-            Some(path) => {
-                archive::import(
-                    ledger,
-                    BufReader::new(File::open(path).map_err(of_file(path))?),
-                    progress,
-                )
-                .await?
-            }
-            None => archive::import(ledger, BufReader::new(io::stdin()), progress).await?,
-        };
+        let rows = archive::import(ledger, input, progress_every(PROGRESS_ROWS)).await;
+        let rows = rows.map_err(|error| failed(format!("import {}", name.display()), error))?;
         let words = match rows {
-            0 => "it is in already".to_owned(),
-            rows => format!("{rows} rows are in"),
+            0 => "0 rows imported: the export is empty or was already imported".to_owned(),
+            rows => format!("{rows} rows imported"),
         };
         format.say(&words, &json!({ "rows": rows.to_string() }))?;
         Ok(Ended::Done)
     })
     .await
 }
-
-/// Rows between two lines of progress.
-const PROGRESS_ROWS: u64 = 25_600;

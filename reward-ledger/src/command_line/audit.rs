@@ -1,29 +1,31 @@
 //! `audit`.
 
 use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::io::{self, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use lease_core::text::{Lines, TextError};
 use serde_json::Value;
 
 use super::output::{Format, progress_every, say_progress};
 use super::{Common, Ended, Failure, of_file, with_ledger_read_only};
 use crate::audit::{AuditReport, Violation};
-use crate::json::{self, Books, Fields};
+use crate::json::{self, BookKind, Books};
 
 #[derive(Debug, Args)]
 pub(super) struct AuditArgs {
     #[command(flatten)]
     common: Common,
-    /// Amounts that the ledger must show: lines of JSON, {"kind": .., "amount": ..} or {"reward_event_id": .., "amount": ..}
+    /// Expected rewards as JSON lines: {"kind": .., "amount": ..} or {"reward_event_id": .., "amount": ..}. Each line must
+    /// match a claim
     #[arg(long, value_name = "FILE")]
     expected: Option<PathBuf>,
-    /// What outside servers say they did: lines of JSON, {"idempotency_key": ..} for each effect, {"payment_attempt_id": ..}
-    /// for each charge
+    /// External records as JSON lines: {"idempotency_key": ..} per downstream effect, {"payment_attempt_id": ..} per
+    /// gateway charge. "amount" is compared if present
     #[arg(long, value_name = "FILE")]
     outside: Option<PathBuf>,
-    /// Receipts that callers were given: lines of JSON, as the service answered them
+    /// Receipts that callers received, as JSON lines
     #[arg(long, value_name = "FILE")]
     receipts: Option<PathBuf>,
 }
@@ -34,29 +36,39 @@ const PROGRESS_ROWS: u64 = 100_000;
 const RECEIPTS: usize = 4_096;
 
 pub(super) async fn audit(args: AuditArgs) -> Result<Ended, Failure> {
-    let mut books = Books::default();
-    for file in [&args.expected, &args.outside].into_iter().flatten() {
-        let mut lines = Lines::open(file)?;
-        while lines.read(&mut books)? {}
-    }
+    let files = [
+        (&args.expected, BookKind::Expected),
+        (&args.outside, BookKind::Outside),
+        (&args.receipts, BookKind::Receipt),
+    ];
+    let inputs = files
+        .into_iter()
+        .filter_map(|(file, kind)| Some(Input::open(file.as_deref()?, kind)));
+    let inputs: Vec<_> = inputs.collect::<Result<_, _>>()?;
     let format = args.common.format();
     with_ledger_read_only(&args.common, async |ledger| {
         let mut findings = Findings::new(format);
         let mut say = |violation: &Violation| findings.say(violation);
-        let progress = progress_every(PROGRESS_ROWS);
-        let (expected, outside) = (&books.expectations, books.outside.as_ref());
-        let mut report = ledger.audit_with(expected, outside, &mut say, progress).await?;
-        if let Some(file) = &args.receipts {
-            let mut lines = Lines::open(file)?;
-            while lines.read(&mut books)? {
+        // Any file may have lines of any kind, so all are read before the tables are walked.
+        let (mut books, mut early) = (Books::default(), AuditReport::default());
+        for mut input in inputs {
+            while input.read(&mut books)? {
                 if books.receipts.len() == RECEIPTS {
                     let receipts = std::mem::take(&mut books.receipts);
-                    ledger.audit_receipts(receipts, &mut report, &mut say).await?;
+                    ledger.audit_receipts(receipts, &mut early, &mut say).await?;
                 }
             }
         }
-        let receipts = books.receipts;
-        ledger.audit_receipts(receipts, &mut report, &mut say).await?;
+        let progress = progress_every(PROGRESS_ROWS);
+        let (expected, outside) = (&books.expectations, books.outside.as_ref());
+        let mut report = ledger.audit_with(expected, outside, &mut say, progress).await?;
+        // Violations are printed as they are found, so only the counts are carried over.
+        report.receipts += early.receipts;
+        report.violations_found += early.violations_found;
+        books.report_input(&mut report, &mut say);
+        ledger
+            .audit_receipts(books.receipts, &mut report, &mut say)
+            .await?;
         findings.end(&report)?;
         Ok(if report.is_clean() {
             Ended::Done
@@ -116,7 +128,12 @@ impl Findings {
         self.written?;
         let mut out = io::stdout().lock();
         match self.format {
-            Format::Words => writeln!(out, "{}", in_words(report)),
+            Format::Words => {
+                for warning in &report.warnings {
+                    say_progress(&format!("warning: {warning}"));
+                }
+                writeln!(out, "{}", in_words(report))
+            }
             Format::Json => {
                 let before = if self.said == 0 { LIST } else { "" };
                 let counts = Value::Object(json::audit_counts(report)).to_string();
@@ -126,31 +143,46 @@ impl Findings {
     }
 }
 
-/// A book, read line by line.
-struct Lines<'a> {
+/// An input file, read line by line.
+struct Input<'a> {
     file: &'a Path,
-    lines: io::Lines<BufReader<File>>,
-    read: u64,
+    lines: Lines<BufReader<File>>,
+    /// The kind of line that its option is for, until one is read.
+    awaited: Option<BookKind>,
 }
 
-impl<'a> Lines<'a> {
-    fn open(file: &'a Path) -> Result<Self, Failure> {
+impl<'a> Input<'a> {
+    fn open(file: &'a Path, kind: BookKind) -> Result<Self, Failure> {
         let opened = File::open(file).map_err(of_file(file))?;
         Ok(Self {
             file,
-            lines: BufReader::new(opened).lines(),
-            read: 0,
+            lines: Lines::new(BufReader::new(opened)).map_err(unreadable(file))?,
+            awaited: Some(kind),
         })
     }
 
     /// Puts the next line into `books`, if there is one.
     fn read(&mut self, books: &mut Books) -> Result<bool, Failure> {
+        let file = self.file.display();
         let Some(line) = self.lines.next() else {
+            let (option, lines) = match self.awaited {
+                None => return Ok(false),
+                Some(BookKind::Expected) => ("--expected", "expected rewards"),
+                Some(BookKind::Outside) => ("--outside", "effects or charges"),
+                Some(BookKind::Receipt) => ("--receipts", "receipts"),
+            };
+            books.unusable(format!("{file} has no {lines}; check the file, or omit {option}"));
             return Ok(false);
         };
-        self.read += 1;
-        let taken = Fields::parse(line?.as_bytes()).and_then(|fields| books.take(fields));
-        taken.map_err(|bad| format!("{} line {}: {bad}", self.file.display(), self.read))?;
+        let (number, text) = line.map_err(unreadable(self.file))?;
+        let place = format!("{file} line {number}");
+        let kind = json::read_line(&text).and_then(|fields| books.take(fields, &place));
+        let kind = kind.map_err(|bad| format!("{place}: {bad}"))?;
+        self.awaited.take_if(|awaited| *awaited == kind);
         Ok(true)
     }
+}
+
+fn unreadable(file: &Path) -> impl Fn(TextError) -> Failure {
+    move |error| of_file(file)(error.into())
 }

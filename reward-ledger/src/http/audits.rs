@@ -40,9 +40,14 @@ pub(super) async fn audit_against(
     let body = read_body(body, BOOKS_BYTES_MAX).await?;
     let Json(mut fields) = Json::from_request(Request::from_parts(parts, body.into()), &state).await?;
     let mut books = Books::default();
-    for (index, book) in fields.list("books")?.into_iter().enumerate() {
-        let taken = Fields::of(book).and_then(|fields| books.take(fields));
-        taken.map_err(|bad| bad.within(&format!("books[{index}]")))?;
+    let lines = fields.list("books")?;
+    if lines.is_empty() {
+        books.unusable("books is empty; use GET /v1/audit to check the ledger alone".to_owned());
+    }
+    for (index, book) in lines.into_iter().enumerate() {
+        let place = format!("books[{index}]");
+        let taken = Fields::of(book).and_then(|fields| books.take(fields, &place));
+        taken.map_err(|bad| bad.within(&place))?;
     }
     fields.end()?;
     answer(state, &headers, books).await
@@ -66,6 +71,7 @@ async fn run(
 ) -> Result<AuditReport, StoreError> {
     let (expectations, outside) = (&books.expectations, books.outside.as_ref());
     let mut report = ledger.audit_with(expectations, outside, &found, progress).await?;
+    books.report_input(&mut report, &found);
     ledger.audit_receipts(books.receipts, &mut report, found).await?;
     Ok(report)
 }

@@ -1,5 +1,7 @@
 //! The whole ledger as an export; and the description of the service.
 
+use std::error::Error;
+
 use axum::body::{Body, Bytes};
 use axum::extract::State as Shared;
 use axum::http::header;
@@ -20,19 +22,41 @@ pub(super) async fn openapi() -> Response {
     ([(header::CONTENT_TYPE, "application/json")], OPENAPI).into_response()
 }
 
-/// The export as it is read, a page at a time and no faster than the client takes it. It ends with a line that counts the
-/// others; one that does not was cut off.
+/// Pages that are read before the status is sent, so that a small export fails with a status and a cause.
+const PAGES_AHEAD: usize = 12;
+
+/// Streams the export no faster than the client takes it. A later failure aborts the response before its `end` line.
 pub(super) async fn export(Shared(state): Shared<State>) -> Result<Response, Problem> {
     let mut exporter = Exporter::new(state.ledger);
-    // An export that cannot begin has a status that says so.
-    let first = exporter.next().await?;
-    let pages = futures_util::stream::try_unfold((first, exporter), |(read, mut exporter)| async move {
-        let text = match read {
-            Some(text) => Some(text),
-            None => exporter.next().await?,
-        };
-        Ok::<_, StoreError>(text.map(|text| (Bytes::from(text), (None, exporter))))
-    });
+    let mut first = String::new();
+    for _ in 0..PAGES_AHEAD {
+        first.extend(exporter.next().await.map_err(problem)?);
+    }
+    let pages =
+        futures_util::stream::try_unfold((Some(first), exporter), |(read, mut exporter)| async move {
+            let text = match read {
+                Some(text) => Some(text),
+                None => exporter.next().await.inspect_err(log)?,
+            };
+            Ok::<_, StoreError>(text.map(|text| (Bytes::from(text), (None, exporter))))
+        });
     let kind = [(header::CONTENT_TYPE, JSON_LINES)];
     Ok((kind, Body::from_stream(pages)).into_response())
+}
+
+fn problem(error: StoreError) -> Problem {
+    log(&error);
+    let cause = error
+        .own_trouble()
+        .and_then(Error::source)
+        .map(ToString::to_string);
+    let problem = Problem::from(error);
+    match cause {
+        Some(cause) => problem.with(serde_json::json!({ "cause": cause })),
+        None => problem,
+    }
+}
+
+fn log(error: &StoreError) {
+    tracing::error!(error = error as &dyn Error, "export failed");
 }

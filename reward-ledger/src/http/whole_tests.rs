@@ -98,7 +98,7 @@ async fn an_audit_is_held_against_the_books_that_it_is_sent() {
     let mut other = granted.clone();
     other["amount"] = "600".into();
     for (books, expected) in [
-        (json!([]), vec![]),
+        (json!([]), vec!["input"]),
         (json!([granted]), vec![]),
         (json!([other]), vec!["C3"]),
         (json!([granted, effect]), vec!["C5"]),

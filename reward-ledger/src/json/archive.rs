@@ -11,8 +11,8 @@ use crate::types::{
     Note, PaymentAttempt, PaymentStatus, PublisherId, Receipt, Reversal, UnixMillis,
 };
 
-/// The row as one line of JSON, without its end.
-pub(crate) fn write_archived(row: &Archived) -> String {
+/// The row as the object of its line.
+pub(crate) fn write_archived(row: &Archived) -> Value {
     match row {
         Archived::Claim(claim) => json!({
             "row": "claim",
@@ -26,7 +26,6 @@ pub(crate) fn write_archived(row: &Archived) -> String {
         Archived::Payment(attempt) => json!({ "row": "payment", "payment": payment_attempt(attempt) }),
         Archived::Fence(resource, state) => json!({ "row": "fence", "fence": fence_state(resource, state) }),
     }
-    .to_string()
 }
 
 fn attempt_line(attempt: &ArchivedAttempt) -> Value {
@@ -58,15 +57,15 @@ fn attempt_line(attempt: &ArchivedAttempt) -> Value {
 }
 
 /// The row of a line.
-pub(crate) fn read_archived(line: &[u8]) -> Result<Archived, BadField> {
-    let mut fields = Fields::parse(line)?;
+pub(crate) fn read_archived(line: Value) -> Result<Archived, BadField> {
+    let mut fields = Fields::of(line)?;
     let row = match fields.text("row")?.as_str() {
         "claim" => Archived::Claim(claim(&mut fields)?),
         "attempt" => Archived::Attempt(attempt(&mut fields)?),
         "payment" => {
             let payment = fields.object("payment")?;
             let payment = payment.ok_or_else(|| BadField::new("payment", "this field is missing"))?;
-            Archived::Payment(read_payment(payment)?)
+            Archived::Payment(whole(payment, read_payment)?)
         }
         "fence" => {
             let fence = fields.object("fence")?;
@@ -74,9 +73,9 @@ pub(crate) fn read_archived(line: &[u8]) -> Result<Archived, BadField> {
             let resource = fence
                 .maybe_resource()?
                 .ok_or_else(|| BadField::new("resource", "this field is missing"))?;
-            Archived::Fence(resource, read_fence_state(fence)?)
+            Archived::Fence(resource, whole(fence, read_fence_state)?)
         }
-        _ => return Err(BadField::new("row", "claim, attempt, payment or fence is needed")),
+        _ => return Err(BadField::new("row", "expected claim, attempt, payment or fence")),
     };
     fields.end()?;
     Ok(row)
@@ -86,20 +85,20 @@ fn claim(fields: &mut Fields) -> Result<ArchivedClaim, BadField> {
     let bytes = read_hex("receipt_hex", &fields.text("receipt_hex")?)?;
     let receipt =
         Receipt::from_bytes(bytes).map_err(|error| BadField::new("receipt_hex", error.to_string()))?;
-    // For people; the bytes say it all.
-    let _for_people = fields.take("receipt");
+    if fields.take("receipt") != Some(super::receipt(&receipt)) {
+        return Err(contradicts("receipt_hex", "receipt"));
+    }
     let progress = read_progress(fields, "delivery")?;
     let reversal = match fields.object("reversal")? {
         Some(reversed) => Some((
             read_reversal(reversed, &receipt)?,
             read_progress(fields, "reversal_delivery")?,
         )),
-        None => {
-            let _null = fields.take("reversal_delivery");
-            None
+        None if fields.take("reversal_delivery").is_some() => {
+            return Err(contradicts("reversal_delivery", "reversal"));
         }
+        None => None,
     };
-    let _null = fields.take("reversal_delivery");
     Ok(ArchivedClaim {
         receipt,
         progress,
@@ -107,15 +106,26 @@ fn claim(fields: &mut Fields) -> Result<ArchivedClaim, BadField> {
     })
 }
 
-fn read_reversal(mut fields: Fields, receipt: &Receipt) -> Result<Reversal, BadField> {
-    Ok(Reversal {
+fn contradicts(field: &str, other: &str) -> BadField {
+    let problem = format!("does not match {other}: the line was changed; import an unmodified copy");
+    BadField::new(field, problem)
+}
+
+fn read_reversal(fields: Fields, receipt: &Receipt) -> Result<Reversal, BadField> {
+    let written = fields.into_value();
+    let mut fields = Fields::of(written.clone())?;
+    let read = Reversal {
         id: fields.claim_id("reversal_id")?,
         claim_id: receipt.claim_id(),
         player: receipt.player(),
         event: receipt.event().clone(),
         recorded_at: fields.millis("recorded_at_ms")?,
         reason: fields.reason()?,
-    })
+    };
+    if reversal(&read) != written {
+        return Err(contradicts("reversal", "receipt"));
+    }
+    Ok(read)
 }
 
 fn read_progress(fields: &mut Fields, name: &str) -> Result<DeliveryProgress, BadField> {
@@ -139,24 +149,27 @@ fn read_progress(fields: &mut Fields, name: &str) -> Result<DeliveryProgress, Ba
         "discarded" => DeliveryState::Discarded {
             at: fields.millis("at_ms")?,
         },
-        _ => return Err(BadField::new("state", "it is no state of a delivery").within(name)),
+        _ => return Err(BadField::new("state", "unknown delivery state").within(name)),
     };
     let tries = fields.take("tries").and_then(|tries| tries.as_u64());
     let tries = tries.and_then(|tries| u32::try_from(tries).ok());
-    Ok(DeliveryProgress {
+    let doubt = match (fields.text("outcome")?.as_str(), &state) {
+        ("done", DeliveryState::Delivered { .. }) | ("not-done", _) => Doubt::NotDone,
+        ("unknown", _) => Doubt::Unknown,
+        _ => return Err(contradicts("outcome", "state").within(name)),
+    };
+    let progress = DeliveryProgress {
         state,
         epoch: fields.unsigned("epoch")?,
         tries: tries
-            .ok_or_else(|| BadField::new("tries", "a whole number of 32 bits is needed").within(name))?,
+            .ok_or_else(|| BadField::new("tries", "expected an unsigned 32-bit integer").within(name))?,
         first_sent: fields.maybe_unsigned("first_sent_ms")?.map(UnixMillis::new),
-        doubt: match fields.text("outcome")?.as_str() {
-            "not-done" => Doubt::NotDone,
-            "unknown" => Doubt::Unknown,
-            _ => return Err(BadField::new("outcome", "not-done or unknown is needed").within(name)),
-        },
+        doubt,
         note: Note::new(fields.maybe_text("note")?.unwrap_or_default()),
         resend_reason: fields.maybe_reason("resend_reason")?,
-    })
+    };
+    fields.end().map_err(|bad| bad.within(name))?;
+    Ok(progress)
 }
 
 fn attempt(fields: &mut Fields) -> Result<ArchivedAttempt, BadField> {
@@ -174,12 +187,19 @@ fn attempt(fields: &mut Fields) -> Result<ArchivedAttempt, BadField> {
         attempt: fields.attempt()?,
         token: fields.maybe_token("fence_token")?,
         at: fields.millis("at_ms")?,
-        answer: read_answer(answer)?,
+        answer: whole(answer, read_answer)?,
         body,
     })
 }
 
-fn read_answer(mut fields: Fields) -> Result<ArchivedAnswer, BadField> {
+/// Reads an object, which must have no other fields.
+fn whole<T>(mut fields: Fields, read: fn(&mut Fields) -> Result<T, BadField>) -> Result<T, BadField> {
+    let value = read(&mut fields)?;
+    fields.end()?;
+    Ok(value)
+}
+
+fn read_answer(fields: &mut Fields) -> Result<ArchivedAnswer, BadField> {
     match fields.text("kind")?.as_str() {
         "accepted" => Ok(ArchivedAnswer::Accepted),
         "stale" => Ok(ArchivedAnswer::Stale {
@@ -202,18 +222,22 @@ fn read_answer(mut fields: Fields) -> Result<ArchivedAnswer, BadField> {
                 .iter()
                 .map(|name| {
                     let found = all.into_iter().find(|field| name == field.name());
-                    found.ok_or_else(|| BadField::new("fields", "it is no field of a claim"))
+                    found.ok_or_else(|| BadField::new("fields", "unknown claim field"))
                 })
                 .collect::<Result<_, _>>()?;
             Ok(ArchivedAnswer::EventConflict { fields })
         }
-        _ => Err(BadField::new("kind", "accepted, stale or conflict is needed")),
+        _ => Err(BadField::new("kind", "expected accepted, stale or conflict")),
     }
 }
 
-fn read_payment(mut fields: Fields) -> Result<PaymentAttempt, BadField> {
+fn read_payment(fields: &mut Fields) -> Result<PaymentAttempt, BadField> {
     let status = fields.text("status")?;
-    let finding = fields.object("finding")?.map(read_finding).transpose()?;
+    let finding = fields.object("finding")?;
+    let finding = finding.map(|finding| whole(finding, read_finding)).transpose()?;
+    if status == "ready" && finding.is_some() {
+        return Err(contradicts("status", "finding"));
+    }
     let found = || finding.ok_or_else(|| BadField::new("finding", "this field is missing"));
     Ok(PaymentAttempt {
         order: fields.order()?,
@@ -227,13 +251,14 @@ fn read_payment(mut fields: Fields) -> Result<PaymentAttempt, BadField> {
             "unknown" => PaymentStatus::Unknown(found()?),
             "approved" => PaymentStatus::Approved(found()?),
             "failed" => PaymentStatus::Failed(found()?),
-            _ => return Err(BadField::new("status", "it is no status of a payment")),
+            _ => return Err(BadField::new("status", "unknown payment status")),
         },
     })
 }
 
-fn read_finding(mut fields: Fields) -> Result<Finding, BadField> {
+fn read_finding(fields: &mut Fields) -> Result<Finding, BadField> {
     let by = match fields.maybe_token("fence_token")? {
+        Some(_) if fields.take("reason").is_some() => return Err(contradicts("reason", "fence_token")),
         Some(token) => FoundBy::Worker(token),
         None => FoundBy::Person(fields.reason()?),
     };
@@ -241,17 +266,19 @@ fn read_finding(mut fields: Fields) -> Result<Finding, BadField> {
     Ok(Finding::new(fields.millis("at_ms")?, by, note))
 }
 
-fn read_fence_state(mut fields: Fields) -> Result<FenceState, BadField> {
-    let last_reset = match fields.object("last_reset")? {
-        Some(mut reset) => Some(FenceReset::new(
-            reset.maybe_token("from_fence_token")?,
-            reset.millis("at_ms")?,
-            reset.reason()?.into_text(),
-        )),
-        None => None,
-    };
+fn read_fence_state(fields: &mut Fields) -> Result<FenceState, BadField> {
+    let last_reset = fields.object("last_reset")?;
+    let last_reset = last_reset.map(|reset| whole(reset, read_reset)).transpose()?;
     Ok(FenceState::new(
         fields.maybe_token("highest_fence_token")?,
         last_reset,
+    ))
+}
+
+fn read_reset(fields: &mut Fields) -> Result<FenceReset, BadField> {
+    Ok(FenceReset::new(
+        fields.maybe_token("from_fence_token")?,
+        fields.millis("at_ms")?,
+        fields.reason()?.into_text(),
     ))
 }

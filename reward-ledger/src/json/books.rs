@@ -1,51 +1,176 @@
-//! What others have written down, for an audit to hold the ledger against: an object for each thing.
+//! The input of an audit: one JSON object for each expectation, effect, charge or receipt.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use serde_json::Value;
 
 use super::fields::{BadField, Fields};
-use crate::audit::{Expectations, OutsideRecords};
+use crate::audit::{AuditReport, Expectations, OutsideRecords, RecordDetails, Violation};
 use crate::event_id::RewardEventId;
-use crate::types::Receipt;
+use crate::limits::VIOLATIONS_KEPT_MAX;
+use crate::types::{Amount, Receipt};
+
+/// Names of ignored fields that a report lists at the most.
+const IGNORED_MAX: usize = 32;
+/// Up to here a JSON number with a fraction part, such as `9900.0`, is an exact integer.
+const EXACT_MAX: f64 = 9e15;
+
+/// What a line was.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BookKind {
+    Expected,
+    Outside,
+    Receipt,
+}
 
 /// What was read so far, by its kind.
 #[derive(Debug, Default)]
 pub(crate) struct Books {
-    /// `{"kind": .., "amount": ..}` or `{"reward_event_id": .., "amount": ..}`: what events should have cost.
     pub(crate) expectations: Expectations,
-    /// `{"idempotency_key": ..}`: what an outside server did, once for each time; `{"payment_attempt_id": ..}`: what a
-    /// gateway charged. `None` where no such book was shown.
+    /// `None` where no effect or charge was shown.
     pub(crate) outside: Option<OutsideRecords>,
-    /// Receipts as callers were answered.
     pub(crate) receipts: Vec<Receipt>,
+    /// Why the input is unusable although it parses.
+    problems: Vec<String>,
+    /// Fields of effects and charges that are not compared.
+    ignored: BTreeSet<String>,
 }
 
 impl Books {
-    /// Takes one of any kind.
-    pub(crate) fn take(&mut self, mut fields: Fields) -> Result<(), BadField> {
-        if fields.has("idempotency_key") {
-            // The rest is the outside's own business.
-            let key = fields.text("idempotency_key")?;
-            self.outside.get_or_insert_default().effect(&key);
-            return Ok(());
+    /// Takes a line of any kind. `place` says where in the input it is.
+    pub(crate) fn take(&mut self, mut fields: Fields, place: impl Display) -> Result<BookKind, BadField> {
+        match (
+            scalar(&mut fields, "idempotency_key")?,
+            scalar(&mut fields, "payment_attempt_id")?,
+        ) {
+            (Some(_), Some(_)) => Err(BadField::new(
+                "idempotency_key",
+                "cannot be combined with payment_attempt_id; keep idempotency_key for an effect, \
+                 or payment_attempt_id for a charge",
+            )),
+            (Some(key), None) => {
+                let details = self.details(fields, &["item", "player_id", "reward_event_id"])?;
+                self.outside.get_or_insert_default().effect_with(&key, details);
+                Ok(BookKind::Outside)
+            }
+            (None, Some(attempt)) => {
+                let details = self.details(fields, &["currency", "order_id"])?;
+                self.outside
+                    .get_or_insert_default()
+                    .charge_with(&attempt, details);
+                Ok(BookKind::Outside)
+            }
+            (None, None) if fields.has("claim_id") => {
+                self.receipts.push(fields.receipt()?);
+                Ok(BookKind::Receipt)
+            }
+            (None, None) => {
+                self.expect(fields)?;
+                for conflict in self.expectations.take_conflicts() {
+                    self.unusable(format!("{place}: {conflict}"));
+                }
+                Ok(BookKind::Expected)
+            }
         }
-        if fields.has("payment_attempt_id") {
-            let attempt = fields.text("payment_attempt_id")?;
-            self.outside.get_or_insert_default().charge(&attempt);
-            return Ok(());
+    }
+
+    fn details(&mut self, mut fields: Fields, compared: &[&'static str]) -> Result<RecordDetails, BadField> {
+        let mut details = RecordDetails::new();
+        let has_amount = fields.has("amount");
+        match integer(&mut fields, "amount")? {
+            Some(amount) => details = details.amount(amount),
+            None if has_amount => self.ignore("amount (null)"),
+            None => {}
         }
-        if fields.has("claim_id") {
-            self.receipts.push(fields.receipt()?);
-            return Ok(());
+        for field in compared {
+            if let Some(value) = scalar(&mut fields, field)? {
+                details = details.with(field, value);
+            }
         }
-        let amount = fields.amount()?;
+        if let Value::Object(rest) = fields.into_value() {
+            rest.keys().for_each(|field| self.ignore(field));
+        }
+        Ok(details)
+    }
+
+    fn ignore(&mut self, field: &str) {
+        if self.ignored.len() < IGNORED_MAX {
+            self.ignored.insert(field.escape_debug().take(64).collect());
+        }
+    }
+
+    fn expect(&mut self, mut fields: Fields) -> Result<(), BadField> {
+        let subject = (fields.maybe_text("kind")?, fields.maybe_text("reward_event_id")?);
+        let amount = integer(&mut fields, "amount")?;
+        let amount = || {
+            let amount = amount.ok_or_else(|| BadField::new("amount", "this field is missing"))?;
+            Amount::new(amount).map_err(|error| BadField::new("amount", error.to_string()))
+        };
         let expectations = std::mem::take(&mut self.expectations);
-        let expectations = match fields.maybe_text("kind")? {
-            Some(kind) => expectations.kind(kind, amount),
-            None => {
-                let event = RewardEventId::parse_allowing_random_look(fields.text("reward_event_id")?)
+        let expectations = match subject {
+            (Some(kind), None) => expectations.kind(kind, amount()?),
+            (None, Some(event)) => {
+                let event = RewardEventId::stored(&event)
                     .map_err(|error| BadField::new("reward_event_id", error.to_string()))?;
-                expectations.event(event, amount)
+                expectations.event(event, amount()?)
+            }
+            (Some(_), Some(_)) => {
+                return Err(BadField::new(
+                    "kind",
+                    "cannot be combined with reward_event_id; keep one",
+                ));
+            }
+            (None, None) => {
+                return Err(BadField::new(
+                    "amount",
+                    "the line does not say what it is about; add kind or reward_event_id (an expected reward), \
+                     idempotency_key (an effect) or payment_attempt_id (a charge)",
+                ));
             }
         };
         self.expectations = expectations.map_err(|error| BadField::new("amount", error.to_string()))?;
         fields.end()
     }
+
+    /// Records why the input cannot pass.
+    pub(crate) fn unusable(&mut self, problem: String) {
+        if self.problems.len() < VIOLATIONS_KEPT_MAX {
+            self.problems.push(problem);
+        }
+    }
+
+    /// Adds what is wrong with the input itself to the report of its audit.
+    pub(crate) fn report_input(&self, report: &mut AuditReport, mut found: impl FnMut(&Violation)) {
+        for problem in self.problems.iter().cloned() {
+            let violation = Violation::UnusableInput { problem };
+            found(&violation);
+            report.note(violation);
+        }
+        if !self.ignored.is_empty() {
+            let fields = Vec::from_iter(self.ignored.iter().map(String::as_str)).join(", ");
+            let warning = format!("these fields of the external records were not compared: {fields}");
+            report.warnings.push(warning);
+        }
+    }
+}
+
+/// A string or a number, as text: other systems write ids as either.
+fn scalar(fields: &mut Fields, field: &str) -> Result<Option<String>, BadField> {
+    match fields.take(field) {
+        None => Ok(None),
+        Some(Value::String(text)) => Ok(Some(text)),
+        Some(Value::Number(number)) => Ok(Some(match number.as_f64() {
+            Some(float) if number.is_f64() && float.abs() < EXACT_MAX => float.to_string(),
+            Some(_) | None => number.to_string(),
+        })),
+        Some(_) => Err(BadField::new(field, "expected a string or a number")),
+    }
+}
+
+fn integer(fields: &mut Fields, field: &str) -> Result<Option<i64>, BadField> {
+    let problem =
+        "expected a 64-bit integer in the ledger's unit, such as 9900 for 99.00 if the unit is cents";
+    let parse = |text: String| text.trim().parse().map_err(|_| BadField::new(field, problem));
+    scalar(fields, field)?.map(parse).transpose()
 }

@@ -60,6 +60,11 @@ impl Fields {
         Self::of(value)
     }
 
+    /// The fields that were not taken.
+    pub(crate) fn into_value(self) -> Value {
+        Value::Object(self.0)
+    }
+
     pub(crate) fn has(&self, field: &str) -> bool {
         self.0.contains_key(field)
     }

@@ -207,6 +207,7 @@ pub(crate) fn audit_counts(report: &AuditReport) -> Map<String, Value> {
         fields.insert(name.to_owned(), count.to_string().into());
     }
     fields.insert("granted".to_owned(), report.granted.to_string().into());
+    fields.insert("warnings".to_owned(), report.warnings.clone().into());
     fields.insert("clean".to_owned(), report.is_clean().into());
     fields
 }

@@ -12,7 +12,7 @@ use crate::types::{
     PlayerId, PublisherId, Reason, Receipt, Reversal, UnixMillis,
 };
 
-pub(super) fn archived() -> impl Strategy<Value = Archived> {
+pub(crate) fn archived() -> impl Strategy<Value = Archived> {
     prop_oneof![
         claim().prop_map(Archived::Claim),
         attempt().prop_map(Archived::Attempt),

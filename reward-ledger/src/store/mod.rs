@@ -2,9 +2,7 @@
 //! durability, the decision is [`crate::core`]'s.
 
 #[cfg(test)]
-mod any_rows;
-#[cfg(all(test, feature = "server"))]
-mod archive_tests;
+pub(crate) mod any_rows;
 #[cfg(test)]
 pub(crate) mod bent;
 #[cfg(test)]
@@ -186,6 +184,12 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
 pub trait Snapshot: fmt::Debug + Send {
     /// The next rows of a table to be written to an export.
     fn archive(&mut self, table: ArchiveTable, after: Option<Cursor>) -> StoreFuture<'_, ArchivePage>;
+
+    /// Whether attempts are sorted by the length of their id before its bytes.
+    #[doc(hidden)]
+    fn sorts_attempts_by_length(&self) -> bool {
+        true
+    }
 }
 
 use sealed::Sealed;
@@ -286,6 +290,8 @@ pub(crate) struct ClaimEntry {
     pub(crate) outbox: Option<(PlayerId, String)>,
     pub(crate) fence: Option<FenceState>,
     pub(crate) reversal: Option<ReversalEntry>,
+    /// Whether the answer to the attempt that made the claim is stored.
+    pub(crate) has_answer: bool,
 }
 
 impl ClaimEntry {
@@ -335,6 +341,8 @@ pub(crate) struct OutboxEntry {
     pub(crate) about: ClaimId,
     /// What is delivered, where the row has its claim and, if it is a reversal's, its reversal.
     pub(crate) delivery: Option<Delivery>,
+    /// Of a reversal: the delivery of its grant.
+    pub(crate) grant: Option<Box<Delivery>>,
     /// Whether publishers find it if it is open, and people if it is dead.
     pub(crate) listing: Listing,
 }
@@ -351,6 +359,7 @@ pub(crate) struct PaymentEntry {
     pub(crate) attempt: PaymentAttempt,
     /// Active attempts of its order, itself included.
     pub(crate) active: usize,
+    pub(crate) fence: Option<FenceState>,
 }
 
 #[derive(Debug)]

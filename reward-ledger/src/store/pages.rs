@@ -5,7 +5,8 @@ use super::outbox_records::{OutboxRow, StateRow, SubjectRow};
 use super::records::{AttemptRow, LedgerRow};
 use super::rows::Rows;
 use super::transaction::{
-    join_delivery, read, read_fence_state, read_payment, read_payments, read_receipt, read_reversal,
+    has_answer, join_delivery, read, read_fence_state, read_payment, read_payments, read_receipt,
+    read_reversal,
 };
 use super::{
     AttemptEntry, ClaimEntry, Cursor, Entry, LedgerEntry, LedgerLine, Listing, OutboxEntry, Page,
@@ -92,6 +93,7 @@ fn claim(rows: &dyn Rows, key: &[u8], value: &[u8]) -> Result<Entry, Problem> {
         player,
         event,
         reversal,
+        has_answer: has_answer(rows, &receipt)?,
         receipt,
         ledger: ledger.map(line),
         outbox: outbox.map(|row| (PlayerId::new(row.player), row.event)),
@@ -135,7 +137,13 @@ fn outbox(rows: &dyn Rows, key: &[u8], value: &[u8]) -> Result<Entry, Problem> {
     } else {
         None
     };
+    let grant = match is_there && about != id {
+        true => read::<OutboxRow>(rows, &keys::outbox(about))?,
+        false => None,
+    };
+    let grant = grant.map(|grant| join_delivery(rows, about, &grant).map(Box::new));
     Ok(Entry::Outbox(OutboxEntry {
+        grant: grant.transpose()?,
         id,
         player: row.player(),
         about,
@@ -173,7 +181,12 @@ fn payment(rows: &dyn Rows, key: &[u8]) -> Result<Entry, Problem> {
         .iter()
         .filter(|attempt| attempt.is_active())
         .count();
-    Ok(Entry::Payment(Box::new(PaymentEntry { attempt, active })))
+    let fence = read_fence_state(rows, &attempt.fence.resource)?;
+    Ok(Entry::Payment(Box::new(PaymentEntry {
+        attempt,
+        active,
+        fence,
+    })))
 }
 
 fn attempt(rows: &dyn Rows, key: &[u8], value: &[u8]) -> Result<Entry, Problem> {

@@ -7,6 +7,8 @@
     reason = "a test fails by panicking"
 )]
 
+mod archive;
+mod audits;
 mod outage;
 mod outside;
 mod postgres;

@@ -78,7 +78,7 @@ async fn whatever_is_spoiled_by_hand_is_found_by_its_check() {
             "INSERT INTO payment_attempt (attempt_id, order_id, status, resource, fencing_token, currency, amount, \
                started_at_ms, active_key) SELECT n, 'order-1', 'READY', 'lock'::bytea, 1, 'EUR', 1, 0, 'active' \
                FROM unnest(ARRAY['a', 'b']) AS n",
-            &["payment"],
+            &["F1", "payment"],
         ),
         (
             "UPDATE reward_claim SET receipt = 'junk' WHERE claim_id = 3",

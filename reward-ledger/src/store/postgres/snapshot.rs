@@ -61,6 +61,10 @@ async fn begin(config: &PostgresConfig) -> Result<Link, Trouble> {
 }
 
 impl Snapshot for PostgresSnapshot {
+    fn sorts_attempts_by_length(&self) -> bool {
+        false
+    }
+
     fn archive(&mut self, table: ArchiveTable, after: Option<Cursor>) -> StoreFuture<'_, ArchivePage> {
         Box::pin(async move {
             let page = self.page(table, after.as_ref()).await;

@@ -15,6 +15,8 @@ pub(crate) mod corrupt_tests;
 #[cfg(test)]
 mod crash_tests;
 mod directory;
+#[cfg(all(test, feature = "server"))]
+mod export_tests;
 mod group;
 #[cfg(test)]
 #[cfg(target_os = "linux")]

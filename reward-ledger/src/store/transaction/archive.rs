@@ -1,237 +1,189 @@
-//! Export and its way back: rows as they are, with everything that hangs on them.
+//! Reads the rows of an export, and fails where a row that the others imply is missing.
 
 use lease_core::LeaseName;
 
-use super::Transaction;
 use super::payments::read_payment;
-use super::read::{corrupt, decode, join_delivery, read, read_fence_state, read_receipt, read_reversal};
-use crate::core::delivery;
+use super::read::{corrupt, decode, read, read_fence_state, read_receipt, read_reversal};
 use crate::error::StorageFailure;
 use crate::store::codec::Record;
 use crate::store::outbox_records::{OutboxRow, SubjectRow};
-use crate::store::records::{AttemptRow, FenceRow, ResetRow};
+use crate::store::records::{AttemptRow, LedgerRow};
 use crate::store::rows::{Row, Rows};
-use crate::store::{
-    ArchivePage, ArchiveTable, Archived, ArchivedAttempt, ArchivedClaim, Cursor, Restored, keys,
-};
-use crate::types::{ClaimId, FenceState, PaymentAttempt, UnixMillis};
+use crate::store::{ArchivePage, ArchiveTable, Archived, ArchivedAttempt, ArchivedClaim, Cursor, keys};
+use crate::types::{Authority, ClaimId, PlayerId, Receipt, UnixMillis};
+
+/// Turns a stored row into an exported one, or only checks it.
+type Export = fn(&dyn Rows, &Row) -> Result<Option<Archived>, StorageFailure>;
 
 /// The next rows of a table, at most `rows_max`.
+///
+/// Claims are exported by their outbox rows, which are in the order of their numbers. So the claim and ledger tables are
+/// walked afterwards, with empty pages, to check that the outbox left nothing out.
 pub(crate) fn archive(
     rows: &dyn Rows,
     table: ArchiveTable,
     after: Option<&Cursor>,
     rows_max: usize,
 ) -> Result<ArchivePage, StorageFailure> {
-    let prefix = match table {
-        ArchiveTable::Claims => keys::OUTBOX,
-        ArchiveTable::Attempts => keys::ATTEMPTS,
-        ArchiveTable::Payments => keys::PAYMENTS,
-        ArchiveTable::Fences => keys::FENCES,
+    let after = after.map(Cursor::as_bytes);
+    let is_in = |prefix| after.is_some_and(|after| after.starts_with(prefix));
+    let (prefix, export, then): (_, Export, _) = match table {
+        ArchiveTable::Claims if is_in(keys::LEDGER) => (keys::LEDGER, check_ledger, None),
+        ArchiveTable::Claims if is_in(keys::CLAIMS) => (keys::CLAIMS, check_claim, Some(keys::LEDGER)),
+        ArchiveTable::Claims => (keys::OUTBOX, claim, Some(keys::CLAIMS)),
+        ArchiveTable::Attempts => (keys::ATTEMPTS, attempt, None),
+        ArchiveTable::Payments => (keys::PAYMENTS, payment, None),
+        ArchiveTable::Fences => (keys::FENCES, fence, None),
     };
-    let found = rows.scan(prefix, after.map(Cursor::as_bytes), rows_max)?;
+    let found = rows.scan(prefix, after.filter(|after| *after != prefix), rows_max)?;
     let next = match found.last() {
         Some((key, _)) if found.len() == rows_max => Some(Cursor::from_bytes(key)),
-        Some(_) | None => None,
+        Some(_) | None => then.map(Cursor::from_bytes),
     };
-    let mut page = ArchivePage {
-        rows: Vec::with_capacity(found.len()),
+    // Every row is tried before the first error counts: what is missing may only not be fetched yet.
+    let exported: Vec<_> = found.iter().map(|row| export(rows, row)).collect();
+    let rows = exported.into_iter().filter_map(Result::transpose);
+    Ok(ArchivePage {
+        rows: rows.collect::<Result<_, _>>()?,
         next,
-    };
-    for row in &found {
-        let archived = match table {
-            ArchiveTable::Claims => claim(rows, row)?.map(Archived::Claim),
-            ArchiveTable::Attempts => Some(Archived::Attempt(attempt(row)?)),
-            ArchiveTable::Payments => Some(Archived::Payment(payment(rows, row)?)),
-            ArchiveTable::Fences => {
-                let (resource, state) = fence(rows, row)?;
-                Some(Archived::Fence(resource, state))
-            }
-        };
-        page.rows.extend(archived);
+    })
+}
+
+fn check_claim(rows: &dyn Rows, (key, value): &Row) -> Result<Option<Archived>, StorageFailure> {
+    let receipt = Receipt::from_bytes(value).map_err(|source| corrupt("claim", key, source))?;
+    check_outbox(
+        rows,
+        "claim",
+        receipt.claim_id(),
+        (receipt.player(), receipt.event().as_str()),
+    )?;
+    Ok(None)
+}
+
+fn check_ledger(rows: &dyn Rows, (key, value): &Row) -> Result<Option<Archived>, StorageFailure> {
+    let (player, id) = keys::read_ledger(key).ok_or_else(|| bad_key(key))?;
+    let row: LedgerRow = decode(key, value)?;
+    check_outbox(rows, LedgerRow::NAME, id, (player, &row.event))?;
+    Ok(None)
+}
+
+fn check_outbox(
+    rows: &dyn Rows,
+    record: &'static str,
+    id: ClaimId,
+    (player, event): (PlayerId, &str),
+) -> Result<(), StorageFailure> {
+    match read::<OutboxRow>(rows, &keys::outbox(id))? {
+        Some(row) if row.player() == player && row.event == event => Ok(()),
+        Some(_) | None => Err(missing(record, id, "outbox row")),
     }
-    Ok(page)
 }
 
 /// A claim by its outbox row; `None` for the row of a reversal, which goes with its claim.
-fn claim(rows: &dyn Rows, (key, value): &Row) -> Result<Option<ArchivedClaim>, StorageFailure> {
+fn claim(rows: &dyn Rows, (key, value): &Row) -> Result<Option<Archived>, StorageFailure> {
     let row: OutboxRow = decode(key, value)?;
     let id = keys::read_outbox(key).ok_or_else(|| bad_key(key))?;
+    let event = row
+        .event()
+        .map_err(|source| corrupt(OutboxRow::NAME, key, source))?;
+    let about = row.claim_id(id);
+    let receipt = read_receipt(rows, row.player(), &event)?.filter(|receipt| receipt.claim_id() == about);
+    let receipt = receipt.ok_or_else(|| missing(OutboxRow::NAME, id, "claim"))?;
+    let reversal = read_reversal(rows, about)?;
     if row.subject != SubjectRow::Grant {
-        return Ok(None);
+        return match reversal {
+            Some(reversal) if reversal.id == id => Ok(None),
+            Some(_) | None => Err(missing(OutboxRow::NAME, id, "reversal")),
+        };
     }
-    let delivery = join_delivery(rows, id, &row)?;
-    let reversal = match read_reversal(rows, id)? {
+    let has_fence = match receipt.authority() {
+        Authority::Fenced(fence) => has_fence(rows, &fence.resource)?,
+        Authority::Unfenced => true,
+    };
+    if !has_answer(rows, &receipt)? {
+        return Err(missing("claim", id, "attempt"));
+    }
+    if !has_fence {
+        return Err(missing("claim", id, "fence"));
+    }
+    let reversal = match reversal {
         Some(reversal) => {
-            let key = keys::outbox(reversal.id);
-            let row: OutboxRow = read(rows, &key)?
-                .ok_or_else(|| corrupt(OutboxRow::NAME, &key, "its reversal is there, it is not"))?;
+            let row = read::<OutboxRow>(rows, &keys::outbox(reversal.id))?;
+            let row = row.ok_or_else(|| missing("reversal", reversal.id, "outbox row"))?;
             Some((reversal, row.progress()))
         }
         None => None,
     };
-    Ok(Some(ArchivedClaim {
-        receipt: delivery.receipt,
-        progress: delivery.progress,
+    Ok(Some(Archived::Claim(ArchivedClaim {
+        receipt,
+        progress: row.progress(),
         reversal,
+    })))
+}
+
+/// Whether the answer to the attempt that made a claim is stored. Accepted attempts are never forgotten.
+pub(crate) fn has_answer(rows: &dyn Rows, receipt: &Receipt) -> Result<bool, StorageFailure> {
+    let fence = match receipt.authority() {
+        Authority::Fenced(fence) => Some(fence),
+        Authority::Unfenced => None,
+    };
+    let key = keys::attempt(receipt.attempt(), fence.map(|fence| fence.token));
+    let Some(value) = rows.get(&key)? else {
+        return Ok(false);
+    };
+    // One that does not decode is reported with its own table.
+    Ok(decode::<AttemptRow>(&key, &value).ok().is_none_or(|row| {
+        !row.is_refusal()
+            && row.player == receipt.player().get()
+            && row.event == receipt.event().as_str()
+            && row.resource.as_deref() == fence.map(|fence| fence.resource.as_bytes())
     }))
 }
 
-fn attempt((key, value): &Row) -> Result<ArchivedAttempt, StorageFailure> {
+fn has_fence(rows: &dyn Rows, resource: &LeaseName) -> Result<bool, StorageFailure> {
+    Ok(rows.get(&keys::fence(resource))?.is_some())
+}
+
+fn attempt(rows: &dyn Rows, (key, value): &Row) -> Result<Option<Archived>, StorageFailure> {
     let (attempt, token) = keys::read_attempt(key).ok_or_else(|| bad_key(key))?;
     let row: AttemptRow = decode(key, value)?;
     let bad = |source| corrupt(AttemptRow::NAME, key, source);
     let body = row.body().map_err(bad)?;
-    Ok(ArchivedAttempt {
+    let applied = read_receipt(rows, body.player, &body.event)?;
+    if row.outcome(token, applied.as_ref()).is_err() {
+        return Err(missing(AttemptRow::NAME, attempt, "claim"));
+    }
+    Ok(Some(Archived::Attempt(ArchivedAttempt {
         attempt,
         token,
         at: UnixMillis::new(row.at_ms),
         answer: row.archived_answer().map_err(bad)?,
         body,
-    })
+    })))
 }
 
-fn payment(rows: &dyn Rows, (key, _): &Row) -> Result<PaymentAttempt, StorageFailure> {
+fn payment(rows: &dyn Rows, (key, _): &Row) -> Result<Option<Archived>, StorageFailure> {
     let attempt = keys::read_payment(key).ok_or_else(|| bad_key(key))?;
-    read_payment(rows, &attempt)?.ok_or_else(|| bad_key(key))
+    let payment = read_payment(rows, &attempt)?.ok_or_else(|| bad_key(key))?;
+    if !has_fence(rows, &payment.fence.resource)? {
+        return Err(missing("payment", attempt, "fence"));
+    }
+    Ok(Some(Archived::Payment(payment)))
 }
 
-fn fence(rows: &dyn Rows, (key, _): &Row) -> Result<(LeaseName, FenceState), StorageFailure> {
+fn fence(rows: &dyn Rows, (key, _): &Row) -> Result<Option<Archived>, StorageFailure> {
     let resource = keys::read_fence(key).ok_or_else(|| bad_key(key))?;
     let state = read_fence_state(rows, &resource)?.ok_or_else(|| bad_key(key))?;
-    Ok((resource, state))
+    Ok(Some(Archived::Fence(resource, state)))
+}
+
+fn missing(record: &'static str, id: impl ToString, what: &str) -> StorageFailure {
+    let cause = format!(
+        "its {what} is missing, so the export would be incomplete; run an audit and restore the rows that it reports"
+    );
+    corrupt(record, id.to_string().as_bytes(), cause)
 }
 
 fn bad_key(key: &[u8]) -> StorageFailure {
-    corrupt("exported", key, "its key is of no known form")
-}
-
-/// Why a row cannot be put in.
-type Problem = Result<(), String>;
-
-impl Transaction<'_> {
-    /// Puts rows in that were exported at `exported_at`, all of them or none.
-    pub(crate) fn restore(
-        &mut self,
-        archived: &[Archived],
-        exported_at: UnixMillis,
-    ) -> Result<Restored, StorageFailure> {
-        let answer = self.all_or_nothing(|inner| {
-            for (index, row) in archived.iter().enumerate() {
-                let problem = match row {
-                    Archived::Claim(claim) => inner.restore_claim(claim, exported_at)?,
-                    Archived::Attempt(attempt) => inner.restore_attempt(attempt)?,
-                    Archived::Payment(payment) => inner.restore_payment(payment)?,
-                    Archived::Fence(resource, state) => inner.restore_fence(resource, state)?,
-                };
-                // What it rests on may only not be read yet. To stop at each such row would take a run for each.
-                if let Err(problem) = problem
-                    && !inner.rows.has_missed()
-                {
-                    return Ok(Err(Restored::Refused { index, problem }));
-                }
-            }
-            Ok(Ok(()))
-        })?;
-        Ok(match answer {
-            Ok(()) => Restored::Done,
-            Err(refused) => refused,
-        })
-    }
-
-    fn restore_claim(
-        &mut self,
-        claim: &ArchivedClaim,
-        exported_at: UnixMillis,
-    ) -> Result<Problem, StorageFailure> {
-        let receipt = &claim.receipt;
-        let id = receipt.claim_id();
-        match read_receipt(&self.rows, receipt.player(), receipt.event())? {
-            Some(there) if there != *receipt => {
-                return Ok(Err(format!("the event was granted otherwise: {there}")));
-            }
-            Some(_) => {}
-            None => {
-                if self.is_taken(id)? {
-                    return Ok(Err(format!("the number {id} belongs to another claim")));
-                }
-                self.put_claim(receipt, &delivery::restored(&claim.progress, exported_at))?;
-            }
-        }
-        let Some((reversal, progress)) = &claim.reversal else {
-            return Ok(Ok(()));
-        };
-        match self.reversal_of(id)? {
-            Some(there) if there != *reversal => Ok(Err(format!(
-                "claim {id} was reversed otherwise, by number {}",
-                there.id
-            ))),
-            Some(_) => Ok(Ok(())),
-            None if self.is_taken(reversal.id)? => Ok(Err(format!(
-                "the number {} of the reversal belongs to another row",
-                reversal.id
-            ))),
-            None => {
-                self.put_reversal(receipt, reversal, &delivery::restored(progress, exported_at))?;
-                Ok(Ok(()))
-            }
-        }
-    }
-
-    fn is_taken(&self, id: ClaimId) -> Result<bool, StorageFailure> {
-        Ok(self.rows.get(&keys::outbox(id))?.is_some())
-    }
-
-    fn restore_attempt(&mut self, attempt: &ArchivedAttempt) -> Result<Problem, StorageFailure> {
-        let row = AttemptRow::of_archived(attempt);
-        let key = keys::attempt(&attempt.attempt, attempt.token);
-        if let Some(there) = read::<AttemptRow>(&self.rows, &key)? {
-            return Ok(if there == row {
-                Ok(())
-            } else {
-                Err(format!("attempt {} was answered otherwise", attempt.attempt))
-            });
-        }
-        let applied = read_receipt(&self.rows, attempt.body.player, &attempt.body.event)?;
-        if row.outcome(attempt.token, applied.as_ref()).is_err() {
-            return Ok(Err(format!(
-                "attempt {} rests on a claim that is not there",
-                attempt.attempt
-            )));
-        }
-        self.put_attempt(&attempt.attempt, attempt.token, &row)?;
-        Ok(Ok(()))
-    }
-
-    fn restore_payment(&mut self, payment: &PaymentAttempt) -> Result<Problem, StorageFailure> {
-        match read_payment(&self.rows, &payment.attempt)? {
-            Some(there) if there != *payment => Ok(Err(format!(
-                "payment attempt {} stands otherwise",
-                payment.attempt
-            ))),
-            Some(_) => Ok(Ok(())),
-            None => {
-                self.put_payment(payment)?;
-                Ok(Ok(()))
-            }
-        }
-    }
-
-    /// The higher token wins: a ledger that has moved on since must not forget it.
-    fn restore_fence(&mut self, resource: &LeaseName, state: &FenceState) -> Result<Problem, StorageFailure> {
-        let there = read_fence_state(&self.rows, resource)?;
-        if there.is_some_and(|there| there.seen >= state.seen) {
-            return Ok(Ok(()));
-        }
-        let row = FenceRow {
-            token: state.seen.map_or(0, |token| token.get()),
-            last_reset: state.last_reset.as_ref().map(|reset| ResetRow {
-                from: reset.from.map_or(0, |token| token.get()),
-                at_ms: reset.at.get(),
-                reason: reset.reason.to_string(),
-            }),
-        };
-        self.put(keys::fence(resource), &row)?;
-        Ok(Ok(()))
-    }
+    corrupt("exported", key, "its key is malformed")
 }

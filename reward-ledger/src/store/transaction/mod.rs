@@ -9,8 +9,9 @@ mod leasing;
 mod outbox;
 mod payments;
 mod read;
+mod restore;
 
-pub(crate) use archive::archive;
+pub(crate) use archive::{archive, has_answer};
 pub(crate) use payments::{read_payment, read_payments};
 use read::read_fence;
 pub(crate) use read::{

@@ -1,0 +1,99 @@
+//! Writes an export.
+
+use serde_json::json;
+
+use super::FORMAT;
+use super::checksum::Sums;
+use super::order::AttemptOrder;
+use crate::error::StoreError;
+use crate::json::write_archived;
+use crate::ledger::Ledger;
+use crate::store::{ArchiveTable, Cursor, Snapshot};
+
+/// Exports a consistent snapshot of a ledger as JSON lines, one page at a time.
+#[derive(Debug)]
+pub struct Exporter {
+    ledger: Ledger,
+    /// From the first line on.
+    snapshot: Option<Box<dyn Snapshot>>,
+    tables: std::slice::Iter<'static, ArchiveTable>,
+    table: Option<ArchiveTable>,
+    after: Option<Cursor>,
+    rows: u64,
+    sums: Sums,
+}
+
+impl Exporter {
+    /// Creates an exporter. The first call to [`Exporter::next`] takes the snapshot.
+    #[must_use]
+    pub fn new(ledger: Ledger) -> Self {
+        let mut tables = ArchiveTable::ALL.iter();
+        let table = tables.next().copied();
+        Self {
+            ledger,
+            snapshot: None,
+            tables,
+            table,
+            after: None,
+            rows: 0,
+            sums: Sums::default(),
+        }
+    }
+
+    /// Returns the next newline-terminated lines, or `None` after the last. A page may be empty. The first call waits
+    /// for any other export in this process to end.
+    ///
+    /// # Errors
+    /// [`StoreError`] if the store is unavailable, or if it has lost rows so that the export would be incomplete.
+    /// Discard the output of a failed export.
+    ///
+    /// # Cancel safety
+    /// Safe: the next call returns the same page.
+    pub async fn next(&mut self) -> Result<Option<String>, StoreError> {
+        let Some(table) = self.table else {
+            return Ok(None);
+        };
+        let Some(snapshot) = &mut self.snapshot else {
+            return self.begin().await.map(Some);
+        };
+        let page = snapshot.archive(table, self.after.clone()).await?;
+        let mut lines: Vec<_> = page
+            .rows
+            .iter()
+            .map(|row| self.sums.seal(write_archived(row)))
+            .collect();
+        self.rows += page.rows.len() as u64;
+        self.after = page.next;
+        if self.after.is_none() {
+            self.table = self.tables.next().copied();
+        }
+        if self.table.is_none() {
+            self.snapshot = None;
+            lines.push(self.sums.seal(self.sums.end(self.rows + 1)));
+        }
+        Ok(Some(lines.iter().map(|line| line.to_string() + "\n").collect()))
+    }
+
+    async fn begin(&mut self) -> Result<String, StoreError> {
+        // Before the moment itself: whatever is sent after it is sent after this.
+        let at = self.ledger.now();
+        let snapshot = self.snapshot.insert(self.ledger.store().snapshot().await?);
+        let order = match snapshot.sorts_attempts_by_length() {
+            true => AttemptOrder::Length,
+            false => AttemptOrder::Bytes,
+        };
+        let begin = json!({
+            "row": "begin",
+            "format": FORMAT.to_string(),
+            "at_ms": at.get().to_string(),
+            "attempt_order": order.name(),
+        });
+        Ok(format!("{}\n", Sums::default().seal(begin)))
+    }
+
+    /// Returns the number of rows exported so far.
+    #[must_use]
+    pub const fn rows(&self) -> u64 {
+        self.rows
+    }
+}

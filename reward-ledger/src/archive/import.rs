@@ -1,0 +1,165 @@
+//! Puts an export into a ledger.
+
+use std::io::{self, BufRead};
+
+use thiserror::Error;
+
+use super::reader::{Batch, Reader};
+use crate::audit::{Against, Violation, audit};
+use crate::error::StoreError;
+use crate::ledger::Ledger;
+use crate::store::{ImportStart, Restored};
+
+/// Why an import stopped. Rows already imported remain, and the ledger serves no requests until the import is finished.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum ImportError {
+    /// The input could not be read.
+    #[error("could not read line {line}")]
+    Read {
+        /// The line number, from 1.
+        line: u64,
+        /// The I/O error.
+        #[source]
+        source: io::Error,
+    },
+    /// A line is invalid, was changed, or is out of order.
+    #[error("line {line}, {field}: {problem}")]
+    Line {
+        /// The line number, from 1.
+        line: u64,
+        /// The field's name.
+        field: String,
+        /// The cause.
+        problem: String,
+    },
+    /// The ledger is not empty, or has an unfinished import of another export. Nothing was changed.
+    #[error("{problem}")]
+    NotHere {
+        /// The cause.
+        problem: &'static str,
+    },
+    /// A row conflicts with one already imported, or refers to a missing one.
+    #[error("line {line}: {problem}; import an unmodified export into an empty ledger")]
+    Differs {
+        /// The line number, from 1.
+        line: u64,
+        /// The conflict.
+        problem: String,
+    },
+    /// The `end` line is missing, is not the last line, or has a different line count.
+    #[error(
+        "line {lines}: the export is cut off, or lines were removed or added: it must close with an \"end\" line \
+         that counts the lines before it; import a complete copy"
+    )]
+    CutOff {
+        /// The number of lines read.
+        lines: u64,
+    },
+    /// The rows of an export without checksums contradict each other.
+    #[error("the export contradicts itself: {problem}; import an unmodified export into an empty ledger")]
+    Inconsistent {
+        /// The first contradiction.
+        problem: String,
+    },
+    /// The store failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+impl ImportError {
+    /// Whether running the same import again may succeed.
+    #[must_use]
+    pub fn is_retryable(&self) -> bool {
+        match self {
+            Self::Store(error) => error.is_retryable(),
+            Self::Read { .. } => true,
+            Self::Line { .. }
+            | Self::NotHere { .. }
+            | Self::Differs { .. }
+            | Self::CutOff { .. }
+            | Self::Inconsistent { .. } => false,
+        }
+    }
+
+    /// Whether some rows may have been imported.
+    #[must_use]
+    pub const fn may_have_applied(&self) -> bool {
+        !matches!(self, Self::NotHere { .. })
+    }
+}
+
+/// Imports an export into an empty ledger, or resumes its import. Calls `progress` with the number of lines read.
+///
+/// Returns the number of rows, or 0 if this export had already been imported.
+///
+/// # Errors
+/// See [`ImportError`].
+///
+/// # Cancel safety
+/// A dropped call leaves the import unfinished. Run it again.
+pub async fn import(
+    ledger: &Ledger,
+    lines: impl BufRead,
+    mut progress: impl FnMut(u64),
+) -> Result<u64, ImportError> {
+    let (mut reader, exported_at) = Reader::begin(lines)?;
+    let start = ledger.store().begin_import(exported_at).await?;
+    if let Some(problem) = problem_with(start) {
+        return Err(ImportError::NotHere { problem });
+    }
+    if start == ImportStart::IsInAlready {
+        while reader.batch()?.is_some() {}
+        return Ok(0);
+    }
+    let mut done = 0;
+    while let Some(Batch { lines, rows }) = reader.batch()? {
+        match ledger.store().restore(rows, exported_at).await? {
+            Restored::Done => done += lines.len() as u64,
+            Restored::Refused { index, problem } => {
+                let line = lines.get(index).copied().unwrap_or(reader.line());
+                return Err(ImportError::Differs { line, problem });
+            }
+        }
+        progress(reader.line());
+    }
+    if !reader.has_checksums() {
+        cross_check(ledger).await?;
+    }
+    ledger.store().finish_import().await?;
+    Ok(done)
+}
+
+const fn problem_with(start: ImportStart) -> Option<&'static str> {
+    match start {
+        ImportStart::GoOn | ImportStart::IsInAlready => None,
+        ImportStart::OtherUnfinished => Some(
+            "the ledger has an unfinished import of another export; rerun that import, or use an empty ledger",
+        ),
+        ImportStart::NotEmpty => Some("the ledger is not empty; import into an empty ledger"),
+    }
+}
+
+/// Looks for rows that disagree where the ledger writes them in one transaction. Other violations, such as a wrong
+/// delivery, are part of the history that the export holds, and must not prevent its import.
+async fn cross_check(ledger: &Ledger) -> Result<(), ImportError> {
+    let mut first = None;
+    let found = |violation: &Violation| {
+        let is_damage = matches!(
+            violation,
+            Violation::FenceFell { .. }
+                | Violation::PaymentFenceFell { .. }
+                | Violation::AttemptMissing { .. }
+                | Violation::AttemptDiffers { .. }
+        );
+        if is_damage && first.is_none() {
+            first = Some(violation.to_string());
+        }
+    };
+    let against = Against {
+        expectations: &[],
+        outside: None,
+    };
+    audit(ledger.store(), against, found, |_| {}).await?;
+    first.map_or(Ok(()), |problem| Err(ImportError::Inconsistent { problem }))
+}

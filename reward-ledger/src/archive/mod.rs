@@ -1,0 +1,23 @@
+//! Export and import: the whole ledger as JSON lines, from any store into any other.
+//!
+//! An export is a snapshot. Its first line has the time, and its last line counts the others. A row's line has
+//! everything that is stored about the row, including a receipt's exact bytes.
+//!
+//! An import needs an empty ledger, which serves nothing until the last line is in, because a claim that is still missing
+//! could be granted again. [`checksum`] finds changed and missing lines, and [`order`] finds repeated and moved ones.
+
+mod checksum;
+mod export;
+mod import;
+mod order;
+mod reader;
+#[cfg(test)]
+mod tests;
+
+pub use export::Exporter;
+pub use import::{ImportError, import};
+
+/// The format that is written.
+const FORMAT: u64 = 3;
+/// The format of 0.1.0, which has no checksums.
+const FORMAT_WITHOUT_CHECKSUMS: u64 = 2;

@@ -1,0 +1,152 @@
+//! Puts the rows of an export back, with everything that hangs on them.
+
+use lease_core::LeaseName;
+
+use super::Transaction;
+use super::payments::{read_payment, read_payments};
+use super::read::{read, read_fence_state, read_receipt};
+use crate::core::delivery;
+use crate::error::StorageFailure;
+use crate::store::records::{AttemptRow, FenceRow, ResetRow};
+use crate::store::rows::Rows;
+use crate::store::{Archived, ArchivedAttempt, ArchivedClaim, Restored, keys};
+use crate::types::{ClaimId, FenceState, PaymentAttempt, UnixMillis};
+
+/// Why a row cannot be put in.
+type Problem = Result<(), String>;
+
+impl Transaction<'_> {
+    /// Puts rows in that were exported at `exported_at`, all of them or none.
+    pub(crate) fn restore(
+        &mut self,
+        archived: &[Archived],
+        exported_at: UnixMillis,
+    ) -> Result<Restored, StorageFailure> {
+        let answer = self.all_or_nothing(|inner| {
+            for (index, row) in archived.iter().enumerate() {
+                let problem = match row {
+                    Archived::Claim(claim) => inner.restore_claim(claim, exported_at)?,
+                    Archived::Attempt(attempt) => inner.restore_attempt(attempt)?,
+                    Archived::Payment(payment) => inner.restore_payment(payment)?,
+                    Archived::Fence(resource, state) => inner.restore_fence(resource, state)?,
+                };
+                // What it rests on may only not be read yet. To stop at each such row would take a run for each.
+                if let Err(problem) = problem
+                    && !inner.rows.has_missed()
+                {
+                    return Ok(Err(Restored::Refused { index, problem }));
+                }
+            }
+            Ok(Ok(()))
+        })?;
+        Ok(match answer {
+            Ok(()) => Restored::Done,
+            Err(refused) => refused,
+        })
+    }
+
+    fn restore_claim(
+        &mut self,
+        claim: &ArchivedClaim,
+        exported_at: UnixMillis,
+    ) -> Result<Problem, StorageFailure> {
+        let receipt = &claim.receipt;
+        let id = receipt.claim_id();
+        match read_receipt(&self.rows, receipt.player(), receipt.event())? {
+            Some(there) if there != *receipt => {
+                return Ok(Err(format!("the event already has a different claim: {there}")));
+            }
+            Some(_) => {}
+            None => {
+                if self.is_taken(id)? {
+                    return Ok(Err(format!("claim id {id} is already in use")));
+                }
+                self.put_claim(receipt, &delivery::restored(&claim.progress, exported_at))?;
+            }
+        }
+        let Some((reversal, progress)) = &claim.reversal else {
+            return Ok(Ok(()));
+        };
+        match self.reversal_of(id)? {
+            Some(there) if there != *reversal => Ok(Err(format!(
+                "claim {id} already has a different reversal, {}",
+                there.id
+            ))),
+            Some(_) => Ok(Ok(())),
+            None if self.is_taken(reversal.id)? => {
+                Ok(Err(format!("reversal id {} is already in use", reversal.id)))
+            }
+            None => {
+                self.put_reversal(receipt, reversal, &delivery::restored(progress, exported_at))?;
+                Ok(Ok(()))
+            }
+        }
+    }
+
+    fn is_taken(&self, id: ClaimId) -> Result<bool, StorageFailure> {
+        Ok(self.rows.get(&keys::outbox(id))?.is_some())
+    }
+
+    fn restore_attempt(&mut self, attempt: &ArchivedAttempt) -> Result<Problem, StorageFailure> {
+        let row = AttemptRow::of_archived(attempt);
+        let key = keys::attempt(&attempt.attempt, attempt.token);
+        if let Some(there) = read::<AttemptRow>(&self.rows, &key)? {
+            return Ok(if there == row {
+                Ok(())
+            } else {
+                Err(format!(
+                    "attempt {} already has a different response",
+                    attempt.attempt
+                ))
+            });
+        }
+        let applied = read_receipt(&self.rows, attempt.body.player, &attempt.body.event)?;
+        if row.outcome(attempt.token, applied.as_ref()).is_err() {
+            return Ok(Err(format!(
+                "attempt {} refers to a claim that is not in the export",
+                attempt.attempt
+            )));
+        }
+        self.put_attempt(&attempt.attempt, attempt.token, &row)?;
+        Ok(Ok(()))
+    }
+
+    fn restore_payment(&mut self, payment: &PaymentAttempt) -> Result<Problem, StorageFailure> {
+        match read_payment(&self.rows, &payment.attempt)? {
+            Some(there) if there != *payment => Ok(Err(format!(
+                "payment attempt {} already exists with different values",
+                payment.attempt
+            ))),
+            Some(_) => Ok(Ok(())),
+            None => {
+                let is_rival = |other: &PaymentAttempt| other.is_active() && other.order == payment.order;
+                if payment.is_active() && read_payments(&self.rows, &payment.order)?.iter().any(is_rival) {
+                    return Ok(Err(format!(
+                        "order {} already has an active attempt",
+                        payment.order
+                    )));
+                }
+                self.put_payment(payment)?;
+                Ok(Ok(()))
+            }
+        }
+    }
+
+    /// The higher token wins: a ledger that has moved on since must not forget it.
+    fn restore_fence(&mut self, resource: &LeaseName, state: &FenceState) -> Result<Problem, StorageFailure> {
+        let there = read_fence_state(&self.rows, resource)?;
+        if there.is_some_and(|there| there.seen >= state.seen) {
+            return Ok(Ok(()));
+        }
+        let row = FenceRow {
+            token: state.seen.map_or(0, |token| token.get()),
+            last_reset: state.last_reset.as_ref().map(|reset| ResetRow {
+                from: reset.from.map_or(0, |token| token.get()),
+                at_ms: reset.at.get(),
+                reason: reset.reason.to_string(),
+            }),
+        };
+        self.put(keys::fence(resource), &row)?;
+        Ok(Ok(()))
+    }
+}
