@@ -147,6 +147,17 @@ tests:
           - {labels: '{alertname="RewardLedgerOutboxStalled"}', value: 1}
           - {labels: '{alertname="RewardLedgerDeliveriesGivenUp"}', value: 1}
 
+  - name: a payment is reported as both approved and failed
+    interval: 1m
+    input_series:
+      - {series: 'reward_ledger_payments_contradicted', values: 0x4 1x30}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="RewardLedgerPaymentContradicted"}', value: 1}
+
   - name: a certificate enters its last 14 days
     interval: 1m
     input_series:

@@ -108,6 +108,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The outbox has dead letters. Review them with: reward-ledger outbox list"
+      - alert: RewardLedgerPaymentContradicted
+        expr: max by (job) (reward_ledger_payments_contradicted) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A payment was reported as both approved and failed. Find it with reward-ledger audit and settle it."
       - alert: RewardLedgerConnectionsNearlyFull
         expr: reward_ledger_http_connections / reward_ledger_http_connections_max > 0.8
         for: 1m

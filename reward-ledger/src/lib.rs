@@ -115,9 +115,9 @@ pub use store::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder, Postgr
 #[cfg(feature = "sled")]
 pub use store::{SledConfig, SledConfigBuilder, SledStore};
 pub use types::{
-    Amount, AttemptId, Authority, Claim, ClaimBuilder, ClaimField, ClaimId, Delivery, DeliveryProgress,
-    DeliveryState, Doubt, FenceReset, FenceState, Finding, FoundBy, InvalidClaim, InvalidField,
-    InvalidReceipt, Item, Note, OrderId, Partition, PaymentAttempt, PaymentResult, PaymentStart,
-    PaymentStatus, PlayerId, PublisherId, Reason, Receipt, Reversal, Settled, Settlement, UnixMillis,
-    Verdict,
+    Amount, AttemptId, Authority, Claim, ClaimBuilder, ClaimField, ClaimId, Contradiction, Delivery,
+    DeliveryProgress, DeliveryState, Doubt, FenceReset, FenceState, Finding, FoundBy, InvalidClaim,
+    InvalidField, InvalidReceipt, Item, Note, OrderId, Partition, PaymentAttempt, PaymentResult,
+    PaymentStart, PaymentStatus, PlayerId, PublisherId, Reason, Receipt, Reversal, Settled, Settlement,
+    UnixMillis, Verdict,
 };

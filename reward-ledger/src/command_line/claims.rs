@@ -105,6 +105,10 @@ fn in_words(outcome: &ClaimOutcome) -> (&'static str, String) {
                 format!("conflict: what differs is {}", names.join(", ")),
             )
         }
+        ClaimOutcome::SpellingConflict { earlier } => (
+            "conflict",
+            format!("conflict: the event id is another spelling of {earlier}, which was already granted"),
+        ),
     }
 }
 

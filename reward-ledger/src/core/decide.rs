@@ -13,7 +13,7 @@ pub(crate) fn decide(view: &View, claim: &Claim, protections: Protections) -> De
         return stale;
     }
     if protections.are_with(Protection::UniqueEvent)
-        && let Some(taken) = check_event(view, claim)
+        && let Some(taken) = check_event(view, claim).or_else(|| check_spelling(view, claim))
     {
         return taken;
     }
@@ -40,6 +40,11 @@ fn check_attempt(view: &View, claim: &Claim) -> Option<Decision> {
     let fields = body.differences(&claim.body());
     let outcome = if fields.is_empty() {
         first?.clone()
+    } else if let Some(earlier) = view.earlier.clone()
+        && body.player == claim.player()
+        && body.event.canonical() == earlier.canonical()
+    {
+        ClaimOutcome::SpellingConflict { earlier }
     } else {
         ClaimOutcome::Conflict {
             subject: ConflictSubject::Attempt,
@@ -93,6 +98,19 @@ fn check_event(view: &View, claim: &Claim) -> Option<Decision> {
     };
     Some(Decision {
         effects: accepted_authority(view, claim, outcome.clone()),
+        outcome,
+    })
+}
+
+/// The refusal is not stored, so that the caller can correct the id and keep its attempt id.
+fn check_spelling(view: &View, claim: &Claim) -> Option<Decision> {
+    let earlier = view.earlier.clone()?;
+    let outcome = ClaimOutcome::SpellingConflict { earlier };
+    Some(Decision {
+        effects: Effects {
+            remember: None,
+            ..accepted_authority(view, claim, outcome.clone())
+        },
         outcome,
     })
 }

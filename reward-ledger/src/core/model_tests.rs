@@ -40,6 +40,7 @@ impl Rows {
                 .claims
                 .get(&(claim.player().get(), claim.event().clone()))
                 .cloned(),
+            earlier: None,
             next: NextClaim {
                 claim_id: ClaimId::new(self.last_claim + 1),
                 at: AT,
@@ -95,7 +96,8 @@ impl History {
                 ClaimOutcome::Applied(receipt) => ClaimOutcome::Replayed(receipt.clone()),
                 other @ (ClaimOutcome::Replayed(_)
                 | ClaimOutcome::Stale { .. }
-                | ClaimOutcome::Conflict { .. }) => other.clone(),
+                | ClaimOutcome::Conflict { .. }
+                | ClaimOutcome::SpellingConflict { .. }) => other.clone(),
             };
         }
         let granted = self

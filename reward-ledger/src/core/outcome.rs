@@ -1,41 +1,47 @@
 use lease_core::FenceToken;
 
+use crate::event_id::RewardEventId;
 use crate::types::{ClaimField, Receipt};
 
-/// The answer to a claim. A refusal is an answer, too: it is stored, and repeated to a retry of the same attempt.
+/// The result of a claim. A refusal is a result, not an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[must_use = "a refusal is an answer, not an error"]
+#[must_use = "the claim may have been refused"]
 #[non_exhaustive]
 pub enum ClaimOutcome {
     /// Granted now.
     Applied(Receipt),
-    /// Granted before, to this attempt or to another one with equal item and amount: the first receipt.
+    /// Already granted with the same item and amount. Contains the original receipt.
     Replayed(Receipt),
-    /// A higher token has been seen for the resource: somebody else holds the lease, or did since.
+    /// A higher token has been seen for the resource, so the lease has had a newer holder.
     Stale {
-        /// The token that was shown.
+        /// The token of the request.
         presented: FenceToken,
         /// The highest token that had been seen.
         seen: FenceToken,
         /// The receipt of this event, if it had been granted.
         applied: Option<Receipt>,
     },
-    /// The key is taken by something else. Asking again will not help.
+    /// The attempt id or event id was used with different values. Retrying does not help.
     Conflict {
-        /// Which key.
+        /// The id that was reused.
         subject: ConflictSubject,
         /// The fields that differ from what is stored, in a fixed order; never empty.
         fields: Vec<ClaimField>,
     },
+    /// The event was granted under another spelling of its id. Resend the claim with that id to get the receipt.
+    SpellingConflict {
+        /// The id under which the event was granted.
+        earlier: RewardEventId,
+    },
 }
 
 impl ClaimOutcome {
-    /// The receipt, if the reward is granted and the asker has the authority to know it as its own.
+    /// Returns the receipt if the claim was applied or replayed.
     #[must_use]
     pub const fn receipt(&self) -> Option<&Receipt> {
         match self {
             Self::Applied(receipt) | Self::Replayed(receipt) => Some(receipt),
-            Self::Stale { .. } | Self::Conflict { .. } => None,
+            Self::Stale { .. } | Self::Conflict { .. } | Self::SpellingConflict { .. } => None,
         }
     }
 
@@ -46,7 +52,7 @@ impl ClaimOutcome {
     }
 }
 
-/// What a conflicting claim has in common with the stored one.
+/// The id that a conflicting claim shares with a stored one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ConflictSubject {
@@ -56,21 +62,21 @@ pub enum ConflictSubject {
     Event,
 }
 
-/// The answer to a batch that is granted as a whole or not at all.
+/// The result of an all-or-nothing batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[must_use = "a refusal is an answer, not an error"]
+#[must_use = "the claim may have been refused"]
 pub enum BatchOutcome {
     /// Every claim was granted, now or before; in the order of the batch.
     Accepted(Vec<ClaimOutcome>),
-    /// Nothing was written, no refusal either, since these would not have been granted.
+    /// Nothing was written, because these claims were refused.
     Refused(Vec<RefusedClaim>),
 }
 
-/// A claim for which a whole batch was refused.
+/// A claim that caused its batch to be refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RefusedClaim {
-    /// Its place in the batch, from 0.
+    /// Its zero-based position in the batch.
     pub index: usize,
-    /// Why: [`ClaimOutcome::Stale`] or [`ClaimOutcome::Conflict`].
+    /// The refusal.
     pub outcome: ClaimOutcome,
 }

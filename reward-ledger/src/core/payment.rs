@@ -4,8 +4,8 @@ use lease_core::FenceToken;
 
 use crate::limits::PAYMENT_ATTEMPTS_MAX;
 use crate::types::{
-    AttemptId, Finding, FoundBy, Note, PaymentAttempt, PaymentResult, PaymentStart, PaymentStatus, Reason,
-    UnixMillis,
+    AttemptId, Contradiction, Finding, FoundBy, Note, PaymentAttempt, PaymentResult, PaymentStart,
+    PaymentStatus, Reason, UnixMillis,
 };
 
 /// What the start of an attempt rests on, as one transaction read it.
@@ -15,38 +15,42 @@ pub(crate) struct PaymentView {
     pub(crate) same: Option<PaymentAttempt>,
     /// The order's active attempt.
     pub(crate) active: Option<PaymentAttempt>,
+    /// An attempt of the order with an unsettled contradiction.
+    pub(crate) contradicted: Option<PaymentAttempt>,
     /// Attempts of the order, active or not.
     pub(crate) attempts: usize,
     /// Highest token seen for the start's resource.
     pub(crate) seen: Option<FenceToken>,
 }
 
-/// The answer to the start of a payment.
+/// The result of starting a payment attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[must_use = "a refusal is an answer, not an error"]
+#[must_use = "the request may have been refused"]
 #[non_exhaustive]
 pub enum PaymentOutcome {
-    /// It is the order's active attempt now: call the gateway, with the attempt's id as its idempotency key.
+    /// The attempt is now active. Call the gateway with the attempt id as the idempotency key.
     Started(PaymentAttempt),
-    /// The same attempt was started before. Where it is ready or unknown, ask the gateway for the status first.
+    /// The attempt already exists. If it is ready or unknown, query the gateway's status first.
     Existing(PaymentAttempt),
-    /// Another attempt of this order is active: paid, in work, or of unknown outcome.
+    /// Another attempt of this order is active: paid, in progress or unknown.
     Blocked(PaymentAttempt),
+    /// This attempt of the order has an unsettled contradiction. An operator must settle it first.
+    Contradicted(PaymentAttempt),
     /// A higher token has been seen for the resource.
     Stale {
-        /// The token that was shown.
+        /// The token of the request.
         presented: FenceToken,
         /// The highest token that had been seen.
         seen: FenceToken,
         /// The order's active attempt, if there is one.
         active: Option<PaymentAttempt>,
     },
-    /// So many attempts of this order have failed that no further one is taken; a person should look.
+    /// The order has reached the limit of failed attempts.
     TooMany {
         /// Attempts of the order.
         attempts: usize,
     },
-    /// The attempt's id was used for something else; the fields that differ, never empty.
+    /// The attempt id was used with different values in these fields.
     Conflict(Vec<PaymentField>),
 }
 
@@ -54,13 +58,13 @@ pub enum PaymentOutcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum PaymentField {
-    /// What is paid for.
+    /// The order id.
     Order,
-    /// The resource whose fence it passes.
+    /// The fenced resource.
     Resource,
-    /// In what.
+    /// The currency.
     Currency,
-    /// How much.
+    /// The amount.
     Amount,
 }
 
@@ -127,6 +131,12 @@ pub(crate) fn start(
             raise,
         };
     }
+    if let Some(contradicted) = &view.contradicted {
+        return PaymentDecision {
+            raise,
+            ..PaymentDecision::answer(PaymentOutcome::Contradicted(contradicted.clone()))
+        };
+    }
     if let Some(active) = &view.active {
         return PaymentDecision {
             outcome: PaymentOutcome::Blocked(active.clone()),
@@ -150,6 +160,7 @@ pub(crate) fn start(
         amount: start.amount,
         started_at: at,
         status: PaymentStatus::Ready,
+        contradiction: None,
     };
     PaymentDecision {
         outcome: PaymentOutcome::Started(started.clone()),
@@ -160,7 +171,10 @@ pub(crate) fn start(
 
 fn differences(same: &PaymentAttempt, start: &PaymentStart) -> Vec<PaymentField> {
     [
-        (same.order != start.order, PaymentField::Order),
+        (
+            same.order.canonical() != start.order.canonical(),
+            PaymentField::Order,
+        ),
         (
             same.fence.resource != start.fence.resource,
             PaymentField::Resource,
@@ -173,16 +187,16 @@ fn differences(same: &PaymentAttempt, start: &PaymentStart) -> Vec<PaymentField>
     .collect()
 }
 
-/// Who says what became of a payment.
+/// Who reports the result of a payment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PaymentWitness {
     /// The worker that holds the lease, with its token.
     Worker(FenceToken),
-    /// A person, for this reason.
+    /// An operator, with a reason.
     Person(Reason),
 }
 
-/// What became of a payment, and who says so.
+/// A report of the result of a payment attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PaymentReport {
     pub(crate) attempt: AttemptId,
@@ -192,7 +206,7 @@ pub struct PaymentReport {
 }
 
 impl PaymentReport {
-    /// What the worker that holds the lease learned of an attempt; `note` is the gateway's reference, or what it said.
+    /// Creates a report from the lease holder. `note` is the gateway's reference or message.
     #[must_use]
     pub const fn of_worker(attempt: AttemptId, result: PaymentResult, token: FenceToken, note: Note) -> Self {
         Self {
@@ -203,7 +217,7 @@ impl PaymentReport {
         }
     }
 
-    /// What a person found out about an attempt whose outcome nothing else can tell.
+    /// Creates an operator's judgement, which resolves an unknown attempt or settles a contradiction.
     #[must_use]
     pub fn of_person(attempt: AttemptId, judgement: Judgement, reason: Reason) -> Self {
         Self {
@@ -218,40 +232,44 @@ impl PaymentReport {
     }
 }
 
-/// What a person says of a payment: never that it is unknown.
+/// An operator's decision about a payment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Judgement {
     /// Paid.
     Approved,
-    /// Not paid, and never will be under this attempt.
+    /// Not paid.
     Failed,
 }
 
-/// The answer to a report on a payment.
+/// The result of a payment report.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[must_use = "a refusal is an answer, not an error"]
+#[must_use = "the request may have been refused"]
 #[non_exhaustive]
 pub enum ReportOutcome {
-    /// The attempt stands so now, or stood so already.
+    /// The attempt has the reported status.
     Recorded(PaymentAttempt),
-    /// A higher token has been seen for the resource: the report touched nothing.
+    /// A higher token has been seen for the resource. Nothing was changed.
     Stale {
-        /// The token that was shown.
+        /// The token of the request.
         presented: FenceToken,
         /// The highest token that had been seen.
         seen: FenceToken,
-        /// The attempt as it stands.
+        /// The unchanged attempt.
         attempt: PaymentAttempt,
     },
-    /// The attempt is approved or failed already, and the report says otherwise.
+    /// The attempt is already approved or failed, and keeps that status. If the report says the opposite, it is recorded
+    /// in [`PaymentAttempt::contradiction`].
     Final(PaymentAttempt),
+    /// A failed attempt cannot be settled as approved, because this other attempt of the order is active.
+    Blocked(PaymentAttempt),
     /// There is no such attempt.
     NotFound,
 }
 
-/// Decides a report. A worker shows its token; a person needs none. What is approved or failed stays so.
+/// Decides a report. A worker presents its token; an operator needs none. `active` is the order's active attempt.
 pub(crate) fn report(
     same: Option<&PaymentAttempt>,
+    active: Option<&PaymentAttempt>,
     seen: Option<FenceToken>,
     report: &PaymentReport,
     at: UnixMillis,
@@ -276,35 +294,65 @@ pub(crate) fn report(
         PaymentWitness::Person(reason) => FoundBy::Person(reason.clone()),
     };
     let finding = Finding::new(at, by, report.note.clone());
-    let next = match (&same.status, report.result) {
-        (PaymentStatus::Approved(_), PaymentResult::Approved)
-        | (PaymentStatus::Failed(_), PaymentResult::Failed) => None,
-        (PaymentStatus::Approved(_) | PaymentStatus::Failed(_), _) => {
-            return PaymentDecision {
-                raise,
-                ..PaymentDecision::answer(ReportOutcome::Final(same.clone()))
-            };
-        }
-        (PaymentStatus::Ready | PaymentStatus::Unknown(_), PaymentResult::Approved) => {
-            Some(PaymentStatus::Approved(finding))
-        }
-        (PaymentStatus::Ready | PaymentStatus::Unknown(_), PaymentResult::Failed) => {
-            Some(PaymentStatus::Failed(finding))
-        }
-        (PaymentStatus::Ready | PaymentStatus::Unknown(_), PaymentResult::Unknown) => {
-            Some(PaymentStatus::Unknown(finding))
-        }
-    };
-    let mut standing = same.clone();
+    let mut next = same.clone();
     if let Some(token) = raise {
-        standing.fence.token = standing.fence.token.max(token);
+        next.fence.token = next.fence.token.max(token);
     }
-    if let Some(status) = next {
-        standing.status = status;
+    match (&same.status, report.result) {
+        (PaymentStatus::Ready | PaymentStatus::Unknown(_), result) => next.status = status(result, finding),
+        (PaymentStatus::Approved(_) | PaymentStatus::Failed(_), PaymentResult::Unknown) => {}
+        (PaymentStatus::Approved(_) | PaymentStatus::Failed(_), result) => review(&mut next, result, finding),
+    }
+    if let Some(active) = active.filter(|_| next.is_active() && !same.is_active()) {
+        return PaymentDecision::answer(ReportOutcome::Blocked(active.clone()));
     }
     PaymentDecision {
-        write: (standing != *same).then(|| standing.clone()),
-        outcome: ReportOutcome::Recorded(standing),
+        write: (next != *same).then(|| next.clone()),
+        outcome: match agrees(&next.status, report.result) {
+            true => ReportOutcome::Recorded(next),
+            false => ReportOutcome::Final(next),
+        },
         raise,
     }
+}
+
+/// Applies a definite report to an attempt that is already approved or failed.
+fn review(attempt: &mut PaymentAttempt, result: PaymentResult, finding: Finding) {
+    let agrees = agrees(&attempt.status, result);
+    let recorded = attempt.contradiction.as_deref_mut();
+    // A retry must neither reopen a settled contradiction nor settle the one that it opened.
+    let repeats = |known: &Contradiction| known.report.by == finding.by && known.report.note == finding.note;
+    match (recorded, &finding.by) {
+        (Some(known), _) if !agrees && repeats(known) => {}
+        (Some(open), FoundBy::Person(reason)) if open.settled.is_none() => {
+            open.settled = Some((finding.at, reason.clone()));
+            if let Some(overruled) = attempt.status.finding().filter(|_| !agrees).cloned() {
+                attempt.status = status(result, std::mem::replace(&mut open.report, overruled));
+            }
+        }
+        _ if agrees => {}
+        _ => {
+            attempt.contradiction = Some(Box::new(Contradiction {
+                report: finding,
+                settled: None,
+            }));
+        }
+    }
+}
+
+fn status(result: PaymentResult, finding: Finding) -> PaymentStatus {
+    match result {
+        PaymentResult::Approved => PaymentStatus::Approved(finding),
+        PaymentResult::Failed => PaymentStatus::Failed(finding),
+        PaymentResult::Unknown => PaymentStatus::Unknown(finding),
+    }
+}
+
+const fn agrees(status: &PaymentStatus, result: PaymentResult) -> bool {
+    matches!(
+        (status, result),
+        (PaymentStatus::Approved(_), PaymentResult::Approved)
+            | (PaymentStatus::Failed(_), PaymentResult::Failed)
+            | (PaymentStatus::Unknown(_), PaymentResult::Unknown)
+    )
 }

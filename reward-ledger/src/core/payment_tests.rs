@@ -61,6 +61,11 @@ impl Books {
         let view = PaymentView {
             same: self.find(&wanted.attempt),
             active: self.attempts.iter().find(|attempt| attempt.is_active()).cloned(),
+            contradicted: self
+                .attempts
+                .iter()
+                .find(|attempt| attempt.is_contradicted())
+                .cloned(),
             attempts: self.attempts.len(),
             seen: self.seen,
         };
@@ -71,7 +76,8 @@ impl Books {
 
     fn report(&mut self, told: &PaymentReport) -> ReportOutcome {
         let same = self.find(&told.attempt);
-        let decision = report(same.as_ref(), self.seen, told, AT);
+        let active = self.attempts.iter().find(|attempt| attempt.is_active());
+        let decision = report(same.as_ref(), active, self.seen, told, AT);
         self.write(decision.write, decision.raise);
         decision.outcome
     }
@@ -100,7 +106,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
-    /// At most one attempt is active; what is approved or failed stays so; a stale worker moves nothing.
+    /// At most one attempt is active; only a judgement of a contradiction changes a final status;
+    /// a stale worker moves nothing.
     #[test]
     fn one_attempt_is_active_and_what_is_final_stays(steps in steps()) {
         let mut books = Books::default();
@@ -110,6 +117,9 @@ proptest! {
             match &step {
                 Step::Start(attempt, number) => {
                     let outcome = books.start(&start_of(*attempt, *number));
+                    if before.iter().any(PaymentAttempt::is_contradicted) {
+                        prop_assert_eq!(before.len(), books.attempts.len());
+                    }
                     if seen.is_some_and(|seen| token(*number) < seen) {
                         let is_stale = matches!(outcome, PaymentOutcome::Stale { .. });
                         prop_assert!(is_stale, "{:?}", outcome);
@@ -132,7 +142,8 @@ proptest! {
             prop_assert!(books.attempts.iter().filter(|attempt| attempt.is_active()).count() <= 1);
             for was in &before {
                 let is = books.find(&was.attempt).unwrap();
-                if matches!(was.status, PaymentStatus::Approved(_) | PaymentStatus::Failed(_)) {
+                let settles = was.is_contradicted() && matches!(step, Step::Person(..));
+                if !settles && matches!(was.status, PaymentStatus::Approved(_) | PaymentStatus::Failed(_)) {
                     prop_assert_eq!(&was.status, &is.status);
                 }
             }

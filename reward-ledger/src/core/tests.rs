@@ -47,6 +47,7 @@ fn blank() -> View {
         attempt: Attempt::Unknown,
         seen: None,
         applied: None,
+        earlier: None,
         next: NextClaim {
             claim_id: ClaimId::new(7),
             at: AT,

@@ -1,6 +1,7 @@
 use lease_core::{Fence, FenceToken};
 
 use super::ClaimOutcome;
+use crate::event_id::RewardEventId;
 use crate::types::{ClaimBody, ClaimId, Receipt, UnixMillis};
 
 /// Everything that a decision rests on, as one transaction read it.
@@ -12,6 +13,8 @@ pub(crate) struct View {
     pub(crate) seen: Option<FenceToken>,
     /// The receipt of the claim's player and event.
     pub(crate) applied: Option<Receipt>,
+    /// If there is no such receipt, another spelling under which the event was granted.
+    pub(crate) earlier: Option<RewardEventId>,
     /// What the claim becomes if it is granted.
     pub(crate) next: NextClaim,
 }

@@ -5,10 +5,9 @@ use super::{InvalidEventId, RewardEventId, random_look};
 use crate::limits::EVENT_PART_BYTES_MAX;
 use crate::types::{PlayerId, check_length};
 
-/// Builds the id `scope:player-N:achievement[:kind][:vN]`. Parts have 1 to 64 of `a-z 0-9 - _ .`: lower case only,
-/// since `Rank-3` and `rank-3` would be two events.
+/// Builds the id `scope:player-N:achievement[:kind][:vN]`. Each part has 1 to 64 of `a-z 0-9 - _ .`.
 #[derive(Debug, Clone)]
-#[must_use = "a builder makes nothing until `build`"]
+#[must_use = "a builder does nothing until `build` is called"]
 pub struct EventIdBuilder {
     scope: String,
     player: PlayerId,
@@ -37,29 +36,28 @@ impl EventIdBuilder {
         }
     }
 
-    /// Which of several rewards for one achievement, such as `gold`.
+    /// Distinguishes several rewards for one achievement, such as `gold`.
     pub fn kind(mut self, kind: impl Into<String>) -> Self {
         self.kind = Some(kind.into());
         self
     }
 
-    /// Which issue of the reward, from 1 up; 1 is not written.
+    /// Sets the version of a reissued reward. Version 1, the default, is omitted from the id.
     pub fn version(mut self, version: u32) -> Self {
         self.version = version;
         self
     }
 
-    /// Takes parts that look random, such as a content id that is a UUID: the caller vouches that a retry of the
-    /// same reward brings the same ones.
+    /// Accepts parts that look random, such as a content UUID. Every retry of a reward must use the same parts.
     pub fn allowing_random_look(mut self) -> Self {
         self.random_look = RandomLookPolicy::Allow;
         self
     }
 
-    /// The id.
+    /// Builds the id.
     ///
     /// # Errors
-    /// [`InvalidEventId`] where a part breaks a rule or looks random.
+    /// [`InvalidEventId`] if a part is invalid or looks random.
     pub fn build(self) -> Result<RewardEventId, InvalidEventId> {
         check_part("scope", &self.scope)?;
         check_part("achievement", &self.achievement)?;
@@ -85,7 +83,7 @@ impl EventIdBuilder {
         }
         match (self.random_look, random_look::find(&text)) {
             (RandomLookPolicy::Refuse, Some(look)) => Err(InvalidEventId::LooksRandom { look }),
-            (RandomLookPolicy::Allow, _) | (_, None) => Ok(RewardEventId::built(text)),
+            (RandomLookPolicy::Allow, _) | (_, None) => Ok(RewardEventId::new(&text)),
         }
     }
 }

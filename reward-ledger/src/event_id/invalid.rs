@@ -3,17 +3,17 @@ use thiserror::Error;
 use super::RandomLook;
 use crate::types::InvalidField;
 
-/// A reward event id that is not taken. Nothing was applied.
+/// An invalid reward event id. Nothing was applied.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum InvalidEventId {
     /// The id or one of its parts is too short or too long.
     #[error(transparent)]
     Field(#[from] InvalidField),
-    /// A character has no place here.
+    /// The id contains a forbidden character.
     #[error("{part} must not contain {found:?}")]
     Character {
-        /// The part as users know it.
+        /// The name of the part.
         part: &'static str,
         /// The first such character.
         found: char,
@@ -27,35 +27,35 @@ pub enum InvalidEventId {
         /// What was found.
         look: RandomLook,
     },
-    /// A kind that reads as a version would make two ids of one.
-    #[error("a kind must not read as a version, as {kind:?} does")]
+    /// The kind looks like a version, which would make the id ambiguous.
+    #[error("kind {kind:?} looks like a version; choose another name")]
     KindReadsAsVersion {
         /// The kind.
         kind: String,
     },
-    /// A part of the typed form is spelled in a second way, which would be a second event.
-    #[error("{part} {found:?} is written {canonical:?}")]
+    /// The player number or version of a structured id is not in canonical form.
+    #[error("{part} {found:?} must be written as {canonical:?}")]
     Spelling {
-        /// The part as users know it.
+        /// The name of the part.
         part: &'static str,
-        /// As found.
+        /// The part as given.
         found: String,
-        /// As the builder writes it; empty where it is left out.
+        /// The canonical form; empty if the part must be omitted.
         canonical: String,
     },
     /// Versions count from 1.
-    #[error("a version is 1 or more")]
+    #[error("version must be 1 or more")]
     VersionZero,
 }
 
 impl InvalidEventId {
-    /// Never: the same text is refused again.
+    /// Always false: the same text is refused again.
     #[must_use]
     pub const fn is_retryable(&self) -> bool {
         false
     }
 
-    /// Never: an id that was refused reached no store.
+    /// Always false: an invalid id never reaches the store.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         false

@@ -1,7 +1,7 @@
 //! Reward event ids: the key under which a reward is granted at most once.
 //!
-//! An id is built from what the reward *is*, never from the try that asks for it: a retry that mints a fresh id is
-//! paid again. So ids come from a typed builder, and an id that looks random is refused unless it is asked for by name.
+//! An id is built from what the reward is, never from the request: a retry that generates a new id is paid again. Ids
+//! that look random are therefore refused unless the caller opts in.
 
 mod builder;
 mod invalid;
@@ -17,12 +17,15 @@ pub use builder::EventIdBuilder;
 pub use invalid::InvalidEventId;
 pub use parts::EventParts;
 pub use random_look::RandomLook;
+pub(crate) use random_look::starts_with_uuid;
 
 use crate::limits::EVENT_ID_BYTES_MAX;
 use crate::types::{InvalidField, PlayerId, check_length, spelling};
 
 /// Identifies a reward, such as `season-2026-week-34:player-42:rank-3`: 1 to 256 bytes of UTF-8 in any script, without
 /// whitespace, control characters or invisible characters.
+///
+/// An id keeps its spelling, and `==` compares spellings. The ledger compares [canonical forms](Self::canonical).
 ///
 /// ```
 /// use reward_ledger::RewardEventId;
@@ -33,10 +36,23 @@ use crate::types::{InvalidField, PlayerId, check_length, spelling};
 /// # Ok::<(), reward_ledger::InvalidEventId>(())
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RewardEventId(Arc<str>);
+pub struct RewardEventId(Arc<Spellings>);
+
+#[derive(PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Spellings {
+    text: Box<str>,
+    /// `None` if it equals the text.
+    canonical: Option<Box<str>>,
+}
+
+impl fmt::Debug for Spellings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.text, f)
+    }
+}
 
 impl RewardEventId {
-    /// Builds an id of the typed form `scope:player-N:achievement[:kind][:vN]`.
+    /// Starts building a structured id: `scope:player-N:achievement[:kind][:vN]`.
     pub fn builder(
         scope: impl Into<String>,
         player: impl Into<PlayerId>,
@@ -45,10 +61,10 @@ impl RewardEventId {
         EventIdBuilder::new(scope.into(), player.into(), achievement.into())
     }
 
-    /// An id from its text, of the typed form or of your own.
+    /// Parses a structured or free-form id.
     ///
     /// # Errors
-    /// [`InvalidEventId`] where the text breaks a rule, looks random, or spells a typed form in a second way.
+    /// [`InvalidEventId`] if the text is invalid or looks random.
     pub fn parse(text: impl AsRef<str>) -> Result<Self, InvalidEventId> {
         let id = Self::parse_allowing_random_look(text)?;
         match random_look::find(&spelling::fold(id.as_str())) {
@@ -57,11 +73,10 @@ impl RewardEventId {
         }
     }
 
-    /// As [`RewardEventId::parse`], for ids that look random and are not: the caller vouches that a retry of the same
-    /// reward brings the same id.
+    /// Like [`RewardEventId::parse`], but accepts ids that look random. Every retry of a reward must use the same id.
     ///
     /// # Errors
-    /// [`InvalidEventId`] where the text breaks any other rule.
+    /// [`InvalidEventId`] if the text is invalid.
     pub fn parse_allowing_random_look(text: impl AsRef<str>) -> Result<Self, InvalidEventId> {
         let text = text.as_ref();
         check_length("reward event id", 1, EVENT_ID_BYTES_MAX, text.len())?;
@@ -72,29 +87,65 @@ impl RewardEventId {
             });
         }
         parts::check_spelling(text)?;
-        Ok(Self(Arc::from(text)))
+        let id = Self::new(text);
+        check_length(
+            "normalized reward event id",
+            1,
+            EVENT_ID_BYTES_MAX,
+            id.canonical().len(),
+        )?;
+        Ok(id)
     }
 
     /// An id that this ledger has stored: its rules held when it was taken, whatever they are now.
     pub(crate) fn stored(text: &str) -> Result<Self, InvalidField> {
         check_length("reward event id", 1, EVENT_ID_BYTES_MAX, text.len())?;
-        Ok(Self(Arc::from(text)))
+        Ok(Self::new(text))
     }
 
-    fn built(text: String) -> Self {
-        Self(Arc::from(text))
+    fn new(text: &str) -> Self {
+        let canonical = Some(parts::canonical(text)).filter(|canonical| canonical != text);
+        Self(Arc::new(Spellings {
+            text: text.into(),
+            canonical: canonical.map(Into::into),
+        }))
     }
 
-    /// The text.
+    /// Returns the id as it was written.
     #[must_use]
     pub fn as_str(&self) -> &str {
-        &self.0
+        &self.0.text
     }
 
-    /// The parts of an id of the typed form; `None` for one of your own.
+    /// Returns the form in which ids are compared: Unicode NFKC with look-alike characters replaced. Structured ids also
+    /// lose upper case, extra colons, leading zeros and version 1. Free-form ids are case-sensitive.
+    ///
+    /// ```
+    /// let event = reward_ledger::RewardEventId::parse("s34:player-42:Rank-3:")?;
+    /// assert_eq!(event.canonical(), "s34:player-42:rank-3");
+    /// # Ok::<(), reward_ledger::InvalidEventId>(())
+    /// ```
+    #[must_use]
+    pub fn canonical(&self) -> &str {
+        self.0.canonical.as_deref().unwrap_or(&self.0.text)
+    }
+
+    pub(crate) fn is_canonical(&self) -> bool {
+        self.0.canonical.is_none()
+    }
+
+    /// The same event in its canonical spelling.
+    pub(crate) fn to_canonical(&self) -> Self {
+        match &self.0.canonical {
+            Some(canonical) => Self::new(canonical),
+            None => self.clone(),
+        }
+    }
+
+    /// Returns the parts of a structured id in any spelling, or `None` for a free-form id.
     #[must_use]
     pub fn parts(&self) -> Option<EventParts<'_>> {
-        parts::split(&self.0)
+        parts::split(self.canonical())
     }
 }
 
@@ -110,12 +161,12 @@ fn forbidden_character(text: &str) -> Option<char> {
 
 impl AsRef<str> for RewardEventId {
     fn as_ref(&self) -> &str {
-        &self.0
+        self.as_str()
     }
 }
 
 impl fmt::Display for RewardEventId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(self.as_str())
     }
 }

@@ -1,25 +1,25 @@
 //! The typed form of an id: `scope:player-N:achievement[:kind][:vN]`.
 
 use super::InvalidEventId;
-use crate::types::PlayerId;
+use crate::types::{PlayerId, spelling};
 
 /// The version that is not written.
 pub(super) const FIRST_VERSION: u32 = 1;
 pub(super) const PLAYER_PREFIX: &str = "player-";
 
-/// The parts of an id of the typed form.
+/// The parts of a structured event id, in canonical form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EventParts<'a> {
     /// Season, content or campaign.
     pub scope: &'a str,
-    /// Who is rewarded.
+    /// The player who receives the reward.
     pub player: PlayerId,
     /// Rank, quest or achievement.
     pub achievement: &'a str,
-    /// Which of several rewards for one achievement.
+    /// Distinguishes several rewards for one achievement.
     pub kind: Option<&'a str>,
-    /// Which issue of the reward; 1 where none is written.
+    /// The version of the reward; 1 if the id has none.
     pub version: u32,
 }
 
@@ -67,7 +67,48 @@ pub(super) fn split(text: &str) -> Option<EventParts<'_>> {
 }
 
 fn is_part(text: &str) -> bool {
-    !text.is_empty() && text.chars().all(is_part_character)
+    !text.is_empty() && text.chars().all(|c| is_part_character(c) || !c.is_ascii())
+}
+
+/// The form in which ids are compared. It is stored in indexes, so a change requires a migration.
+pub(super) fn canonical(text: &str) -> String {
+    let folded = spelling::fold(text);
+    structured(&spelling::lower_case(&folded)).unwrap_or(folded)
+}
+
+/// Respells a lower-case id as the builder would; `None` for a free-form id.
+fn structured(text: &str) -> Option<String> {
+    let segments: Vec<_> = text.split(':').filter(|segment| !segment.is_empty()).collect();
+    let [scope, player, achievement, rest @ ..] = segments.as_slice() else {
+        return None;
+    };
+    let (kind, version) = match *rest {
+        [] => (None, None),
+        [last] if reads_as_version(last) => (None, Some(last)),
+        [kind] => (Some(kind), None),
+        [kind, last] if reads_as_version(last) && !reads_as_version(kind) => (Some(kind), Some(last)),
+        _ => return None,
+    };
+    let number = player.strip_prefix(PLAYER_PREFIX)?;
+    let digits = number.strip_prefix(['+', '-']).unwrap_or(number);
+    let is_number = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
+    if !(is_number && is_part(scope) && is_part(achievement) && kind.is_none_or(is_part)) {
+        return None;
+    }
+    let (sign, digits) = match digits.trim_start_matches('0') {
+        "" => ("", "0"),
+        digits if number.starts_with('-') => ("-", digits),
+        digits => ("", digits),
+    };
+    let mut id = format!("{scope}:{PLAYER_PREFIX}{sign}{digits}:{achievement}");
+    let version = version
+        .map(canonical_version)
+        .filter(|version| !version.is_empty());
+    for part in kind.into_iter().chain(version.as_deref()) {
+        id.push(':');
+        id.push_str(part);
+    }
+    Some(id)
 }
 
 fn written_version(text: &str) -> Option<u32> {

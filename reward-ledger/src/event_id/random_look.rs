@@ -45,7 +45,7 @@ pub(super) fn find(text: &str) -> Option<RandomLook> {
     }
 }
 
-fn starts_with_uuid(mut rest: &[u8]) -> bool {
+pub(crate) fn starts_with_uuid(mut rest: &[u8]) -> bool {
     for (group, &len) in UUID_GROUPS.iter().enumerate() {
         if group > 0 {
             match rest.split_first() {

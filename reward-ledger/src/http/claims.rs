@@ -28,7 +28,9 @@ pub(super) async fn claim(Shared(state): Shared<State>, Json(fields): Json) -> R
             (StatusCode::CREATED, Answer(json::receipt(receipt))).into_response()
         }
         ClaimOutcome::Replayed(receipt) => (StatusCode::OK, Answer(json::receipt(receipt))).into_response(),
-        ClaimOutcome::Stale { .. } | ClaimOutcome::Conflict { .. } => refusal(&outcome).into_response(),
+        ClaimOutcome::Stale { .. }
+        | ClaimOutcome::Conflict { .. }
+        | ClaimOutcome::SpellingConflict { .. } => refusal(&outcome).into_response(),
     })
 }
 
@@ -47,6 +49,13 @@ fn refusal(outcome: &ClaimOutcome) -> Problem {
             );
             (StatusCode::UNPROCESSABLE_ENTITY, "conflict", detail)
         }
+        ClaimOutcome::SpellingConflict { earlier } => (
+            StatusCode::UNPROCESSABLE_ENTITY,
+            "conflict",
+            format!(
+                "reward_event_id is another spelling of {earlier}, which was already granted; use that id"
+            ),
+        ),
         // Not a refusal; nobody asks.
         ClaimOutcome::Applied(_) | ClaimOutcome::Replayed(_) => (StatusCode::OK, "granted", String::new()),
     };
@@ -107,7 +116,7 @@ fn result(outcome: &ClaimOutcome) -> Value {
         ClaimOutcome::Applied(_) => ("applied", "receipt"),
         ClaimOutcome::Replayed(_) => ("replayed", "receipt"),
         ClaimOutcome::Stale { .. } => ("stale-token", "refusal"),
-        ClaimOutcome::Conflict { .. } => ("conflict", "refusal"),
+        ClaimOutcome::Conflict { .. } | ClaimOutcome::SpellingConflict { .. } => ("conflict", "refusal"),
     };
     json!({ "outcome": kind, what: json::refused_outcome(outcome) })
 }

@@ -12,6 +12,7 @@
 //! | `reward_ledger_last_number` | gauge | number of the last claim or reversal |
 //! | `reward_ledger_outbox_open` | gauge | rows that publishers still have work with |
 //! | `reward_ledger_outbox_dead` | gauge | rows that a person should look at |
+//! | `reward_ledger_payments_contradicted` | gauge | payment attempts with an unsettled contradiction |
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -69,7 +70,7 @@ impl Metrics {
             ClaimOutcome::Applied(_) => &self.applied,
             ClaimOutcome::Replayed(_) => &self.replayed,
             ClaimOutcome::Stale { .. } => &self.stale,
-            ClaimOutcome::Conflict { .. } => &self.conflict,
+            ClaimOutcome::Conflict { .. } | ClaimOutcome::SpellingConflict { .. } => &self.conflict,
         };
         counter.fetch_add(1, Ordering::Relaxed);
     }
@@ -165,6 +166,7 @@ pub(super) async fn metrics(Shared(state): Shared<State>) -> Response {
         gauges.push(("last_number", standing.last.get()));
         gauges.push(("outbox_open", standing.outbox_open));
         gauges.push(("outbox_dead", standing.outbox_dead));
+        gauges.push(("payments_contradicted", standing.payments_contradicted));
     }
     for (name, value) in gauges {
         let _ = writeln!(

@@ -21,9 +21,6 @@ pub(super) async fn start(Shared(state): Shared<State>, Json(mut fields): Json) 
     let amount = fields.amount()?;
     fields.end()?;
     let start = PaymentStart::new(order, attempt, fence, currency, amount);
-    let refused = |status, kind, detail: &str, attempt: Option<&PaymentAttempt>| {
-        Problem::new(status, kind, detail).with(json!({ "attempt": attempt.map(json::payment_attempt) }))
-    };
     match state.ledger.start_payment(start).await? {
         PaymentOutcome::Started(attempt) => {
             Ok((StatusCode::CREATED, Answer(json::payment_attempt(&attempt))).into_response())
@@ -33,6 +30,12 @@ pub(super) async fn start(Shared(state): Shared<State>, Json(mut fields): Json) 
             StatusCode::CONFLICT,
             "order-has-active-attempt",
             "another attempt of this order is active",
+            Some(&attempt),
+        )),
+        PaymentOutcome::Contradicted(attempt) => Err(refused(
+            StatusCode::CONFLICT,
+            "payment-contradicted",
+            "an attempt of this order was reported as both approved and failed; settle it with a judgement first",
             Some(&attempt),
         )),
         PaymentOutcome::Stale {
@@ -141,13 +144,36 @@ async fn note_result(
             seen,
             attempt,
         } => Err(stale(presented.get(), seen.get(), Some(&attempt))),
-        ReportOutcome::Final(attempt) => Err(Problem::new(
+        ReportOutcome::Final(attempt) => {
+            let mut detail = format!("the attempt is already {}", attempt.status.name());
+            if attempt.is_contradicted() {
+                detail.push_str(
+                    "; a contradiction is recorded and blocks new attempts until a judgement settles it",
+                );
+            }
+            Err(refused(
+                StatusCode::CONFLICT,
+                "payment-is-final",
+                &detail,
+                Some(&attempt),
+            ))
+        }
+        ReportOutcome::Blocked(active) => Err(refused(
             StatusCode::CONFLICT,
-            "payment-is-final",
-            format!("the attempt is {} and stays so", attempt.status.name()),
-        )
-        .with(json!({ "attempt": json::payment_attempt(&attempt) }))),
+            "order-has-active-attempt",
+            "another attempt of this order is active; cancel or refund one of the two and judge it failed",
+            Some(&active),
+        )),
     }
+}
+
+fn refused(
+    status: StatusCode,
+    kind: &'static str,
+    detail: &str,
+    attempt: Option<&PaymentAttempt>,
+) -> Problem {
+    Problem::new(status, kind, detail).with(json!({ "attempt": attempt.map(json::payment_attempt) }))
 }
 
 fn read_order(text: &str) -> Result<OrderId, BadField> {

@@ -79,7 +79,9 @@ impl<S: Send + Sync> FromRequest<S> for Json {
         }
         let body = Bytes::from_request(request, state).await;
         let body = body.map_err(|error| BadField::new("body", error.body_text()))?;
-        Ok(Self(Fields::parse(&body)?))
+        let text =
+            lease_core::text::decode(&body).map_err(|error| BadField::new("body", error.to_string()))?;
+        Ok(Self(Fields::parse(text.as_bytes())?))
     }
 }
 
@@ -129,11 +131,10 @@ impl<S: Send + Sync> axum::extract::FromRequestParts<S> for Params {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut axum::http::request::Parts, state: &S) -> Result<Self, Problem> {
-        type Pairs = std::collections::BTreeMap<String, String>;
+        type Pairs = Vec<(String, String)>;
         let pairs = axum::extract::Query::<Pairs>::from_request_parts(parts, state).await;
         let axum::extract::Query(pairs) = pairs.map_err(|error| BadField::new("query", error.body_text()))?;
-        let fields = pairs.into_iter().map(|(name, value)| (name, value.into()));
-        Ok(Self(Fields::of(serde_json::Value::Object(fields.collect()))?))
+        Ok(Self(Fields::of_pairs(pairs)?))
     }
 }
 

@@ -7,8 +7,8 @@ use super::shapes::{fence_state, hex, payment_attempt, progress, receipt, revers
 use crate::event_id::RewardEventId;
 use crate::store::{Archived, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, Shown};
 use crate::types::{
-    ClaimBody, ClaimField, DeliveryProgress, DeliveryState, Doubt, FenceReset, FenceState, Finding, FoundBy,
-    Note, PaymentAttempt, PaymentStatus, PublisherId, Receipt, Reversal, UnixMillis,
+    ClaimBody, ClaimField, Contradiction, DeliveryProgress, DeliveryState, Doubt, FenceReset, FenceState,
+    Finding, FoundBy, Note, PaymentAttempt, PaymentStatus, PublisherId, Receipt, Reversal, UnixMillis,
 };
 
 /// The row as the object of its line.
@@ -246,6 +246,10 @@ fn read_payment(fields: &mut Fields) -> Result<PaymentAttempt, BadField> {
         currency: fields.item("currency")?,
         amount: fields.amount()?,
         started_at: fields.millis("started_at_ms")?,
+        contradiction: fields
+            .object("contradiction")?
+            .map(|fields| read_contradiction(fields, &status).map_err(|bad| bad.within("contradiction")))
+            .transpose()?,
         status: match status.as_str() {
             "ready" => PaymentStatus::Ready,
             "unknown" => PaymentStatus::Unknown(found()?),
@@ -254,6 +258,25 @@ fn read_payment(fields: &mut Fields) -> Result<PaymentAttempt, BadField> {
             _ => return Err(BadField::new("status", "unknown payment status")),
         },
     })
+}
+
+fn read_contradiction(mut fields: Fields, status: &str) -> Result<Box<Contradiction>, BadField> {
+    let result = fields.text("result")?;
+    if !matches!(
+        (status, result.as_str()),
+        ("approved", "failed") | ("failed", "approved")
+    ) {
+        return Err(contradicts("result", "status"));
+    }
+    let report = fields.object("finding")?;
+    let report = report.ok_or_else(|| BadField::new("finding", "is required"))?;
+    let read_settled = |fields: &mut Fields| Ok((fields.millis("at_ms")?, fields.reason()?));
+    let settled = fields.object("settled")?;
+    fields.end()?;
+    Ok(Box::new(Contradiction {
+        report: whole(report, read_finding)?,
+        settled: settled.map(|settled| whole(settled, read_settled)).transpose()?,
+    }))
 }
 
 fn read_finding(fields: &mut Fields) -> Result<Finding, BadField> {

@@ -4,6 +4,7 @@ use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Map, Value};
 use thiserror::Error;
 
+use super::unique;
 use crate::event_id::RewardEventId;
 use crate::types::{
     Amount, AttemptId, Authority, Claim, ClaimId, Grant, InvalidClaim, Item, OrderId, PlayerId, Reason,
@@ -56,8 +57,18 @@ impl Fields {
     }
 
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, BadField> {
-        let value = serde_json::from_slice(bytes).map_err(|error| BadField::of("body", &error))?;
-        Self::of(value)
+        Self::of(unique::parse(bytes)?)
+    }
+
+    /// Query parameters as fields.
+    pub(crate) fn of_pairs(pairs: Vec<(String, String)>) -> Result<Self, BadField> {
+        let mut fields = Map::new();
+        for (name, value) in pairs {
+            if fields.insert(name.clone(), value.into()).is_some() {
+                return Err(BadField::new(name, unique::REPEATED));
+            }
+        }
+        Ok(Self(fields))
     }
 
     /// The fields that were not taken.

@@ -6,6 +6,7 @@ mod books;
 mod fields;
 mod line;
 mod shapes;
+mod unique;
 
 pub(crate) use archive::{read_archived, write_archived};
 pub(crate) use books::{BookKind, Books};

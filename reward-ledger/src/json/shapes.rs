@@ -9,8 +9,8 @@ use crate::audit::{AuditReport, Violation};
 use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::store::ClaimRecord;
 use crate::types::{
-    Authority, Delivery, DeliveryProgress, DeliveryState, FenceState, FoundBy, PaymentAttempt, Receipt,
-    Reversal, UnixMillis,
+    Authority, Delivery, DeliveryProgress, DeliveryState, FenceState, Finding, FoundBy, PaymentAttempt,
+    Receipt, Reversal, UnixMillis,
 };
 
 /// A receipt: the same text for the same receipt, for ever.
@@ -80,6 +80,11 @@ pub(crate) fn refused_outcome(outcome: &ClaimOutcome) -> Value {
                 ConflictSubject::Event => "reward_event_id",
             },
             "fields": fields.iter().map(|field| field.name()).collect::<Vec<_>>(),
+        }),
+        ClaimOutcome::SpellingConflict { earlier } => json!({
+            "subject": "reward_event_id",
+            "fields": ["reward_event_id"],
+            "earlier_reward_event_id": earlier.as_str(),
         }),
     }
 }
@@ -169,20 +174,30 @@ pub(crate) fn payment_attempt(attempt: &PaymentAttempt) -> Value {
     put("status", attempt.status.name());
     put_resource(&mut fields, &attempt.fence.resource);
     fields.insert("fence_token".to_owned(), token(Some(attempt.fence.token)));
-    let finding = attempt.status.finding().map(|finding| {
-        let (found_by, reason) = match &finding.by {
-            FoundBy::Worker(number) => (token(Some(*number)), Value::Null),
-            FoundBy::Person(reason) => (Value::Null, reason.as_str().into()),
-        };
+    fields.insert("finding".to_owned(), attempt.status.finding().map(finding).into());
+    let contradiction = attempt.contradiction.as_ref().map(|contradiction| {
+        let settled = contradiction.settled.as_ref();
         json!({
-            "at_ms": millis(finding.at),
-            "fence_token": found_by,
-            "reason": reason,
-            "note": finding.note.as_str(),
+            "result": if attempt.is_active() { "failed" } else { "approved" },
+            "finding": finding(&contradiction.report),
+            "settled": settled.map(|(at, reason)| json!({ "at_ms": millis(*at), "reason": reason.as_str() })),
         })
     });
-    fields.insert("finding".to_owned(), finding.unwrap_or(Value::Null));
+    fields.insert("contradiction".to_owned(), contradiction.into());
     Value::Object(fields)
+}
+
+fn finding(finding: &Finding) -> Value {
+    let (found_by, reason) = match &finding.by {
+        FoundBy::Worker(number) => (token(Some(*number)), Value::Null),
+        FoundBy::Person(reason) => (Value::Null, reason.as_str().into()),
+    };
+    json!({
+        "at_ms": millis(finding.at),
+        "fence_token": found_by,
+        "reason": reason,
+        "note": finding.note.as_str(),
+    })
 }
 
 /// What an audit has counted.

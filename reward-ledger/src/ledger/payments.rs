@@ -30,7 +30,18 @@ impl Ledger {
     /// A dropped call may or may not have been carried out; report again.
     pub async fn report_payment(&self, report: PaymentReport) -> Result<ReportOutcome, StoreError> {
         let at = self.now();
-        self.store().report_payment(report, at).await
+        let outcome = self.store().report_payment(report, at).await?;
+        if let ReportOutcome::Final(attempt) = &outcome
+            && attempt.is_contradicted()
+        {
+            tracing::warn!(
+                order = attempt.order.as_str(),
+                attempt = attempt.attempt.as_str(),
+                status = attempt.status.name(),
+                "a payment was reported as both approved and failed; check the gateway and settle it with a judgement"
+            );
+        }
+        Ok(outcome)
     }
 
     /// All attempts of an order, oldest first.

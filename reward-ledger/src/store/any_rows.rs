@@ -175,15 +175,20 @@ fn payment() -> impl Strategy<Value = PaymentAttempt> {
     );
     let by = prop_oneof![worker, person];
     let finding = (time(), by, text()).prop_map(|(at, by, note)| Finding::new(at, by, Note::new(note)));
-    let status = (0..4, finding).prop_map(|(kind, finding)| match kind {
-        0 => PaymentStatus::Ready,
-        1 => PaymentStatus::Unknown(finding),
-        2 => PaymentStatus::Approved(finding),
-        _ => PaymentStatus::Failed(finding),
-    });
+    let finding = finding.boxed();
+    let contradiction = (finding.clone(), prop::option::of((time(), reason())))
+        .prop_map(|(report, settled)| Box::new(crate::types::Contradiction { report, settled }));
+    let status = (0..4, finding, prop::option::of(contradiction)).prop_map(
+        |(kind, finding, contradiction)| match kind {
+            0 => (PaymentStatus::Ready, None),
+            1 => (PaymentStatus::Unknown(finding), None),
+            2 => (PaymentStatus::Approved(finding), contradiction),
+            _ => (PaymentStatus::Failed(finding), contradiction),
+        },
+    );
     let parts = (text(), attempt_id(), fence(), text(), amount(), time(), status);
     parts.prop_map(
-        |(order, attempt, fence, currency, amount, started_at, status)| PaymentAttempt {
+        |(order, attempt, fence, currency, amount, started_at, (status, contradiction))| PaymentAttempt {
             order: OrderId::new(order).unwrap(),
             attempt,
             fence,
@@ -191,6 +196,7 @@ fn payment() -> impl Strategy<Value = PaymentAttempt> {
             amount,
             started_at,
             status,
+            contradiction,
         },
     )
 }

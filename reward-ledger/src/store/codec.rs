@@ -14,6 +14,11 @@ pub(crate) trait Record: Serialize + DeserializeOwned {
     const NAME: &'static str;
     /// The version of its layout; numbers are never used again.
     const VERSION: u8;
+
+    /// Converts the body of an older version to the current layout; `None` if that version is not supported.
+    fn upgrade(_version: u8, _body: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
 }
 
 /// Stands for a record that could not be put together: no version is 0.
@@ -53,7 +58,8 @@ pub(crate) fn decode<R: Record>(bytes: &[u8]) -> Result<R, CodecError> {
         return Err(CodecError::Unreadable);
     }
     if version != R::VERSION {
-        return Err(CodecError::Version { found: version });
+        let body = R::upgrade(version, body).ok_or(CodecError::Version { found: version })?;
+        return decode(&[&[R::VERSION], body.as_slice()].concat());
     }
     let (record, used) = bincode::serde::decode_from_slice(body, CONFIG).map_err(CodecError::Decode)?;
     match body.len().checked_sub(used) {

@@ -9,7 +9,7 @@ use lease_core::{Fence, FenceToken, LeaseName};
 use super::codec::{self, CodecError, Record};
 use super::keys;
 use super::outbox_records::{DoubtRow, OutboxRow, ReversalRow, StateRow, SubjectRow};
-use super::payment_records::{FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
+use super::payment_records::{ContradictionRow, FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
 use super::records::{
     AnswerRow, AttemptRow, FenceRow, HeadRow, ImportRow, LedgerRow, ReceiptShown, ResetRow,
 };
@@ -132,18 +132,35 @@ fn every_payment_attempt_is_stored_as_it_was() {
         ),
         ("payment-failed-v1", PaymentStatusRow::Failed(finding(person))),
     ] {
-        record(
-            name,
-            &PaymentRow {
-                order: "order-1".to_owned(),
-                resource: b"lock:order-1".to_vec(),
-                token: 101,
-                currency: "EUR-cent".to_owned(),
-                amount: 1_999,
-                started_at_ms: 10,
-                status,
-            },
+        let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/data/{name}.hex"));
+        let golden = fs::read_to_string(path).unwrap();
+        let pairs = (0..golden.trim_end().len()).step_by(2);
+        let bytes: Vec<_> = pairs
+            .map(|at| u8::from_str_radix(&golden[at..at + 2], 16).unwrap())
+            .collect();
+        assert_eq!(
+            codec::decode::<PaymentRow>(&bytes).unwrap(),
+            payment(status, None)
         );
+    }
+    let failed = PaymentStatusRow::Failed(finding(FoundByRow::Worker { token: 101 }));
+    let contradiction = ContradictionRow {
+        report: finding(FoundByRow::Worker { token: 102 }),
+        settled: Some((12, "refunded".to_owned())),
+    };
+    record("payment-contradicted-v2", &payment(failed, Some(contradiction)));
+}
+
+fn payment(status: PaymentStatusRow, contradiction: Option<ContradictionRow>) -> PaymentRow {
+    PaymentRow {
+        order: "order-1".to_owned(),
+        resource: b"lock:order-1".to_vec(),
+        token: 101,
+        currency: "EUR-cent".to_owned(),
+        amount: 1_999,
+        started_at_ms: 10,
+        status,
+        contradiction,
     }
 }
 

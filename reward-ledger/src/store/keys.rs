@@ -2,7 +2,7 @@
 //!
 //! | first byte | row | rest of the key |
 //! |---|---|---|
-//! | `m` | head, format, import | name |
+//! | `m` | head, format, import, conversion | name |
 //! | `f` | fence | resource |
 //! | `c` | claim | player, event |
 //! | `l` | ledger | player, claim id |
@@ -17,7 +17,9 @@
 //! | `t` | claim, by token | length of the resource (2 bytes), resource, token, claim id |
 //! | `w` | claim, by time | time, claim id |
 //! | `p` | payment attempt | attempt id |
-//! | `n` | payment attempt, by order | length of the order id (1 byte), order id, attempt id |
+//! | `n` | payment attempt, by order | length of the canonical order id (1 byte), that id, attempt id |
+//! | `x` | payment attempt with an unsettled contradiction | attempt id |
+//! | `s` | first spelling of an event, unless it is canonical | player, canonical event |
 //!
 //! Numbers are 8 bytes, big-endian; players with the sign bit turned, so that they sort as numbers.
 
@@ -30,6 +32,8 @@ pub(crate) const HEAD: &[u8] = b"mhead";
 pub(crate) const IMPORT: &[u8] = b"mimport";
 #[cfg(any(test, feature = "sled"))]
 pub(crate) const FORMAT: &[u8] = b"mformat";
+#[cfg(feature = "sled")]
+pub(crate) const CONVERTING: &[u8] = b"mconverting";
 pub(crate) const CLAIMS: &[u8] = b"c";
 pub(crate) const LEDGER: &[u8] = b"l";
 pub(crate) const OUTBOX: &[u8] = b"o";
@@ -45,6 +49,8 @@ const REVERSALS: &[u8] = b"v";
 const BY_EVENT: &[u8] = b"e";
 const BY_TOKEN: &[u8] = b"t";
 const BY_ORDER: &[u8] = b"n";
+pub(crate) const CONTRADICTED: &[u8] = b"x";
+const SPELLINGS: &[u8] = b"s";
 
 const SIGN_BIT: u64 = 1 << 63;
 
@@ -54,6 +60,17 @@ pub(crate) fn fence(resource: &LeaseName) -> Vec<u8> {
 
 pub(crate) fn claim(player: PlayerId, event: &RewardEventId) -> Vec<u8> {
     [CLAIMS, &player_bytes(player), event.as_str().as_bytes()].concat()
+}
+
+pub(crate) fn spelling(player: PlayerId, event: &RewardEventId) -> Vec<u8> {
+    [SPELLINGS, &player_bytes(player), event.canonical().as_bytes()].concat()
+}
+
+/// Player and canonical event of a [`spelling`] key.
+#[cfg(feature = "postgres")]
+pub(crate) fn read_spelling(key: &[u8]) -> Option<(PlayerId, &str)> {
+    let (player, event) = key.strip_prefix(SPELLINGS)?.split_first_chunk()?;
+    Some((player_of(*player), std::str::from_utf8(event).ok()?))
 }
 
 pub(crate) fn ledger(player: PlayerId, claim_id: ClaimId) -> Vec<u8> {
@@ -166,11 +183,20 @@ pub(crate) fn payment(attempt: &AttemptId) -> Vec<u8> {
     [PAYMENTS, attempt.as_str().as_bytes()].concat()
 }
 
-/// What the payment attempts of an order begin with.
+pub(crate) fn contradicted(attempt: &AttemptId) -> Vec<u8> {
+    [CONTRADICTED, attempt.as_str().as_bytes()].concat()
+}
+
+/// What the payment attempts of an order begin with, in any spelling.
 pub(crate) fn payments_of(order: &OrderId) -> Vec<u8> {
-    let text = order.as_str().as_bytes();
-    let len = u8::try_from(text.len()).unwrap_or(u8::MAX);
-    [BY_ORDER, &[len], text].concat()
+    by_order(&order.canonical())
+}
+
+/// Normalization can expand an id past the length byte; such an id ends with a zero byte.
+pub(crate) fn by_order(canonical: &str) -> Vec<u8> {
+    let len = u8::try_from(canonical.len()).unwrap_or(u8::MAX);
+    let end: &[u8] = if len == u8::MAX { &[0] } else { &[] };
+    [BY_ORDER, &[len], canonical.as_bytes(), end].concat()
 }
 
 pub(crate) fn payment_of(order: &OrderId, attempt: &AttemptId) -> Vec<u8> {
@@ -211,7 +237,8 @@ pub(crate) enum ScanOf {
     ByToken(LeaseName, Option<FenceToken>),
     ByTime,
     Payments,
-    PaymentsOf(OrderId),
+    /// By the canonical order id.
+    PaymentsOf(String),
 }
 
 /// See [`ScanOf`].
@@ -246,11 +273,8 @@ pub(crate) fn read_scan(prefix: &[u8]) -> Option<ScanOf> {
             Some(ScanOf::ByToken(LeaseName::new(name).ok()?, token))
         }
         (b'n', false) => {
-            let (&len, text) = rest.split_first()?;
-            let text = std::str::from_utf8(text)
-                .ok()
-                .filter(|text| text.len() == usize::from(len))?;
-            Some(ScanOf::PaymentsOf(OrderId::new(text).ok()?))
+            let text = std::str::from_utf8(rest.get(1..)?).ok()?;
+            Some(ScanOf::PaymentsOf(text.trim_end_matches('\0').to_owned()))
         }
         _ => None,
     }

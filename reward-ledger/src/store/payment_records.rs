@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use super::codec::Record;
 use super::records::InvalidRow;
 use crate::types::{
-    Amount, AttemptId, Finding, FoundBy, Item, Note, OrderId, PaymentAttempt, PaymentStatus, Reason,
-    UnixMillis,
+    Amount, AttemptId, Contradiction, Finding, FoundBy, Item, Note, OrderId, PaymentAttempt, PaymentStatus,
+    Reason, UnixMillis,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +19,14 @@ pub(crate) struct PaymentRow {
     pub(crate) amount: i64,
     pub(crate) started_at_ms: u64,
     pub(crate) status: PaymentStatusRow,
+    pub(crate) contradiction: Option<ContradictionRow>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ContradictionRow {
+    pub(crate) report: FindingRow,
+    /// Time in milliseconds, and reason.
+    pub(crate) settled: Option<(u64, String)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +52,12 @@ pub(crate) enum FoundByRow {
 
 impl Record for PaymentRow {
     const NAME: &'static str = "payment attempt";
-    const VERSION: u8 = 1;
+    const VERSION: u8 = 2;
+
+    /// Version 1 lacks the last field. A zero byte encodes `None`.
+    fn upgrade(version: u8, body: &[u8]) -> Option<Vec<u8>> {
+        (version == 1).then(|| [body, &[0]].concat())
+    }
 }
 
 impl PaymentRow {
@@ -62,6 +75,7 @@ impl PaymentRow {
                 PaymentStatus::Approved(finding) => PaymentStatusRow::Approved(FindingRow::of(finding)),
                 PaymentStatus::Failed(finding) => PaymentStatusRow::Failed(FindingRow::of(finding)),
             },
+            contradiction: attempt.contradiction.as_deref().map(ContradictionRow::of),
         }
     }
 
@@ -82,7 +96,32 @@ impl PaymentRow {
                 PaymentStatusRow::Approved(row) => PaymentStatus::Approved(row.finding()?),
                 PaymentStatusRow::Failed(row) => PaymentStatus::Failed(row.finding()?),
             },
+            contradiction: self
+                .contradiction
+                .as_ref()
+                .map(ContradictionRow::contradiction)
+                .transpose()?,
         })
+    }
+}
+
+impl ContradictionRow {
+    fn of(contradiction: &Contradiction) -> Self {
+        let settled = contradiction.settled.as_ref();
+        Self {
+            report: FindingRow::of(&contradiction.report),
+            settled: settled.map(|(at, reason)| (at.get(), reason.as_str().to_owned())),
+        }
+    }
+
+    fn contradiction(&self) -> Result<Box<Contradiction>, InvalidRow> {
+        Ok(Box::new(Contradiction {
+            report: self.report.finding()?,
+            settled: match &self.settled {
+                Some((at_ms, reason)) => Some((UnixMillis::new(*at_ms), Reason::new(reason)?)),
+                None => None,
+            },
+        }))
     }
 }
 

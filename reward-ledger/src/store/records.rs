@@ -191,7 +191,8 @@ impl AttemptRow {
             ClaimOutcome::Conflict {
                 subject: ConflictSubject::Attempt,
                 ..
-            } => return None,
+            }
+            | ClaimOutcome::SpellingConflict { .. } => return None,
         };
         Some(Self {
             resource: body.resource.as_ref().map(|name| name.as_bytes().to_vec()),

@@ -133,6 +133,8 @@ pub struct Standing {
     pub outbox_open: u64,
     /// Outbox rows that a person should look at.
     pub outbox_dead: u64,
+    /// Payment attempts with an unsettled contradiction.
+    pub payments_contradicted: u64,
 }
 
 /// Which claims are asked for.

@@ -6,7 +6,9 @@ use std::pin::Pin;
 
 use lease_core::LeaseName;
 
-use super::transaction::{Transaction, join_record, read_fence_state, read_payments, read_receipt};
+use super::transaction::{
+    Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt,
+};
 use super::{
     AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Deliveries, Health,
     ImportStart, LeaseRequest, LeasedRows, OutboxQuery, Page, Query, Records, ResetRequest, Restored,
@@ -42,7 +44,7 @@ impl Scope {
     fn of(claims: &[Claim]) -> Self {
         let key = claims.first().map(|claim| match claim.resource() {
             Some(resource) => resource.as_bytes().to_vec(),
-            None => claim.event().as_str().as_bytes().to_vec(),
+            None => claim.event().canonical().as_bytes().to_vec(),
         });
         Self::Claims {
             key: key.unwrap_or_default(),
@@ -75,7 +77,7 @@ pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
 
     /// How far the ledger has come.
     fn standing(&self) -> StoreFuture<'_, Standing> {
-        self.serve(Scope::Read, |transaction| Ok(transaction.standing()))
+        self.serve(Scope::Read, |transaction| transaction.standing())
     }
 
     /// The ledger as it is now, to be read at leisure.
@@ -83,7 +85,7 @@ pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
 
     /// The last number, once nothing with a lower one is under way any more. A store with one writer never has such.
     fn complete_upto(&self) -> StoreFuture<'_, ClaimId> {
-        self.run(Scope::Read, |transaction| Ok(transaction.standing().last))
+        self.run(Scope::Read, |transaction| Ok(transaction.last_number()))
     }
 
     /// Rows that one step of an audit reads at the most.
@@ -131,7 +133,7 @@ impl<S: RowStore> Store for S {
     fn record(&self, player: PlayerId, event: RewardEventId) -> StoreFuture<'_, Option<ClaimRecord>> {
         self.serve(Scope::Read, move |transaction| {
             let rows = transaction.rows();
-            read_receipt(rows, player, &event)?
+            find_receipt(rows, player, &event)?
                 .map(|receipt| join_record(rows, receipt))
                 .transpose()
         })

@@ -38,7 +38,9 @@ pub use item::Item;
 pub use note::{Note, Reason};
 pub use order_id::OrderId;
 pub use partition::Partition;
-pub use payment::{Finding, FoundBy, PaymentAttempt, PaymentResult, PaymentStart, PaymentStatus};
+pub use payment::{
+    Contradiction, Finding, FoundBy, PaymentAttempt, PaymentResult, PaymentStart, PaymentStatus,
+};
 pub use player_id::PlayerId;
 pub(crate) use receipt::Grant;
 pub use receipt::Receipt;

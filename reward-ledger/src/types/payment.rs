@@ -2,50 +2,70 @@ use lease_core::{Fence, FenceToken};
 
 use super::{Amount, AttemptId, Item, Note, OrderId, Reason, UnixMillis};
 
-/// One try to be paid for an order. At most one of an order is active.
+/// An attempt to charge for an order. An order has at most one active attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PaymentAttempt {
-    /// What is paid for.
+    /// The order.
     pub order: OrderId,
-    /// Which try: the idempotency key to show to the gateway.
+    /// The attempt id. Send it to the gateway as the idempotency key.
     pub attempt: AttemptId,
-    /// Resource, and the highest token that has worked on this try.
+    /// The resource, and the highest token used with this attempt.
     pub fence: Fence,
-    /// In what, such as `EUR-cent`.
+    /// The currency, such as `EUR-cent`.
     pub currency: Item,
-    /// How much.
+    /// The amount.
     pub amount: Amount,
     /// When it was started, by the ledger's wall clock.
     pub started_at: UnixMillis,
-    /// Where it stands.
+    /// The current status.
     pub status: PaymentStatus,
+    /// The latest report that contradicted the final status, if any.
+    pub contradiction: Option<Box<Contradiction>>,
+}
+
+/// A report that disagrees with an attempt's final status: `failed` for an approved attempt, or the reverse.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Contradiction {
+    /// The disagreeing report. After settlement, this is the report that was overruled.
+    pub report: Finding,
+    /// When and why an operator settled it. Until then, the order accepts no new attempt.
+    pub settled: Option<(UnixMillis, Reason)>,
 }
 
 impl PaymentAttempt {
-    /// Whether it keeps the order: only a failed one makes room for another try.
+    /// Returns whether the attempt is active, which it is unless it has failed.
     #[must_use]
     pub const fn is_active(&self) -> bool {
         !matches!(self.status, PaymentStatus::Failed(_))
     }
+
+    /// Returns whether the attempt has an unsettled contradiction.
+    #[must_use]
+    pub fn is_contradicted(&self) -> bool {
+        self.contradiction
+            .as_ref()
+            .is_some_and(|contradiction| contradiction.settled.is_none())
+    }
 }
 
-/// Where a payment attempt stands.
+/// The status of a payment attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PaymentStatus {
-    /// Started; the gateway may or may not have heard of it.
+    /// Started; the gateway may or may not have received it.
     Ready,
-    /// The gateway was asked, and its answer is not known. Only a status query or a person can tell.
+    /// The gateway was called, but its response is unknown. Query the gateway or ask an operator.
     Unknown(Finding),
     /// Paid.
     Approved(Finding),
-    /// Not paid, and never will be under this attempt.
+    /// Not paid.
     Failed(Finding),
 }
 
 impl PaymentStatus {
-    /// Its name in JSON and SQL.
+    /// Returns the name used in JSON and SQL.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -56,7 +76,7 @@ impl PaymentStatus {
         }
     }
 
-    /// Who found it out and when, past [`PaymentStatus::Ready`].
+    /// Returns the report that set this status; `None` for [`PaymentStatus::Ready`].
     #[must_use]
     pub const fn finding(&self) -> Option<&Finding> {
         match self {
@@ -66,15 +86,15 @@ impl PaymentStatus {
     }
 }
 
-/// How a payment's status was found out.
+/// A recorded report about a payment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Finding {
     /// When, by the ledger's wall clock.
     pub at: UnixMillis,
-    /// By whom.
+    /// Who reported it.
     pub by: FoundBy,
-    /// The gateway's reference, or what it said.
+    /// The gateway's reference or message.
     pub note: Note,
 }
 
@@ -84,27 +104,27 @@ impl Finding {
     }
 }
 
-/// Who found out what became of a payment.
+/// Who reported the result of a payment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FoundBy {
-    /// The worker that asked the gateway, or asked it for the status.
+    /// A worker, with its fencing token.
     Worker(FenceToken),
-    /// A person, for this reason.
+    /// An operator, with a reason.
     Person(Reason),
 }
 
-/// What became of a payment, as far as is known.
+/// The reported result of a payment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum PaymentResult {
     /// Paid.
     Approved,
-    /// Not paid, and never will be under this attempt.
+    /// Not paid.
     Failed,
-    /// The gateway was asked, and its answer is not known.
+    /// The gateway was called, but its response is unknown.
     Unknown,
 }
 
-/// A try to be started.
+/// A request to start a payment attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PaymentStart {
     pub(crate) order: OrderId,
@@ -115,7 +135,7 @@ pub struct PaymentStart {
 }
 
 impl PaymentStart {
-    /// A try to be paid `amount` of `currency` for `order`, under the lease of `fence`.
+    /// Creates a request to charge `amount` of `currency` for `order`, fenced by `fence`.
     #[must_use]
     pub const fn new(
         order: OrderId,

@@ -67,6 +67,18 @@ pub(crate) fn fold(text: &str) -> String {
     visible.nfkd().map(lookalike).nfc().collect()
 }
 
+/// Folded text in lower case. A letter counts as a look-alike if either of its cases is one.
+pub(crate) fn lower_case(text: &str) -> String {
+    if text.is_ascii() {
+        return text.to_ascii_lowercase();
+    }
+    let upper = text.nfd().map(|c| match c.to_uppercase() {
+        mut upper if upper.len() == 1 => lookalike(upper.next().unwrap_or(c)),
+        _ => c,
+    });
+    upper.flat_map(char::to_lowercase).map(lookalike).nfc().collect()
+}
+
 fn lookalike(c: char) -> char {
     let found = LOOKALIKES.iter().find(|(_, others)| others.contains(c));
     found.map_or(c, |&(ascii, _)| ascii)

@@ -9,6 +9,7 @@
 
 mod archive;
 mod audits;
+mod contradictions;
 mod outage;
 mod outside;
 mod postgres;
@@ -16,6 +17,8 @@ mod program;
 mod publishing;
 mod secrets;
 mod service;
+mod spellings;
+mod upgrade;
 
 use std::io::{Read as _, Write as _};
 use std::process::Stdio;

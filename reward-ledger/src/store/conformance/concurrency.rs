@@ -109,6 +109,21 @@ async fn one_event_each(ledger: &Ledger, number: u64) -> Option<(u64, u64)> {
     match claim(ledger, gold(number, 42, &format!("week-{number}"))).await {
         ClaimOutcome::Applied(receipt) => Some((receipt.claim_id().get(), number)),
         ClaimOutcome::Replayed(_) | ClaimOutcome::Stale { .. } => None,
-        other @ ClaimOutcome::Conflict { .. } => unreachable!("all claims agree, yet {other:?}"),
+        other @ (ClaimOutcome::Conflict { .. } | ClaimOutcome::SpellingConflict { .. }) => {
+            unreachable!("all claims agree, yet {other:?}")
+        }
     }
+}
+
+pub(super) async fn concurrent_spellings_of_one_event_grant_it_once(open: LedgerBuilder) {
+    let ledger = open.open();
+    let spellings = (0..16).map(|colons| format!("s34:player-42:Rank-3{}", ":".repeat(colons)));
+    let outcomes = together(spellings.map(|id| claim(&ledger, gold(101, 42, &id)))).await;
+    let (granted, refused): (Vec<_>, Vec<_>) = outcomes.into_iter().partition(ClaimOutcome::is_accepted);
+    assert_eq!(granted.len(), 1, "{granted:?}");
+    for first in granted {
+        let earlier = applied(first).event().clone();
+        assert_eq!(refused, vec![ClaimOutcome::SpellingConflict { earlier }; 15]);
+    }
+    is_sound(&ledger).await;
 }

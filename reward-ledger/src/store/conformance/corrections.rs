@@ -60,7 +60,7 @@ fn kind(outcome: &ClaimOutcome) -> &'static str {
         ClaimOutcome::Applied(_) => "applied",
         ClaimOutcome::Replayed(_) => "replayed",
         ClaimOutcome::Stale { .. } => "stale",
-        ClaimOutcome::Conflict { .. } => "conflict",
+        ClaimOutcome::Conflict { .. } | ClaimOutcome::SpellingConflict { .. } => "conflict",
     }
 }
 

@@ -80,6 +80,7 @@ pub async fn check<F: AsyncFn(Protections) -> LedgerBuilder>(open: F) {
     archive::an_import_that_differs_is_refused_whole(fresh().await, fresh().await).await;
 
     concurrency::sixty_four_claims_of_one_event_grant_it_once(fresh().await).await;
+    concurrency::concurrent_spellings_of_one_event_grant_it_once(fresh().await).await;
     concurrency::claims_of_many_players_beside_each_other_all_arrive(fresh().await).await;
     concurrency::accepted_tokens_never_fall(fresh().await).await;
     concurrency::an_audit_beside_claims_finds_nothing(fresh().await).await;
@@ -141,7 +142,10 @@ async fn claim(ledger: &Ledger, claim: ClaimBuilder) -> ClaimOutcome {
 fn applied(outcome: ClaimOutcome) -> Receipt {
     match outcome {
         ClaimOutcome::Applied(receipt) => receipt,
-        other @ (ClaimOutcome::Replayed(_) | ClaimOutcome::Stale { .. } | ClaimOutcome::Conflict { .. }) => {
+        other @ (ClaimOutcome::Replayed(_)
+        | ClaimOutcome::Stale { .. }
+        | ClaimOutcome::Conflict { .. }
+        | ClaimOutcome::SpellingConflict { .. }) => {
             unreachable!("expected a claim to be applied, it was {other:?}")
         }
     }

@@ -39,6 +39,13 @@ async fn report(ledger: &Ledger, attempt_id: &str, number: u64, result: PaymentR
     ledger.report_payment(report).await.expect("the store answers")
 }
 
+#[expect(clippy::expect_used, reason = "a suite fails by panicking")]
+async fn judge(ledger: &Ledger, attempt_id: &str, judgement: Judgement, reason: &str) -> ReportOutcome {
+    let reason = Reason::new(reason).expect("the suite's reasons are valid");
+    let report = PaymentReport::of_person(attempt(attempt_id), judgement, reason);
+    ledger.report_payment(report).await.expect("the store answers")
+}
+
 #[track_caller]
 fn started(outcome: PaymentOutcome) -> PaymentAttempt {
     let PaymentOutcome::Started(attempt) = outcome else {
@@ -87,6 +94,11 @@ pub(super) async fn one_attempt_of_an_order_is_active(open: LedgerBuilder) {
         matches!(late, ReportOutcome::Final(_)),
         "paid stays paid: {late:?}"
     );
+    assert!(
+        matches!(start(&ledger, "c", 103).await, PaymentOutcome::Contradicted(a) if a.attempt == second.attempt)
+    );
+    let upheld = judge(&ledger, "b", Judgement::Approved, "the statement lists it").await;
+    assert!(matches!(upheld, ReportOutcome::Recorded(_)), "{upheld:?}");
     assert!(
         matches!(start(&ledger, "c", 103).await, PaymentOutcome::Blocked(a) if a.attempt == second.attempt)
     );

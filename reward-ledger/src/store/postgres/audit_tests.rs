@@ -33,7 +33,7 @@ pub(super) const NO_CHECKS: &str = "DO $$ DECLARE c record; BEGIN \
        AND connamespace = 'public'::regnamespace \
      LOOP EXECUTE format('ALTER TABLE %s DROP CONSTRAINT %I', c.of, c.conname); END LOOP; END $$";
 const NO_KEYS: &str = "ALTER TABLE reward_claim DROP CONSTRAINT reward_claim_once; \
-     DROP INDEX reward_ledger_once, reward_ledger_reversed_once; \
+     DROP INDEX reward_ledger_once, reward_ledger_reversed_once, reward_claim_spelled_once; \
      ALTER TABLE payment_attempt DROP CONSTRAINT payment_attempt_one_active";
 
 #[tokio::test]

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::columns::{
-    Answers, Attempts, Claims, Columns, Fences, Ledger, Outbox, OutboxMoves, Payments, Reversals, bad_key,
-    clamped,
+    Answers, Attempts, Claims, Columns, Fences, Ledger, Outbox, OutboxMoves, Reversals, bad_key, clamped,
 };
 use super::fetch::corrupt;
 use super::link::{Link, Params};
+use super::payments::Payments;
 use super::rows::LoadedRows;
 use super::statements as sql;
 use super::trouble::Trouble;
@@ -62,7 +62,7 @@ impl Changes {
         // Reversals and claims first: others take their times from them.
         for (key, value) in &writes {
             match (key.first(), value) {
-                (Some(b'c'), Some(value)) => changes.claim(key, value)?,
+                (Some(b'c'), Some(value)) => changes.claim(key, value, &writes, rows)?,
                 (Some(b'v'), Some(value)) => changes.reversal(key, value)?,
                 _ => {}
             }
@@ -82,7 +82,7 @@ impl Changes {
                     changes.import = Some(decode(&key, &value)?);
                 }
                 // Lists are read out of the tables, and numbers are drawn from a sequence.
-                (Some(b'r' | b'm' | b'q' | b'h' | b'd' | b'e' | b't' | b'w' | b'n'), _) => {}
+                (Some(b'r' | b'm' | b'q' | b'h' | b'd' | b'e' | b't' | b'w' | b'n' | b's' | b'x'), _) => {}
                 _ => {
                     return Err(corrupt(
                         "written",
@@ -95,12 +95,22 @@ impl Changes {
         Ok(changes)
     }
 
-    fn claim(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageFailure> {
+    fn claim(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        writes: &Writes,
+        rows: &LoadedRows,
+    ) -> Result<(), StorageFailure> {
         let receipt =
             Receipt::from_bytes(value).map_err(|error| corrupt("claim", key.escape_ascii(), error))?;
         let at_ms = millis(receipt.recorded_at());
         self.made_at.insert(receipt.claim_id(), at_ms);
-        self.claims.push(&receipt, at_ms, value);
+        let spelling = keys::spelling(receipt.player(), receipt.event());
+        let first = writes.get(&spelling).cloned().flatten().or(rows.get(&spelling)?);
+        let canonical = receipt.event().canonical().as_bytes();
+        self.claims
+            .push(&receipt, at_ms, first.as_deref().unwrap_or(canonical));
         Ok(())
     }
 

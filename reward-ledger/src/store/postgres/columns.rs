@@ -7,7 +7,6 @@ use super::{millis, part_of, signed};
 use crate::error::StorageFailure;
 use crate::store::keys;
 use crate::store::outbox_records::{DoubtRow, OutboxRow, ReversalRow, StateRow};
-use crate::store::payment_records::{FoundByRow, PaymentRow, PaymentStatusRow};
 use crate::store::records::{AnswerRow, AttemptRow, FenceRow, LedgerRow, ReceiptShown};
 use crate::types::{AttemptId, Authority, ClaimId, PlayerId, Receipt, UnixMillis};
 
@@ -71,10 +70,12 @@ pub(super) struct Claims {
     attempt: Vec<String>,
     at_ms: Vec<i64>,
     receipt: Vec<Vec<u8>>,
+    event_key: Vec<String>,
+    is_duplicate: Vec<bool>,
 }
 
 impl Claims {
-    pub(super) fn columns(&self) -> Columns<'_, 10> {
+    pub(super) fn columns(&self) -> Columns<'_, 12> {
         Columns {
             rows: self.claim_id.len(),
             params: [
@@ -88,11 +89,14 @@ impl Claims {
                 &self.attempt,
                 &self.at_ms,
                 &self.receipt,
+                &self.event_key,
+                &self.is_duplicate,
             ],
         }
     }
 
-    pub(super) fn push(&mut self, receipt: &Receipt, at_ms: i64, bytes: &[u8]) {
+    /// `first` is the spelling under which the event was first granted.
+    pub(super) fn push(&mut self, receipt: &Receipt, at_ms: i64, first: &[u8]) {
         let (resource, token) = match receipt.authority() {
             Authority::Fenced(fence) => (
                 Some(fence.resource.as_bytes().to_vec()),
@@ -109,7 +113,10 @@ impl Claims {
         self.amount.push(receipt.amount().get());
         self.attempt.push(receipt.attempt().as_str().to_owned());
         self.at_ms.push(at_ms);
-        self.receipt.push(bytes.to_vec());
+        self.receipt.push(receipt.as_bytes().to_vec());
+        self.event_key.push(receipt.event().canonical().to_owned());
+        self.is_duplicate
+            .push(receipt.event().as_str().as_bytes() != first);
     }
 }
 
@@ -285,80 +292,6 @@ impl Outbox {
         self.in_doubt.push(row.doubt == DoubtRow::Unknown);
         self.note.push(row.note);
         self.resend_reason.push(row.resend_reason);
-    }
-}
-
-#[derive(Debug, Default)]
-pub(super) struct Payments {
-    attempt: Vec<String>,
-    order: Vec<String>,
-    status: Vec<&'static str>,
-    resource: Vec<Vec<u8>>,
-    token: Vec<i64>,
-    currency: Vec<String>,
-    amount: Vec<i64>,
-    started_at_ms: Vec<i64>,
-    active_key: Vec<Option<&'static str>>,
-    found_at_ms: Vec<Option<i64>>,
-    found_by_token: Vec<Option<i64>>,
-    found_by_reason: Vec<Option<String>>,
-    note: Vec<Option<String>>,
-}
-
-impl Payments {
-    pub(super) fn columns(&self) -> Columns<'_, 13> {
-        Columns {
-            rows: self.attempt.len(),
-            params: [
-                &self.attempt,
-                &self.order,
-                &self.status,
-                &self.resource,
-                &self.token,
-                &self.currency,
-                &self.amount,
-                &self.started_at_ms,
-                &self.active_key,
-                &self.found_at_ms,
-                &self.found_by_token,
-                &self.found_by_reason,
-                &self.note,
-            ],
-        }
-    }
-
-    pub(super) fn push(&mut self, key: &[u8], row: PaymentRow) -> Result<(), StorageFailure> {
-        let attempt = keys::read_payment(key).ok_or_else(|| bad_key(key))?;
-        let is_active = row
-            .attempt(attempt.clone())
-            .map_err(|error| corrupt("payment attempt", &attempt, error))?
-            .is_active();
-        let (status, finding) = match row.status {
-            PaymentStatusRow::Ready => ("READY", None),
-            PaymentStatusRow::Unknown(finding) => ("unknown", Some(finding)),
-            PaymentStatusRow::Approved(finding) => ("approved", Some(finding)),
-            PaymentStatusRow::Failed(finding) => ("failed", Some(finding)),
-        };
-        let (by_token, by_reason) = match finding.as_ref().map(|finding| &finding.by) {
-            Some(FoundByRow::Worker { token }) => (Some(signed(*token)), None),
-            Some(FoundByRow::Person { reason }) => (None, Some(reason.clone())),
-            None => (None, None),
-        };
-        self.attempt.push(attempt.as_str().to_owned());
-        self.order.push(row.order);
-        self.status.push(status);
-        self.resource.push(row.resource);
-        self.token.push(signed(row.token));
-        self.currency.push(row.currency);
-        self.amount.push(row.amount);
-        self.started_at_ms.push(clamped(row.started_at_ms));
-        self.active_key.push(is_active.then_some("active"));
-        self.found_at_ms
-            .push(finding.as_ref().map(|finding| clamped(finding.at_ms)));
-        self.found_by_token.push(by_token);
-        self.found_by_reason.push(by_reason);
-        self.note.push(finding.map(|finding| finding.note));
-        Ok(())
     }
 }
 

@@ -62,7 +62,9 @@ async fn claim_for_ever(url: &str, worker: u64) {
                         applied: Some(receipt),
                         ..
                     } => acknowledge(player, &event, receipt.as_bytes()),
-                    ClaimOutcome::Stale { .. } | ClaimOutcome::Conflict { .. } => {
+                    ClaimOutcome::Stale { .. }
+                    | ClaimOutcome::Conflict { .. }
+                    | ClaimOutcome::SpellingConflict { .. } => {
                         say(&format!("broken {player} {event}"));
                     }
                 }

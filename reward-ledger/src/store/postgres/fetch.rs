@@ -4,7 +4,7 @@ use tokio_postgres::Row;
 
 use super::link::Link;
 use super::number;
-use super::payments::put_payment;
+use super::payments::{self, put_payment};
 use super::rows::{LoadedRows, Misses, Unit};
 use super::scans;
 use super::trouble::{Trouble, failed};
@@ -47,9 +47,8 @@ const LOCK_ATTEMPTS: &str = "SELECT attempt_id FROM claim_attempt WHERE attempt_
 pub(super) const ANSWERS: &str = "SELECT w.attempt_id, w.fence_token, w.outcome, w.at_ms, w.seen, w.receipt_shown, \
        w.fields, a.resource, a.player_id, a.reward_event_id, a.item, a.amount \
      FROM claim_answer w JOIN claim_attempt a USING (attempt_id) WHERE w.attempt_id = ANY($1::text[])";
-const PAYMENTS: &str = "SELECT attempt_id, order_id, status, resource, fencing_token, currency, amount, started_at_ms, \
-       found_at_ms, found_by_token, found_by_reason, note \
-     FROM payment_attempt WHERE attempt_id = ANY($1::text[])";
+const SPELLINGS: &str = "SELECT player_id, reward_event_id, receipt FROM reward_claim \
+     WHERE reward_claim_key(player_id, reward_event_id, event_key) = ANY($1::text[]) AND NOT is_duplicate";
 
 pub(super) const PREPARED: &[&str] = &[
     MAKE_FENCES,
@@ -61,7 +60,8 @@ pub(super) const PREPARED: &[&str] = &[
     REVERSALS,
     LOCK_ATTEMPTS,
     ANSWERS,
-    PAYMENTS,
+    SPELLINGS,
+    payments::BY_ID,
 ];
 
 /// Steps in which one reading brings up another at the most: rows, what they are about, and the row of its reversal.
@@ -80,6 +80,7 @@ struct Wanted {
     fences: Vec<Vec<u8>>,
     players: Vec<i64>,
     events: Vec<String>,
+    spellings: Vec<String>,
     ledger: Vec<i64>,
     outbox: Vec<i64>,
     reversals: Vec<i64>,
@@ -100,6 +101,7 @@ impl Wanted {
                     wanted.players.push(*player);
                     wanted.events.push(event.clone());
                 }
+                Unit::Spelling(player, event) => wanted.spellings.push(format!("{player} {event}")),
                 Unit::Ledger(_, id) => wanted.ledger.push(*id),
                 Unit::Outbox(id) => wanted.outbox.push(*id),
                 Unit::Reversal(id) => wanted.reversals.push(*id),
@@ -141,6 +143,7 @@ struct Found {
     fences: Vec<Row>,
     attempts: Vec<Row>,
     claims: Vec<Row>,
+    spellings: Vec<Row>,
     ledger: Vec<Row>,
     outbox: Vec<Row>,
     reversals: Vec<Row>,
@@ -177,20 +180,22 @@ async fn read_units(link: &Link, wanted: &Wanted, hold: Hold) -> Result<Found, T
         )?;
         Ok(answers)
     };
-    let (fences, attempts, claims, ledger, outbox, reversals, payments) = tokio::try_join!(
+    let (fences, attempts, claims, spellings, ledger, outbox, reversals, payments) = tokio::try_join!(
         biased;
         fences,
         attempts,
         async { if w.events.is_empty() { return Ok(Vec::new()); } link.rows("read the claims", CLAIMS, &[&w.players, &w.events]).await },
+        async { if w.spellings.is_empty() { return Ok(Vec::new()); } link.rows("read the spellings", SPELLINGS, &[&w.spellings]).await },
         async { if w.ledger.is_empty() { return Ok(Vec::new()); } link.rows("read the ledger", LEDGER, &[&w.ledger]).await },
         async { if w.outbox.is_empty() { return Ok(Vec::new()); } link.rows("read the outbox", OUTBOX, &[&w.outbox]).await },
         async { if w.reversals.is_empty() { return Ok(Vec::new()); } link.rows("read reversals", REVERSALS, &[&w.reversals]).await },
-        async { if w.payments.is_empty() { return Ok(Vec::new()); } link.rows("read payments", PAYMENTS, &[&w.payments]).await },
+        async { if w.payments.is_empty() { return Ok(Vec::new()); } link.rows("read payments", payments::BY_ID, &[&w.payments]).await },
     )?;
     Ok(Found {
         fences,
         attempts,
         claims,
+        spellings,
         ledger,
         outbox,
         reversals,
@@ -207,6 +212,12 @@ impl Found {
         }
         for row in &self.claims {
             put_claim(rows, row, 0)?;
+        }
+        for row in &self.spellings {
+            let claim = keys::read_claim(&put_claim(rows, row, 0)?);
+            if let Some((player, event)) = claim.filter(|(_, event)| !event.is_canonical()) {
+                rows.put(keys::spelling(player, &event), event.as_str().into());
+            }
         }
         for row in &self.ledger {
             put_ledger(rows, row)?;

@@ -111,7 +111,7 @@ impl Session<'_> {
         let mut transaction = Transaction::begin(rows, self.config.protections())?;
         Ok(Trial {
             answers: jobs.iter().map(|job| job.serve(&mut transaction)).collect(),
-            last: transaction.standing().last.get(),
+            last: transaction.last_number().get(),
             writes: transaction.finish()?.map(|(writes, _)| writes),
         })
     }
@@ -328,13 +328,14 @@ pub(super) async fn standing(link: &Link, wait: Wait) -> Result<Standing, Troubl
     }
     let counted = link.rows(action, sql::COUNT_OUTBOX, &[]).await?;
     link.roll_back().await?;
-    let (open, dead) = match counted.first() {
-        Some(row) => (column(row, 0)?, column(row, 1)?),
-        None => (0, 0),
+    let (open, dead, contradicted) = match counted.first() {
+        Some(row) => (column(row, 0)?, column(row, 1)?, column(row, 2)?),
+        None => (0, 0, 0),
     };
     Ok(Standing {
         last: ClaimId::new(begun.last),
         outbox_open: number("outbox", open)?,
         outbox_dead: number("outbox", dead)?,
+        payments_contradicted: number("payment attempt", contradicted)?,
     })
 }

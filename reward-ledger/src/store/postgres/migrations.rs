@@ -29,6 +29,11 @@ pub(super) const MIGRATIONS: &[Migration] = &[
         name: "outbox heads",
         text: include_str!("../../../migrations/0002_outbox_heads.sql"),
     },
+    Migration {
+        version: 3,
+        name: "canonical ids",
+        text: include_str!("../../../migrations/0003_canonical_ids.sql"),
+    },
 ];
 
 /// Taken for as long as tables are changed.

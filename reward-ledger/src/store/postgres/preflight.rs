@@ -43,6 +43,9 @@ pub(super) async fn run(link: &mut Link, config: &PostgresConfig) -> Result<Stri
     grants::check(link, config, &schema).await?;
     check_sequence(link, &schema).await?;
     link.roll_back().await?;
+    if config.access() == Access::ReadWrite {
+        super::payments::fill_order_keys(link).await?;
+    }
     Ok(schema)
 }
 

@@ -18,6 +18,8 @@ use crate::types::AttemptId;
 pub(super) enum Unit {
     Fence(Vec<u8>),
     Claim(i64, String),
+    /// The first claim of a player and canonical event id.
+    Spelling(i64, String),
     Ledger(i64, i64),
     /// The row, the lists it stands in, and what it is about.
     Outbox(i64),
@@ -195,6 +197,9 @@ fn unit_of(key: &[u8]) -> Option<Unit> {
         b'f' => keys::read_fence(key).map(|name| Unit::Fence(name.as_bytes().to_vec())),
         b'c' => {
             keys::read_claim(key).map(|(player, event)| Unit::Claim(player.get(), event.as_str().to_owned()))
+        }
+        b's' => {
+            keys::read_spelling(key).map(|(player, event)| Unit::Spelling(player.get(), event.to_owned()))
         }
         b'l' => {
             keys::read_ledger(key).map(|(player, id)| Unit::Ledger(player.get(), super::signed(id.get())))

@@ -9,7 +9,7 @@ use tokio_postgres::Row;
 
 use super::fetch::{column, corrupt, put_answer, put_claim, put_fence, put_ledger, time};
 use super::link::{Link, Params};
-use super::payments::put_payment;
+use super::payments::{self, put_payment};
 use super::queues::{self, Wanted};
 use super::rows::{LoadedRows, Span, Unit};
 use super::trouble::Trouble;
@@ -40,12 +40,6 @@ const REFUSALS: &str = "SELECT at_ms, attempt_id, fence_token FROM claim_answer 
      ORDER BY at_ms LIMIT $1";
 const FENCES: &str = "SELECT resource, token, reset_from, reset_at_ms, reset_reason FROM resource_fence \
      WHERE resource > $1 AND (token > 0 OR reset_from IS NOT NULL) ORDER BY resource LIMIT $2";
-const PAYMENTS: &str = "SELECT attempt_id, order_id, status, resource, fencing_token, currency, amount, started_at_ms, \
-       found_at_ms, found_by_token, found_by_reason, note \
-     FROM payment_attempt WHERE attempt_id > $1 ORDER BY attempt_id LIMIT $2";
-const PAYMENTS_OF: &str = "SELECT attempt_id, order_id, status, resource, fencing_token, currency, amount, started_at_ms, \
-       found_at_ms, found_by_token, found_by_reason, note \
-     FROM payment_attempt WHERE order_id = $1 ORDER BY attempt_id LIMIT $2";
 
 pub(super) const PREPARED: &[&str] = &[
     CLAIMS,
@@ -58,8 +52,8 @@ pub(super) const PREPARED: &[&str] = &[
     ANSWERS,
     REFUSALS,
     FENCES,
-    PAYMENTS,
-    PAYMENTS_OF,
+    payments::PAGE,
+    payments::BY_ORDER,
 ];
 
 /// Reads spans; answers with what their rows bring up.
@@ -112,7 +106,7 @@ impl Reader<'_> {
             ScanOf::Attempts => self.answers(after, limit).await,
             ScanOf::Fences => self.fences(after, limit).await,
             ScanOf::Payments => self.payments(after, limit).await,
-            ScanOf::PaymentsOf(order) => self.payments_of(order, limit).await,
+            ScanOf::PaymentsOf(order) => self.payments_of(order).await,
             ScanOf::Refusals => {
                 let found = self.link.rows(ACTION, REFUSALS, &[&limit]).await?;
                 Ok(found.iter().map(refusal).collect::<Result<_, _>>()?)
@@ -189,19 +183,24 @@ impl Reader<'_> {
     async fn payments(&mut self, after: Option<&[u8]>, limit: i64) -> Keys {
         let after = after.and_then(keys::read_payment);
         let attempt = after.as_ref().map_or("", |attempt| attempt.as_str());
-        let found = self.link.rows(ACTION, PAYMENTS, &[&attempt, &limit]).await?;
+        let found = self
+            .link
+            .rows(ACTION, payments::PAGE, &[&attempt, &limit])
+            .await?;
         let keys = found.iter().map(|row| put_payment(self.rows, row));
         Ok(keys.collect::<Result<_, _>>()?)
     }
 
-    async fn payments_of(&mut self, order: &OrderId, limit: i64) -> Keys {
-        let params: Params<'_> = &[&order.as_str(), &limit];
-        let found = self.link.rows(ACTION, PAYMENTS_OF, params).await?;
-        let mut keys = Vec::with_capacity(found.len());
-        for row in &found {
-            put_payment(self.rows, row)?;
-            keys.push(payment_of(order, row)?);
+    /// All attempts of an order, by its canonical id.
+    async fn payments_of(&mut self, order: &str) -> Keys {
+        let mut keys = Vec::new();
+        for row in &self.link.rows(ACTION, payments::BY_ORDER, &[&order]).await? {
+            if OrderId::canonical_of(column(row, 1)?) == order {
+                put_payment(self.rows, row)?;
+                keys.push([keys::by_order(order), column::<&str>(row, 0)?.into()].concat());
+            }
         }
+        keys.sort_unstable();
         Ok(keys)
     }
 
@@ -261,12 +260,6 @@ fn refusal(row: &Row) -> Result<Vec<u8>, StorageFailure> {
         }
     };
     Ok(keys::refusal(time("answer", column(row, 0)?)?, &attempt, token))
-}
-
-fn payment_of(order: &OrderId, row: &Row) -> Result<Vec<u8>, StorageFailure> {
-    let text: &str = column(row, 0)?;
-    let attempt = AttemptId::new(text).map_err(|error| corrupt("payment attempt", text, error))?;
-    Ok(keys::payment_of(order, &attempt))
 }
 
 pub(super) fn limit(rows_max: usize) -> i64 {

@@ -28,7 +28,8 @@ pub(super) const LAST_NUMBER: &str = "SELECT CASE WHEN is_called THEN last_value
      FROM reward_claim_number LEFT JOIN reward_import ON true";
 
 pub(super) const COUNT_OUTBOX: &str = "SELECT (SELECT count(*) FROM reward_outbox WHERE due_ms IS NOT NULL), \
-     (SELECT count(*) FROM reward_outbox WHERE state = 'dead')";
+     (SELECT count(*) FROM reward_outbox WHERE state = 'dead'), \
+     (SELECT count(*) FROM payment_attempt WHERE contradicted_at_ms IS NOT NULL AND settled_at_ms IS NULL)";
 
 /// Draws `count` consecutive numbers and returns the first and the last.
 ///
@@ -52,28 +53,28 @@ pub(super) const RAISE_FENCES: &str = "UPDATE resource_fence f \
      FROM unnest($1::bytea[], $2::bigint[], $3::bigint[], $4::bigint[], $5::text[]) \
        AS n (resource, token, reset_from, reset_at_ms, reset_reason) WHERE f.resource = n.resource";
 
-/// Insert first; a row that is not inserted was taken by another session meanwhile, and the transaction is decided
-/// anew over what that one wrote.
+/// Insert first; a row that is not inserted was taken by another session meanwhile, in any spelling, and the
+/// transaction is decided anew over what that one wrote.
 pub(super) const INSERT_CLAIMS: &str = "INSERT INTO reward_claim \
      (claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id, recorded_at_ms, updated_at, \
-       receipt) \
+       receipt, event_key, is_duplicate) \
      SELECT claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id, at_ms, \
-       timestamptz 'epoch' + at_ms * interval '1 millisecond', receipt \
+       timestamptz 'epoch' + at_ms * interval '1 millisecond', receipt, event_key, is_duplicate \
      FROM unnest($1::bigint[], $2::bigint[], $3::text[], $4::bytea[], $5::bigint[], $6::text[], $7::bigint[], \
-       $8::text[], $9::bigint[], $10::bytea[]) AS n (claim_id, player_id, reward_event_id, resource, fence_token, item, \
-       amount, attempt_id, at_ms, receipt) \
-     ORDER BY player_id, reward_event_id COLLATE \"C\" ON CONFLICT (player_id, reward_event_id) DO NOTHING";
+       $8::text[], $9::bigint[], $10::bytea[], $11::text[], $12::boolean[]) AS n (claim_id, player_id, reward_event_id, \
+       resource, fence_token, item, amount, attempt_id, at_ms, receipt, event_key, is_duplicate) \
+     ORDER BY player_id, event_key COLLATE \"C\" ON CONFLICT DO NOTHING";
 
 /// As [`INSERT_CLAIMS`] in a database whose unique keys were taken away: the second grant takes the place of the first.
 #[cfg(any(test, feature = "test-util"))]
 pub(super) const REPLACE_CLAIMS: &str = "INSERT INTO reward_claim \
      (claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id, recorded_at_ms, updated_at, \
-       receipt) \
+       receipt, event_key, is_duplicate) \
      SELECT claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id, at_ms, \
-       timestamptz 'epoch' + at_ms * interval '1 millisecond', receipt \
+       timestamptz 'epoch' + at_ms * interval '1 millisecond', receipt, event_key, is_duplicate \
      FROM unnest($1::bigint[], $2::bigint[], $3::text[], $4::bytea[], $5::bigint[], $6::text[], $7::bigint[], \
-       $8::text[], $9::bigint[], $10::bytea[]) AS n (claim_id, player_id, reward_event_id, resource, fence_token, item, \
-       amount, attempt_id, at_ms, receipt) \
+       $8::text[], $9::bigint[], $10::bytea[], $11::text[], $12::boolean[]) AS n (claim_id, player_id, reward_event_id, \
+       resource, fence_token, item, amount, attempt_id, at_ms, receipt, event_key, is_duplicate) \
      ON CONFLICT (player_id, reward_event_id) DO UPDATE SET claim_id = excluded.claim_id, \
        fence_token = excluded.fence_token, attempt_id = excluded.attempt_id, receipt = excluded.receipt";
 
@@ -121,13 +122,18 @@ pub(super) const INSERT_ANSWERS: &str = "INSERT INTO claim_answer \
 
 pub(super) const PUT_PAYMENTS: &str = "INSERT INTO payment_attempt \
      (attempt_id, order_id, status, resource, fencing_token, currency, amount, started_at_ms, active_key, found_at_ms, \
-       found_by_token, found_by_reason, note) \
+       found_by_token, found_by_reason, note, order_key, contradicted_at_ms, contradicted_by_token, \
+       contradicted_by_reason, contradiction_note, settled_at_ms, settled_reason) \
      SELECT * FROM unnest($1::text[], $2::text[], $3::text[], $4::bytea[], $5::bigint[], $6::text[], $7::bigint[], \
-       $8::bigint[], $9::text[], $10::bigint[], $11::bigint[], $12::text[], $13::text[]) \
+       $8::bigint[], $9::text[], $10::bigint[], $11::bigint[], $12::text[], $13::text[], $14::text[], $15::bigint[], \
+       $16::bigint[], $17::text[], $18::text[], $19::bigint[], $20::text[]) \
      ON CONFLICT (attempt_id) DO UPDATE SET status = excluded.status, fencing_token = excluded.fencing_token, \
        active_key = excluded.active_key, \
        found_at_ms = excluded.found_at_ms, found_by_token = excluded.found_by_token, \
-       found_by_reason = excluded.found_by_reason, note = excluded.note";
+       found_by_reason = excluded.found_by_reason, note = excluded.note, order_key = excluded.order_key, \
+       contradicted_at_ms = excluded.contradicted_at_ms, contradicted_by_token = excluded.contradicted_by_token, \
+       contradicted_by_reason = excluded.contradicted_by_reason, contradiction_note = excluded.contradiction_note, \
+       settled_at_ms = excluded.settled_at_ms, settled_reason = excluded.settled_reason";
 
 pub(super) const PUT_IMPORT: &str = "INSERT INTO reward_import (exported_ms, is_finished) VALUES ($1, $2) \
      ON CONFLICT (one) DO UPDATE SET exported_ms = excluded.exported_ms, is_finished = excluded.is_finished";

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use super::barrier::Barrier;
 use super::config::SledConfig;
+use super::conversion;
 use super::rows::SledRows;
 use super::witness::Witness;
 use crate::error::{Cause, OpenError};
@@ -21,7 +22,9 @@ use crate::store::transaction::read_head;
 /// The folder of the database, within that of the ledger.
 pub(super) const DATABASE: &str = "sled";
 /// The format of the rows: their keys and which there are. Each record has a version of its own besides.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
+/// The format that is converted when it is opened.
+const PREVIOUS_FORMAT: u32 = 2;
 /// sled's own threads may hold its file for a moment after the ledger that used it is closed.
 const SLED_LOCK_TRIES: u32 = 200;
 const SLED_LOCK_PAUSE: Duration = Duration::from_millis(10);
@@ -121,6 +124,7 @@ fn check_and_sync(
     barrier
         .wait(rows.db(), |_| Ok(()))
         .map_err(files(dir, "sync the database"))?;
+    conversion::finish(rows, &mut barrier).map_err(files(dir, "convert the ledger to format 3"))?;
     Ok(barrier)
 }
 
@@ -186,8 +190,9 @@ pub(super) fn panic_text(panic: &(dyn Any + Send)) -> String {
         .unwrap_or_else(|| "a panic without a message".to_owned())
 }
 
-/// Marks an empty database with the format, and refuses any other than this one.
+/// Marks an empty database with the format, begins the conversion of the previous one, and refuses any other.
 fn check_format(dir: &Path, rows: &SledRows) -> Result<(), OpenError> {
+    let current = (keys::FORMAT.to_vec(), Some(FORMAT.to_be_bytes().to_vec()));
     match rows.get(keys::FORMAT).map_err(corrupt(dir))? {
         Some(bytes) => {
             let bytes = bytes
@@ -195,6 +200,9 @@ fn check_format(dir: &Path, rows: &SledRows) -> Result<(), OpenError> {
                 .map_err(|_| corrupt(dir)("the format row is not a number"))?;
             match u32::from_be_bytes(bytes) {
                 FORMAT => Ok(()),
+                PREVIOUS_FORMAT => rows
+                    .apply([current, (keys::CONVERTING.to_vec(), Some(Vec::new()))].into())
+                    .map_err(files(dir, "write the format")),
                 found => Err(OpenError::Format {
                     dir: dir.to_owned(),
                     found,
@@ -203,7 +211,7 @@ fn check_format(dir: &Path, rows: &SledRows) -> Result<(), OpenError> {
             }
         }
         None if rows.scan(&[], None, 1).map_err(corrupt(dir))?.is_empty() => rows
-            .apply([(keys::FORMAT.to_vec(), Some(FORMAT.to_be_bytes().to_vec()))].into())
+            .apply([current].into())
             .map_err(files(dir, "write the format")),
         None => Err(corrupt(dir)("there are rows, and no format row")),
     }

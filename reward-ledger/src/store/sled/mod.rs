@@ -10,6 +10,7 @@
 
 mod barrier;
 mod config;
+mod conversion;
 #[cfg(test)]
 pub(crate) mod corrupt_tests;
 #[cfg(test)]

@@ -47,7 +47,10 @@ fn hooked(dir: &Path, hook: impl Fn(Stage) -> io::Result<()> + Send + Sync + 'st
 pub(super) async fn grant(ledger: &Ledger, name: &str) -> Receipt {
     match ledger.claim(claim(name)).await.unwrap() {
         ClaimOutcome::Applied(receipt) => receipt,
-        other @ (ClaimOutcome::Replayed(_) | ClaimOutcome::Stale { .. } | ClaimOutcome::Conflict { .. }) => {
+        other @ (ClaimOutcome::Replayed(_)
+        | ClaimOutcome::Stale { .. }
+        | ClaimOutcome::Conflict { .. }
+        | ClaimOutcome::SpellingConflict { .. }) => {
             panic!("{other:?}")
         }
     }

@@ -3,7 +3,9 @@
 use lease_core::FenceToken;
 
 use super::Transaction;
-use super::read::{corrupt, decode, fence_state, read, read_fence, read_receipt, read_reversal};
+use super::read::{
+    corrupt, decode, fence_state, read, read_fence, read_first_spelling, read_receipt, read_reversal,
+};
 use crate::core::{
     Attempt, BatchOutcome, ClaimOutcome, Decision, NextClaim, RefusedClaim, ReversalOutcome, View, decide,
     delivery, reversal,
@@ -97,8 +99,14 @@ impl Transaction<'_> {
         progress: &DeliveryProgress,
     ) -> Result<(), StorageFailure> {
         let (player, claim_id) = (receipt.player(), receipt.claim_id());
+        let event = receipt.event();
+        // An import can contain several spellings of one event.
+        if read_first_spelling(&self.rows, player, event)?.is_none() && !event.is_canonical() {
+            self.rows
+                .put(keys::spelling(player, event), event.as_str().into());
+        }
         self.rows
-            .put(keys::claim(player, receipt.event()), receipt.as_bytes().to_vec());
+            .put(keys::claim(player, event), receipt.as_bytes().to_vec());
         self.put(keys::ledger(player, claim_id), &LedgerRow::of(receipt))?;
         self.insert_outbox(claim_id, &OutboxRow::of_grant(receipt, progress))?;
         for key in keys::indexes(receipt) {
@@ -128,6 +136,10 @@ impl Transaction<'_> {
         Ok(View {
             attempt: self.attempt(claim, applied.as_ref())?,
             seen,
+            earlier: match applied {
+                Some(_) => None,
+                None => read_first_spelling(&self.rows, claim.player(), claim.event())?,
+            },
             applied,
             next: self.next(at),
         })

@@ -14,9 +14,11 @@ mod restore;
 pub(crate) use archive::{archive, has_answer};
 pub(crate) use payments::{read_payment, read_payments};
 use read::read_fence;
+#[cfg(feature = "sled")]
+pub(crate) use read::read_first_spelling;
 pub(crate) use read::{
-    corrupt, decode, join_delivery, join_record, read, read_fence_state, read_head, read_receipt,
-    read_reversal,
+    corrupt, decode, find_receipt, join_delivery, join_record, read, read_fence_state, read_head,
+    read_receipt, read_reversal,
 };
 
 use super::codec::{self, Record};
@@ -55,13 +57,19 @@ impl<'a> Transaction<'a> {
         &self.rows
     }
 
+    /// The number of the last claim or reversal, this transaction included.
+    pub(crate) const fn last_number(&self) -> ClaimId {
+        ClaimId::new(self.head.last_claim)
+    }
+
     /// How far the ledger has come, this transaction included.
-    pub(crate) const fn standing(&self) -> Standing {
-        Standing {
-            last: ClaimId::new(self.head.last_claim),
+    pub(crate) fn standing(&self) -> Result<Standing, StorageFailure> {
+        Ok(Standing {
+            last: self.last_number(),
             outbox_open: self.head.outbox_open,
             outbox_dead: self.head.outbox_dead,
-        }
+            payments_contradicted: self.rows.scan(keys::CONTRADICTED, None, usize::MAX)?.len() as u64,
+        })
     }
 
     /// What is to be written, if anything is, and the number of the commit that writes it.

@@ -7,7 +7,6 @@ use super::read::{corrupt, fence_state, read, read_fence};
 use crate::core::payment::{self, PaymentView};
 use crate::core::{PaymentOutcome, PaymentReport, PaymentWitness, ReportOutcome};
 use crate::error::StorageFailure;
-use crate::limits::PAYMENT_ATTEMPTS_MAX;
 use crate::store::codec::Record;
 use crate::store::keys;
 use crate::store::payment_records::PaymentRow;
@@ -27,6 +26,7 @@ impl Transaction<'_> {
             same: read_payment(&self.rows, &start.attempt)?,
             seen: self.highest(&start.fence.resource)?,
             attempts: attempts.len(),
+            contradicted: attempts.iter().find(|attempt| attempt.is_contradicted()).cloned(),
             active: attempts.into_iter().find(PaymentAttempt::is_active),
         };
         let decision = payment::start(&view, start, at);
@@ -45,7 +45,12 @@ impl Transaction<'_> {
             (Some(same), PaymentWitness::Worker(_)) => self.highest(&same.fence.resource)?,
             (None, _) | (_, PaymentWitness::Person(_)) => None,
         };
-        let decision = payment::report(same.as_ref(), seen, report, at);
+        let attempts = match &same {
+            Some(same) if same.is_contradicted() => read_payments(&self.rows, &same.order)?,
+            Some(_) | None => Vec::new(),
+        };
+        let active = attempts.iter().find(|attempt| attempt.is_active());
+        let decision = payment::report(same.as_ref(), active, seen, report, at);
         if let Some(same) = &same {
             self.write_payment(&same.fence.resource, decision.raise, decision.write.as_ref())?;
         }
@@ -86,6 +91,11 @@ impl Transaction<'_> {
     pub(super) fn put_payment(&mut self, attempt: &PaymentAttempt) -> Result<(), StorageFailure> {
         self.rows
             .put(keys::payment_of(&attempt.order, &attempt.attempt), Vec::new());
+        if attempt.is_contradicted() {
+            self.rows.put(keys::contradicted(&attempt.attempt), Vec::new());
+        } else if attempt.contradiction.is_some() {
+            self.rows.remove(keys::contradicted(&attempt.attempt));
+        }
         self.put(keys::payment(&attempt.attempt), &PaymentRow::of(attempt))
     }
 }
@@ -104,10 +114,10 @@ pub(crate) fn read_payment(
         .transpose()
 }
 
-/// All attempts of an order, oldest first.
+/// All attempts of an order, oldest first. Spellings that were once separate orders can together exceed the limit.
 pub(crate) fn read_payments(rows: &dyn Rows, order: &OrderId) -> Result<Vec<PaymentAttempt>, StorageFailure> {
     let mut attempts = Vec::new();
-    for (key, _) in rows.scan(&keys::payments_of(order), None, PAYMENT_ATTEMPTS_MAX)? {
+    for (key, _) in rows.scan(&keys::payments_of(order), None, usize::MAX)? {
         let missing = || corrupt("list of payments", &key, "its attempt is not there");
         let attempt = keys::read_payment_of(order, &key).ok_or_else(missing)?;
         attempts.push(read_payment(rows, &attempt)?.ok_or_else(missing)?);

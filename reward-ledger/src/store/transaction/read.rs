@@ -28,6 +28,37 @@ pub(crate) fn read_receipt(
         .transpose()
 }
 
+/// The spelling under which a player's event was first granted.
+pub(crate) fn read_first_spelling(
+    rows: &dyn Rows,
+    player: PlayerId,
+    event: &RewardEventId,
+) -> Result<Option<RewardEventId>, StorageFailure> {
+    let key = keys::spelling(player, event);
+    if let Some(value) = rows.get(&key)? {
+        let text = std::str::from_utf8(&value).map_err(|source| corrupt("spelling", &key, source))?;
+        let first = RewardEventId::stored(text).map_err(|source| corrupt("spelling", &key, source))?;
+        return Ok(Some(first));
+    }
+    let canonical = event.to_canonical();
+    Ok(rows.get(&keys::claim(player, &canonical))?.map(|_| canonical))
+}
+
+/// The receipt of a player's event under this spelling, or else under the first one.
+pub(crate) fn find_receipt(
+    rows: &dyn Rows,
+    player: PlayerId,
+    event: &RewardEventId,
+) -> Result<Option<Receipt>, StorageFailure> {
+    if let Some(receipt) = read_receipt(rows, player, event)? {
+        return Ok(Some(receipt));
+    }
+    match read_first_spelling(rows, player, event)? {
+        Some(first) => read_receipt(rows, player, &first),
+        None => Ok(None),
+    }
+}
+
 /// What is known of a resource's tokens.
 pub(crate) fn read_fence_state(
     rows: &dyn Rows,

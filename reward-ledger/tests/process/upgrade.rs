@@ -1,0 +1,149 @@
+//! Ledgers written by 0.1.0 open whole, and their rows get the checks that 0.1.0 lacked. `generate` lists their contents.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use reward_ledger::testing::server::execute;
+use serde_json::Value;
+
+use crate::contradictions::{is_conflict, report};
+use crate::database;
+use crate::program::{Serving, run};
+use crate::spellings::{claim, is_refused_for, on_each_store, pay};
+
+fn fixture(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/data/0.1.0")
+        .join(name)
+}
+
+async fn old_database() -> String {
+    let store = database().await;
+    let dump = std::fs::read_to_string(fixture("postgres.sql")).unwrap();
+    execute(&store, &dump).await.unwrap();
+    store
+}
+
+/// Whether `new` has every field of `old`, with the same value.
+fn includes(new: &Value, old: &Value) -> bool {
+    match old.as_object() {
+        Some(fields) => fields.iter().all(|(name, old)| includes(&new[name], old)),
+        None => new == old,
+    }
+}
+
+/// Checks that the ledger has every row of an export by 0.1.0, and returns its own export.
+fn has_all_of(store: &str, old_export: &str) -> String {
+    let exported = run(store, &["export"]);
+    assert_eq!(exported.code, Some(0), "{exported:?}");
+    let rows = |text: &str| {
+        let mut rows: Vec<Value> = text
+            .lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect();
+        rows.pop();
+        rows.split_off(1)
+    };
+    let (old, new) = (
+        rows(&std::fs::read_to_string(fixture(old_export)).unwrap()),
+        rows(&exported.stdout),
+    );
+    assert_eq!((old.len(), new.len()), (25, 25));
+    for (old, new) in old.iter().zip(&new) {
+        assert!(includes(new, old), "{old}\n{new}");
+    }
+    exported.stdout
+}
+
+/// Sends only requests that grant and start nothing.
+fn old_rows_are_protected(service: &Serving) {
+    is_refused_for(service, 42, "s34:player-42:Rank-1", "s34:player-42:rank-1");
+    is_refused_for(service, 42, "s34:player-42:rank-2", "S34:Player-042:rank-2:V1");
+    is_refused_for(service, 42, "s34:player-42:rank-3::", "s34:player-42:Rank-3");
+    is_refused_for(service, 43, "s34:player-43:Rank-3", "s34:player-43:rank-3");
+    for (event, number) in [
+        ("s34:player-42:Rank-3", "3"),
+        ("s34:player-42:rank-3", "4"),
+        ("s34:player-42:RANK-3:", "5"),
+        ("daily-a", "9"),
+        ("Daily-A", "10"),
+    ] {
+        let (status, receipt) = claim(service, 42, event);
+        assert_eq!((status, receipt["claim_id"].as_str()), (200, Some(number)));
+    }
+    assert_eq!(service.get("/v1/claims/44/S34:player-45:rank-1").0, 200);
+    let (_, both) = service.get("/v1/payments/order-1");
+    assert!(both.contains("pay-1") && both.contains("pay-2"), "{both}");
+    assert_eq!(report(service, "order-1/pay-1", "failed", "").0, 200);
+    for (order, active) in [("order-1", "pay-2"), ("order-2", "pay-3")] {
+        let blocked = is_conflict(pay(service, order, "new"), "order-has-active-attempt");
+        assert_eq!(blocked["attempt_id"], active);
+    }
+    is_conflict(
+        report(service, "order-3/pay-4", "approved", ""),
+        "payment-is-final",
+    );
+    is_conflict(pay(service, "order-3", "new"), "payment-contradicted");
+}
+
+#[tokio::test]
+async fn a_sled_ledger_is_converted_and_can_be_moved_to_any_store() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut unpack = Command::new("tar");
+    unpack.arg("-xzf").arg(fixture("sled.tar.gz")).current_dir(&dir);
+    assert!(unpack.status().unwrap().success());
+    let store = format!("sled:{}", dir.path().display());
+    has_all_of(&store, "sled.jsonl");
+    old_rows_are_protected(&Serving::start(&store));
+
+    let export = dir.path().join("export.jsonl");
+    std::fs::write(&export, run(&store, &["export"]).stdout).unwrap();
+    for (file, is_contradicted) in [(fixture("sled.jsonl"), false), (export, true)] {
+        on_each_store(|store| {
+            let imported = run(store, &["import", "--from", file.to_str().unwrap()]);
+            assert_eq!(imported.code, Some(0), "{imported:?}");
+            let service = Serving::start(store);
+            if is_contradicted {
+                is_conflict(pay(&service, "order-3", "new"), "payment-contradicted");
+            }
+            old_rows_are_protected(&service);
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_database_is_migrated_by_its_owner_and_served_without_new_grants() {
+    let owner = old_database().await;
+    let (_, role) = owner.rsplit_once('/').unwrap();
+    let grants = format!(
+        "CREATE ROLE {role} LOGIN; ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC; \
+         GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {role}; \
+         REVOKE UPDATE, DELETE ON reward_claim FROM {role}; \
+         GRANT USAGE, SELECT ON ALL SEQUENCES IN SCHEMA public TO {role}"
+    );
+    execute(&owner, &grants).await.unwrap();
+    let app = owner.replace("postgres@", &format!("{role}@"));
+    let pending = run(&app, &["audit"]);
+    assert!(pending.stderr.contains("reward-ledger migrate"), "{pending:?}");
+    assert_eq!(run(&owner, &["migrate"]).code, Some(0));
+    let unkeyed = "SELECT attempt_id FROM payment_attempt WHERE order_key IS NULL";
+    assert_eq!(execute(&owner, unkeyed).await.unwrap(), [""; 0]);
+    has_all_of(&app, "postgres.jsonl");
+    let service = Serving::start(&app);
+    old_rows_are_protected(&service);
+    assert_eq!(claim(&service, 42, "s34:player-42:Rank-4").0, 201);
+    assert_eq!(pay(&service, "order-4", "pay-5").0, 201);
+}
+
+#[tokio::test]
+async fn rows_that_a_running_old_process_writes_after_the_migration_are_covered() {
+    let store = old_database().await;
+    let service = Serving::start(&store);
+    assert_eq!(claim(&service, 42, "s34:player-42:Rank-4").0, 201);
+    // 0.1.0 leaves the new columns null.
+    let unkeyed = "UPDATE reward_claim SET event_key = NULL; UPDATE payment_attempt SET order_key = NULL";
+    execute(&store, unkeyed).await.unwrap();
+    is_refused_for(&service, 42, "s34:player-42:rank-4", "s34:player-42:Rank-4");
+    old_rows_are_protected(&service);
+}
