@@ -14,20 +14,39 @@ CREATE TABLE IF NOT EXISTS order_payment (
     CHECK ((status = 'failed') = (active_key IS NULL))
 );
 
+-- One active attempt for all spellings of an order. Rows from before this index may break that rule; duplicate_id keeps the
+-- later ones apart.
+DO $$
+BEGIN
+    IF to_regclass('order_payment_spelled_once') IS NOT NULL THEN
+        RETURN;
+    END IF;
+    ALTER TABLE order_payment
+        ADD COLUMN IF NOT EXISTS duplicate_id   text    NOT NULL DEFAULT '',
+        -- The gateway reported the opposite of the final status, and nobody has settled it yet.
+        ADD COLUMN IF NOT EXISTS contradicted   boolean NOT NULL DEFAULT false,
+        ADD COLUMN IF NOT EXISTS settled_reason text;
+    UPDATE order_payment SET duplicate_id = attempt_id WHERE attempt_id IN (
+        SELECT attempt_id FROM (
+            SELECT attempt_id, row_number() OVER (PARTITION BY order_id_canonical(order_id) ORDER BY started_at) AS place
+            FROM order_payment WHERE active_key = 'active'
+        ) AS numbered WHERE place > 1);
+    CREATE UNIQUE INDEX order_payment_spelled_once ON order_payment (order_id_canonical(order_id), active_key, duplicate_id);
+END
+$$;
+
 -- 'started': call the gateway. 'existing': this attempt was started before, by whomever; its status says what to do, and it
 -- is under the token shown from now on. 'approved' is paid and 'failed' wants an attempt with a new id; 'READY' and 'unknown'
 -- may have been charged: ask the gateway for the attempt's status first. Raises FN001 for a stale token, FN003 where the
--- attempt is of another order or amount, and FN004 where another attempt of the order is active, paid or not.
--- Its result was a text once, which no REPLACE changes.
-DROP FUNCTION IF EXISTS order_payment_start(text, bigint, text, text, bigint);
-CREATE FUNCTION order_payment_start(
+-- attempt is of another order or amount, and FN004 where another attempt of the order is active or contradicted.
+CREATE OR REPLACE FUNCTION order_payment_start(
     lease text, shown bigint, "order" text, attempt text, wanted_amount bigint,
     OUT outcome text, OUT status text, OUT amount bigint)
 LANGUAGE plpgsql AS $$
 #variable_conflict use_column
 DECLARE
     same   order_payment;
-    active text;
+    other  order_payment;
     made   bigint;
 BEGIN
     PERFORM fence_advance(lease, shown);
@@ -36,11 +55,19 @@ BEGIN
     GET DIAGNOSTICS made = ROW_COUNT;
     -- A statement of its own: it sees the row that the first one has waited for.
     SELECT p.* INTO same FROM order_payment AS p WHERE p.attempt_id = attempt FOR UPDATE;
-    IF NOT FOUND THEN
-        SELECT p.attempt_id INTO active FROM order_payment AS p WHERE p.order_id = "order" AND p.active_key = 'active';
-        RAISE EXCEPTION 'order % has another active payment attempt: %', "order", active USING ERRCODE = 'FN004';
+    IF NOT FOUND OR made = 1 THEN
+        SELECT p.* INTO other FROM order_payment AS p
+            WHERE order_id_canonical(p.order_id) = order_id_canonical("order") AND p.attempt_id <> attempt
+                AND (p.active_key = 'active' OR p.contradicted)
+            ORDER BY p.contradicted DESC;
+        IF other.contradicted THEN
+            RAISE EXCEPTION 'payment attempt % of order % was reported as both approved and failed', other.attempt_id, "order"
+                USING ERRCODE = 'FN004', HINT = 'Check the gateway, then call order_payment_settle.';
+        ELSIF FOUND OR made = 0 THEN
+            RAISE EXCEPTION 'order % has another active payment attempt: %', "order", other.attempt_id USING ERRCODE = 'FN004';
+        END IF;
     END IF;
-    IF same.order_id <> "order" OR same.amount <> wanted_amount THEN
+    IF order_id_canonical(same.order_id) <> order_id_canonical("order") OR same.amount <> wanted_amount THEN
         RAISE EXCEPTION 'payment attempt % is of order % and amount %, not of order % and amount %',
             attempt, same.order_id, same.amount, "order", wanted_amount USING ERRCODE = 'FN003';
     END IF;
@@ -53,7 +80,8 @@ BEGIN
 END
 $$;
 
--- Notes what the gateway said: 'approved', 'failed', or 'unknown' where its answer was lost. What is settled stays.
+-- Records the gateway's result: 'approved', 'failed', or 'unknown' if its response was lost. Returns whether the status was set.
+-- A final status is kept; the opposite result marks the attempt as contradicted, so commit whatever this returns.
 CREATE OR REPLACE FUNCTION order_payment_report(lease text, shown bigint, attempt text, finding text) RETURNS boolean
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -63,6 +91,33 @@ BEGIN
     UPDATE order_payment SET status = finding, active_key = CASE finding WHEN 'failed' THEN NULL ELSE 'active' END
         WHERE attempt_id = attempt AND status IN ('READY', 'unknown');
     GET DIAGNOSTICS changed = ROW_COUNT;
+    UPDATE order_payment SET contradicted = true
+        WHERE attempt_id = attempt AND (status, finding) IN (('approved', 'failed'), ('failed', 'approved'));
     RETURN changed = 1;
+END
+$$;
+
+-- Settles a contradiction as 'approved' or 'failed'. Raises FN006 without a contradiction, a result or a reason, and FN004 if
+-- the order would have two active attempts.
+CREATE OR REPLACE FUNCTION order_payment_settle(attempt text, finding text, reason text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    same order_payment;
+BEGIN
+    SELECT * INTO same FROM order_payment WHERE attempt_id = attempt AND contradicted FOR UPDATE;
+    IF (FOUND AND finding IN ('approved', 'failed') AND btrim(reason) <> '') IS NOT TRUE THEN
+        RAISE EXCEPTION 'cannot settle payment attempt %: it must be contradicted, with a result of approved or failed and a reason',
+            attempt USING ERRCODE = 'FN006';
+    END IF;
+    IF finding = 'approved' AND same.status = 'failed' AND EXISTS (
+        SELECT FROM order_payment WHERE order_id_canonical(order_id) = order_id_canonical(same.order_id) AND active_key = 'active'
+    ) THEN
+        RAISE unique_violation;
+    END IF;
+    UPDATE order_payment SET status = finding, active_key = CASE finding WHEN 'approved' THEN 'active' END,
+        contradicted = false, settled_reason = reason WHERE attempt_id = attempt;
+EXCEPTION WHEN unique_violation THEN
+    RAISE EXCEPTION 'order % has another active payment attempt', same.order_id
+        USING ERRCODE = 'FN004', HINT = 'Cancel or refund one of the two, and record it as failed.';
 END
 $$;

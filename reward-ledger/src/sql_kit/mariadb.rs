@@ -72,7 +72,7 @@ impl Session {
         loop {
             let mut client = Command::new("sh")
                 .arg("-c")
-                .arg("exec mariadb --no-defaults --socket=\"$0\" -u root -N -B -f -n 2>&1")
+                .arg("exec mariadb --no-defaults --default-character-set=utf8mb4 --socket=\"$0\" -u root -N -B -f -n 2>&1")
                 .arg(dir.join("socket"))
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
@@ -183,9 +183,16 @@ fn mariadb_refuses_stale_tokens_issues_rising_ones_and_judges_event_ids_as_the_l
         let told = a.run(&format!("SELECT event_id_looks_random('{id}')"));
         assert_eq!(told, [u8::from(random).to_string()], "{id}");
     }
-    for (id, taken) in super::claimed() {
+    for (id, taken) in super::claimed(super::EAST_ASIAN) {
         let judge = format!("SELECT event_id_is_valid('{id}') AND event_id_is_of('{id}', 42)");
         assert_eq!(a.run(&judge), [u8::from(taken).to_string()], "{id}");
+    }
+    assert_eq!(a.run("SELECT event_id_is_valid('cafe\u{301}')"), ["0"]);
+    for (id, canonical) in super::spellings(&super::EAST_ASIAN[..3]) {
+        assert_eq!(a.run(&format!("SELECT event_id_canonical('{id}')")), [canonical]);
+    }
+    for (id, canonical) in super::orders(&[]) {
+        assert_eq!(a.run(&format!("SELECT order_id_canonical('{id}')")), [canonical]);
     }
 }
 
@@ -243,6 +250,11 @@ fn on_mariadb_a_reward_is_granted_once_and_an_order_charged_by_one_attempt() {
         ["existing\tfailed"],
         "what is settled stays"
     );
+    failed("45004", &b.run(&start(103, "try-b")));
+    assert_eq!(
+        b.run("CALL order_payment_settle('try-a', 'failed', 'refunded')"),
+        [""; 0]
+    );
     assert_eq!(b.run(&start(103, "try-b")), ["started\tREADY"]);
     let other = start(103, "try-b").replace("900", "901");
     failed("45003", &b.run(&other));
@@ -250,4 +262,29 @@ fn on_mariadb_a_reward_is_granted_once_and_an_order_charged_by_one_attempt() {
         a.run("SELECT attempt_id, fencing_token FROM order_payment WHERE active_key = 'active'"),
         ["try-b\t103"]
     );
+}
+
+#[test]
+fn an_upgraded_mariadb_kit_refuses_second_spellings_and_records_contradictions() {
+    let server = Server::start();
+    let mut session = server.session();
+    session.run("CREATE DATABASE game; USE game");
+    let call = |call: &str| format!("CALL {}", call.replace('#', ", @result"));
+    session.run(include_str!("../../tests/data/0.1.0/sql/mariadb.sql"));
+    for paid in super::PAID_TWICE {
+        assert_eq!(session.run(&call(paid)), [""; 0]);
+    }
+    assert_eq!(session.run(&[KIT, REWARD, PAYMENT].concat().repeat(2)), [""; 0]);
+    for (text, refusal) in super::AFTER_THE_UPGRADE {
+        let told = session.run(&call(text));
+        let error = told.iter().find(|line| line.starts_with("ERROR"));
+        let is_right = match refusal {
+            Some((state, part)) => {
+                error.is_some_and(|e| e.contains(&format!("(4500{state})")) && e.contains(part))
+            }
+            None => told.is_empty(),
+        };
+        assert!(is_right, "{text}: {told:?}");
+    }
+    assert_eq!(session.run(super::GRANTS), ["6"]);
 }

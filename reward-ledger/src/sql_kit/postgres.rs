@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use crate::store::server::{PostgresServer, connect};
+use crate::store::server::{PostgresServer, connect, execute};
 
 const KIT: &str = include_str!("../../sql/postgres.sql");
 const REWARD: &str = include_str!("../../sql/postgres_reward.sql");
@@ -93,7 +93,7 @@ async fn event_ids_are_judged_as_the_library_judges_them() {
         assert_eq!(row.unwrap().get::<_, bool>(0), random, "{id}");
     }
     let judge = "SELECT event_id_is_valid($1) AND event_id_is_of($1, 42)";
-    for (id, taken) in super::claimed() {
+    for (id, taken) in super::claimed(&[super::EAST_ASIAN, super::UNICODE].concat()) {
         let row = session.query_one(judge, &[&id]).await;
         assert_eq!(row.unwrap().get::<_, bool>(0), taken, "{id}");
     }
@@ -213,4 +213,66 @@ async fn a_payment_started_again_says_how_it_stands_and_is_under_the_newer_token
     assert_eq!(code(other_amount.await), "FN003");
     let other_order = session.query_one(start, &[&"lock:order-8", &1_i64, &"order-8", &900_i64]);
     assert_eq!(code(other_order.await), "FN003");
+}
+
+#[tokio::test]
+async fn canonical_forms_are_those_of_the_library() {
+    let url = PostgresServer::shared().await.database().await;
+    drop(crate::store::PostgresStore::open(&url).await.unwrap());
+    let session = connect(&url).await.unwrap();
+    session.batch_execute(KIT).await.unwrap();
+    let ask =
+        async |query: &str, id: &str| -> String { session.query_one(query, &[&id]).await.unwrap().get(0) };
+    let mut unicode = [super::EAST_ASIAN, super::UNICODE].concat();
+    // Every Greek and Russian letter, in free-form and structured ids, and the punctuation blocks.
+    let letters = ('\u{391}'..='\u{3c9}').chain('\u{400}'..='\u{45f}');
+    let marks =
+        ('\u{2000}'..='\u{206f}').chain("\u{2d7}\u{2bc}\u{501}\u{2212}\u{2215}\u{2236}\u{a789}".chars());
+    let each: Vec<_> = letters
+        .chain(marks)
+        .flat_map(|c| [format!("{c}"), format!("S{c}:player-1:A")])
+        .collect();
+    unicode.extend(each.iter().map(String::as_str));
+    for (id, canonical) in super::spellings(&unicode) {
+        assert_eq!(
+            ask("SELECT event_id_canonical($1)", &id).await,
+            canonical,
+            "{id:?}"
+        );
+        if id.is_ascii() {
+            let migrated = ask("SELECT reward_claim_key(7, $1, NULL)", &id).await;
+            assert_eq!(migrated, format!("7 {canonical}"), "{id}");
+        }
+    }
+    for (id, canonical) in super::orders(&unicode) {
+        assert_eq!(
+            ask("SELECT order_id_canonical($1)", &id).await,
+            canonical,
+            "{id:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_upgraded_kit_refuses_second_spellings_and_records_contradictions() {
+    let url = PostgresServer::shared().await.database().await;
+    let call = async |call: &str| execute(&url, &format!("SELECT {}", call.replace('#', ""))).await;
+    execute(&url, include_str!("../../tests/data/0.1.0/sql/postgres.sql"))
+        .await
+        .unwrap();
+    for paid in super::PAID_TWICE {
+        call(paid).await.unwrap();
+    }
+    execute(&url, &[KIT, REWARD, PAYMENT].concat().repeat(2))
+        .await
+        .unwrap();
+    for (text, refusal) in super::AFTER_THE_UPGRADE {
+        let told = format!("{:?}", call(text).await);
+        let is_right = match refusal {
+            Some((state, part)) => told.contains(&format!("FN00{state}")) && told.contains(part),
+            None => told.starts_with("Ok"),
+        };
+        assert!(is_right, "{text}: {told}");
+    }
+    assert_eq!(execute(&url, super::GRANTS).await.unwrap(), ["6"]);
 }
