@@ -1,4 +1,5 @@
-//! Errors, an enum for each operation. Each says whether a retry can help and whether anything may have been applied.
+//! One error type per operation. Each reports whether a retry can help and whether the request may have been
+//! applied.
 
 use std::error::Error;
 use std::fmt;
@@ -10,28 +11,28 @@ use thiserror::Error;
 
 use crate::types::InvalidField;
 
-/// Why a claim got no answer. A refusal is no error: see [`ClaimOutcome`](crate::ClaimOutcome).
+/// A claim could not be processed. A refusal is not an error; see [`ClaimOutcome`](crate::ClaimOutcome).
 #[derive(Debug, Clone, Error)]
 #[non_exhaustive]
 pub enum ClaimError {
-    /// The claim shows no fence, and this ledger was not opened to allow that. Nothing was applied.
-    #[error("this ledger takes no unfenced claims")]
+    /// The claim is unfenced, and the ledger does not allow that. Nothing was applied.
+    #[error("this ledger does not accept unfenced claims; send a resource and a fencing token")]
     UnfencedNotAllowed,
-    /// More claims than one batch may hold. Nothing was applied.
-    #[error("a batch holds at most {max} claims, this one has {len}")]
+    /// The batch is too large. Nothing was applied.
+    #[error("the batch has {len} claims, and the limit is {max}; split it")]
     BatchTooLarge {
-        /// Most claims allowed.
+        /// The maximum number of claims.
         max: usize,
-        /// Claims found.
+        /// The number of claims in the batch.
         len: usize,
     },
-    /// The store could not answer.
+    /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
 }
 
 impl ClaimError {
-    /// Whether the same claim may succeed when sent again to this ledger object.
+    /// Returns whether resending the claim to this ledger can succeed.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -40,7 +41,7 @@ impl ClaimError {
         }
     }
 
-    /// Whether the claim may have been granted all the same. Then send the same claim again, here or after a restart.
+    /// Returns whether the claim may have been granted despite the error. If so, resend it, now or after a restart.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         match self {
@@ -50,20 +51,20 @@ impl ClaimError {
     }
 }
 
-/// Why a fence was not reset.
+/// A fence could not be reset.
 #[derive(Debug, Clone, Error)]
 #[non_exhaustive]
 pub enum ResetError {
-    /// Resource or reason break their rules. Nothing was applied.
+    /// The resource or reason is invalid. Nothing was applied.
     #[error(transparent)]
     Field(#[from] InvalidField),
-    /// The store could not answer.
+    /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
 }
 
 impl ResetError {
-    /// Whether the same call may succeed when made again on this ledger object.
+    /// Returns whether a retry on this ledger can succeed.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -72,7 +73,7 @@ impl ResetError {
         }
     }
 
-    /// Whether the fence may have been reset all the same.
+    /// Returns whether the fence may have been reset despite the error.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         match self {
@@ -82,18 +83,16 @@ impl ResetError {
     }
 }
 
-/// Why a store could not answer.
+/// The store could not complete a request.
 #[derive(Debug, Clone, Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// The ledger was closed before it looked at the request. Nothing was applied.
+    /// The ledger is closed. Nothing was applied.
     #[error("the ledger is closed")]
     Closed,
-    /// The store met its first storage error, now or earlier, and answers nothing any more: what the memory holds
-    /// may differ from what the disk holds. Stop the process; what was acknowledged is there after a restart.
-    #[error(
-        "the ledger stopped at a storage error ({certainty}); stop this process and open the ledger again"
-    )]
+    /// The store stopped after a storage error, because its memory may no longer match its disk. Restart the
+    /// process; acknowledged data is safe.
+    #[error("the ledger stopped after a storage error ({certainty}); restart this process")]
     Stopped {
         /// Whether this request may have been applied.
         certainty: Certainty,
@@ -101,33 +100,32 @@ pub enum StoreError {
         #[source]
         failure: Arc<StorageFailure>,
     },
-    /// The writer has made no step for longer than it is given. It may recover.
-    #[error("the ledger's writer is stuck ({certainty})")]
+    /// The writer has made no progress within its timeout. It may recover.
+    #[error("the ledger's writer is stuck ({certainty}); check the disk and retry")]
     Stalled {
         /// Whether this request may have been applied.
         certainty: Certainty,
     },
-    /// The database could not be reached, did not answer in time, or refused; or it is this request's own trouble: a row
-    /// that it needs does not read back, or an import was not finished. The ledger goes on, and every other request may
-    /// succeed.
-    #[error("the ledger's database did not do it ({certainty})")]
+    /// The database was unreachable, timed out or refused a statement; or the request needs a corrupt row, or an
+    /// import is unfinished. Other requests may succeed.
+    #[error("the ledger's database could not complete the request ({certainty})")]
     Unavailable {
         /// Whether this request may have been applied.
         certainty: Certainty,
-        /// The last error met.
+        /// The last error.
         #[source]
         failure: Arc<StorageFailure>,
     },
-    /// The store holds as many rows as it may. Nothing was applied.
-    #[error("the ledger is full: it may hold {rows_max} rows")]
+    /// The store has reached its row limit. Nothing was applied.
+    #[error("the ledger is full: it has reached its limit of {rows_max} rows")]
     Full {
-        /// Most rows allowed.
+        /// The row limit.
         rows_max: usize,
     },
 }
 
 impl StoreError {
-    /// Whether the same request may succeed when made again on this ledger object.
+    /// Returns whether a retry on this ledger can succeed.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -137,7 +135,7 @@ impl StoreError {
         }
     }
 
-    /// Whether the request may have been applied all the same.
+    /// Returns whether the request may have been applied despite the error.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         match self {
@@ -171,14 +169,14 @@ impl StoreError {
         }
     }
 
-    /// Whether the process must stop: this ledger object will never answer again.
+    /// Returns whether the ledger has stopped permanently, so that the process must restart.
     #[must_use]
     pub const fn must_stop(&self) -> bool {
         matches!(self, Self::Stopped { .. })
     }
 }
 
-/// What is known of a request that was not answered.
+/// Whether a failed request was applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Certainty {
     /// Nothing was applied.
@@ -199,55 +197,54 @@ impl fmt::Display for Certainty {
 /// A cause that comes from a library or the system.
 pub(crate) type Cause = Box<dyn Error + Send + Sync>;
 
-/// What went wrong below a request.
+/// The underlying cause of a failed request.
 ///
-/// An embedded store stops at the first storage error, since what its memory holds may differ from what its disk holds.
-/// [`StorageFailure::CorruptRow`] and [`StorageFailure::ImportUnfinished`] are none: the storage has given back what it was
-/// given, and only who asks for that is refused.
+/// An embedded store stops at its first storage error. [`StorageFailure::CorruptRow`] and
+/// [`StorageFailure::ImportUnfinished`] fail only the affected requests.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StorageFailure {
     /// The files could not be read, written or made durable.
     #[error("could not {action}")]
     Files {
-        /// What was being done.
+        /// The operation that failed.
         action: &'static str,
-        /// What the system or the library said.
+        /// The underlying error.
         #[source]
         source: Cause,
     },
-    /// A row does not make sense, or misses one that it rests on. An audit finds it.
+    /// A row is invalid or refers to a missing row. An audit reports it.
     #[error("the stored {record} row {key} is corrupt")]
     CorruptRow {
-        /// Its kind.
+        /// The kind of row.
         record: &'static str,
         /// Its key, escaped.
         key: String,
-        /// What is wrong with it.
+        /// The defect.
         #[source]
         source: Cause,
     },
-    /// The database could not be reached, did not answer in time, or refused.
+    /// The database was unreachable, timed out or refused a statement.
     #[error("could not {action} in the database")]
     Database {
-        /// What was being done.
+        /// The operation that failed.
         action: &'static str,
-        /// What the server or the driver said.
+        /// The server's or driver's error.
         #[source]
         source: Cause,
     },
-    /// The database would acknowledge commits that a crash of its machine takes back.
-    #[error("the database runs with {setting} off: what it acknowledges could be lost")]
+    /// A database setting allows acknowledged commits to be lost in a crash.
+    #[error("the database runs with {setting} off, so acknowledged claims could be lost; turn it on")]
     UnsafeSetting {
         /// The setting.
         setting: &'static str,
     },
-    /// The thread that writes died.
+    /// The writer thread terminated unexpectedly.
     #[error("the ledger's writer thread died")]
     WriterDied,
-    /// An import into this ledger broke off. What is not in yet would be granted again, so nothing is served.
+    /// An import was interrupted. Nothing is served, because claims that are still missing would be granted again.
     #[error(
-        "an import into this ledger was not finished: run the same import again, or begin anew in an empty ledger"
+        "an import into this ledger was not finished: run the same import again, or start over with an empty ledger"
     )]
     ImportUnfinished,
 }
@@ -264,52 +261,52 @@ impl StorageFailure {
     }
 }
 
-/// A configuration that does not hold together.
+/// An invalid configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum InvalidConfig {
     /// The cache is too small to hold the pages of one claim.
     #[error("the cache must have at least {min} bytes, not {value}")]
     CacheBytes {
-        /// Fewest bytes allowed.
+        /// The minimum size in bytes.
         min: u64,
         /// Bytes configured.
         value: u64,
     },
-    /// The policy of a publisher does not hold together.
+    /// The publishing policy is invalid.
     #[error("{problem}")]
     Publish {
-        /// What does not fit, with its values.
+        /// The problem, with the values involved.
         problem: String,
     },
-    /// The outside server's address, or how it is to be reached, is not valid.
+    /// The target's URL or connection settings are invalid.
     #[error("{problem}")]
     Target {
-        /// What is wrong.
+        /// The problem.
         problem: String,
     },
     /// The database's URL does not parse.
     #[error("the database's URL: {problem}")]
     DatabaseUrl {
-        /// What is wrong, without values: one of them may be a password.
+        /// The problem. It omits values, which may be passwords.
         problem: String,
     },
-    /// The certificate authorities that the database's certificate is to be checked by cannot be had.
+    /// The database's TLS settings or certificates cannot be loaded.
     #[error("TLS to the database: {problem}")]
     DatabaseTls {
-        /// What is wrong.
+        /// The problem.
         problem: String,
     },
-    /// The connections that write are out of their range.
-    #[error("1 to {max} connections may write, not {value}")]
+    /// The number of writer connections is out of range.
+    #[error("the number of writer connections must be 1 to {max}, not {value}")]
     DatabaseWriters {
-        /// Most allowed.
+        /// The maximum.
         max: usize,
         /// Number configured.
         value: usize,
     },
-    /// The time that the database is waited for is out of its range.
-    #[error("the database may be waited for for {min:?} to {max:?}, not {value:?}")]
+    /// The database timeout is out of range.
+    #[error("the database timeout must be {min:?} to {max:?}, not {value:?}")]
     DatabasePatience {
         /// Shortest time allowed.
         min: Duration,
@@ -318,8 +315,8 @@ pub enum InvalidConfig {
         /// Time configured.
         value: Duration,
     },
-    /// The time that the writer may be stuck is out of its range.
-    #[error("the writer may be stuck for {min:?} to {max:?}, not {value:?}")]
+    /// The writer's stall timeout is out of range.
+    #[error("the writer's stall timeout must be {min:?} to {max:?}, not {value:?}")]
     StuckAfter {
         /// Shortest time allowed.
         min: Duration,
@@ -334,41 +331,39 @@ pub enum InvalidConfig {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// Another process, or another ledger of this one, has it open.
-    #[error("the ledger in {} is open elsewhere: one process at a time", dir.display())]
+    /// The directory is already open, in this process or another.
+    #[error("the ledger in {} is open elsewhere; stop the other process first", dir.display())]
     InUse {
         /// The ledger's directory.
         dir: PathBuf,
     },
-    /// The directory or a file in it could not be made, read or synced.
+    /// The directory or a file in it could not be created, read or synced.
     #[error("could not {action} in {}", dir.display())]
     Files {
         /// The ledger's directory.
         dir: PathBuf,
-        /// What was being done.
+        /// The operation that failed.
         action: &'static str,
-        /// What the system said.
+        /// The underlying error.
         #[source]
         source: Cause,
     },
-    /// The files do not read back as a ledger. No data was invented; the database may have cut its log at the damage. The
-    /// way out: keep the directory aside, import the newest export into an empty one, and send the claims since then again.
-    /// Event keys keep them from being granted twice; the outside is told of them again under the same keys, so do it while it
-    /// remembers those. A copy of the directory in place of an export does not know that it is old: it would tell the outside
-    /// again what was open in it.
+    /// The files are corrupt. Keep the directory, import the latest export into an empty one, and resend the later
+    /// claims. They are delivered again under the same idempotency keys, so do this within the target's
+    /// deduplication window. Do not restore a copy of the directory instead: it would redeliver rows that were
+    /// pending in it.
     #[error("the ledger in {} is corrupt: keep it aside and import the newest export", dir.display())]
     Corrupt {
         /// The ledger's directory.
         dir: PathBuf,
-        /// What was found.
+        /// The defect.
         #[source]
         source: Cause,
     },
-    /// The files read back well, and end before what had been acknowledged: a damaged log was cut at the damage, or
-    /// an old copy of the data lies beside a newer witness. The way out is that of [`OpenError::Corrupt`]; to accept
-    /// the loss knowingly, delete the file `witness`.
+    /// The log ends before the last acknowledged commit: it was truncated, or the data is older than the `witness`
+    /// file. Recover as for [`OpenError::Corrupt`], or delete `witness` to accept the loss.
     #[error(
-        "the ledger in {} lost acknowledged work: it ends at commit {found}, commit {acknowledged} was acknowledged",
+        "the ledger in {} lost acknowledged work: it ends at commit {found} of {acknowledged}; import the newest export",
         dir.display()
     )]
     LostCommits {
@@ -379,8 +374,8 @@ pub enum OpenError {
         /// Last commit that is known to have been acknowledged.
         acknowledged: u64,
     },
-    /// It was written in a format that this version does not know.
-    #[error("the ledger in {} has format {found}, this version knows {known}", dir.display())]
+    /// The data has a format that this version does not support.
+    #[error("the ledger in {} has format {found}, and this version uses {known}; open it with the version that wrote it", dir.display())]
     Format {
         /// The ledger's directory.
         dir: PathBuf,
@@ -392,13 +387,13 @@ pub enum OpenError {
 }
 
 impl OpenError {
-    /// Whether the same call may succeed later: once the other process has closed the ledger.
+    /// Returns whether a retry can succeed, which it can once the other process closes the ledger.
     #[must_use]
     pub const fn is_retryable(&self) -> bool {
         matches!(self, Self::InUse { .. })
     }
 
-    /// Never: opening applies no claim.
+    /// Always false: opening applies no claim.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         false

@@ -1,9 +1,8 @@
-//! A ledger that grants each reward once, and refuses whoever shows a stale fencing token.
+//! A ledger that grants each reward once and refuses stale fencing tokens.
 //!
-//! A lease keeps several workers from doing the same work at once; it cannot keep a worker that was paused past its
-//! lease from writing. The ledger can: each claim shows its lease's token, the ledger keeps the highest token it has
-//! seen for each resource, and refuses lower ones. Two more rules hold even without any lease: a player is granted an event
-//! once, and whoever asks again for the same thing gets the first receipt, byte for byte.
+//! A lease cannot stop a worker that was paused past its expiry from writing. The ledger can: each claim carries its
+//! lease's fencing token, and the ledger refuses tokens below the highest it has seen for the resource. Even without
+//! a lease, each event is granted to a player once, and a repeated claim returns the original receipt.
 //!
 //! ```
 //! use lease_core::{Fence, FenceToken, LeaseName};
@@ -23,7 +22,7 @@
 //! let granted = ledger.claim(claim(102)?).await?;
 //! assert!(matches!(granted, ClaimOutcome::Applied(_)));
 //!
-//! // A wakes up, still believing that it holds the lease: refused, and shown what B did.
+//! // A wakes up, still believing that it holds the lease: it is refused and gets B's receipt.
 //! let ClaimOutcome::Stale { seen, applied, .. } = ledger.claim(claim(101)?).await? else {
 //!     unreachable!("101 is lower than 102");
 //! };
@@ -39,14 +38,14 @@
 //! ```
 //!
 //! # Reading order
-//! `types` and `event_id` are the vocabulary; `core::decide` is the whole decision, pure; `store` keeps rows, each store
-//! with its own transaction and durability; `ledger` is the door; `audit` checks it all.
+//! `types` and `event_id` define the values, `core::decide` decides a claim without I/O, `store` provides
+//! transactions and durability, `ledger` is the public API, and `audit` checks the invariants.
 //!
 //! # Features
 //! * `sled` (default): the embedded store, [`SledStore`].
 //! * `server` (default): the HTTP service [`Service`], exports and imports, and the command line `reward-ledger`.
 //! * `http-target` (with `server`): deliveries over HTTP.
-//! * `lease-guard` (default): publishers that share the work by leases of lease-store.
+//! * `lease-guard` (default): publishers that divide the partitions using lease-store leases.
 //! * `postgres` (default): the shared store, [`PostgresStore`].
 //! * `test-util`: the `testing` module.
 #![cfg_attr(

@@ -14,28 +14,28 @@ use crate::types::Claim;
 pub(super) struct ClaimArgs {
     #[command(flatten)]
     common: Common,
-    /// The name of the lease whose token is shown
+    /// Name of the lease that fences the claim
     #[arg(long)]
     resource: String,
-    /// Its fencing token
+    /// Fencing token of the lease
     #[arg(long, env = "FENCE_TOKEN")]
     fence_token: u64,
-    /// Who is rewarded
+    /// Player id
     #[arg(long, allow_negative_numbers = true)]
     player: i64,
-    /// What for, such as season-2026-week-34:player-42:rank-3
+    /// Reward event id, such as season-2026-week-34:player-42:rank-3
     #[arg(long)]
     event: String,
-    /// With what
+    /// Item to grant, such as gold
     #[arg(long, default_value = "")]
     item: String,
-    /// With how much
+    /// Amount to grant
     #[arg(long)]
     amount: i64,
-    /// Which try this is: the same for each repetition of the same request
+    /// Attempt id; use the same one for every retry of this request
     #[arg(long)]
     attempt: String,
-    /// Take an event id that looks random. Whoever makes a fresh one for each try is paid for each try
+    /// Accept an event id that looks random; every retry must use the same id, or it is paid again
     #[arg(long)]
     allow_random_event_id: bool,
 }
@@ -44,10 +44,10 @@ pub(super) struct ClaimArgs {
 pub(super) struct GetArgs {
     #[command(flatten)]
     common: Common,
-    /// Who was rewarded
+    /// Player id
     #[arg(allow_negative_numbers = true)]
     player: i64,
-    /// What for
+    /// Reward event id, in any spelling
     event: String,
 }
 
@@ -92,7 +92,10 @@ fn in_words(outcome: &ClaimOutcome) -> (&'static str, String) {
             applied,
         } => {
             let applied = applied.as_ref();
-            let applied = applied.map_or_else(|| "nobody was granted it".to_owned(), ToString::to_string);
+            let applied = applied.map_or_else(
+                || "the event has not been granted under this id".to_owned(),
+                ToString::to_string,
+            );
             (
                 "stale-token",
                 format!("stale: token {presented} is below {seen}; {applied}"),
@@ -102,7 +105,10 @@ fn in_words(outcome: &ClaimOutcome) -> (&'static str, String) {
             let names: Vec<_> = fields.iter().map(|field| field.name()).collect();
             (
                 "conflict",
-                format!("conflict: what differs is {}", names.join(", ")),
+                format!(
+                    "conflict: the event id or attempt id was already used with a different {}",
+                    names.join(", ")
+                ),
             )
         }
         ClaimOutcome::SpellingConflict { earlier } => (
@@ -117,12 +123,12 @@ pub(super) async fn get(args: GetArgs) -> Result<Ended, Failure> {
     let format = args.common.format();
     with_ledger_read_only(&args.common, async |ledger| {
         let Some(record) = ledger.record(args.player, &event).await? else {
-            format.say("there is no such claim", &Value::Null)?;
+            format.say("claim not found", &Value::Null)?;
             return Ok(Ended::Refused);
         };
         let mut words = format!("{}; {}", record.receipt, record.progress.state().name());
         if let Some(reversal) = &record.reversal {
-            words.push_str(&format!("; taken back: {}", reversal.reason));
+            words.push_str(&format!("; reversed: {}", reversal.reason));
         }
         format.say(&words, &json::claim_record(&record))?;
         Ok(Ended::Done)

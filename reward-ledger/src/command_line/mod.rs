@@ -29,13 +29,13 @@ use crate::ledger::Ledger;
 /// What help says of the whole.
 const AFTER_HELP: &str = "\
 Exit codes:
-  0  done, also a repeated claim
-  1  it could not be done
-  2  bad arguments
-  3  refused by the ledger: stale, in conflict, not found
+  0  success, including a replayed claim
+  1  error
+  2  invalid arguments
+  3  refused by the ledger: stale token, conflict or not found
   4  an audit found violations
 
-REWARD_LEDGER_LOG says what is logged to the error output, such as warn or reward_ledger=debug.";
+REWARD_LEDGER_LOG sets the filter for logs on standard error, such as warn or reward_ledger=debug.";
 
 /// A ledger of rewards that refuses stale fencing tokens.
 #[derive(Debug, Parser)]
@@ -50,7 +50,7 @@ struct Cli {
 struct Common {
     #[command(flatten)]
     store: StoreArgs,
-    /// Write JSON for programs instead of words for people
+    /// Print JSON instead of text
     #[arg(long)]
     json: bool,
 }
@@ -65,18 +65,18 @@ impl Common {
 enum Command {
     /// Serve the ledger over HTTP until SIGINT or SIGTERM
     Serve(Box<serve::ServeArgs>),
-    /// Grant a reward once, or say why not
+    /// Grant a reward at most once
     Claim(claims::ClaimArgs),
     /// Show a player's claim with its delivery and reversal
     Get(claims::GetArgs),
     /// Check the whole ledger against its invariants
     Audit(audit::AuditArgs),
-    /// List, retry and discard what could not be delivered
+    /// List, retry and discard dead letters
     #[command(subcommand)]
     Outbox(outbox::OutboxCommand),
-    /// Write the whole ledger as lines of JSON
+    /// Export the ledger as JSON lines
     Export(archive::ExportArgs),
-    /// Put the lines of an export into a ledger, of whatever store
+    /// Import an export into an empty ledger on any store
     Import(archive::ImportArgs),
     /// Show and reset fences
     #[command(subcommand)]

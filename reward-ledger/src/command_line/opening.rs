@@ -137,7 +137,7 @@ impl StoreArgs {
                 Ok(Ledger::builder(MemoryStore::new()))
             }
             StoreAddress::Unreadable => {
-                Err(BadArguments("--store: sled:DIR, postgres://.. or memory: is needed").into())
+                Err(BadArguments("--store: expected sled:DIR, postgres://.. or memory:").into())
             }
         }
     }

@@ -44,7 +44,7 @@ fn refusal(outcome: &ClaimOutcome) -> Problem {
         ClaimOutcome::Conflict { fields, .. } => {
             let names: Vec<_> = fields.iter().map(|field| field.name()).collect();
             let detail = format!(
-                "it is taken by something else; what differs: {}",
+                "the event id or attempt id was already used with a different {}",
                 names.join(", ")
             );
             (StatusCode::UNPROCESSABLE_ENTITY, "conflict", detail)
@@ -106,7 +106,7 @@ pub(super) async fn batch(Shared(state): Shared<State>, Json(mut fields): Json) 
                 .with(json!({ "refused": refused })))
             }
         },
-        _ => Err(BadField::new("mode", "each or all is needed").into()),
+        _ => Err(BadField::new("mode", "must be each or all").into()),
     }
 }
 
@@ -182,7 +182,7 @@ pub(super) fn read_limit(params: &mut Fields) -> Result<usize, BadField> {
     usize::try_from(limit)
         .ok()
         .filter(|limit| (1..=QUERY_ROWS_MAX).contains(limit))
-        .ok_or_else(|| BadField::new("limit", format!("1 to {QUERY_ROWS_MAX} is needed")))
+        .ok_or_else(|| BadField::new("limit", format!("must be 1 to {QUERY_ROWS_MAX}")))
 }
 
 /// One thing to look for: a player, an event, a resource with or without a token, or a time.
@@ -209,7 +209,7 @@ fn read_query(params: &mut Fields) -> Result<Query, BadField> {
     let of_resource = match (resource, token) {
         (Some(resource), Some(token)) => Some(Query::Token(Fence::new(resource, token))),
         (Some(resource), None) => Some(Query::Resource(resource)),
-        (None, Some(_)) => return Err(BadField::new("resource", "a token is one of a resource: name it")),
+        (None, Some(_)) => return Err(BadField::new("resource", "is required with fence_token")),
         (None, None) => None,
     };
     let mut asked = [of_player, of_event, of_resource, of_time].into_iter().flatten();
@@ -218,7 +218,7 @@ fn read_query(params: &mut Fields) -> Result<Query, BadField> {
         (Some(query), None) => Ok(query),
         (Some(_), Some(_)) => Err(BadField::new(
             "query",
-            "one of player_id, reward_event_id, resource, or from_ms and to_ms is needed, not several",
+            "use only one filter: player_id, reward_event_id, resource, or from_ms and to_ms",
         )),
     }
 }

@@ -93,7 +93,7 @@ pub(super) async fn healthz(Shared(state): Shared<State>) -> Response {
             Some(()) => (StatusCode::OK, "ok\n".to_owned()),
             None => (
                 StatusCode::SERVICE_UNAVAILABLE,
-                "the store does not answer\n".to_owned(),
+                "the store is not responding\n".to_owned(),
             ),
         },
         Health::Closed => (StatusCode::SERVICE_UNAVAILABLE, "closed\n".to_owned()),

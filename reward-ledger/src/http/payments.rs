@@ -46,12 +46,14 @@ pub(super) async fn start(Shared(state): Shared<State>, Json(mut fields): Json) 
         PaymentOutcome::TooMany { attempts } => Err(Problem::new(
             StatusCode::CONFLICT,
             "too-many-attempts",
-            format!("{attempts} attempts of this order have failed; a person should look"),
+            format!(
+                "{attempts} attempts of this order have failed, which is the limit; investigate, then use a new order id"
+            ),
         )),
         PaymentOutcome::Conflict(fields) => {
             let fields: Vec<_> = fields.iter().map(|field| field.name()).collect();
             let detail = format!(
-                "the attempt's id was used for something else; what differs: {}",
+                "the attempt id was already used with a different {}",
                 fields.join(", ")
             );
             Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "conflict", detail)
@@ -93,7 +95,7 @@ pub(super) async fn report(
         "approved" => PaymentResult::Approved,
         "failed" => PaymentResult::Failed,
         "unknown" => PaymentResult::Unknown,
-        _ => return Err(BadField::new("result", "approved, failed or unknown is needed").into()),
+        _ => return Err(BadField::new("result", "must be approved, failed or unknown").into()),
     };
     let token = fields.token("fence_token")?;
     let note = Note::new(fields.maybe_text("note")?.unwrap_or_default());
@@ -115,7 +117,7 @@ pub(super) async fn judge(
     let judgement = match fields.text("result")?.as_str() {
         "approved" => Judgement::Approved,
         "failed" => Judgement::Failed,
-        _ => return Err(BadField::new("result", "approved or failed is needed").into()),
+        _ => return Err(BadField::new("result", "must be approved or failed").into()),
     };
     let reason = fields.reason()?;
     fields.end()?;

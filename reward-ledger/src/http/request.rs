@@ -21,7 +21,7 @@ pub(super) async fn admit(
         return Err(Problem::new(
             StatusCode::SERVICE_UNAVAILABLE,
             "too-many-requests-at-once",
-            "the service works on as many requests as it may; nothing was applied",
+            "the limit of concurrent requests is reached; nothing was applied, so retry",
         )
         .with(serde_json::json!({ "may_have_applied": false })));
     };
@@ -35,7 +35,7 @@ pub(super) async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, Pro
         Ok(Err(_)) => Err(Problem::new(
             StatusCode::PAYLOAD_TOO_LARGE,
             "body-too-large",
-            format!("a body of at most {bytes_max} bytes is taken"),
+            format!("the request body exceeds the limit of {bytes_max} bytes"),
         )
         .with(serde_json::json!({ "field": "body" }))),
         Err(_) => Err(Problem::new(
@@ -56,7 +56,7 @@ pub(super) async fn in_time(request: Request, next: Next) -> Result<Response, Pr
         Err(_) => Err(Problem::new(
             StatusCode::SERVICE_UNAVAILABLE,
             "store-unavailable",
-            "the store did not answer in time",
+            "the store did not respond in time; send the same request again",
         )
         .with(serde_json::json!({ "may_have_applied": true }))),
     }
@@ -73,7 +73,7 @@ impl<S: Send + Sync> FromRequest<S> for Json {
             return Err(Problem::new(
                 StatusCode::UNSUPPORTED_MEDIA_TYPE,
                 "media-type",
-                "a body of application/json is needed",
+                "Content-Type must be application/json",
             )
             .with(serde_json::json!({ "field": "content-type" })));
         }
@@ -120,7 +120,7 @@ pub(super) async fn no_such_method() -> Problem {
     Problem::new(
         StatusCode::METHOD_NOT_ALLOWED,
         "method-not-allowed",
-        "the route has no such method",
+        "this route does not support the method",
     )
 }
 

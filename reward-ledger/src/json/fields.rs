@@ -51,7 +51,7 @@ impl Fields {
         match value {
             Value::Object(fields) => Ok(Self(fields)),
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) => {
-                Err(BadField::new("body", "a JSON object is needed"))
+                Err(BadField::new("body", "must be a JSON object"))
             }
         }
     }
@@ -83,7 +83,7 @@ impl Fields {
     /// Whether all fields were taken; the first that was not is unknown.
     pub(crate) fn end(self) -> Result<(), BadField> {
         match self.0.keys().next() {
-            Some(field) => Err(BadField::new(field, "this field is unknown")),
+            Some(field) => Err(BadField::new(field, "unknown field")),
             None => Ok(()),
         }
     }
@@ -99,14 +99,14 @@ impl Fields {
             Some(Value::String(text)) => Ok(Some(text)),
             Some(_) => Err(BadField::new(
                 field,
-                "a text is needed; numbers of 64 bits are text, too",
+                "must be a string; write 64-bit numbers in quotes too",
             )),
         }
     }
 
     pub(crate) fn text(&mut self, field: &str) -> Result<String, BadField> {
         self.maybe_text(field)?
-            .ok_or_else(|| BadField::new(field, "this field is missing"))
+            .ok_or_else(|| BadField::new(field, "is required"))
     }
 
     /// A switch that is off where it is missing.
@@ -114,15 +114,15 @@ impl Fields {
         match self.take(field) {
             None => Ok(false),
             Some(Value::Bool(set)) => Ok(set),
-            Some(_) => Err(BadField::new(field, "true or false is needed")),
+            Some(_) => Err(BadField::new(field, "must be true or false")),
         }
     }
 
     pub(crate) fn list(&mut self, field: &str) -> Result<Vec<Value>, BadField> {
         match self.take(field) {
             Some(Value::Array(values)) => Ok(values),
-            Some(_) => Err(BadField::new(field, "a list is needed")),
-            None => Err(BadField::new(field, "this field is missing")),
+            Some(_) => Err(BadField::new(field, "must be an array")),
+            None => Err(BadField::new(field, "is required")),
         }
     }
 
@@ -205,7 +205,7 @@ impl Fields {
     pub(crate) fn fence(&mut self) -> Result<Fence, BadField> {
         let resource = self
             .maybe_resource()?
-            .ok_or_else(|| BadField::new("resource", "this field is missing"))?;
+            .ok_or_else(|| BadField::new("resource", "is required"))?;
         Ok(Fence::new(resource, self.token("fence_token")?))
     }
 
@@ -232,7 +232,7 @@ impl Fields {
     /// A receipt as callers are answered.
     pub(crate) fn receipt(mut self) -> Result<Receipt, BadField> {
         if let Some((field, _)) = self.0.iter().find(|(_, value)| value.is_null()) {
-            return Err(BadField::new(field, "no field of a receipt is null"));
+            return Err(BadField::new(field, "must not be null in a receipt"));
         }
         let authority = if self.is_set("unfenced")? {
             Authority::Unfenced
@@ -295,7 +295,7 @@ fn canonical<N: ToString>(field: &str, text: &str, number: Option<N>) -> Result<
     number.filter(|number| number.to_string() == text).ok_or_else(|| {
         BadField::new(
             field,
-            "a whole number of 64 bits is needed, as plain decimal text",
+            "must be a 64-bit decimal integer in range, without a plus sign or leading zeros",
         )
     })
 }
@@ -309,7 +309,7 @@ pub(crate) fn read_resource(text: &str) -> Result<LeaseName, BadField> {
 }
 
 pub(crate) fn read_hex(field: &str, text: &str) -> Result<Vec<u8>, BadField> {
-    let bad = || BadField::new(field, "pairs of hexadecimal digits are needed");
+    let bad = || BadField::new(field, "must be pairs of hexadecimal digits");
     // Parsing alone would take `+f` for a pair.
     let is_hex = text.bytes().all(|byte| byte.is_ascii_hexdigit());
     if !is_hex || !text.len().is_multiple_of(2) {

@@ -20,7 +20,7 @@ use crate::store::{
 };
 use crate::types::{Authority, Claim, FenceState, PlayerId, Reason, Receipt, UnixMillis, check_length};
 
-/// A ledger of rewards. A cheap handle: clones share the store.
+/// A reward ledger. Clones are cheap and share the store.
 #[derive(Debug, Clone)]
 pub struct Ledger {
     store: Arc<dyn Store>,
@@ -28,13 +28,13 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// A ledger over `store` that takes fenced claims only.
+    /// Opens a ledger that accepts only fenced claims.
     #[must_use]
     pub fn open(store: impl Store) -> Self {
         Self::builder(store).open()
     }
 
-    /// A ledger over `store`, opened in another way.
+    /// Starts configuring a ledger.
     pub fn builder(store: impl Store) -> LedgerBuilder {
         LedgerBuilder::new(store)
     }
@@ -54,12 +54,12 @@ impl Ledger {
         self.config.clock.now()
     }
 
-    /// Grants a reward once, or says why not. The answer is durable when it arrives.
+    /// Grants a reward at most once. The result is durable when it is returned.
     ///
-    /// A claim whose answer is unknown is sent again as the same value, or a clone of it: it gets its first answer.
+    /// If the outcome is unknown, resend the same claim or a clone of it to get the original result.
     ///
     /// # Errors
-    /// [`ClaimError`]. [`ClaimError::may_have_applied`] says whether the claim may have been granted all the same.
+    /// [`ClaimError`]. Check [`ClaimError::may_have_applied`]: the request may have succeeded.
     ///
     /// # Cancel safety
     /// A claim whose future is dropped may or may not be granted; send the same claim again to learn it.
@@ -74,10 +74,10 @@ impl Ledger {
         Ok(self.store.claim(request).await?)
     }
 
-    /// As [`Ledger::claim`] for several claims in one commit: each is answered for itself, in their order.
+    /// Processes several claims in one commit, and returns one result for each, in order.
     ///
     /// # Errors
-    /// [`ClaimError`]. [`ClaimError::may_have_applied`] says whether claims may have been granted all the same.
+    /// [`ClaimError`]. Check [`ClaimError::may_have_applied`]: the request may have succeeded.
     ///
     /// # Cancel safety
     /// As [`Ledger::claim`].
@@ -85,10 +85,10 @@ impl Ledger {
         Ok(self.store.claim_each(self.batch(claims)?).await?)
     }
 
-    /// As [`Ledger::claim`] for several claims, all of which are granted or none.
+    /// Grants all of the claims or none.
     ///
     /// # Errors
-    /// [`ClaimError`]. [`ClaimError::may_have_applied`] says whether the claims may have been granted all the same.
+    /// [`ClaimError`]. Check [`ClaimError::may_have_applied`]: the request may have succeeded.
     ///
     /// # Cancel safety
     /// As [`Ledger::claim`].
@@ -121,15 +121,14 @@ impl Ledger {
         Ok(())
     }
 
-    /// Takes a grant back: a new row, linked to the claim, at most one a claim, and delivered to the outside after it. The
-    /// claim stays, its event is never granted again.
+    /// Reverses a grant at most once, by adding a linked ledger row. The claim is kept, so its event cannot be
+    /// granted again. `event` must have the stored spelling.
     ///
     /// # Errors
-    /// [`StoreError`]. [`StoreError::may_have_applied`] says whether it may have been taken back all the same; asking
-    /// again is harmless.
+    /// [`StoreError`]. The reversal may have been applied; retrying is safe.
     ///
     /// # Cancel safety
-    /// A dropped call may or may not have taken it back.
+    /// A dropped call may or may not have applied the reversal.
     pub async fn reverse(
         &self,
         player: impl Into<PlayerId>,
@@ -145,10 +144,10 @@ impl Ledger {
         self.store.reverse(request).await
     }
 
-    /// The receipt of a player's event, if it was granted.
+    /// Returns the receipt of a player's event, if it was granted under any spelling.
     ///
     /// # Errors
-    /// [`StoreError`]. Reading applies nothing.
+    /// [`StoreError`]. Nothing is modified.
     ///
     /// # Cancel safety
     /// Safe.
@@ -161,10 +160,10 @@ impl Ledger {
         Ok(record.map(|record| record.receipt))
     }
 
-    /// As [`Ledger::get`], with what became of it: delivery and reversal.
+    /// Like [`Ledger::get`], with the claim's delivery and reversal.
     ///
     /// # Errors
-    /// [`StoreError`]. Reading applies nothing.
+    /// [`StoreError`]. Nothing is modified.
     ///
     /// # Cancel safety
     /// Safe.
@@ -176,11 +175,11 @@ impl Ledger {
         self.store.record(player.into(), event.clone()).await
     }
 
-    /// The next claims of a query, at most `rows_max` and never more than [`QUERY_ROWS_MAX`]; `after` goes on behind an
-    /// earlier answer. An answer may be short, or empty, and not be the last: its `next` says so.
+    /// Returns a page of at most `rows_max` matching claims, capped at [`QUERY_ROWS_MAX`]. Pass the page's `next` as
+    /// `after` until it is `None`; a short or empty page need not be the last.
     ///
     /// # Errors
-    /// [`StoreError`]. Reading applies nothing.
+    /// [`StoreError`]. Nothing is modified.
     ///
     /// # Cancel safety
     /// Safe.
@@ -195,10 +194,10 @@ impl Ledger {
             .await
     }
 
-    /// How far the ledger has come.
+    /// Returns the ledger's counters.
     ///
     /// # Errors
-    /// [`StoreError`]. Reading applies nothing.
+    /// [`StoreError`]. Nothing is modified.
     ///
     /// # Cancel safety
     /// Safe.
@@ -206,10 +205,10 @@ impl Ledger {
         self.store.standing().await
     }
 
-    /// What the ledger knows of a resource's tokens; `None` if no claim has shown one.
+    /// Returns the state of a resource's fence, or `None` if it has seen no token.
     ///
     /// # Errors
-    /// [`StoreError`]. Reading applies nothing.
+    /// [`StoreError`]. Nothing is modified.
     ///
     /// # Cancel safety
     /// Safe.
@@ -217,12 +216,12 @@ impl Ledger {
         self.store.fence(resource.clone()).await
     }
 
-    /// Sets the highest token seen for a resource, also to a lower one or to none: for an operator whose issuer of
-    /// tokens has lost its counter. Every token from `to` up is taken from then on, also one that was superseded, so make sure
-    /// first that no old holder is left. Attempts that were refused as stale keep their refusal.
+    /// Resets a resource's highest token, even to a lower value or none, after the token issuer has lost its
+    /// counter. All tokens from `to` upwards are then accepted, including superseded ones, so stop old holders
+    /// first. Attempts already refused as stale stay refused.
     ///
     /// # Errors
-    /// [`ResetError`]. [`ResetError::may_have_applied`] says whether the fence may have been reset all the same.
+    /// [`ResetError`]. Check [`ResetError::may_have_applied`]: the reset may have succeeded.
     ///
     /// # Cancel safety
     /// A dropped call may or may not have reset the fence; read it back.
@@ -245,11 +244,11 @@ impl Ledger {
         Ok(state)
     }
 
-    /// Checks the whole ledger against its invariants and the amounts it was opened with. Claims go on meanwhile; those
-    /// that come after the start are not looked at.
+    /// Checks the ledger's invariants and configured amounts. Claims continue during an audit; those made after its
+    /// start may not be checked.
     ///
     /// # Errors
-    /// [`StoreError`]. An audit applies nothing. Violations are no error: they are in the report.
+    /// [`StoreError`]. Violations are not errors; they are in the report.
     ///
     /// # Cancel safety
     /// Safe.
@@ -257,8 +256,8 @@ impl Ledger {
         self.audit_against(&Expectations::default(), |_| {}).await
     }
 
-    /// As [`Ledger::audit`], with further amounts that the ledger must show, and every violation handed to `found` at
-    /// once: the report lists only the first thousand.
+    /// Like [`Ledger::audit`], with more expected amounts. Every violation is passed to `found`; the report keeps
+    /// only the first 1,000.
     ///
     /// # Errors
     /// [`StoreError`]. An audit applies nothing.
@@ -273,8 +272,8 @@ impl Ledger {
         self.audit_with(expectations, None, found, |_| {}).await
     }
 
-    /// As [`Ledger::audit_against`], also held against what the outside says it did, and `progress` told the number of
-    /// rows looked at. Take the outside's books after the ledger is quiet: what is under way counts as not done yet.
+    /// Like [`Ledger::audit_against`], and also compares with downstream records. `progress` receives the number of
+    /// rows checked. Collect the records while the ledger is idle, because deliveries in flight count as not done.
     ///
     /// # Errors
     /// [`StoreError`]. An audit applies nothing.
@@ -295,14 +294,13 @@ impl Ledger {
         audit(&*self.store, against, found, progress).await
     }
 
-    /// Whether the store answers.
+    /// Returns the store's health.
     #[must_use]
     pub fn health(&self) -> Health {
         self.store.health()
     }
 
-    /// Waits until the ledger will never answer again: closed, or stopped by a storage error. A service ends its
-    /// process then.
+    /// Waits until the ledger is closed or stopped by a storage error. A service should then exit.
     ///
     /// # Cancel safety
     /// Safe.
@@ -310,14 +308,14 @@ impl Ledger {
         self.store.ended().await
     }
 
-    /// Answers what was asked before, then lets go of files and threads; later requests are told that it is closed.
-    /// Dropping the last handle closes as well, without waiting.
+    /// Completes accepted requests, then releases files and threads. Later requests fail. Dropping the last handle
+    /// also closes the ledger, without waiting.
     ///
     /// # Errors
-    /// [`StoreError`] where the store had stopped, or could not end cleanly. What was acknowledged is safe all the same.
+    /// [`StoreError`] if the store had stopped or did not close cleanly. Acknowledged data is safe.
     ///
     /// # Cancel safety
-    /// Safe: the ledger closes all the same.
+    /// Safe: the ledger still closes.
     pub async fn close(&self) -> Result<(), StoreError> {
         self.store.close().await
     }

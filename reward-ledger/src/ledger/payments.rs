@@ -6,12 +6,11 @@ use crate::error::StoreError;
 use crate::types::{OrderId, PaymentAttempt, PaymentStart};
 
 impl Ledger {
-    /// Starts a payment attempt, if its order has no other active one. Only then is the gateway called, with the attempt's
-    /// id as its idempotency key.
+    /// Starts a payment attempt, unless another attempt of the order is active or contradicted. Call the gateway
+    /// only afterwards, with the attempt id as the idempotency key.
     ///
     /// # Errors
-    /// [`StoreError`]. [`StoreError::may_have_applied`] says whether it may have been started all the same; starting the
-    /// same attempt again tells.
+    /// [`StoreError`]. The attempt may have been started; start it again to find out.
     ///
     /// # Cancel safety
     /// A dropped call may or may not have started the attempt; start the same one again.
@@ -20,14 +19,14 @@ impl Ledger {
         self.store().start_payment(start, at).await
     }
 
-    /// Notes what became of a payment attempt. What is approved or failed stays so.
+    /// Records the result of a payment attempt. A report that disagrees with a final status is recorded as a
+    /// [`Contradiction`](crate::Contradiction), which an operator's judgement settles.
     ///
     /// # Errors
-    /// [`StoreError`]. [`StoreError::may_have_applied`] says whether it may have been noted all the same; the same
-    /// report again is harmless.
+    /// [`StoreError`]. The report may have been recorded; resending it is safe.
     ///
     /// # Cancel safety
-    /// A dropped call may or may not have been carried out; report again.
+    /// A dropped call may or may not have recorded the report; resend it.
     pub async fn report_payment(&self, report: PaymentReport) -> Result<ReportOutcome, StoreError> {
         let at = self.now();
         let outcome = self.store().report_payment(report, at).await?;
@@ -44,10 +43,10 @@ impl Ledger {
         Ok(outcome)
     }
 
-    /// All attempts of an order, oldest first.
+    /// Returns all attempts of an order in any spelling, oldest first.
     ///
     /// # Errors
-    /// [`StoreError`]. Reading applies nothing.
+    /// [`StoreError`]. Nothing is modified.
     ///
     /// # Cancel safety
     /// Safe.

@@ -7,12 +7,11 @@ use crate::limits::BATCH_CLAIMS_MAX;
 use crate::types::Receipt;
 
 impl Ledger {
-    /// Looks whether the ledger would still answer with each of these receipts, which callers were given, and adds what it
-    /// finds to the report of an audit. The ledger cannot know of them itself: where a claim is gone with all its rows, only who
-    /// was answered can tell.
+    /// Checks that the ledger still has these receipts, and adds any violation to an audit report. Only receipts
+    /// kept by callers can reveal a claim that was lost with all its rows.
     ///
     /// # Errors
-    /// [`StoreError`]. It applies nothing.
+    /// [`StoreError`]. Nothing is modified.
     ///
     /// # Cancel safety
     /// Safe.

@@ -77,52 +77,52 @@ use crate::types::{
 /// The answer of a store, later.
 pub(crate) type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'a>>;
 
-/// Where claims are kept: [`MemoryStore`], [`SledStore`], [`PostgresStore`]. A handle; the ledger shares it between its clones.
+/// A storage backend: [`MemoryStore`], [`SledStore`] or [`PostgresStore`]. Clones of a ledger share it.
 ///
-/// Each call is one transaction: it reads, asks [`crate::core`], and writes all that was decided or nothing. Whatever a
-/// store answers, a grant, a replay, a refusal or a read, is durable before it leaves.
+/// Each call is one atomic transaction. Every result, including replays, refusals and reads, is durable before it is
+/// returned.
 pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     // Claims.
 
-    /// Decides one claim, in one transaction that holds fence, claim, ledger row, outbox row and answer.
+    /// Processes one claim, writing its fence, ledger row, outbox row and result atomically.
     fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome>;
 
-    /// Decides claims one after another, each on top of those before it and each for itself; the answers are in their order.
+    /// Processes claims in order and returns one result for each.
     fn claim_each(&self, request: BatchRequest) -> StoreFuture<'_, Vec<ClaimOutcome>>;
 
-    /// Decides claims one after another, each on top of those before it; all are granted or nothing is written.
+    /// Processes claims in order. Either all are granted or nothing is written.
     fn claim_all(&self, request: BatchRequest) -> StoreFuture<'_, BatchOutcome>;
 
-    /// Takes a grant back, in one transaction that holds reversal, ledger row and outbox row.
+    /// Reverses a grant, writing its ledger row and outbox row atomically.
     fn reverse(&self, request: ReversalRequest) -> StoreFuture<'_, ReversalOutcome>;
 
-    /// A player's event, with what became of it.
+    /// Returns a claim with its delivery and reversal. The event id may have any spelling.
     fn record(&self, player: PlayerId, event: RewardEventId) -> StoreFuture<'_, Option<ClaimRecord>>;
 
-    /// The next claims of a query, at most `rows_max`.
+    /// Returns the next page of matching claims, with at most `rows_max` rows.
     fn find(&self, query: Query, after: Option<Cursor>, rows_max: usize) -> StoreFuture<'_, Records>;
 
     // Fences.
 
-    /// What is known of a resource's tokens.
+    /// Returns the state of a resource's fence.
     fn fence(&self, resource: LeaseName) -> StoreFuture<'_, Option<FenceState>>;
 
-    /// Sets a resource's highest token as an operator says.
+    /// Resets a resource's highest token.
     fn reset_fence(&self, request: ResetRequest) -> StoreFuture<'_, FenceState>;
 
     // The outbox.
 
-    /// Leases due rows to a publisher: of each player the first open ones without a gap, so that no row overtakes an
-    /// earlier one. Rows that are leased, or not due yet, hold up their player's later ones.
+    /// Leases due rows to a publisher, in order for each player. A row that is leased or not yet due blocks that
+    /// player's later rows.
     fn lease_outbox(&self, request: LeaseRequest) -> StoreFuture<'_, LeasedRows>;
 
-    /// Writes verdicts, each if its epoch is still that of the row; the answers are in the order of the verdicts.
+    /// Records each delivery result whose epoch is still current, and returns one outcome for each.
     fn settle_outbox(&self, request: SettleRequest) -> StoreFuture<'_, Vec<Settled>>;
 
-    /// Does what a person says about a dead row.
+    /// Retries or discards a dead letter.
     fn amend_outbox(&self, request: AmendRequest) -> StoreFuture<'_, Amended>;
 
-    /// The next outbox rows of a query, at most `rows_max`.
+    /// Returns the next page of matching outbox rows, with at most `rows_max` rows.
     fn deliveries(
         &self,
         query: OutboxQuery,
@@ -132,57 +132,56 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
 
     // Payments.
 
-    /// Starts a payment attempt, if its order has no other active one.
+    /// Starts a payment attempt, unless another attempt of the order is active or contradicted.
     fn start_payment(&self, start: PaymentStart, at: UnixMillis) -> StoreFuture<'_, PaymentOutcome>;
 
-    /// Notes what became of a payment attempt.
+    /// Records the result of a payment attempt.
     fn report_payment(&self, report: PaymentReport, at: UnixMillis) -> StoreFuture<'_, ReportOutcome>;
 
-    /// All attempts of an order, oldest first.
+    /// Returns all attempts of an order, oldest first.
     fn payments(&self, order: OrderId) -> StoreFuture<'_, Vec<PaymentAttempt>>;
 
     // The whole of it.
 
-    /// How far it has come, read without waiting for anybody: where several write at once, claims up to the last number
-    /// may be under way still.
+    /// Returns the ledger's counters without waiting for writers. Claims up to the last id may still be in flight.
     fn standing(&self) -> StoreFuture<'_, Standing>;
 
-    /// The last number, once nothing with a lower one is under way any more.
+    /// Returns the last claim id, after waiting for all lower ids to commit or abort.
     fn complete_upto(&self) -> StoreFuture<'_, ClaimId>;
 
-    /// The next rows of a table after `after`, each joined with what it should match, in the order of the table's key.
+    /// Returns the next page of a table in key order, with the related rows that an audit checks.
     fn page(&self, table: Table, after: Option<Cursor>) -> StoreFuture<'_, Page>;
 
-    /// Those of these receipts that it would not answer with, each with the one that it holds in its place.
+    /// Returns the receipts that the store lacks or holds differently, each with the stored receipt, if any.
     fn lacking(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<(Receipt, Option<Receipt>)>>;
 
-    /// The ledger as it is now, to be read at leisure. A store may have one reader at a time, and let others wait.
+    /// Takes a consistent snapshot. This may wait until an earlier snapshot is dropped.
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>>;
 
-    /// Begins the import of the export that was made at `exported_at`, or goes on with it. From then on nothing is served
-    /// until [`Store::finish_import`].
+    /// Starts or resumes importing the export made at `exported_at`. Nothing is served until
+    /// [`Store::finish_import`].
     fn begin_import(&self, exported_at: UnixMillis) -> StoreFuture<'_, ImportStart>;
 
-    /// Puts rows of that export in as they were, but for deliveries, which may have gone on since. A row that is there
-    /// already, and equal, is left alone.
+    /// Inserts exported rows, skipping identical ones. Deliveries that were open at export time may have happened
+    /// since, and are marked accordingly.
     fn restore(&self, rows: Vec<Archived>, exported_at: UnixMillis) -> StoreFuture<'_, Restored>;
 
-    /// All of it is in.
+    /// Marks the import as complete.
     fn finish_import(&self) -> StoreFuture<'_, ()>;
 
-    /// Whether it answers.
+    /// Returns the store's health.
     fn health(&self) -> Health;
 
-    /// Waits until it will never answer again: closed, or stopped by a storage error.
+    /// Waits until the store is closed or stopped by a storage error.
     fn ended(&self) -> Pin<Box<dyn Future<Output = Health> + Send + '_>>;
 
-    /// Answers what it has taken on, then lets go of files and threads.
+    /// Completes accepted requests, then releases files and threads.
     fn close(&self) -> StoreFuture<'_, ()>;
 }
 
-/// A ledger as it was at one moment, whatever is written meanwhile. It is to be dropped when it is read.
+/// A point-in-time view of a ledger. Drop it when done.
 pub trait Snapshot: fmt::Debug + Send {
-    /// The next rows of a table to be written to an export.
+    /// Returns the next page of a table for an export.
     fn archive(&mut self, table: ArchiveTable, after: Option<Cursor>) -> StoreFuture<'_, ArchivePage>;
 
     /// Whether attempts are sorted by the length of their id before its bytes.
@@ -198,15 +197,15 @@ mod sealed {
     pub trait Sealed {}
 }
 
-/// Whether a store answers.
+/// The health of a store.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum Health {
-    /// It does.
+    /// It is serving requests.
     Serving,
-    /// Its writer has made no step for longer than it is given; it may recover.
+    /// It has made no progress within its timeout. It may recover.
     Stalled,
-    /// It met a storage error and answers nothing any more: stop the process.
+    /// It stopped after a storage error. Restart the process.
     Stopped(Arc<StorageFailure>),
     /// It was closed.
     Closed,
@@ -221,31 +220,31 @@ pub enum Table {
     Ledger,
     /// Outbox rows, by claim.
     Outbox,
-    /// Answers to attempts.
+    /// Stored results of claim attempts.
     Attempts,
     /// Payment attempts.
     Payments,
 }
 
-/// Where a page ended, in the store's own terms.
+/// An opaque position from which to read the next page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cursor(Vec<u8>);
 
 impl Cursor {
-    /// A cursor from the bytes of another one. One that was made up finds other rows, and harms nothing.
+    /// Restores a cursor from [`Cursor::as_bytes`]. Arbitrary bytes are safe, but select other rows.
     #[must_use]
     pub fn from_bytes(bytes: impl AsRef<[u8]>) -> Self {
         Self(bytes.as_ref().to_vec())
     }
 
-    /// Its bytes, to be carried elsewhere and back.
+    /// Returns the cursor's bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 }
 
-/// Some rows of a table.
+/// A page of a table.
 #[derive(Debug)]
 pub struct Page {
     pub(crate) entries: Vec<Entry>,

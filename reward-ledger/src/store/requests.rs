@@ -123,35 +123,35 @@ pub enum Amended {
     NotFound,
 }
 
-/// How far the ledger has come.
+/// The ledger's counters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Standing {
-    /// Number of the last claim or reversal; in PostgreSQL, of the last that was begun.
+    /// The id of the last claim or reversal. On PostgreSQL it may not have committed.
     pub last: ClaimId,
-    /// Outbox rows that publishers still have work with.
+    /// Outbox rows that are pending or leased.
     pub outbox_open: u64,
-    /// Outbox rows that a person should look at.
+    /// Dead letters.
     pub outbox_dead: u64,
     /// Payment attempts with an unsettled contradiction.
     pub payments_contradicted: u64,
 }
 
-/// Which claims are asked for.
+/// Selects claims.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Query {
-    /// All, in the order of their numbers.
+    /// All claims, by claim id.
     All,
-    /// Those of a player, in the order of their numbers.
+    /// A player's claims, by claim id.
     Player(PlayerId),
-    /// Those of an event, in the order of their numbers.
+    /// Claims with exactly this spelling of an event id, by claim id.
     Event(RewardEventId),
-    /// Those that passed a resource's fence, in the order of their tokens.
+    /// Claims fenced by a resource, by token.
     Resource(LeaseName),
-    /// Those that were made with one token of a resource.
+    /// Claims made with one token of a resource.
     Token(Fence),
-    /// Those of a time, in its order.
+    /// Claims in a time range, oldest first.
     Time {
         /// The first millisecond.
         from: UnixMillis,
@@ -160,15 +160,15 @@ pub enum Query {
     },
 }
 
-/// A claim with what became of it.
+/// A claim with its delivery and reversal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClaimRecord {
-    /// The receipt, as everybody is shown it.
+    /// The receipt.
     pub receipt: Receipt,
-    /// How far its delivery has come.
+    /// The state of its delivery.
     pub progress: DeliveryProgress,
-    /// Its reversal, if it was taken back.
+    /// Its reversal, if any.
     pub reversal: Option<Reversal>,
 }
 
@@ -186,35 +186,35 @@ impl ClaimRecord {
     }
 }
 
-/// Some claims.
+/// A page of claims.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Records {
-    /// In the order that the query says.
+    /// The claims, in the query's order.
     pub records: Vec<ClaimRecord>,
-    /// Where to go on; `None` at the end.
+    /// The start of the next page; `None` on the last page.
     pub next: Option<Cursor>,
 }
 
-/// Which outbox rows are asked for, in the order of their numbers.
+/// Selects outbox rows, by id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OutboxQuery {
     /// All.
     All,
-    /// Those that the publisher gave up.
+    /// Dead letters.
     Dead,
-    /// Those of a player that are not done yet.
+    /// A player's pending and leased rows.
     OpenOf(PlayerId),
 }
 
-/// Some outbox rows.
+/// A page of outbox rows.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Deliveries {
-    /// In the order of their numbers.
+    /// The rows, by id.
     pub deliveries: Vec<Delivery>,
-    /// Where to go on; `None` at the end.
+    /// The start of the next page; `None` on the last page.
     pub next: Option<ClaimId>,
 }
 
@@ -289,7 +289,7 @@ pub(crate) enum Shown {
 pub struct ArchivePage {
     /// In the order of the table's key.
     pub rows: Vec<Archived>,
-    /// Where to go on; `None` at the end.
+    /// The start of the next page; `None` on the last page.
     pub next: Option<Cursor>,
 }
 

@@ -4,26 +4,26 @@ use thiserror::Error;
 
 use super::PlayerId;
 
-/// A value that breaks the rule of its type. Nothing was applied.
+/// An invalid value. Nothing was applied.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum InvalidField {
-    /// A text or byte string is shorter or longer than its type allows.
-    #[error("{what} must have {min} to {max} bytes, this one has {len}")]
+    /// The value is too short or too long.
+    #[error("{what} must have {min} to {max} bytes, not {len}")]
     Length {
-        /// The type's name as users know it.
+        /// The name of the value.
         what: &'static str,
-        /// Fewest bytes allowed.
+        /// The minimum length in bytes.
         min: usize,
-        /// Most bytes allowed.
+        /// The maximum length in bytes.
         max: usize,
-        /// Bytes found.
+        /// The actual length in bytes.
         len: usize,
     },
-    /// A text holds a character that its type does not allow.
+    /// The value contains a forbidden character.
     #[error("{what} must not contain {found:?}")]
     Character {
-        /// The type's name as users know it.
+        /// The name of the value.
         what: &'static str,
         /// The first such character.
         found: char,
@@ -31,7 +31,7 @@ pub enum InvalidField {
     /// A number must be above zero.
     #[error("{what} must be 1 or more, not {value}")]
     NotPositive {
-        /// The type's name as users know it.
+        /// The name of the value.
         what: &'static str,
         /// Value found.
         value: i64,
@@ -48,11 +48,11 @@ impl From<Infallible> for InvalidField {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum InvalidClaim {
-    /// One of its values breaks the rule of its type.
+    /// A value is invalid.
     #[error(transparent)]
     Field(#[from] InvalidField),
-    /// The event id is of the typed form and names another player.
-    #[error("the event id names player {named}, the claim is for player {claimed}")]
+    /// The event id is structured and names another player.
+    #[error("the event id names player {named}, but the claim is for player {claimed}")]
     OtherPlayer {
         /// Player in the event id.
         named: PlayerId,
@@ -65,13 +65,13 @@ pub enum InvalidClaim {
 }
 
 impl InvalidClaim {
-    /// Whether the same call may succeed later: only where the system had no random bytes.
+    /// Returns whether a retry can succeed, which it can only if the system had no random bytes.
     #[must_use]
     pub const fn is_retryable(&self) -> bool {
         matches!(self, Self::NoRandomness)
     }
 
-    /// Never: a claim that was not built reached no store.
+    /// Always false: an invalid claim never reaches the store.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         false

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use super::{InvalidField, check_text};
 use crate::limits::REASON_BYTES_MAX;
 
-/// Why a person did something that the ledger would not have done by itself: 1 to 256 bytes without control characters.
+/// An operator's reason for a manual action: 1 to 256 bytes without control characters.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Reason(Arc<str>);
 
 impl Reason {
-    /// A reason from its text.
+    /// Creates a reason.
     ///
     /// # Errors
     /// [`InvalidField::Length`] outside 1 to [`REASON_BYTES_MAX`] bytes, [`InvalidField::Character`] for control
@@ -20,7 +20,7 @@ impl Reason {
         Ok(Self(Arc::from(text)))
     }
 
-    /// The text.
+    /// Returns the text.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -37,13 +37,12 @@ impl fmt::Display for Reason {
     }
 }
 
-/// What a machine has to say of what it saw, such as an error of an outside server. It is cut to fit, never refused: what
-/// others send must not keep a row from being written.
+/// A diagnostic message, such as an error from a downstream service. It is truncated rather than refused.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Note(Arc<str>);
 
 impl Note {
-    /// The text without its control characters, cut to [`REASON_BYTES_MAX`] bytes at a character.
+    /// Replaces control characters with spaces and truncates the text to [`REASON_BYTES_MAX`] bytes.
     #[must_use]
     pub fn new(text: impl AsRef<str>) -> Self {
         let mut kept = String::new();
@@ -60,7 +59,7 @@ impl Note {
         Self(Arc::from(kept))
     }
 
-    /// The text; empty where there is nothing to say.
+    /// Returns the text, which may be empty.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
