@@ -4,6 +4,7 @@ use lease_core::FenceToken;
 
 use super::expectations::Matching;
 use super::outside::Comparison;
+use super::spellings::Spellings;
 use super::{Against, AuditReport, OutsideRecords, Violation};
 use crate::store::{
     AttemptEntry, AttemptStanding, ClaimEntry, Entry, LedgerEntry, LedgerLine, Listing, OutboxEntry,
@@ -23,6 +24,7 @@ pub(super) struct Checker<'a, F, P> {
     charges: Comparison<'a>,
     /// Reversals that were delivered after their grant was discarded, without a reason: how many, and the first.
     unexplained: Option<(u64, ClaimId)>,
+    spellings: Spellings,
     report: AuditReport,
 }
 
@@ -36,6 +38,7 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             rows: 0,
             effects: Comparison::with(against.outside.and_then(OutsideRecords::effects)),
             charges: Comparison::with(against.outside.and_then(OutsideRecords::charges)),
+            spellings: Spellings::default(),
             report: AuditReport::default(),
         }
     }
@@ -136,6 +139,9 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         if !entry.has_answer {
             let attempt = receipt.attempt().clone();
             self.violated(Violation::AttemptMissing { claim_id, attempt });
+        }
+        if let Some(violation) = self.spellings.check(entry) {
+            self.violated(violation);
         }
         self.authority(entry);
         self.amount(entry);
@@ -310,6 +316,12 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
                 order: entry.attempt.order.clone(),
                 attempt: entry.attempt.attempt.clone(),
                 active: entry.active,
+            });
+        }
+        if entry.attempt.is_contradicted() {
+            self.violated(Violation::PaymentContradicted {
+                order: entry.attempt.order.clone(),
+                attempt: entry.attempt.attempt.clone(),
             });
         }
         let fence = &entry.attempt.fence;

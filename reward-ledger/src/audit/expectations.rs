@@ -39,7 +39,7 @@ impl Expectations {
     /// # Errors
     /// [`InvalidField::Length`] if the set would exceed [`EXPECTATIONS_MAX`].
     pub fn event(mut self, event: RewardEventId, amount: Amount) -> Result<Self, InvalidField> {
-        let before = self.events.insert(event.clone(), amount);
+        let before = self.events.insert(event.to_canonical(), amount);
         self.checked(("event", event.as_str()), before, amount)
     }
 
@@ -88,7 +88,7 @@ impl<'a> Matching<'a> {
         let Expectations { kinds, events, .. } = self.expectations;
         let kind = receipt.event().parts().and_then(|parts| parts.kind);
         let by_kind = kind.and_then(|kind| kinds.get_key_value(kind));
-        let by_event = events.get_key_value(receipt.event());
+        let by_event = events.get_key_value(&receipt.event().to_canonical());
         self.kinds.extend(by_kind.map(|(kind, _)| kind.as_str()));
         self.events.extend(by_event.map(|(event, _)| event));
         let by_event = by_event.map(|(_, amount)| *amount);

@@ -7,6 +7,7 @@ mod details;
 mod expectations;
 mod outside;
 mod report;
+mod spellings;
 #[cfg(test)]
 mod tests;
 mod violation;

@@ -53,7 +53,14 @@ async fn a_late_approval_blocks_new_attempts_until_it_is_settled() {
         assert_eq!(late["contradiction"]["result"], "approved");
         assert_eq!(late["contradiction"]["finding"]["note"], "ch_1");
         assert_eq!(service.stop(), Some(0));
-        //AUDIT
+        let audit = run(store, &["audit"]);
+        assert!(
+            audit.code == Some(4)
+                && audit
+                    .stdout
+                    .contains("attempt a of order order-1 was reported as both"),
+            "{audit:?}"
+        );
 
         let service = Serving::start(store);
         assert_eq!(

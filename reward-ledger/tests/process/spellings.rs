@@ -147,6 +147,27 @@ async fn batches_retries_and_the_command_line_name_the_earlier_spelling() {
 }
 
 #[tokio::test]
+async fn expected_amounts_apply_to_every_spelling() {
+    on_each_store(|store| {
+        let service = Serving::start(store);
+        for event in ["s:player-1:a:Gems:", "s:player-1:Rank-3"] {
+            assert_eq!(claim(&service, 1, event).0, 201);
+        }
+        for (amount, violations) in [("500", "0"), ("5", "2")] {
+            let books = json!({ "books": [
+                { "kind": "gems", "amount": amount },
+                { "reward_event_id": "S:player-1:rank-3", "amount": amount },
+            ]});
+            assert_eq!(
+                post(&service, "/v1/audit", &books).1["violations_found"],
+                violations
+            );
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn an_order_has_one_active_payment_in_all_its_spellings() {
     on_each_store(|store| {
         let service = Serving::start(store);

@@ -32,8 +32,8 @@ fn includes(new: &Value, old: &Value) -> bool {
     }
 }
 
-/// Checks that the ledger has every row of an export by 0.1.0, and returns its own export.
-fn has_all_of(store: &str, old_export: &str) -> String {
+/// Checks that the ledger has every row of an export by 0.1.0.
+fn has_all_of(store: &str, old_export: &str) {
     let exported = run(store, &["export"]);
     assert_eq!(exported.code, Some(0), "{exported:?}");
     let rows = |text: &str| {
@@ -52,7 +52,15 @@ fn has_all_of(store: &str, old_export: &str) -> String {
     for (old, new) in old.iter().zip(&new) {
         assert!(includes(new, old), "{old}\n{new}");
     }
-    exported.stdout
+}
+
+/// The audit finds the event that was paid three times and the two active payments, but not the reversed spelling.
+fn has_double_payments(store: &str) {
+    let audit = run(store, &["audit", "--json"]);
+    let report: Value = serde_json::from_str(&audit.stdout).unwrap();
+    let violations = report["violations"].as_array().unwrap().iter();
+    let checks: Vec<_> = violations.map(|violation| &violation["check"]).collect();
+    assert_eq!(checks, ["C1", "C1", "payment", "payment"], "{report}");
 }
 
 /// Sends only requests that grant and start nothing.
@@ -94,6 +102,7 @@ async fn a_sled_ledger_is_converted_and_can_be_moved_to_any_store() {
     assert!(unpack.status().unwrap().success());
     let store = format!("sled:{}", dir.path().display());
     has_all_of(&store, "sled.jsonl");
+    has_double_payments(&store);
     old_rows_are_protected(&Serving::start(&store));
 
     let export = dir.path().join("export.jsonl");
@@ -130,6 +139,7 @@ async fn a_database_is_migrated_by_its_owner_and_served_without_new_grants() {
     let unkeyed = "SELECT attempt_id FROM payment_attempt WHERE order_key IS NULL";
     assert_eq!(execute(&owner, unkeyed).await.unwrap(), [""; 0]);
     has_all_of(&app, "postgres.jsonl");
+    has_double_payments(&app);
     let service = Serving::start(&app);
     old_rows_are_protected(&service);
     assert_eq!(claim(&service, 42, "s34:player-42:Rank-4").0, 201);

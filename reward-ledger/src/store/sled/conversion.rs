@@ -13,7 +13,7 @@ use crate::store::rows::{Overlay, Rows as _};
 use crate::store::transaction::{read_first_spelling, read_payment, read_receipt};
 
 /// Rows converted in one commit.
-const STEP_ROWS: usize = 4_096;
+const STEP_ROWS: usize = if cfg!(test) { 4 } else { 4_096 };
 
 type Convert = fn(&mut Overlay<'_>, &[u8]) -> Result<(), StorageFailure>;
 
@@ -86,4 +86,44 @@ fn index_order(rows: &mut Overlay<'_>, key: &[u8]) -> Result<(), StorageFailure>
         rows.put(keys::payment_of(&found.order, &found.attempt), Vec::new());
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::super::corrupt_tests::tamper;
+    use super::super::tests::{event, open};
+    use super::*;
+    use crate::types::Claim;
+
+    #[tokio::test]
+    async fn an_interrupted_conversion_is_finished_at_the_next_open() {
+        let dir = tempfile::tempdir().unwrap();
+        let ledger = open(dir.path());
+        let fence = lease_core::Fence::new(
+            lease_core::LeaseName::new("lock").unwrap(),
+            lease_core::FenceToken::new(1).unwrap(),
+        );
+        for number in 0..3 * STEP_ROWS + 1 {
+            let claim = Claim::builder(fence.clone(), 1, event(&format!("s:player-1:Rank-{number}")), 5);
+            assert!(ledger.claim(claim.build().unwrap()).await.unwrap().is_accepted());
+        }
+        ledger.close().await.unwrap();
+        let mut complete = BTreeMap::new();
+        tamper(dir.path(), |rows| {
+            complete = rows.clone();
+            for key in complete
+                .keys()
+                .filter(|key| key.starts_with(b"s"))
+                .skip(STEP_ROWS)
+            {
+                rows.remove(key);
+            }
+            assert!(rows.len() < complete.len());
+            rows.insert(keys::CONVERTING.to_vec(), Vec::new());
+        });
+        open(dir.path()).close().await.unwrap();
+        tamper(dir.path(), |rows| assert_eq!(*rows, complete));
+    }
 }
