@@ -123,7 +123,7 @@ pub(super) async fn get(args: GetArgs) -> Result<Ended, Failure> {
     let format = args.common.format();
     with_ledger_read_only(&args.common, async |ledger| {
         let Some(record) = ledger.record(args.player, &event).await? else {
-            format.say("claim not found", &Value::Null)?;
+            format.say("no such claim", &Value::Null)?;
             return Ok(Ended::Refused);
         };
         let mut words = format!("{}; {}", record.receipt, record.progress.state().name());

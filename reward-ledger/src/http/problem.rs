@@ -39,7 +39,7 @@ impl Problem {
     }
 
     pub(super) fn not_found(what: &str) -> Self {
-        Self::new(StatusCode::NOT_FOUND, "not-found", format!("{what} not found"))
+        Self::new(StatusCode::NOT_FOUND, "not-found", format!("no such {what}"))
     }
 
     pub(super) fn unauthorized(detail: &str) -> Self {

@@ -72,7 +72,9 @@ fn recorded() -> Vec<Vec<u8>> {
 /// The row, if the bytes are read as one; they then say the same once they are written anew, and are no more.
 fn settled<R: Record + PartialEq + Debug>(bytes: &[u8]) -> Option<R> {
     let row: R = decode(bytes).ok()?;
-    assert!(encode(&row).unwrap().len() <= bytes.len());
+    // A payment of version 1 gains one byte.
+    let gained = usize::from(bytes[0] != R::VERSION);
+    assert!(encode(&row).unwrap().len() <= bytes.len() + gained);
     Some(stored(&row))
 }
 

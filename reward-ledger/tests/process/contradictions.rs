@@ -57,7 +57,7 @@ async fn a_late_approval_blocks_new_attempts_until_it_is_settled() {
         assert!(
             audit.code == Some(4)
                 && audit
-                    .stdout
+                    .stderr
                     .contains("attempt a of order order-1 was reported as both"),
             "{audit:?}"
         );

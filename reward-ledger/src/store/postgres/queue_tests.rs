@@ -157,6 +157,9 @@ async fn rows_that_waited_before_there_were_heads_are_found() {
     let (url, admin) = waiting(PostgresServer::shared().await, 6, 2).await;
     let older = format!(
         "DROP FUNCTION reward_outbox_move_heads CASCADE; DROP TABLE reward_outbox_head; \
+         DROP FUNCTION reward_claim_key CASCADE; ALTER TABLE reward_claim DROP event_key, DROP is_duplicate; \
+         ALTER TABLE payment_attempt DROP order_key, DROP contradicted_at_ms, DROP contradicted_by_token, \
+           DROP contradicted_by_reason, DROP contradiction_note, DROP settled_at_ms, DROP settled_reason; \
          DELETE FROM reward_migration WHERE version >= 2; {DELIVER} WHERE claim_id <= 3; \
          CREATE ROLE older_process; GRANT INSERT ON reward_outbox TO older_process"
     );
