@@ -20,6 +20,7 @@ mod decoder;
 mod deploy;
 mod differential;
 mod fence;
+mod first_release;
 mod hostile;
 mod keys;
 mod keyspace;

@@ -7,5 +7,6 @@ mod bent;
 mod formats;
 mod parse;
 mod record;
+mod replay;
 mod say;
 mod scripts;
