@@ -79,7 +79,6 @@ impl LeaseMachine {
             ),
             Command::Release { key, token, cause } => self.release(key, *token, *cause, effects),
             Command::ReleaseByOwner { key, owner } => self.release_by_owner(key, owner, effects),
-            Command::SetTtl { key, ttl, condition } => self.set_ttl(key, *ttl, *condition, effects),
             Command::Force { key, token, reason } => self.force(key, *token, reason, effects),
             Command::Cancel { key, owner, request } => self.cancel(key, owner, request, effects),
             Command::Detach { attachment } => self.detach(*attachment, effects),
@@ -105,14 +104,14 @@ impl LeaseMachine {
                 self.limits = *limits;
                 Outcome::Done
             }
-            Command::Set(set) => self.set(set, effects),
             Command::Delete { key } => self.end_now(key, EndReason::Overridden, effects),
             Command::Touch { key } => {
                 self.touch(key, effects);
                 Outcome::Done
             }
-            Command::Key(command) => self.key_command_alone(command, effects),
-            Command::Transaction { watched, commands } => self.transaction(watched, commands, effects),
+            Command::Set(_) | Command::SetTtl { .. } | Command::Key(_) | Command::Transaction { .. } => {
+                self.apply_redis(command, effects).unwrap_or(Outcome::Done)
+            }
             Command::Withdraw { once, key } => self.withdraw(once, key, effects),
             Command::LoadScript { digest, program } => self.load_script(*digest, program),
             Command::RunScript(script) => self.run_script(script, effects),

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Command, Expected, LeaseKey, Set, SetCondition, TtlCondition, ValueKind};
+use super::{Command, Expected, LeaseKey, Set, SetCondition, TtlCondition};
 use crate::types::{FenceToken, OwnerId, SharedBytes, Timestamp, Ttl};
 
 /// A Redis key command, which can be part of a [`Command::Transaction`].
@@ -120,35 +120,22 @@ impl KeyCommand {
     /// Returns the command's keys, excluding channels.
     #[must_use]
     pub fn named(&self) -> Vec<&LeaseKey> {
-        match self {
-            Self::Delete { keys } | Self::Look { keys } => keys.iter().collect(),
-            Self::SetMany { pairs, .. } => pairs.iter().map(|(key, _)| key).collect(),
+        self.each_key().collect()
+    }
+
+    pub(super) fn each_key(&self) -> impl Iterator<Item = &LeaseKey> {
+        let (keys, pairs): (&[LeaseKey], &[(LeaseKey, OwnerId)]) = match self {
+            Self::Delete { keys } | Self::Look { keys } => (keys, &[]),
+            Self::SetMany { pairs, .. } => (&[], pairs),
             Self::Set(Set { key, .. })
             | Self::SetTtl { key, .. }
             | Self::DeleteIf { key, .. }
             | Self::Take { key }
             | Self::ExpireNow { key, .. }
-            | Self::AddMembers { key, .. } => vec![key],
-            Self::Publish { .. } => Vec::new(),
-        }
-    }
-
-    /// The kind that the value of a key must have, if there is one. `Set` looks for itself: it has a tag of its own, too.
-    pub(super) fn needs(&self) -> Option<(&LeaseKey, ValueKind)> {
-        let string = |key| Some((key, ValueKind::String));
-        match self {
-            Self::DeleteIf { key, condition } if condition.needs_string() => string(key),
-            Self::Take { key } => string(key),
-            Self::AddMembers { key, .. } => Some((key, ValueKind::Set)),
-            Self::Set(_)
-            | Self::SetTtl { .. }
-            | Self::Delete { .. }
-            | Self::DeleteIf { .. }
-            | Self::SetMany { .. }
-            | Self::ExpireNow { .. }
-            | Self::Look { .. }
-            | Self::Publish { .. } => None,
-        }
+            | Self::AddMembers { key, .. } => (std::slice::from_ref(key), &[]),
+            Self::Publish { .. } => (&[], &[]),
+        };
+        keys.iter().chain(pairs.iter().map(|(key, _)| key))
     }
 }
 

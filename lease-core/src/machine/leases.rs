@@ -156,9 +156,11 @@ impl Leases {
 
     /// The record of `key`, made if there is none. Whoever makes one holds or awaits it next.
     pub(super) fn find_or_make(&mut self, key: &LeaseKey) -> Slot {
-        if let Some(slot) = self.find(key) {
-            return slot;
-        }
+        self.find(key).unwrap_or_else(|| self.make(key))
+    }
+
+    /// Makes the record of a key that has none.
+    pub(super) fn make(&mut self, key: &LeaseKey) -> Slot {
         self.bytes = self.bytes.saturating_add(key.name.as_bytes().len());
         let slot = self.records.insert(Record {
             key: key.clone(),

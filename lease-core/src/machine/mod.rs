@@ -25,20 +25,19 @@ mod apply;
 mod check;
 pub mod codec;
 mod command;
+mod commands;
 mod config;
 mod endings;
 mod hold;
-mod idle;
 mod index;
 mod key_command;
-mod keys;
+mod keyspace;
 mod leases;
 mod outcome;
 mod queue;
 mod quotas;
 mod reach;
 mod read;
-mod redis;
 mod remains;
 mod requests;
 mod script;
@@ -51,7 +50,6 @@ mod submission;
 mod tests;
 mod token;
 mod transaction;
-mod value;
 mod waits;
 
 use std::collections::BTreeMap;
@@ -64,6 +62,7 @@ pub use command::{
 };
 pub use config::{Limits, MachineVersion};
 pub use key_command::{KeyCommand, ManyCondition, Sighting, Watched, digest};
+pub use keyspace::ValueKind;
 pub use outcome::{
     Applied, Effect, EndReason, Found, Holder, LimitKind, Outcome, Refusal, UnsupportedVersion,
 };
@@ -74,7 +73,6 @@ pub use script::Preview;
 pub use shares::QuotaUsage;
 pub use snapshot::{SnapshotError, View};
 pub use submission::{Once, Repeat, Submission};
-pub use value::ValueKind;
 
 use crate::script::StepsLeft;
 use crate::types::Timestamp;

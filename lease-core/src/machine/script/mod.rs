@@ -5,16 +5,15 @@
 //! reached, of the script's own or of the whole store, keeps nothing. The scripts of one entry have a bound together, so that
 //! no entry holds up a replica for long.
 
-mod commands;
-mod draft;
 mod held;
+mod host;
 
 use std::sync::Arc;
 
 pub(super) use held::Scripts;
 
-use self::commands::Commands;
-use self::draft::{Draft, Look, LookEnd};
+use self::host::ScriptHost;
+use super::keyspace::{NeedsLog, Overlay, Probe};
 use super::outcome::{Effect, Outcome};
 use super::{LeaseKey, LeaseMachine, RunScript, ScriptSource};
 use crate::script::{Ended, Invocation, Program, ScriptBound, ScriptDigest, ScriptReply, StepsLeft, run};
@@ -61,18 +60,14 @@ impl LeaseMachine {
         let Some(program) = program else {
             return Preview::NotHeld;
         };
-        let ground = Look {
-            machine: self,
-            at: at.max(self.now),
-        };
-        let mut commands = commands(ground, script);
+        let mut host = ScriptHost::new(Probe::new(self, at), script);
         let invocation = invocation(program, script);
-        match run(&invocation, &mut StepsLeft::of_a_look(), &mut commands) {
+        match run(&invocation, &mut StepsLeft::of_a_look(), &mut host) {
             Ok(reply) => Preview::Replied(reply),
             Err(Ended::Bound(ScriptBound::StepsTogether)) => Preview::Changes,
             Err(Ended::Bound(bound)) => Preview::Replied(bound_reply(bound, digest)),
-            Err(Ended::Stopped(LookEnd::Changes)) => Preview::Changes,
-            Err(Ended::Stopped(LookEnd::Due(key))) => Preview::Due(key),
+            Err(Ended::Stopped(NeedsLog::Writes)) => Preview::Changes,
+            Err(Ended::Stopped(NeedsLog::Due(key))) => Preview::Due(key),
         }
     }
 
@@ -100,12 +95,11 @@ impl LeaseMachine {
             return Outcome::NoScript;
         };
         let mut left = self.script_steps;
-        let ground = Draft::new(self, effects);
-        let mut commands = commands(ground, script);
-        let ended = run(&invocation(&program, script), &mut left, &mut commands);
+        let mut host = ScriptHost::new(Overlay::new(self, effects), script);
+        let ended = run(&invocation(&program, script), &mut left, &mut host);
         let outcome = match ended {
             Ok(reply) => {
-                commands.ground.commit();
+                host.engine.keys.commit();
                 Outcome::Replied(reply)
             }
             Err(Ended::Bound(bound)) => Outcome::Replied(bound_reply(bound, digest)),
@@ -122,15 +116,6 @@ fn invocation<'a>(program: &'a Program, script: &'a RunScript) -> Invocation<'a>
         digest: script.source.digest(),
         keys: &script.keys,
         arguments: &script.arguments,
-    }
-}
-
-fn commands<G>(ground: G, script: &RunScript) -> Commands<'_, G> {
-    Commands {
-        ground,
-        script,
-        database: script.database,
-        walked_bytes: 0,
     }
 }
 

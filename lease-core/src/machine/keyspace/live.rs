@@ -1,0 +1,131 @@
+//! The keyspace of a command in the log: each change takes effect at once.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+use super::{Entry, Expiry, Keyspace, Value};
+use crate::limits::ISSUED_TOKEN_MAX;
+use crate::machine::quotas::{Quota, Used};
+use crate::machine::{Effect, EndReason, LeaseKey, LeaseMachine, LimitKind, Refusal};
+use crate::types::{FenceToken, OwnerId, SharedBytes, Timestamp};
+
+/// The state machine while it applies an entry.
+#[derive(Debug)]
+pub(in crate::machine) struct Live<'a> {
+    pub(in crate::machine) machine: &'a mut LeaseMachine,
+    pub(in crate::machine) effects: &'a mut Vec<Effect>,
+}
+
+impl Live<'_> {
+    /// A superseded key passes straight to the new value, and its waiters keep waiting.
+    fn try_grant(&mut self, key: &LeaseKey, value: Value, expiry: Expiry) -> Result<FenceToken, Refusal> {
+        let Self { machine, effects } = self;
+        let slot = machine.leases.find(key);
+        let token = match slot.and_then(|slot| Some((slot, machine.leases.hold(slot)?))) {
+            None => machine.admit_lease(slot, key, value.bytes())?,
+            Some((slot, hold)) => {
+                let more = value.bytes().saturating_sub(hold.bytes());
+                if more > 0 {
+                    machine.check_limit(LimitKind::Bytes, machine.bytes(), more)?;
+                }
+                let token = machine.issue_token()?;
+                machine.end_hold(slot, EndReason::Superseded, effects);
+                token
+            }
+        };
+        let slot = slot.unwrap_or_else(|| machine.leases.make(key));
+        machine.put_value(slot, (value, token), expiry, effects);
+        Ok(token)
+    }
+}
+
+impl Keyspace for Live<'_> {
+    type Stop = Infallible;
+
+    fn now(&self) -> Timestamp {
+        self.machine.now
+    }
+
+    fn get(&mut self, key: &LeaseKey) -> Result<Option<Entry>, Infallible> {
+        let slot = self.machine.touch(key, self.effects);
+        Ok(self.machine.entry(slot))
+    }
+
+    fn grant(
+        &mut self,
+        key: &LeaseKey,
+        value: Value,
+        expiry: Expiry,
+    ) -> Result<Result<FenceToken, Refusal>, Infallible> {
+        Ok(self.try_grant(key, value, expiry))
+    }
+
+    fn admit(&self, pairs: &[(LeaseKey, OwnerId)]) -> Result<Result<(), Refusal>, Infallible> {
+        Ok(self.machine.admit_many(pairs))
+    }
+
+    fn set_expiry(&mut self, key: &LeaseKey, expiry: Expiry) -> Result<(), Infallible> {
+        self.machine.put_expiry(key, expiry);
+        Ok(())
+    }
+
+    fn end(&mut self, key: &LeaseKey, reason: EndReason) -> Result<(), Infallible> {
+        if let Some(slot) = self.machine.leases.find(key) {
+            self.machine.end_hold(slot, reason, self.effects);
+            self.machine.serve_queue(slot, self.effects);
+        }
+        Ok(())
+    }
+
+    fn publish(&mut self, channel: SharedBytes, message: SharedBytes) -> Result<(), Infallible> {
+        self.effects.push(Effect::Published { channel, message });
+        Ok(())
+    }
+}
+
+impl LeaseMachine {
+    /// Checks the limits for all pairs together, so that none is stored alone. Bytes that a replaced value frees count
+    /// for its key only.
+    fn admit_many(&self, pairs: &[(LeaseKey, OwnerId)]) -> Result<(), Refusal> {
+        let (mut new, mut bytes) = (Vec::new(), 0_usize);
+        let longest = pairs.iter().fold(BTreeMap::new(), |mut longest, (key, value)| {
+            let length: &mut usize = longest.entry(key).or_default();
+            *length = value.as_bytes().len().max(*length);
+            longest
+        });
+        for (key, length) in longest {
+            let slot = self.leases.find(key);
+            let hold = slot.and_then(|slot| self.leases.hold(slot));
+            let more = match (slot, hold) {
+                (_, Some(hold)) => length.saturating_sub(hold.bytes()),
+                (Some(_), None) => length,
+                (None, None) => length.saturating_add(key.name.as_bytes().len()),
+            };
+            if hold.is_none() {
+                // Each fits beside those before it.
+                let beside = |quota: &Quota| {
+                    new.iter()
+                        .filter(|key: &&&LeaseKey| quota.is_of(key.name.as_bytes()))
+                        .count()
+                };
+                let beside = |quota: &Quota| i64::try_from(beside(quota)).unwrap_or(i64::MAX);
+                self.leases.quotas().check(key, Used::Leases, beside)?;
+                new.push(key);
+            }
+            bytes = bytes.saturating_add(more);
+        }
+        self.check_limit(LimitKind::Leases, self.leases.held(), new.len())?;
+        if bytes > 0 {
+            self.check_limit(LimitKind::Bytes, self.bytes(), bytes)?;
+        }
+        if !self.issues_tokens() {
+            return Err(Refusal::NoTokenFloor);
+        }
+        self.check_held_off()?;
+        let left = ISSUED_TOKEN_MAX.saturating_sub(self.tokens.last());
+        if left < pairs.len() as u64 {
+            return Err(Refusal::TokensExhausted);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,151 @@
+//! The interface that Redis commands run against, and its three implementations.
+//!
+//! [`Live`] changes the state machine at once. [`Overlay`] holds a script's changes until the script ends. [`Probe`]
+//! stops at the first write, which shows whether a command needs a log entry.
+
+mod live;
+mod overlay;
+mod probe;
+mod value;
+
+pub(super) use live::Live;
+pub(super) use overlay::Overlay;
+pub(super) use probe::{NeedsLog, Probe};
+pub use value::ValueKind;
+pub(super) use value::{Members, Value};
+
+use super::acquire::Grant;
+use super::leases::DeadlineSetBy;
+use super::outcome::{Effect, EndReason, Found, Holder, Refusal};
+use super::slab::Slot;
+use super::{LeaseKey, LeaseMachine};
+use crate::types::{FenceToken, OwnerId, SharedBytes, Timestamp, Ttl};
+
+/// Keys as a command sees them.
+///
+/// An outer error stops the whole execution. An inner [`Refusal`] fails one command, which has then changed nothing.
+pub(super) trait Keyspace {
+    /// Why execution cannot continue.
+    type Stop;
+
+    /// The current time, which does not advance during an execution.
+    fn now(&self) -> Timestamp;
+
+    /// Returns a key's entry. An expired entry is never returned.
+    fn get(&mut self, key: &LeaseKey) -> Result<Option<Entry>, Self::Stop>;
+
+    /// Stores a value under a new token, superseding any other.
+    fn grant(
+        &mut self,
+        key: &LeaseKey,
+        value: Value,
+        expiry: Expiry,
+    ) -> Result<Result<FenceToken, Refusal>, Self::Stop>;
+
+    /// Checks that all of these strings can be granted.
+    fn admit(&self, pairs: &[(LeaseKey, OwnerId)]) -> Result<Result<(), Refusal>, Self::Stop>;
+
+    /// Changes the expiry of an existing key.
+    fn set_expiry(&mut self, key: &LeaseKey, expiry: Expiry) -> Result<(), Self::Stop>;
+
+    /// Removes an existing key.
+    fn end(&mut self, key: &LeaseKey, reason: EndReason) -> Result<(), Self::Stop>;
+
+    /// Sends a message to a channel's subscribers.
+    fn publish(&mut self, channel: SharedBytes, message: SharedBytes) -> Result<(), Self::Stop>;
+}
+
+/// The state of an existing key.
+#[derive(Debug, Clone)]
+pub(super) struct Entry {
+    pub(super) value: Value,
+    pub(super) token: FenceToken,
+    pub(super) expiry: Expiry,
+    granted_at: Timestamp,
+    waiters: u32,
+    /// Bytes that count towards the total limit.
+    bytes: usize,
+}
+
+/// When a key expires.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Expiry {
+    pub(super) deadline: Timestamp,
+    /// The TTL that the deadline was computed from.
+    pub(super) ttl: Option<Ttl>,
+    pub(super) set_by: DeadlineSetBy,
+}
+
+impl Expiry {
+    /// An expiry that the holder sets; `None` never expires.
+    pub(super) fn after(now: Timestamp, ttl: Option<Ttl>) -> Self {
+        Self {
+            deadline: ttl.map_or(Timestamp::NEVER, |ttl| now.after(ttl)),
+            ttl,
+            set_by: DeadlineSetBy::Holder,
+        }
+    }
+}
+
+impl Entry {
+    /// Returns what a read at `now` reports.
+    pub(super) fn found(self, now: Timestamp) -> Found {
+        let deadline = self.expiry.deadline;
+        let kind = self.value.kind();
+        let holder = Holder {
+            token: self.token,
+            owner: self.value.into_stored(),
+            remaining_ms: (deadline != Timestamp::NEVER).then(|| deadline.millis_since(now)),
+            held_for_ms: now.millis_since(self.granted_at),
+            waiters: u64::from(self.waiters),
+        };
+        Found::of(Some((kind, holder)))
+    }
+}
+
+impl LeaseMachine {
+    fn entry(&self, slot: Option<Slot>) -> Option<Entry> {
+        let record = self.leases.get(slot?)?;
+        let hold = record.hold.as_ref()?;
+        Some(Entry {
+            value: Value::from_stored(hold.kind, hold.owner.clone()),
+            token: hold.token,
+            expiry: Expiry {
+                deadline: hold.deadline,
+                ttl: hold.ttl,
+                set_by: hold.deadline_set_by,
+            },
+            granted_at: hold.granted_at,
+            waiters: record.waiters,
+            bytes: hold.bytes(),
+        })
+    }
+
+    fn put_value(
+        &mut self,
+        slot: Slot,
+        (value, token): (Value, FenceToken),
+        expiry: Expiry,
+        effects: &mut Vec<Effect>,
+    ) {
+        let kind = value.kind();
+        let grant = Grant {
+            owner: value.into_stored(),
+            token,
+            deadline: expiry.deadline,
+            ttl: expiry.ttl,
+            metadata: None,
+        };
+        self.put_grant(slot, grant, effects);
+        if kind == ValueKind::Set {
+            self.leases.mark_set(slot);
+        }
+    }
+
+    fn put_expiry(&mut self, key: &LeaseKey, expiry: Expiry) {
+        if let Some(slot) = self.leases.find(key) {
+            self.leases
+                .set_deadline(slot, expiry.deadline, expiry.ttl, expiry.set_by);
+        }
+    }
+}

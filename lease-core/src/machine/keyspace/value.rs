@@ -1,0 +1,129 @@
+//! Typed values, and the bytes that the state machine stores for them.
+
+use std::collections::BTreeSet;
+
+use crate::limits::SET_BYTES_MAX;
+use crate::machine::{LimitKind, Refusal};
+use crate::types::{OwnerId, SharedBytes};
+
+/// The type of a value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ValueKind {
+    /// A string, which identifies the key's holder.
+    String,
+    /// A set, whose members do not identify a holder.
+    Set,
+}
+
+impl ValueKind {
+    /// Returns the name that `TYPE` reports.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::String => "string",
+            Self::Set => "set",
+        }
+    }
+}
+
+/// The value of a key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::machine) enum Value {
+    String(OwnerId),
+    Set(Members),
+}
+
+impl Value {
+    pub(super) const fn from_stored(kind: ValueKind, bytes: OwnerId) -> Self {
+        match kind {
+            ValueKind::String => Self::String(bytes),
+            ValueKind::Set => Self::Set(Members(bytes)),
+        }
+    }
+
+    /// Returns the bytes that snapshots, outcomes and effects carry.
+    pub(in crate::machine) fn into_stored(self) -> OwnerId {
+        let (Self::String(bytes) | Self::Set(Members(bytes))) = self;
+        bytes
+    }
+
+    pub(in crate::machine) fn bytes(&self) -> usize {
+        let (Self::String(bytes) | Self::Set(Members(bytes))) = self;
+        bytes.as_bytes().len()
+    }
+
+    pub(super) const fn kind(&self) -> ValueKind {
+        match self {
+            Self::String(_) => ValueKind::String,
+            Self::Set(_) => ValueKind::Set,
+        }
+    }
+}
+
+/// The members of a set in order, each after its length in four bytes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::machine) struct Members(OwnerId);
+
+impl Members {
+    fn iter(&self) -> impl Iterator<Item = &[u8]> {
+        let mut rest = self.0.as_bytes();
+        std::iter::from_fn(move || {
+            let (length, tail) = rest.split_first_chunk::<4>()?;
+            let (member, tail) = tail.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+            rest = tail;
+            Some(member)
+        })
+    }
+
+    /// Returns a set with more members, and how many of them are new.
+    pub(in crate::machine) fn with(set: Option<&Self>, more: &[SharedBytes]) -> Result<(Self, u64), Refusal> {
+        let mut members: BTreeSet<&[u8]> = set.into_iter().flat_map(Self::iter).collect();
+        let before = members.len();
+        members.extend(more.iter().map(SharedBytes::as_slice));
+        let added = members.len().saturating_sub(before) as u64;
+        let mut bytes = Vec::new();
+        for member in members {
+            // A member too long for its length field is also too long for a set.
+            let length = u32::try_from(member.len()).unwrap_or(u32::MAX);
+            bytes.extend_from_slice(&length.to_le_bytes());
+            bytes.extend_from_slice(member);
+        }
+        match OwnerId::redis_value(bytes) {
+            Ok(bytes) if bytes.as_bytes().len() <= SET_BYTES_MAX => Ok((Self(bytes), added)),
+            _ => Err(Refusal::Limit {
+                kind: LimitKind::SetBytes,
+                max: SET_BYTES_MAX as u64,
+            }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn texts(all: &[&str]) -> Vec<SharedBytes> {
+        all.iter().map(|text| SharedBytes::from(*text)).collect()
+    }
+
+    #[test]
+    fn members_are_kept_once_and_in_order_however_they_came() {
+        let (first, added) = Members::with(None, &texts(&["b", "", "b"])).unwrap();
+        assert_eq!(added, 2);
+        let (second, added) = Members::with(Some(&first), &texts(&["a", "b", "long one"])).unwrap();
+        assert_eq!(added, 2);
+        let members: Vec<&[u8]> = second.iter().collect();
+        assert_eq!(members, [&b""[..], b"a", b"b", b"long one"]);
+        let at_once = Members::with(None, &texts(&["long one", "b", "a", ""])).unwrap();
+        assert_eq!(at_once, (second.clone(), 4));
+        assert_eq!(Members::with(Some(&second), &texts(&["a"])), Ok((second, 0)));
+    }
+
+    #[test]
+    fn a_set_is_bounded() {
+        let longest = "m".repeat(SET_BYTES_MAX - 4);
+        let (set, _) = Members::with(None, &texts(&[&longest])).unwrap();
+        assert!(Members::with(Some(&set), &texts(&[&longest])).is_ok());
+        assert!(Members::with(Some(&set), &texts(&[""])).is_err());
+    }
+}
