@@ -219,7 +219,7 @@ pub struct Server {
     /// All essential: the node fails if one ends before shutdown.
     tasks: Mutex<Tasks<Tokio>>,
     connections: Arc<AtomicUsize>,
-    look_now: Arc<Notify>,
+    glance: Arc<Notify>,
 }
 
 /// A server's bound addresses. It displays as the `ready` line that the binary prints.
@@ -288,7 +288,7 @@ impl Server {
         };
         match Self::listen(&config, store.clone(), resp) {
             Ok(mut server) => {
-                let reloading = keeper.run(Arc::clone(&server.look_now), server.stop.subscribe());
+                let reloading = keeper.run(Arc::clone(&server.glance), server.stop.subscribe());
                 server.tasks.get_mut().spawn("users", reloading);
                 Ok(server)
             }
@@ -337,7 +337,7 @@ impl Server {
             stop,
             tasks: Mutex::new(tasks),
             connections,
-            look_now: Arc::default(),
+            glance: Arc::default(),
         })
     }
 
@@ -349,7 +349,7 @@ impl Server {
 
     /// Reloads the users file and the password file now, instead of within a second.
     pub fn reload(&self) {
-        self.look_now.notify_one();
+        self.glance.notify_one();
     }
 
     /// The underlying store.

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lease_core::limits::KEYS_PER_CHANGE_MAX;
-use lease_core::machine::codec::CodecError;
 use lease_core::machine::{Command, KeyCommand, LeaseInfo, LeaseKey, LeaseMachine, Outcome, Stats};
 use lease_core::{Attachment, Timestamp};
 use tokio::sync::watch;
@@ -100,7 +99,7 @@ impl<R: Rt> Store<R> {
         command: &Command,
         if_undelivered: IfUndelivered,
     ) -> Result<Outcome, StoreError> {
-        let request = Request::new(command, if_undelivered).map_err(too_large)?;
+        let request = request(command, if_undelivered)?;
         let asked_at = R::now();
         let outcome = self.parts.proposer.propose::<R>(request).await?;
         self.parts.metrics.committed(R::now() - asked_at);
@@ -264,11 +263,6 @@ impl<R: Rt> Store<R> {
         self.parts.events.feed()
     }
 
-    /// A look at the machine of this node as it is now, behind a read that was proven.
-    pub(crate) fn look_now<T>(&self, look: impl FnOnce(&LeaseMachine) -> T) -> T {
-        self.parts.replica.look(look)
-    }
-
     /// The leader known to this node.
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
@@ -354,7 +348,7 @@ impl<R: Rt> Clone for Store<R> {
 }
 
 /// A read that had to commit what was due changes nothing that a caller could see, whatever became of that.
-fn of_read(error: StoreError) -> StoreError {
+pub(crate) fn of_read(error: StoreError) -> StoreError {
     if matches!(error, StoreError::Unknown) {
         StoreError::Unavailable { leader: None }
     } else {
@@ -362,7 +356,9 @@ fn of_read(error: StoreError) -> StoreError {
     }
 }
 
-fn too_large(error: CodecError) -> StoreError {
-    tracing::debug!(%error, "a command does not fit a log entry");
-    StoreError::TooLarge
+pub(crate) fn request(command: &Command, if_undelivered: IfUndelivered) -> Result<Request, StoreError> {
+    Request::new(command, if_undelivered).map_err(|error| {
+        tracing::debug!(%error, "a command does not fit a log entry");
+        StoreError::TooLarge
+    })
 }

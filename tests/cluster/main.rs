@@ -35,6 +35,7 @@ mod log_output;
 mod members;
 mod one_machine;
 mod pause;
+mod pipelines;
 mod quorum;
 mod readiness;
 mod recovery;

@@ -1,8 +1,8 @@
 //! Many requests in one write: answered in order, each seeing those before it.
 
 use lease_core::wire::Reply;
-use tests::Launch;
 use tests::resp::{encoded, words};
+use tests::{Launch, Node};
 
 fn pipeline(commands: impl IntoIterator<Item = String>) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -10,6 +10,50 @@ fn pipeline(commands: impl IntoIterator<Item = String>) -> Vec<u8> {
         bytes.extend_from_slice(&encoded(&words(&command)));
     }
     bytes
+}
+
+fn entries(node: &Node) -> u64 {
+    let metrics = tests::http::get(node.admin(), "/metrics").body;
+    let mut lines = metrics.lines();
+    let count = lines.find_map(|line| line.strip_prefix("lease_entries_proposed_total "));
+    count.unwrap().parse().unwrap()
+}
+
+#[test]
+fn reads_and_no_op_writes_alone_take_no_entry() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    assert_eq!(client.say("SET a 1"), "+OK");
+    let round = ["GET a", "SET a 2 NX", "DEL b"];
+    client.send_raw(&pipeline(round.repeat(100).into_iter().map(str::to_owned)));
+    for _ in 0..100 {
+        assert_eq!(round.map(|_| client.hear()), ["\"1\"", "nil", ":0"]);
+    }
+    let metrics = tests::http::get(node.admin(), "/metrics").body;
+    assert!(metrics.contains("lease_commit_seconds_count 1\n"), "{metrics}");
+}
+
+#[test]
+fn large_values_are_read_in_order_too() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    for letter in ["v", "w"] {
+        let value = letter.repeat(5_000);
+        let commands = [
+            &format!("SET a {value}"),
+            "GET a",
+            "SET b 1",
+            "STRLEN a",
+            "SET c 1",
+            "GET a",
+        ];
+        client.send_raw(&pipeline(commands.map(str::to_owned)));
+        let value = format!("\"{value}\"");
+        assert_eq!(
+            commands.map(|_| client.hear()),
+            ["+OK", &value, "+OK", ":5000", "+OK", &value]
+        );
+    }
 }
 
 #[test]
@@ -33,6 +77,8 @@ fn a_thousand_sets_each_with_its_token_are_answered_in_order() {
         assert!(token > last, "{number}: {token} after {last}");
         last = token;
     }
+    let entries = entries(&node);
+    assert!(entries < 100, "the pipeline took {entries} entries");
     node.stop();
 }
 
@@ -56,12 +102,7 @@ fn changes_are_grouped_and_still_in_order() {
         tokens, expected,
         "granted in the order in which they were asked for"
     );
-    let entries = tests::http::get(node.admin(), "/metrics").body;
-    let entries = entries
-        .lines()
-        .find_map(|line| line.strip_prefix("lease_entries_proposed_total "))
-        .unwrap();
-    let entries: u64 = entries.parse().unwrap();
+    let entries = entries(&node);
     assert!(
         entries < 100,
         "a thousand changes of one pipeline took {entries} entries"

@@ -154,13 +154,11 @@ fn the_small_commands_answer_as_redis_does() {
             "{refused}"
         );
         assert!(client.say("CLIENT ID").starts_with(':'));
-        expect(&mut client, "COMMAND", "*0\r\n");
         expect(
             &mut client,
             "COMMAND DOCS",
             if protocol == "2" { "*0\r\n" } else { "%0\r\n" },
         );
-        assert!(client.say("COMMAND COUNT").starts_with(':'));
         let text = "-ERR unknown command 'FLY', with args beginning with: 'to' 'the' \r\n";
         expect(&mut client, "FLY to the", text);
         expect(&mut client, "SELECT 3", "+OK\r\n");
@@ -246,4 +244,17 @@ fn databases_are_apart_for_keys_and_for_leases() {
     zero.send_raw(b"SET p 0\r\nSELECT 1\r\nSET p 1\r\nSELECT 0\r\nGET p\r\n");
     let answers: Vec<_> = (0..5).map(|_| zero.hear()).collect();
     assert_eq!(answers, ["+OK", "+OK", "+OK", "+OK", "\"0\""]);
+}
+
+#[test]
+fn command_describes_every_command() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    assert_eq!(
+        client.say("COMMAND INFO get MSET fly"),
+        "[[\"get\", :2, [+readonly], :1, :1, :1, [], [], [], []], \
+             [\"mset\", :-3, [+write], :1, :-1, :2, [], [], [], []], nil]"
+    );
+    let listed = client.say("COMMAND").matches("[], [], [], []]").count();
+    assert_eq!(client.say("COMMAND COUNT"), format!(":{listed}"));
 }

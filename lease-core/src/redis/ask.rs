@@ -1,7 +1,5 @@
 use super::arguments::{Context, read_integer};
-use super::condition::delete_if;
-use super::expire::{expire, persist};
-use super::set::{set, set_expiring, set_if_absent, set_many};
+use super::table::Parser;
 use super::verb::{KeyVerb, wrong_arity};
 use crate::limits::NAME_BYTES_MAX;
 use crate::machine::{KeyCommand, LeaseKey, SetCondition};
@@ -98,87 +96,102 @@ impl From<Change> for Asked {
 /// # Errors
 /// The error reply for an invalid command. Nothing was applied.
 pub fn ask(verb: KeyVerb, args: &[&[u8]], context: &Context) -> Result<Asked, ErrorReply> {
-    if !verb.arity().takes(args.len().saturating_sub(1)) {
-        return Err(wrong_arity(verb.name()));
+    let spec = verb.spec();
+    if !spec.arity.takes(args.len().saturating_sub(1)) {
+        return Err(wrong_arity(spec.name));
     }
-    let look = |reply| look_at_one(args, context, reply);
-    match (verb, args) {
-        (KeyVerb::Set, _) => Ok(set(args, context)?.into()),
-        (KeyVerb::Setnx, [_, key, value]) => Ok(set_if_absent(key, value, context)?.into()),
-        (KeyVerb::Setex | KeyVerb::Psetex, [_, key, time, value]) => {
-            Ok(set_expiring(verb, [key, time, value], context)?.into())
+    let args = args.get(1..).unwrap_or_default();
+    let call = Call { verb, args, context };
+    match &spec.parser {
+        Parser::Write(parse) => parse(call).map(Asked::Change),
+        Parser::ReadWith(parse) => parse(call).map(Asked::Look),
+        Parser::Read(reply) => {
+            let (keys, reply) = (context.keys(args)?, reply.clone());
+            Ok(Asked::Look(Look { keys, reply }))
         }
-        (KeyVerb::Mset | KeyVerb::Msetnx, _) => Ok(set_many(verb, args, context)?.into()),
-        (KeyVerb::Del | KeyVerb::Unlink, [_, keys @ ..]) => {
-            let keys = context.keys(keys)?;
-            Ok(Change::new(KeyCommand::Delete { keys }, ChangeReply::Count).into())
-        }
-        (KeyVerb::Delex, _) => Ok(delete_if(args, context)?.into()),
-        (KeyVerb::Delifeq, [_, key, value]) => {
-            let (key, condition) = (context.key(key)?, SetCondition::IfEqual(context.value(value)?));
-            Ok(Change::new(KeyCommand::DeleteIf { key, condition }, ChangeReply::Count).into())
-        }
-        (KeyVerb::Getdel, [_, key]) => {
-            let key = context.key(key)?;
-            Ok(Change::new(KeyCommand::Take { key }, ChangeReply::Previous).into())
-        }
-        (KeyVerb::Expire | KeyVerb::Pexpire | KeyVerb::Expireat | KeyVerb::Pexpireat, _) => {
-            Ok(expire(verb, args, context)?.into())
-        }
-        (KeyVerb::Persist, [_, key]) => Ok(persist(key, context)?.into()),
-        (KeyVerb::Publish, [_, channel, message]) => publish(channel, message, context),
-        (KeyVerb::Sadd, [_, key, members @ ..]) => add_members(key, members, context),
-        (KeyVerb::Get, _) => look(LookReply::Value),
-        (KeyVerb::Mget, _) => look(LookReply::Values),
-        (KeyVerb::Exists, _) => look(LookReply::Found),
-        (KeyVerb::Type, _) => look(LookReply::Type),
-        (KeyVerb::Strlen, _) => look(LookReply::Length),
-        (KeyVerb::Digest, _) => look(LookReply::Digest),
-        (KeyVerb::Ttl, _) => look(LookReply::TtlSeconds),
-        (KeyVerb::Pttl, _) => look(LookReply::TtlMillis),
-        (KeyVerb::Expiretime, _) => look(LookReply::ExpiresAtSeconds),
-        (KeyVerb::Pexpiretime, _) => look(LookReply::ExpiresAtMillis),
-        (KeyVerb::Getrange, [name, key, start, end]) => {
-            let (start, end) = (read_integer(start)?, read_integer(end)?);
-            look_at_one(&[name, key], context, LookReply::Range { start, end })
-        }
-        (KeyVerb::LeaseToken, [name, key, owner]) => {
-            // `LEASE.ACQUIRE` takes such names and owners whatever `--max-value` is.
-            let value_bytes_max = context.value_bytes_max.max(NAME_BYTES_MAX);
-            let context = Context {
-                value_bytes_max,
-                ..*context
-            };
-            let owner = context.value(owner)?;
-            look_at_one(&[name, key], &context, LookReply::Token { owner })
-        }
-        _ => Err(wrong_arity(verb.name())),
     }
 }
 
-/// A read of all the keys that are named.
-fn look_at_one(args: &[&[u8]], context: &Context, reply: LookReply) -> Result<Asked, ErrorReply> {
-    let keys = context.keys(args.get(1..).unwrap_or_default())?;
-    Ok(Asked::Look(Look { keys, reply }))
+/// A command whose number of arguments has been checked.
+#[derive(Clone, Copy)]
+pub(super) struct Call<'a> {
+    pub(super) verb: KeyVerb,
+    /// Without the command's name.
+    pub(super) args: &'a [&'a [u8]],
+    pub(super) context: &'a Context,
 }
 
-fn add_members(key: &[u8], members: &[&[u8]], context: &Context) -> Result<Asked, ErrorReply> {
+impl<'a> Call<'a> {
+    /// Returns the first arguments, and the rest.
+    pub(super) fn split<const N: usize>(self) -> Result<Split<'a, N>, ErrorReply> {
+        let split = self.args.split_first_chunk().map(|(first, rest)| (*first, rest));
+        split.ok_or_else(|| wrong_arity(self.verb.name()))
+    }
+}
+
+type Split<'a, const N: usize> = ([&'a [u8]; N], &'a [&'a [u8]]);
+
+pub(super) fn delete(call: Call<'_>) -> Result<Change, ErrorReply> {
+    let keys = call.context.keys(call.args)?;
+    Ok(Change::new(KeyCommand::Delete { keys }, ChangeReply::Count))
+}
+
+pub(super) fn delete_if_equal(call: Call<'_>) -> Result<Change, ErrorReply> {
+    let ([key, value], _) = call.split()?;
+    let (key, condition) = (
+        call.context.key(key)?,
+        SetCondition::IfEqual(call.context.value(value)?),
+    );
+    Ok(Change::new(
+        KeyCommand::DeleteIf { key, condition },
+        ChangeReply::Count,
+    ))
+}
+
+pub(super) fn take(call: Call<'_>) -> Result<Change, ErrorReply> {
+    let ([key], _) = call.split()?;
+    let key = call.context.key(key)?;
+    Ok(Change::new(KeyCommand::Take { key }, ChangeReply::Previous))
+}
+
+pub(super) fn add_members(call: Call<'_>) -> Result<Change, ErrorReply> {
+    let ([key], members) = call.split()?;
     for member in members {
-        context.check("member", member)?;
+        call.context.check("member", member)?;
     }
     let command = KeyCommand::AddMembers {
-        key: context.key(key)?,
+        key: call.context.key(key)?,
         members: members.iter().copied().map(SharedBytes::from).collect(),
     };
-    Ok(Change::new(command, ChangeReply::Count).into())
+    Ok(Change::new(command, ChangeReply::Count))
 }
 
-fn publish(channel: &[u8], message: &[u8], context: &Context) -> Result<Asked, ErrorReply> {
-    context.check("channel", channel)?;
-    context.check("message", message)?;
+pub(super) fn publish(call: Call<'_>) -> Result<Change, ErrorReply> {
+    let ([channel, message], _) = call.split()?;
+    call.context.check("channel", channel)?;
+    call.context.check("message", message)?;
     let command = KeyCommand::Publish {
         channel: SharedBytes::from(channel),
         message: SharedBytes::from(message),
     };
-    Ok(Change::new(command, ChangeReply::Receivers).into())
+    Ok(Change::new(command, ChangeReply::Receivers))
+}
+
+pub(super) fn read_range(call: Call<'_>) -> Result<Look, ErrorReply> {
+    let ([key, start, end], _) = call.split()?;
+    let (start, end) = (read_integer(start)?, read_integer(end)?);
+    let (keys, reply) = (call.context.keys(&[key])?, LookReply::Range { start, end });
+    Ok(Look { keys, reply })
+}
+
+pub(super) fn read_token(call: Call<'_>) -> Result<Look, ErrorReply> {
+    let ([key, owner], _) = call.split()?;
+    // `LEASE.ACQUIRE` takes such names and owners whatever `--max-value` is.
+    let context = Context {
+        value_bytes_max: call.context.value_bytes_max.max(NAME_BYTES_MAX),
+        ..*call.context
+    };
+    let owner = context.value(owner)?;
+    let (keys, reply) = (context.keys(&[key])?, LookReply::Token { owner });
+    Ok(Look { keys, reply })
 }

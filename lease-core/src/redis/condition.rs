@@ -4,7 +4,7 @@
 //! for a digest that is none.
 
 use super::arguments::Context;
-use super::ask::{Change, ChangeReply};
+use super::ask::{Call, Change, ChangeReply};
 use super::verb::wrong_arity;
 use crate::machine::{Expected, KeyCommand, SetCondition};
 use crate::wire::{ErrorReply, ErrorWord};
@@ -102,10 +102,10 @@ fn read_digest(text: &[u8]) -> Result<Option<u64>, ErrorReply> {
 /// `DELEX key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]`
 ///
 /// As in Redis a key that is not there is answered before the condition is looked at.
-pub(super) fn delete_if(args: &[&[u8]], context: &Context) -> Result<Change, ErrorReply> {
+pub(super) fn delete_if(Call { args, context, .. }: Call<'_>) -> Result<Change, ErrorReply> {
     let (key, resolved) = match args {
-        [_, key] => (*key, SetCondition::Always.into()),
-        [_, key, option, argument] => {
+        [key] => (*key, SetCondition::Always.into()),
+        [key, option, argument] => {
             let resolved = match Condition::read(option, argument) {
                 Some(condition) => condition.resolve(context)?,
                 None => Resolved {

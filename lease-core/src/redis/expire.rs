@@ -1,16 +1,14 @@
 //! `EXPIRE` and its kin.
 
-use super::arguments::{Context, When, invalid_expire, read_integer, relative, shown};
-use super::ask::{Change, ChangeReply};
-use super::verb::{KeyVerb, wrong_arity};
+use super::arguments::{When, invalid_expire, read_integer, relative, shown};
+use super::ask::{Call, Change, ChangeReply};
+use super::verb::KeyVerb;
 use crate::machine::{KeyCommand, TtlCondition};
 use crate::wire::{ErrorReply, ErrorWord};
 
 /// `EXPIRE key seconds [NX | XX | GT | LT]`, `PEXPIRE`, `EXPIREAT`, `PEXPIREAT`: a time that is over ends the key.
-pub(super) fn expire(verb: KeyVerb, args: &[&[u8]], context: &Context) -> Result<Change, ErrorReply> {
-    let [_, key, number, options @ ..] = args else {
-        return Err(wrong_arity(verb.name()));
-    };
+pub(super) fn expire(call: Call<'_>) -> Result<Change, ErrorReply> {
+    let (Call { verb, context, .. }, ([key, number], options)) = (call, call.split()?);
     let condition = read_conditions(options)?;
     let in_seconds = matches!(verb, KeyVerb::Expire | KeyVerb::Expireat);
     let unit_ms = if in_seconds { 1_000 } else { 1 };
@@ -35,9 +33,10 @@ pub(super) fn expire(verb: KeyVerb, args: &[&[u8]], context: &Context) -> Result
 }
 
 /// `PERSIST key`
-pub(super) fn persist(key: &[u8], context: &Context) -> Result<Change, ErrorReply> {
+pub(super) fn persist(call: Call<'_>) -> Result<Change, ErrorReply> {
+    let ([key], _) = call.split()?;
     let command = KeyCommand::SetTtl {
-        key: context.key(key)?,
+        key: call.context.key(key)?,
         ttl: None,
         condition: TtlCondition::IfExpiring,
     };

@@ -13,12 +13,14 @@ mod expire;
 mod glob;
 mod reply;
 mod set;
+mod table;
 mod verb;
 
 pub use arguments::{Context, read_integer, shown, syntax_error};
 pub use ask::{Asked, Change, Look, ask};
 pub use glob::{matches, read_pattern, searched_bytes};
 pub use reply::too_many_values;
+pub use table::Keys;
 pub use verb::{Arity, KeyVerb, wrong_arity};
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! `SET` and its kin.
 
 use super::arguments::{Context, When, invalid_expire, read_integer, relative, syntax_error};
-use super::ask::{Change, ChangeReply};
+use super::ask::{Call, Change, ChangeReply};
 use super::condition::{Condition, Resolved};
 use super::verb::{KeyVerb, wrong_arity};
 use crate::machine::{KeyCommand, ManyCondition, Set, SetCondition, SetExpiry};
@@ -12,10 +12,8 @@ use crate::wire::ErrorReply;
 ///
 /// As with Redis all options are read before the time is looked at, and of one that is repeated the last counts. `NX` or `XX`
 /// beside a condition on the value is refused in any order, as the syntax says; Redis takes them behind it.
-pub(super) fn set(args: &[&[u8]], context: &Context) -> Result<Change, ErrorReply> {
-    let [_, key, value, given @ ..] = args else {
-        return Err(wrong_arity("set"));
-    };
+pub(super) fn set(call: Call<'_>) -> Result<Change, ErrorReply> {
+    let (context, ([key, value], given)) = (call.context, call.split()?);
     let mut options = Options::default();
     let mut reply = ChangeReply::Status;
     let mut rest = given.iter();
@@ -67,7 +65,8 @@ pub(super) fn set(args: &[&[u8]], context: &Context) -> Result<Change, ErrorRepl
 }
 
 /// `SETNX key value`
-pub(super) fn set_if_absent(key: &[u8], value: &[u8], context: &Context) -> Result<Change, ErrorReply> {
+pub(super) fn set_if_absent(call: Call<'_>) -> Result<Change, ErrorReply> {
+    let (context, ([key, value], _)) = (call.context, call.split()?);
     let set = Set {
         key: context.key(key)?,
         value: context.value(value)?,
@@ -78,8 +77,8 @@ pub(super) fn set_if_absent(key: &[u8], value: &[u8], context: &Context) -> Resu
 }
 
 /// `SETEX key seconds value`, `PSETEX key milliseconds value`
-pub(super) fn set_expiring(verb: KeyVerb, args: [&[u8]; 3], context: &Context) -> Result<Change, ErrorReply> {
-    let [key, time, value] = args;
+pub(super) fn set_expiring(call: Call<'_>) -> Result<Change, ErrorReply> {
+    let (Call { verb, context, .. }, ([key, time, value], _)) = (call, call.split()?);
     let expiry = if verb == KeyVerb::Setex {
         Expiry::Seconds(time)
     } else {
@@ -95,8 +94,8 @@ pub(super) fn set_expiring(verb: KeyVerb, args: [&[u8]; 3], context: &Context) -
 }
 
 /// `MSET key value ..`, `MSETNX key value ..`
-pub(super) fn set_many(verb: KeyVerb, args: &[&[u8]], context: &Context) -> Result<Change, ErrorReply> {
-    let (pairs, odd) = args.get(1..).unwrap_or_default().as_chunks::<2>();
+pub(super) fn set_many(Call { verb, args, context }: Call<'_>) -> Result<Change, ErrorReply> {
+    let (pairs, odd) = args.as_chunks::<2>();
     if !odd.is_empty() {
         return Err(wrong_arity(verb.name()));
     }

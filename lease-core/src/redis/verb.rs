@@ -1,3 +1,4 @@
+use super::table::{Keys, Parser, Spec, TABLE};
 use crate::wire::{ErrorReply, ErrorWord};
 
 /// A command on keys.
@@ -97,89 +98,58 @@ impl Arity {
     }
 }
 
-/// What is known of one command.
-struct Entry(KeyVerb, &'static str, Arity);
-
-const TABLE: [Entry; 30] = [
-    Entry(KeyVerb::Del, "del", Arity::at_least(1)),
-    Entry(KeyVerb::Delex, "delex", Arity::at_least(1)),
-    Entry(KeyVerb::Delifeq, "delifeq", Arity::exactly(2)),
-    Entry(KeyVerb::Digest, "digest", Arity::exactly(1)),
-    Entry(KeyVerb::Exists, "exists", Arity::at_least(1)),
-    Entry(KeyVerb::Expire, "expire", Arity::at_least(2)),
-    Entry(KeyVerb::Expireat, "expireat", Arity::at_least(2)),
-    Entry(KeyVerb::Expiretime, "expiretime", Arity::exactly(1)),
-    Entry(KeyVerb::Get, "get", Arity::exactly(1)),
-    Entry(KeyVerb::Getdel, "getdel", Arity::exactly(1)),
-    Entry(KeyVerb::Getrange, "getrange", Arity::exactly(3)),
-    Entry(KeyVerb::Mget, "mget", Arity::at_least(1)),
-    Entry(KeyVerb::Mset, "mset", Arity::at_least(2)),
-    Entry(KeyVerb::Msetnx, "msetnx", Arity::at_least(2)),
-    Entry(KeyVerb::Persist, "persist", Arity::exactly(1)),
-    Entry(KeyVerb::Pexpire, "pexpire", Arity::at_least(2)),
-    Entry(KeyVerb::Pexpireat, "pexpireat", Arity::at_least(2)),
-    Entry(KeyVerb::Pexpiretime, "pexpiretime", Arity::exactly(1)),
-    Entry(KeyVerb::Psetex, "psetex", Arity::exactly(3)),
-    Entry(KeyVerb::Pttl, "pttl", Arity::exactly(1)),
-    Entry(KeyVerb::Publish, "publish", Arity::exactly(2)),
-    Entry(KeyVerb::Sadd, "sadd", Arity::at_least(2)),
-    Entry(KeyVerb::Set, "set", Arity::at_least(2)),
-    Entry(KeyVerb::Setex, "setex", Arity::exactly(3)),
-    Entry(KeyVerb::Setnx, "setnx", Arity::exactly(2)),
-    Entry(KeyVerb::Strlen, "strlen", Arity::exactly(1)),
-    Entry(KeyVerb::Ttl, "ttl", Arity::exactly(1)),
-    Entry(KeyVerb::Type, "type", Arity::exactly(1)),
-    Entry(KeyVerb::Unlink, "unlink", Arity::at_least(1)),
-    Entry(KeyVerb::LeaseToken, "lease.token", Arity::exactly(2)),
-];
-
 impl KeyVerb {
     /// The number of commands.
-    pub const COUNT: usize = TABLE.len();
+    pub const COUNT: usize = Self::LeaseToken as usize + 1;
+
+    /// Returns all commands.
+    pub fn all() -> impl Iterator<Item = Self> {
+        TABLE.iter().map(|spec| spec.verb)
+    }
 
     /// Looks up a command by case-insensitive name.
     #[must_use]
     pub fn parse(name: &[u8]) -> Option<Self> {
         let found = TABLE
             .iter()
-            .find(|Entry(_, known, _)| name.eq_ignore_ascii_case(known.as_bytes()));
-        found.map(|Entry(verb, ..)| *verb)
+            .find(|spec| name.eq_ignore_ascii_case(spec.name.as_bytes()));
+        found.map(|spec| spec.verb)
     }
 
     /// Returns the lowercase name.
     #[must_use]
     pub fn name(self) -> &'static str {
-        self.entry().map_or("", |Entry(_, name, _)| name)
+        self.spec().name
     }
 
     /// Returns the accepted number of arguments.
     #[must_use]
     pub fn arity(self) -> Arity {
-        self.entry().map_or(Arity::exactly(0), |Entry(.., arity)| *arity)
+        self.spec().arity
+    }
+
+    /// Returns which arguments are keys.
+    #[must_use]
+    pub fn keys(self) -> Keys {
+        self.spec().keys
     }
 
     /// Returns whether the command is read-only.
     #[must_use]
     pub const fn only_reads(self) -> bool {
-        matches!(
-            self,
-            Self::Digest
-                | Self::Exists
-                | Self::Expiretime
-                | Self::Get
-                | Self::Getrange
-                | Self::Mget
-                | Self::Pexpiretime
-                | Self::Pttl
-                | Self::Strlen
-                | Self::Ttl
-                | Self::Type
-                | Self::LeaseToken
-        )
+        !matches!(self.spec().parser, Parser::Write(_))
     }
 
-    fn entry(self) -> Option<&'static Entry> {
-        TABLE.iter().find(|Entry(verb, ..)| *verb == self)
+    pub(crate) const fn script_tag(self) -> Option<u8> {
+        self.spec().script_tag
+    }
+
+    #[expect(
+        clippy::indexing_slicing,
+        reason = "the table's type has a row for each variant"
+    )]
+    pub(super) const fn spec(self) -> &'static Spec {
+        &TABLE[self as usize]
     }
 }
 

@@ -11,48 +11,22 @@ pub enum Verb {
     Select,
 }
 
-/// Each command with its number in the log: numbers are never reused or moved. What names a time of the wall clock
-/// (`EXPIREAT`, `EXPIRETIME`, ..) is not among them: replicas know none.
-const NUMBERS: [(Verb, u8); 27] = [
-    (Verb::Key(KeyVerb::Get), 1),
-    (Verb::Key(KeyVerb::Set), 2),
-    (Verb::Key(KeyVerb::Del), 3),
-    (Verb::Key(KeyVerb::Unlink), 4),
-    (Verb::Key(KeyVerb::Exists), 5),
-    (Verb::Key(KeyVerb::Ttl), 6),
-    (Verb::Key(KeyVerb::Pttl), 7),
-    (Verb::Key(KeyVerb::Expire), 8),
-    (Verb::Key(KeyVerb::Pexpire), 9),
-    (Verb::Key(KeyVerb::Persist), 10),
-    (Verb::Key(KeyVerb::Mget), 11),
-    (Verb::Key(KeyVerb::Mset), 12),
-    (Verb::Key(KeyVerb::Msetnx), 13),
-    (Verb::Key(KeyVerb::Getrange), 14),
-    (Verb::Key(KeyVerb::Strlen), 15),
-    (Verb::Key(KeyVerb::Setnx), 16),
-    (Verb::Key(KeyVerb::Setex), 17),
-    (Verb::Key(KeyVerb::Psetex), 18),
-    (Verb::Key(KeyVerb::Getdel), 19),
-    (Verb::Key(KeyVerb::Delex), 20),
-    (Verb::Key(KeyVerb::Delifeq), 21),
-    (Verb::Key(KeyVerb::Digest), 22),
-    (Verb::Key(KeyVerb::Type), 23),
-    (Verb::Key(KeyVerb::LeaseToken), 24),
-    (Verb::Key(KeyVerb::Publish), 25),
-    (Verb::Select, 26),
-    (Verb::Key(KeyVerb::Sadd), 27),
-];
+/// The tag of `SELECT` in stored scripts.
+const SELECT_TAG: u8 = 26;
 
 impl Verb {
     /// All commands.
     pub fn all() -> impl Iterator<Item = Self> {
-        NUMBERS.into_iter().map(|(verb, _)| verb)
+        (1..=u8::MAX).map_while(Self::numbered)
     }
 
     /// Looks up a command by case-insensitive name.
     #[must_use]
     pub fn named(name: &[u8]) -> Option<Self> {
-        Self::all().find(|verb| name.eq_ignore_ascii_case(verb.name().as_bytes()))
+        match KeyVerb::parse(name) {
+            Some(verb) => verb.script_tag().map(|_| Self::Key(verb)),
+            None => name.eq_ignore_ascii_case(b"select").then_some(Self::Select),
+        }
     }
 
     /// Returns the lowercase name.
@@ -65,14 +39,17 @@ impl Verb {
     }
 
     pub(super) fn number(self) -> u8 {
-        let found = NUMBERS.iter().find(|(verb, _)| *verb == self);
-        // A program is made of served commands alone, and no command has this number.
-        found.map_or(0, |(_, number)| *number)
+        match self {
+            // A program holds only commands that have a tag, and none has this one.
+            Self::Key(verb) => verb.script_tag().unwrap_or(0),
+            Self::Select => SELECT_TAG,
+        }
     }
 
     pub(super) fn numbered(number: u8) -> Option<Self> {
-        let found = NUMBERS.iter().find(|(_, known)| *known == number);
-        found.map(|(verb, _)| *verb)
+        let key = KeyVerb::all().find(|verb| verb.script_tag() == Some(number));
+        key.map(Self::Key)
+            .or((number == SELECT_TAG).then_some(Self::Select))
     }
 
     /// Returns whether the command accepts this many arguments, excluding its name.

@@ -108,7 +108,7 @@ impl<R: Rt> Store<R> {
                 taken_at_ms,
                 node: self.status().node,
             },
-            view: self.look_now(LeaseMachine::view),
+            view: self.glance(LeaseMachine::view),
         })
     }
 }

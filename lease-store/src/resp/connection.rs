@@ -25,6 +25,7 @@ use tracing::Instrument as _;
 use super::answer::{Answer, Unclaimed};
 use super::buffers::{NoRoom, Share};
 use super::info::ServerFacts;
+use super::keys::Pipeline;
 use super::listener::Flushing;
 use super::plan::{Call, Plan};
 use super::pubsub::{Message, Pubsub, Subscriber};
@@ -46,8 +47,6 @@ const PIPELINE_BYTES_MAX: usize = 32 * 1_024 * 1_024;
 const WRITE_BYTES: usize = 64 * 1_024;
 /// How long a client may take to read a batch of answers before it is cut off.
 const WRITE_WITHIN: Duration = Duration::from_secs(30);
-/// Requests of one pipeline that are proven one after the other, at the most, where the log could answer them all at once.
-const LOOKS_MAX: usize = 4;
 /// Bytes that a client may send ahead while it waits in a queue.
 const READ_AHEAD_BYTES_MAX: usize = 64 * 1_024;
 
@@ -67,16 +66,6 @@ pub(super) struct Connection {
     /// Answers in `out`, and how many of them are errors.
     pub(super) served: u64,
     pub(super) failed: u64,
-    pub(super) pipeline: Pipeline,
-}
-
-/// How far the requests that were read together are served.
-#[derive(Debug, Default)]
-pub(super) struct Pipeline {
-    /// Changes under way.
-    changes: usize,
-    /// Reads that were waited for.
-    looks: usize,
 }
 
 /// What a connection knows of its server.
@@ -149,14 +138,9 @@ impl Connection {
         }
     }
 
-    /// Whether a request may be answered by a read that the next one waits for, though the log could answer it, too.
-    pub(super) const fn may_look(&self) -> bool {
-        self.pipeline.changes == 0 && self.pipeline.looks < LOOKS_MAX
-    }
-
     /// Serves all whole requests that were read.
     async fn serve_all(&mut self, stop: &mut watch::Receiver<()>) -> Result<(), End> {
-        self.pipeline = Pipeline::default();
+        let mut pipeline = Pipeline::default();
         let mut changes = VecDeque::new();
         let mut bytes = 0_usize;
         loop {
@@ -169,12 +153,14 @@ impl Connection {
                     return Err(End::Closing);
                 }
             };
-            bytes = bytes.saturating_add(request.args().map(<[u8]>::len).sum());
+            let size = request.args().map(<[u8]>::len).sum();
+            pipeline.note_request(size);
+            bytes = bytes.saturating_add(size);
             if bytes > PIPELINE_BYTES_MAX {
                 self.finish(&mut changes).await?;
                 bytes = 0;
             }
-            self.serve(&request, &mut changes, stop).await?;
+            self.serve(&request, &mut pipeline, &mut changes, stop).await?;
             self.decoder.set_access(self.session.access);
         }
         self.finish(&mut changes).await?;
@@ -184,13 +170,16 @@ impl Connection {
     async fn serve(
         &mut self,
         request: &Request,
+        pipeline: &mut Pipeline,
         changes: &mut VecDeque<Call>,
         stop: &mut watch::Receiver<()>,
     ) -> Result<(), End> {
         tracing::debug!(command = %request.command().escape_ascii(), "asked");
         let protocol = self.session.protocol;
-        self.pipeline.changes = changes.len();
-        let plan = self.plan(request);
+        let plan = self.plan(request, pipeline, changes.len()).await;
+        if !matches!(plan, Plan::Now(_)) {
+            pipeline.forget_read_index();
+        }
         if self.session.protocol != protocol {
             // What was asked before is answered in the protocol of before.
             let new = std::mem::replace(&mut self.session.protocol, protocol);
@@ -214,7 +203,6 @@ impl Connection {
                 }
             }
             Plan::Read(call) => {
-                self.pipeline.looks = self.pipeline.looks.saturating_add(1);
                 self.finish(changes).await?;
                 let answer = call.await;
                 self.answer(answer);

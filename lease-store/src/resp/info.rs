@@ -1,10 +1,10 @@
-//! `INFO` and `COMMAND`: what clients and people ask of a server.
+//! `INFO`.
 
 use std::fmt::Write as _;
 
 use lease_core::wire::{Reply, Request};
 
-use super::{REDIS_VERSION, verb};
+use super::REDIS_VERSION;
 use crate::store::LeaseStore;
 
 /// What `INFO` tells about this process.
@@ -81,16 +81,4 @@ pub(super) fn info(store: &LeaseStore, facts: ServerFacts, request: &Request) ->
     section("cluster", &[("cluster_enabled", "0".to_owned())]);
     section("keyspace", &[("lease_leases", stats.leases.to_string())]);
     Reply::Verbatim(text.into())
-}
-
-/// Answers `COMMAND [COUNT|DOCS ..]`: no table, which every client takes for "ask me nothing".
-pub(super) fn command(request: &Request) -> Reply {
-    let subcommand = request.arg(1).unwrap_or_default();
-    if subcommand.eq_ignore_ascii_case(b"COUNT") {
-        Reply::count(verb::count() as u64)
-    } else if subcommand.eq_ignore_ascii_case(b"DOCS") {
-        Reply::Map(Vec::new())
-    } else {
-        Reply::Array(Vec::new())
-    }
 }

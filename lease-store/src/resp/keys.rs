@@ -1,41 +1,114 @@
-//! Redis's commands on keys, as the core reads and answers them.
+//! Redis commands on keys, and how a pipeline of them is batched.
+//!
+//! With no write in flight, reads and writes that would change nothing are answered from this replica, and share one
+//! ReadIndex. Behind a write they join it in the log, which orders them without another round trip.
 
 use std::sync::Arc;
 
-use lease_core::machine::{KeyCommand, Outcome};
-use lease_core::redis::{Asked, Change, Context, KeyVerb, Look, ask};
-use lease_core::wire::{Reply, Request};
+use lease_core::Timestamp;
+use lease_core::machine::{Command, KeyCommand, LeaseMachine, Outcome};
+use lease_core::redis::{Asked, Change, Context, Look};
+use lease_core::wire::Reply;
 
 use super::answer::{Answer, Unclaimed};
 use super::connection::Connection;
 use super::plan::Plan;
 use super::pubsub::Pubsub;
+use crate::error::StoreError;
 use crate::runtime::{Tokio, unix_time};
-use crate::service::{CallError, changed};
+use crate::service::{CallError, Room, changed, looked};
 use crate::store::LeaseStore;
 
-/// What a command on keys asks for.
-pub(super) fn plan(connection: &Connection, verb: KeyVerb, request: &Request) -> Plan {
-    let args: Vec<&[u8]> = request.args().collect();
-    let store = connection.store.clone();
-    match ask(verb, &args, &context(connection)) {
-        Err(refused) => Plan::Now(Reply::Error(refused)),
-        Ok(Asked::Change(asked)) => {
-            let pubsub = Arc::clone(&connection.facts.pubsub);
-            // Whoever loses is answered by a look. Among changes that are under way it shares their entry.
-            if connection.may_look() && store.is_idle(&asked.command.clone().into()) {
-                Plan::Read(Box::pin(async move {
-                    let outcome = store.change(asked.command.clone()).await;
-                    answer(&pubsub, &asked, outcome)
-                }))
-            } else {
-                Plan::Change(Box::pin(async move {
-                    let outcome = store.propose_change(asked.command.clone()).await;
-                    answer(&pubsub, &asked, outcome)
-                }))
+/// Limits for a read that goes through the log. Its result travels between nodes and is cached for retries.
+const LOGGED_READ_KEYS_MAX: usize = 8;
+const LOGGED_READ_VALUE_BYTES_MAX: usize = 1_024;
+
+/// State shared by the requests that arrived together.
+#[derive(Debug, Default)]
+pub(super) struct Pipeline {
+    /// The result of a ReadIndex that began after these requests arrived and after all earlier ones were answered.
+    read_index: Option<Result<Timestamp, StoreError>>,
+    /// Whether a request so far may have stored a value too large for a read in the log.
+    has_large_request: bool,
+}
+
+impl Pipeline {
+    pub(super) const fn note_request(&mut self, bytes: usize) {
+        self.has_large_request |= bytes > LOGGED_READ_VALUE_BYTES_MAX;
+    }
+
+    /// Call this for each request that is not answered at once: it may write, or let more requests arrive.
+    pub(super) fn forget_read_index(&mut self) {
+        self.read_index = None;
+    }
+
+    /// Plans a command that has `in_flight` unanswered changes before it.
+    pub(super) async fn plan(
+        &mut self,
+        store: &LeaseStore,
+        pubsub: &Arc<Pubsub>,
+        asked: Asked,
+        in_flight: usize,
+    ) -> Plan {
+        if in_flight == 0 {
+            match self.probe(store, &asked).await {
+                Ok(Some(outcome)) => return Plan::Now(reply(pubsub, &asked, outcome)),
+                Ok(None) => {}
+                Err(error) => return Plan::Now(CallError::from(error).to_reply()),
             }
         }
-        Ok(Asked::Look(asked)) => Plan::Read(Box::pin(look(store, asked))),
+        let store = store.clone();
+        match asked {
+            Asked::Change(change) => {
+                let pubsub = Arc::clone(pubsub);
+                Plan::Change(Box::pin(async move {
+                    let outcome = store.propose_change(change.command.clone()).await;
+                    answer(&pubsub, &change, outcome)
+                }))
+            }
+            Asked::Look(look)
+                if !self.has_large_request && store.glance(|machine| is_small(machine, &look)) =>
+            {
+                Plan::Change(Box::pin(async move {
+                    let outcome = store.propose_read(&look).await;
+                    let reply = |outcome| looked(&look, outcome, wall_ms(), &mut Room::whole());
+                    outcome.map_or_else(|error| error.to_reply(), reply).into()
+                }))
+            }
+            Asked::Look(look) => Plan::Read(Box::pin(async move {
+                let found = store.find(&look.keys).await;
+                found
+                    .map_or_else(|error| error.to_reply(), |found| look.reply(&found, wall_ms()))
+                    .into()
+            })),
+        }
+    }
+
+    /// Returns the outcome of a command that needs no log entry.
+    async fn probe(&mut self, store: &LeaseStore, asked: &Asked) -> Result<Option<Outcome>, StoreError> {
+        let command: Command = match asked {
+            Asked::Change(change) => change.command.clone().into(),
+            Asked::Look(look) => look.command().into(),
+        };
+        let read_index = match &self.read_index {
+            Some(read_index) => read_index.clone(),
+            None if matches!(asked, Asked::Change(_)) && !store.is_idle(&command) => return Ok(None),
+            None => self.read_index.insert(store.proven_time().await).clone(),
+        };
+        read_index.map(|at| store.glance(|machine| machine.idle_outcome(at, &command)))
+    }
+}
+
+fn is_small(machine: &LeaseMachine, look: &Look) -> bool {
+    let mut leases = look.keys.iter().filter_map(|key| machine.get(key));
+    look.keys.len() <= LOGGED_READ_KEYS_MAX
+        && leases.all(|lease| lease.owner.as_bytes().len() <= LOGGED_READ_VALUE_BYTES_MAX)
+}
+
+fn reply(pubsub: &Pubsub, asked: &Asked, outcome: Outcome) -> Reply {
+    match asked {
+        Asked::Change(change) => answered(pubsub, change, outcome),
+        Asked::Look(look) => looked(look, outcome, wall_ms(), &mut Room::whole()),
     }
 }
 
@@ -82,12 +155,4 @@ fn unclaimed(command: &KeyCommand, outcome: &Outcome) -> Option<Unclaimed> {
         }
         _ => None,
     }
-}
-
-async fn look(store: LeaseStore, asked: Look) -> Answer {
-    let found = match store.find(&asked.keys).await {
-        Ok(found) => found,
-        Err(error) => return error.to_reply().into(),
-    };
-    asked.reply(&found, wall_ms()).into()
 }

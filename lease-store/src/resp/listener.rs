@@ -17,7 +17,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use super::buffers::Buffers;
-use super::connection::{Connection, Facts, Pipeline};
+use super::connection::{Connection, Facts};
 use super::pubsub::{Announcer, Pubsub};
 use super::rates::Rates;
 use super::registry::Registry;
@@ -186,7 +186,6 @@ impl Listener {
             unclaimed: Vec::new(),
             served: 0,
             failed: 0,
-            pipeline: Pipeline::default(),
         }
     }
 }

@@ -23,6 +23,7 @@ mod registry;
 mod rights;
 mod scripts;
 mod session;
+mod table;
 mod transaction;
 mod verb;
 

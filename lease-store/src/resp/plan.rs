@@ -1,12 +1,14 @@
 //! What a request asks for: something that the connection answers itself, a change, a read, or a wait.
 //!
-//! Changes that stand behind one another in a pipeline are proposed together, in order; a read waits for the changes
-//! before it, so that it sees them; a wait holds up its connection, as Redis's `BLPOP` does.
+//! Consecutive changes of a pipeline are proposed together, in order, and [`super::keys`] lets reads of keys join them.
+//! Any other read waits for the changes before it. A wait blocks its connection, as Redis's `BLPOP` does.
 
 use std::future::Future;
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::pin::Pin;
 
 use lease_core::machine::{LeaseKey, Watched};
+use lease_core::redis::ask;
 use lease_core::wire::{Access, AcquireReply, ErrorWord, LeaseCommand, LeaseVerb, Protocol, Reply, Request};
 use lease_core::{Database, LeaseName, SharedBytes};
 
@@ -15,13 +17,15 @@ use super::client::client;
 use super::client_admin;
 use super::connection::Connection;
 use super::hello::{auth, hello};
-use super::info::{command, info};
+use super::info::info;
+use super::keys::{Pipeline, context};
 use super::keyspace::Databases;
 use super::rights::dismissed;
 use super::scripts;
 use super::session::Mark;
+use super::table::{NO_AUTH, SUBSCRIBED, Spec, command};
 use super::verb::{Question, Verb};
-use super::{keys, keyspace, questions};
+use super::{keyspace, questions};
 use crate::access::audit::forced;
 use crate::service::CallError;
 use crate::store::LeaseStore;
@@ -62,43 +66,63 @@ fn is_http(request: &Request) -> bool {
 }
 
 impl Connection {
-    /// Reads a request. What concerns the session takes effect here, before the next request is read.
-    pub(super) fn plan(&mut self, request: &Request) -> Plan {
+    fn is_subscribed_in_resp2(&self) -> bool {
+        self.session.protocol == Protocol::Resp2 && self.session.subscriptions() > 0
+    }
+
+    /// Returns the command to run now, unless the request is refused or queued in a transaction.
+    fn admit(&mut self, request: &Request) -> ControlFlow<Plan, Verb> {
         if self.session.must_leave() {
-            return Plan::Last(dismissed());
+            return Break(Plan::Last(dismissed()));
         }
-        let verb = Verb::of(request);
-        if verb.is_err() && is_http(request) {
+        let spec = Spec::of(request);
+        if spec.is_err() && is_http(request) {
             let text =
                 "this port speaks RESP, not HTTP: the dashboard and the metrics are at the admin address";
-            return Plan::Last(Reply::error(ErrorWord::Err, text));
+            return Break(Plan::Last(Reply::error(ErrorWord::Err, text)));
         }
-        if verb.is_ok() {
+        if spec.is_ok() {
             request.command().clone_into(&mut self.session.last_command);
         }
-        let needs_no_password = verb.as_ref().is_ok_and(|verb| verb.needs_no_password());
-        if self.session.access == Access::Unauthenticated && verb.is_ok() && !needs_no_password {
-            return Plan::Now(Reply::error(ErrorWord::NoAuth, "Authentication required."));
+        let needs_no_password = spec.as_ref().is_ok_and(|spec| spec.has(NO_AUTH));
+        if self.session.access == Access::Unauthenticated && spec.is_ok() && !needs_no_password {
+            return Break(Plan::Now(Reply::error(
+                ErrorWord::NoAuth,
+                "Authentication required.",
+            )));
         }
-        if let Some(refused) = verb.as_ref().ok().and_then(|verb| self.refused(*verb, request)) {
-            return Plan::Now(refused);
+        if let Some(refused) = spec.as_ref().ok().and_then(|spec| self.refused(*spec, request)) {
+            return Break(Plan::Now(refused));
         }
-        if let Some(plan) = self.queue(verb.as_ref().copied(), request) {
-            return plan;
+        if let Some(plan) = self.queue(spec.as_ref().copied(), request) {
+            return Break(plan);
         }
-        let verb = match verb {
-            Ok(verb) => verb,
-            Err(refused) => return Plan::Now(refused),
+        let spec = match spec {
+            Ok(spec) => spec,
+            Err(refused) => return Break(Plan::Now(refused)),
         };
-        let mixes = self.session.protocol == Protocol::Resp2 && self.session.subscriptions() > 0;
-        if mixes && !verb.goes_with_subscriptions() {
+        if self.is_subscribed_in_resp2() && !spec.has(SUBSCRIBED) {
             let name = String::from_utf8_lossy(request.command()).to_ascii_lowercase();
             let text = format!(
                 "Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this \
                  context"
             );
-            return Plan::Now(Reply::error(ErrorWord::Err, text));
+            return Break(Plan::Now(Reply::error(ErrorWord::Err, text)));
         }
+        Continue(spec.verb)
+    }
+
+    /// Reads a request. What concerns the session takes effect here, before the next request is read.
+    pub(super) async fn plan(
+        &mut self,
+        request: &Request,
+        pipeline: &mut Pipeline,
+        in_flight: usize,
+    ) -> Plan {
+        let verb = match self.admit(request) {
+            Continue(verb) => verb,
+            Break(plan) => return plan,
+        };
         match verb {
             Verb::Subscribe => self.subscribe(request),
             Verb::Psubscribe => self.psubscribe(request),
@@ -113,12 +137,22 @@ impl Connection {
                 self.session.reset();
                 Plan::Now(RESET)
             }
-            Verb::Ask(Question::Ping) if mixes => {
+            Verb::Ask(Question::Ping) if self.is_subscribed_in_resp2() => {
                 let said = Reply::bulk(request.arg(1).unwrap_or_default());
                 Plan::Now(Reply::Array(vec![Reply::word("pong"), said]))
             }
             Verb::Lease(verb) => self.plan_lease(verb, request),
-            Verb::Key(verb) => keys::plan(self, verb, request),
+            Verb::Key(verb) => {
+                let args: Vec<&[u8]> = request.args().collect();
+                match ask(verb, &args, &context(self)) {
+                    Ok(asked) => {
+                        pipeline
+                            .plan(&self.store, &self.facts.pubsub, asked, in_flight)
+                            .await
+                    }
+                    Err(refused) => Plan::Now(refused.into()),
+                }
+            }
             Verb::Eval(naming, access) => scripts::eval(self, request, naming, access),
             Verb::Script => scripts::script(self, request),
             Verb::Keys => keyspace::keys(self, request),

@@ -1,12 +1,13 @@
 //! What a connection's user may do: looked at before a command is queued, proposed or answered, and once more by the machine
 //! for what a script does.
 
-use lease_core::machine::{Beyond, Reach, ScriptAccess};
+use lease_core::machine::{Beyond, Reach};
 use lease_core::redis::{ask, read_integer};
 use lease_core::wire::{ErrorWord, LeaseCommand, LeaseVerb, Reply, Request};
 
 use super::connection::Connection;
 use super::keys::context;
+use super::table::Spec;
 use super::verb::{Question, Verb};
 use crate::access::Group;
 
@@ -21,9 +22,9 @@ pub(super) fn dismissed() -> Reply {
 
 impl Connection {
     /// The reply that refuses a command for whom or how often it is sent. A transaction that it stands in is not done.
-    pub(super) fn refused(&mut self, verb: Verb, request: &Request) -> Option<Reply> {
-        let denied = self.denied(verb, request);
-        let refused = denied.or_else(|| self.facts.rates.refuse(verb, request))?;
+    pub(super) fn refused(&mut self, spec: Spec, request: &Request) -> Option<Reply> {
+        let denied = self.denied(spec, request);
+        let refused = denied.or_else(|| self.facts.rates.refuse(spec.verb, request))?;
         if let Some(transaction) = &mut self.session.transaction {
             transaction.spoil();
         }
@@ -31,12 +32,12 @@ impl Connection {
     }
 
     /// The reply that refuses a command to this connection's user; `None` if it is allowed, or wrong in itself.
-    fn denied(&self, verb: Verb, request: &Request) -> Option<Reply> {
+    fn denied(&self, spec: Spec, request: &Request) -> Option<Reply> {
         let user = self.session.user()?;
         if user.is_unlimited() {
             return None;
         }
-        if group(verb, request).is_some_and(|group| !user.may(group)) {
+        if group(spec, request).is_some_and(|group| !user.may(group)) {
             let command = shown(request.command()).to_ascii_lowercase();
             let text = format!(
                 "User {} has no permissions to run the '{command}' command",
@@ -44,7 +45,7 @@ impl Connection {
             );
             return Some(Reply::error(ErrorWord::NoPerm, text));
         }
-        let (kind, name) = self.beyond(user.reach()?, verb, request)?;
+        let (kind, name) = self.beyond(user.reach()?, spec.verb, request)?;
         let text = format!(
             "User {} has no permissions to access the '{}' {kind}",
             user.name(),
@@ -123,49 +124,16 @@ impl Connection {
     }
 }
 
-/// What a command belongs to; `None` is everybody's who has shown a password.
-fn group(verb: Verb, request: &Request) -> Option<Group> {
-    match verb {
-        Verb::Key(verb) if verb.only_reads() => Some(Group::Read),
-        Verb::Key(_) => Some(Group::Hold),
-        Verb::Lease(verb) => match verb {
-            LeaseVerb::Acquire
-            | LeaseVerb::Renew
-            | LeaseVerb::RenewMany
-            | LeaseVerb::Release
-            | LeaseVerb::Cancel => Some(Group::Hold),
-            LeaseVerb::Get | LeaseVerb::List | LeaseVerb::Token | LeaseVerb::History => Some(Group::Read),
-            LeaseVerb::Force => Some(Group::Force),
-            LeaseVerb::Leader => None,
-        },
-        Verb::Eval(_, ScriptAccess::ReadOnly) => Some(Group::Read),
-        Verb::Eval(_, ScriptAccess::ReadWrite) => Some(Group::Hold),
-        Verb::Script
-            if request
-                .arg(1)
-                .is_some_and(|word| word.eq_ignore_ascii_case(b"FLUSH")) =>
-        {
-            Some(Group::Admin)
-        }
-        Verb::Script => Some(Group::Hold),
-        Verb::Flushall | Verb::Flushdb => Some(Group::Admin),
-        Verb::Ask(Question::Client) if super::client_admin::handles(request) => Some(Group::Admin),
-        Verb::Dbsize
-        | Verb::Keys
-        | Verb::Psubscribe
-        | Verb::Scan
-        | Verb::Subscribe
-        | Verb::Watch
-        | Verb::Ask(Question::Pubsub) => Some(Group::Read),
-        Verb::Ask(_)
-        | Verb::Discard
-        | Verb::Exec
-        | Verb::Multi
-        | Verb::Punsubscribe
-        | Verb::Quit
-        | Verb::Reset
-        | Verb::Unsubscribe => None,
-    }
+/// The group of a command, or of its subcommand where that needs more rights.
+fn group(spec: Spec, request: &Request) -> Option<Group> {
+    let flushes = || {
+        request
+            .arg(1)
+            .is_some_and(|word| word.eq_ignore_ascii_case(b"FLUSH"))
+    };
+    let is_admin = (spec.verb == Verb::Script && flushes())
+        || (spec.verb == Verb::Ask(Question::Client) && super::client_admin::handles(request));
+    if is_admin { Some(Group::Admin) } else { spec.group }
 }
 
 fn shown(bytes: &[u8]) -> String {

@@ -14,7 +14,8 @@ use super::connection::Connection;
 use super::keys::{answered, context, wall_ms};
 use super::plan::Plan;
 use super::pubsub::Pubsub;
-use super::verb::{InTransaction, Part, Verb};
+use super::table::{Spec, UNQUEUED};
+use super::verb::Part;
 use crate::service::{Room, looked};
 use crate::store::LeaseStore;
 
@@ -52,31 +53,27 @@ enum Step {
 
 impl Connection {
     /// What becomes of a request within a transaction; `None` outside one, or if it is to be served at once.
-    pub(super) fn queue(&mut self, verb: Result<Verb, &Reply>, request: &Request) -> Option<Plan> {
+    pub(super) fn queue(&mut self, spec: Result<Spec, &Reply>, request: &Request) -> Option<Plan> {
         let transaction = self.session.transaction.as_mut()?;
-        let verb = match verb {
-            Ok(verb) => verb,
+        let spec = match spec {
+            Ok(spec) => spec,
             Err(refused) => {
                 transaction.spoilt = true;
                 return Some(Plan::Now(refused.clone()));
             }
         };
         let bytes = transaction.bytes.saturating_add(request.arg_bytes());
-        let refused = match verb.in_transaction() {
-            InTransaction::AtOnce => return None,
-            InTransaction::Refused => {
-                Reply::error(ErrorWord::Err, "Command not allowed inside a transaction")
-            }
-            InTransaction::Queued(_)
-                if transaction.requests.len() >= TRANSACTION_COMMANDS_MAX || bytes > QUEUED_BYTES_MAX =>
-            {
+        let refused = match spec.part() {
+            None if spec.has(UNQUEUED) => return None,
+            None => Reply::error(ErrorWord::Err, "Command not allowed inside a transaction"),
+            Some(_) if transaction.requests.len() >= TRANSACTION_COMMANDS_MAX || bytes > QUEUED_BYTES_MAX => {
                 let text = format!(
                     "a transaction is limited to {TRANSACTION_COMMANDS_MAX} commands and \
                      {QUEUED_BYTES_MAX} bytes"
                 );
                 Reply::error(ErrorWord::Limit, text)
             }
-            InTransaction::Queued(part) => {
+            Some(part) => {
                 transaction.bytes = bytes;
                 transaction.requests.push((part, request.copied()));
                 return Some(Plan::Now(QUEUED));

@@ -2,7 +2,8 @@
 
 use lease_core::limits::REPLY_VALUES_BYTES_MAX;
 use lease_core::machine::{
-    Command, Found, Holder, KeyCommand, LeaseKey, Outcome, Set, Sighting, TtlCondition, ValueKind, Watched,
+    Command, Found, Holder, KeyCommand, LeaseKey, Outcome, Repeat, Set, Sighting, TtlCondition, ValueKind,
+    Watched,
 };
 use lease_core::redis::{Change, Look, too_many_values};
 use lease_core::wire::Reply;
@@ -11,8 +12,9 @@ use lease_core::{FenceToken, OwnerId, Ttl};
 use super::CallError;
 use super::leases::unexpected;
 use crate::orphans::IfUndelivered;
+use crate::proposer::Request;
 use crate::runtime::Rt;
-use crate::store::{Seen, Store};
+use crate::store::{Seen, Store, of_read, request};
 
 /// The result of `SET`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,6 +82,16 @@ impl<R: Rt> Store<R> {
     pub(crate) async fn propose_change(&self, command: KeyCommand) -> Result<Outcome, CallError> {
         let if_undelivered = if_undelivered(&command);
         done(self.submit(&command.into(), if_undelivered).await?)
+    }
+
+    /// Reads keys through the log, in order with [`Store::propose_change`].
+    pub(crate) async fn propose_read(&self, look: &Look) -> Result<Outcome, CallError> {
+        // A resent read must return its first result: by then the writes behind it may have been applied.
+        let request = Request {
+            repeat: Repeat::NeedsNumber,
+            ..request(&look.command().into(), IfUndelivered::Keep)?
+        };
+        done(self.proposer().propose::<R>(request).await.map_err(of_read)?)
     }
 
     /// Applies several commands atomically. Returns `None`, and applies nothing, if a watched key changed. No log entry

@@ -105,7 +105,7 @@ impl<R: Rt> Store<R> {
 
     /// A page as this node holds it now, behind a read that was proven.
     fn look_at_page(&self, database: Database, cursor: u32) -> LeasePage {
-        self.look_now(|machine| machine.list(database, b"", cursor, PAGE))
+        self.glance(|machine| machine.list(database, b"", cursor, PAGE))
     }
 }
 
