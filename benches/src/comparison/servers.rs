@@ -52,6 +52,16 @@ pub struct Starter {
 }
 
 impl Running {
+    /// The client address of a lease-store node that is not the leader.
+    #[must_use]
+    pub fn follower(&self) -> Option<SocketAddr> {
+        let mut nodes = self
+            .processes
+            .iter()
+            .filter_map(|node| resp_address(&node.said()));
+        nodes.find(|node| !matches!(self.target, Target::LeaseStore(leader, _) if leader == *node))
+    }
+
     /// An error if one of its processes has ended.
     ///
     /// # Errors
