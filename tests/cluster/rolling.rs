@@ -43,7 +43,8 @@ async fn work(client: FenceClient, name: String, stop: Arc<AtomicBool>) -> (u64,
 #[test]
 fn a_rolling_restart_under_load_shows_clients_no_error_and_costs_no_lease() {
     let runtime = runtime();
-    let mut trio = Trio::form(NODES);
+    // `scripts/compat` makes this an upgrade from the first release.
+    let mut trio = Trio::form_by(NODES, |trio, id| trio.spawn_as(id, trio.launch(id).old_server()));
     let endpoints: Vec<String> = trio.addresses().iter().map(ToString::to_string).collect();
     let endpoints = endpoints.join(",");
     let connect = || runtime.block_on(FenceClient::connect(&endpoints)).unwrap();

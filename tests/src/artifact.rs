@@ -15,6 +15,14 @@ pub fn server_binary() -> &'static Path {
     &FILE
 }
 
+/// The server that `LEASE_TEST_OLD_SERVER` names, or else the current one.
+#[must_use]
+pub fn old_server_binary() -> &'static Path {
+    static FILE: LazyLock<Option<PathBuf>> =
+        LazyLock::new(|| std::env::var_os("LEASE_TEST_OLD_SERVER").map(Into::into));
+    FILE.as_deref().unwrap_or_else(|| server_binary())
+}
+
 /// The ledger's binary `reward-ledger`.
 #[must_use]
 pub fn ledger_binary() -> &'static Path {

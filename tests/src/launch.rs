@@ -103,6 +103,13 @@ impl Launch {
         }
     }
 
+    /// Runs the server of an earlier release, if `LEASE_TEST_OLD_SERVER` names one.
+    #[must_use]
+    pub fn old_server(mut self) -> Self {
+        self.binary = artifact::old_server_binary;
+        self
+    }
+
     /// With these arguments, too.
     #[must_use]
     pub fn args<A: AsRef<OsStr>>(mut self, arguments: impl IntoIterator<Item = A>) -> Self {
