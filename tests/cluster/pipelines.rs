@@ -17,18 +17,25 @@ fn reads_that_arrive_together_share_one_read_index() {
     let trio = Trio::form_on_wires();
     let leader = trio.leader();
     let [follower, _] = others(leader);
-    assert_eq!(trio.client(leader).say("SET key 1"), "+OK");
-    let mut client = trio.client(follower);
-    // With a ReadIndex for each read, the last would begin many seconds after the write below.
+    let (mut writer, mut reader) = (trio.client(leader), trio.client(follower));
     let _slow = trio.wires().impair(Impairment::Latency(20));
-    send(&mut client, &["GET key"; 200]);
-    assert_eq!(client.hear(), "\"1\"");
-    assert_eq!(trio.client(leader).say("SET key 2"), "+OK");
-    for _ in 1..200 {
-        assert_eq!(client.hear(), "\"1\"");
-    }
+    // A write commits in each round trip, so reads with a ReadIndex each would see many values.
+    let (mut seen, last) = std::thread::scope(|scope| {
+        let reading = scope.spawn(|| {
+            send(&mut reader, &["GET key"; 50]);
+            (0..50).map(|_| reader.hear()).collect::<Vec<_>>()
+        });
+        let mut last = 0;
+        while last == 0 || !reading.is_finished() {
+            last += 1;
+            assert_eq!(writer.say(&format!("SET key {last}")), "+OK");
+        }
+        (reading.join().unwrap(), last)
+    });
+    seen.dedup();
+    assert!(seen.len() <= 3, "{seen:?}");
     // A later batch does not reuse it.
-    assert_eq!(client.say("GET key"), "\"2\"");
+    assert_eq!(reader.say("GET key"), format!("\"{last}\""));
 }
 
 #[test]
