@@ -48,10 +48,7 @@ pub enum ImportError {
         problem: String,
     },
     /// The `end` line is missing, is not the last line, or has a different line count.
-    #[error(
-        "line {lines}: the export is cut off, or lines were removed or added: it must close with an \"end\" line \
-         that counts the lines before it; import a complete copy"
-    )]
+    #[error("{}", cut_off(*.lines))]
     CutOff {
         /// The number of lines read.
         lines: u64,
@@ -65,6 +62,16 @@ pub enum ImportError {
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
+}
+
+fn cut_off(lines: u64) -> String {
+    if lines == 0 {
+        return "the input is empty; check that the export succeeded".to_owned();
+    }
+    format!(
+        "line {lines}: the export is cut off, or lines were removed or added: it must close with an \"end\" line \
+         that counts the lines before it; import a complete copy"
+    )
 }
 
 impl ImportError {
@@ -101,9 +108,18 @@ impl ImportError {
 pub async fn import(
     ledger: &Ledger,
     lines: impl BufRead,
+    progress: impl FnMut(u64),
+) -> Result<u64, ImportError> {
+    import_from(ledger, Reader::begin(lines)?, progress).await
+}
+
+/// Like [`import`], after the first line.
+pub(crate) async fn import_from(
+    ledger: &Ledger,
+    mut reader: Reader<impl BufRead>,
     mut progress: impl FnMut(u64),
 ) -> Result<u64, ImportError> {
-    let (mut reader, exported_at) = Reader::begin(lines)?;
+    let exported_at = reader.exported_at();
     let start = ledger.store().begin_import(exported_at).await?;
     if let Some(problem) = problem_with(start) {
         return Err(ImportError::NotHere { problem });

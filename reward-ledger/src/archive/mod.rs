@@ -15,7 +15,9 @@ mod reader;
 mod tests;
 
 pub use export::Exporter;
+pub(crate) use import::import_from;
 pub use import::{ImportError, import};
+pub(crate) use reader::Reader;
 
 /// The format that is written.
 const FORMAT: u64 = 3;

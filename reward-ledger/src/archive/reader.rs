@@ -15,7 +15,8 @@ use crate::types::UnixMillis;
 /// Rows that one transaction of an import puts in.
 const ROWS: usize = 256;
 
-pub(super) struct Reader<R> {
+pub(crate) struct Reader<R> {
+    exported_at: UnixMillis,
     lines: Lines<R>,
     /// The number of the last line read, as an editor counts.
     line: u64,
@@ -36,9 +37,10 @@ pub(super) struct Batch {
 
 impl<R: BufRead> Reader<R> {
     /// Reads the first line, which has the time of the export.
-    pub(super) fn begin(input: R) -> Result<(Self, UnixMillis), ImportError> {
+    pub(crate) fn begin(input: R) -> Result<Self, ImportError> {
         let mut reader = Self {
             lines: Lines::new(input).map_err(|error| unreadable(error, 1))?,
+            exported_at: UnixMillis::new(0),
             line: 0,
             rows: 0,
             sums: None,
@@ -46,8 +48,12 @@ impl<R: BufRead> Reader<R> {
             has_ended: false,
         };
         let line = reader.object()?;
-        let at = reader.header(line).map_err(|bad| reader.bad(bad))?;
-        Ok((reader, at))
+        reader.exported_at = reader.header(line).map_err(|bad| reader.bad(bad))?;
+        Ok(reader)
+    }
+
+    pub(super) const fn exported_at(&self) -> UnixMillis {
+        self.exported_at
     }
 
     pub(super) const fn has_checksums(&self) -> bool {

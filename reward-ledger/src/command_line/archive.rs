@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::output::{progress_every, say_progress};
 use super::{Common, Ended, Failure, of_file, with_ledger_or_new, with_ledger_read_only};
-use crate::archive::{self, Exporter};
+use crate::archive::{Exporter, Reader, import_from};
 use crate::ledger::Ledger;
 
 /// Rows between two lines of progress.
@@ -88,15 +88,17 @@ async fn write_export(ledger: &Ledger, mut out: impl Write) -> Result<u64, Failu
 
 pub(super) async fn import(args: ImportArgs) -> Result<Ended, Failure> {
     let format = args.common.format();
-    // First, so that a mistyped file name creates no ledger.
     let input: Box<dyn BufRead> = match &args.from {
         Some(path) => Box::new(BufReader::new(File::open(path).map_err(of_file(path))?)),
         None => Box::new(BufReader::new(io::stdin())),
     };
     let name = args.from.as_deref().unwrap_or(Path::new("standard input"));
+    let cannot_import = |error| failed(format!("import {}", name.display()), error);
+    // Before the ledger is created: an empty one that knows of no import would serve claims and pass audits.
+    let reader = Reader::begin(input).map_err(cannot_import)?;
     with_ledger_or_new(&args.common, async |ledger| {
-        let rows = archive::import(ledger, input, progress_every(PROGRESS_ROWS)).await;
-        let rows = rows.map_err(|error| failed(format!("import {}", name.display()), error))?;
+        let rows = import_from(ledger, reader, progress_every(PROGRESS_ROWS)).await;
+        let rows = rows.map_err(cannot_import)?;
         let words = match rows {
             0 => "0 rows imported: the export is empty or was already imported".to_owned(),
             rows => format!("{rows} rows imported"),

@@ -113,6 +113,10 @@ async fn on_postgresql_an_export_of_the_last_release_is_imported_whole() {
 }
 
 fn a_damaged_import_fails_every_audit_until_it_is_finished(store: &str) {
+    for (start, cause) in [("", "the input is empty"), (&OLD[..20], "cut off")] {
+        fails(&import(store, start), 1, cause);
+        fails(&run(store, &["audit"]), 1, "no ledger");
+    }
     fails(&import(store, &OLD[..OLD.len() / 2]), 1, "cut off");
     fails(&run(store, &["audit"]), 4, "import: an import is unfinished");
     let serving = Serving::start(store);
