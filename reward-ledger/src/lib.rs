@@ -95,13 +95,13 @@ pub use config::LedgerBuilder;
 pub use error::{Certainty, ClaimError, InvalidConfig, OpenError, ResetError, StorageFailure, StoreError};
 pub use event_id::{EventIdBuilder, EventParts, InvalidEventId, RandomLook, RewardEventId};
 #[cfg(feature = "server")]
-pub use http::{Access, Service, ServiceError};
+pub use http::{Access, BearerTokens, Service, ServiceError};
 pub use ledger::Ledger;
 #[cfg(feature = "lease-guard")]
 pub use outbox::LeaseGuard;
 pub use outbox::{
-    Answer, MemoryTarget, Mood, PublishPolicy, PublishPolicyBuilder, Published, Publisher, Status, Target,
-    TargetFuture, Territory,
+    Answer, MemoryTarget, Mood, PublishPolicy, PublishPolicyBuilder, Published, Publisher, Reply, Status,
+    Target, TargetFuture, Territory,
 };
 #[cfg(feature = "http-target")]
 pub use outbox::{HttpTarget, HttpTargetBuilder};

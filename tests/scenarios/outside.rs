@@ -89,17 +89,22 @@ async fn s09_without_the_outbox_the_item_never_arrives() {
 async fn s08_a_lost_answer_is_learnt_by_asking_and_the_item_is_handed_out_once() {
     for place in Place::ALL {
         let (ledger, items) = (granted(place).await, OutsideServer::of_items().await);
+        // The status route is verified with a delivered key.
+        let publisher = publisher(&ledger, &items);
+        until(&publisher, |published| published.delivered == 1).await;
         // It would do the same again: only the question for the status keeps it from that.
         items.switch(Switches {
             lose_answers: 1,
             forget_keys: true,
             ..Switches::default()
         });
-        let publisher = publisher(&ledger, &items);
-        let published = until(&publisher, |published| published.delivered == 1).await;
+        applied(claim(&ledger, gold(fence(101), quest_9())).await);
+        let published = until(&publisher, |published| published.delivered == 2).await;
         assert!(published.again >= 1, "{place:?}: {published:?}");
-        assert_eq!(items.effects(), [key()], "{place:?}");
-        both_agree(&ledger, &items).await;
+        let second = format!("grant/{PLAYER}/{}", quest_9());
+        assert_eq!(items.effects(), [key(), second], "{place:?}");
+        let report = ledger.audit_with(items.books()).await;
+        assert!(report.is_clean(), "{place:?}: {:?}", report.violations);
     }
 }
 

@@ -9,6 +9,7 @@ use crate::ledger::Ledger;
 use crate::store::any_rows::archived;
 use crate::store::bent::{JSON, bent, carry_out, cases};
 use crate::store::{Archived, MemoryStore};
+use crate::types::Doubt;
 
 /// Written by 0.1.0.
 const OLD: &str = include_str!("../../tests/data/0.1.0/export.jsonl");
@@ -162,7 +163,15 @@ proptest! {
             let told = Fields::of(json::receipt(&claim.receipt)).and_then(Fields::receipt);
             prop_assert_eq!(told, Ok(claim.receipt.clone()));
         }
-        prop_assert_eq!(read_archived(write_archived(&row)), Ok(row));
+        let (line, mut expected) = (write_archived(&row), row);
+        // A line has the outcome, which for a delivered row or one in flight follows from the state.
+        if let Archived::Claim(claim) = &mut expected {
+            let reversal = claim.reversal.as_mut().map(|(_, progress)| progress);
+            for progress in reversal.into_iter().chain([&mut claim.progress]) {
+                progress.doubt = if progress.outcome() == "unknown" { Doubt::Unknown } else { Doubt::NotDone };
+            }
+        }
+        prop_assert_eq!(read_archived(line), Ok(expected));
     }
 
     /// What goes in comes out again.

@@ -13,6 +13,7 @@ mod output;
 mod publishing;
 mod secrets;
 mod serve;
+mod watched;
 
 use std::error::Error;
 use std::io::IsTerminal as _;

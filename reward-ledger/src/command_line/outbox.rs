@@ -3,9 +3,11 @@
 use clap::{Args, Subcommand};
 use serde_json::Value;
 
-use super::output::Format;
+use super::output::{Format, say_progress};
 use super::{Common, Ended, Failure, with_ledger, with_ledger_read_only};
+use crate::error::StoreError;
 use crate::json;
+use crate::ledger::Ledger;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::{Amended, OutboxQuery};
 use crate::types::{ClaimId, Delivery, Reason};
@@ -14,9 +16,9 @@ use crate::types::{ClaimId, Delivery, Reason};
 pub(super) enum OutboxCommand {
     /// List dead letters, or all rows
     List(ListArgs),
-    /// Have a dead row tried again with all its tries, before what its player is still to be told
+    /// Requeue a dead letter ahead of the player's pending deliveries and reset its tries
     Retry(RetryArgs),
-    /// Give a dead row up for good; it stays on record with the reason
+    /// Close a dead letter without delivering it; the row and the reason are kept
     Discard(DiscardArgs),
 }
 
@@ -24,29 +26,98 @@ pub(super) enum OutboxCommand {
 pub(super) struct ListArgs {
     #[command(flatten)]
     common: Common,
-    /// All rows, not only those that were given up
+    /// List all rows, not only dead letters
     #[arg(long)]
     all: bool,
+    #[command(flatten)]
+    filter: Filter,
 }
 
 #[derive(Debug, Args)]
 pub(super) struct RetryArgs {
     #[command(flatten)]
     common: Common,
-    /// The row's number
-    delivery: u64,
-    /// Why it is to be sent although it may have been done, or was discarded; without a reason such a row is not sent
+    /// Delivery id, as shown by `outbox list`
+    #[arg(required_unless_present = "all", conflicts_with_all = ["all", "Filter"])]
+    delivery: Option<u64>,
+    /// Requeue every dead letter that matches the filters
+    #[arg(long)]
+    all: bool,
+    #[command(flatten)]
+    filter: Filter,
+    /// Send it even though it may have been applied or was discarded, and record why. With --all, this covers reversals
+    /// only together with --kind reverse
     #[arg(long)]
     reason: Option<String>,
+}
+
+#[derive(Debug, Args)]
+struct Filter {
+    /// Only rows of this player
+    #[arg(long, allow_negative_numbers = true)]
+    player: Option<i64>,
+    /// Only rows whose event id starts with this text
+    #[arg(long, value_name = "TEXT")]
+    event_prefix: Option<String>,
+    /// Only grants or only reversals
+    #[arg(long, value_parser = ["grant", "reverse"])]
+    kind: Option<String>,
+    /// Only rows with this outcome
+    #[arg(long, value_parser = ["done", "not-done", "unknown"])]
+    outcome: Option<String>,
+    /// Only rows whose note contains this text, such as "status 422"
+    #[arg(long, value_name = "TEXT")]
+    note: Option<String>,
+}
+
+impl Filter {
+    fn matches(&self, row: &Delivery) -> bool {
+        let (event, note) = (row.receipt.event().as_str(), row.progress.note().as_str());
+        self.player
+            .is_none_or(|player| player == row.receipt.player().get())
+            && self
+                .event_prefix
+                .as_ref()
+                .is_none_or(|prefix| event.starts_with(prefix))
+            && self
+                .kind
+                .as_ref()
+                .is_none_or(|kind| (kind == "reverse") == row.reversal.is_some())
+            && self
+                .outcome
+                .as_ref()
+                .is_none_or(|outcome| outcome == row.progress.outcome())
+            && self.note.as_ref().is_none_or(|text| note.contains(text))
+    }
+
+    /// Calls `visit` for each matching row, in the order of their ids.
+    async fn for_each(
+        &self,
+        ledger: &Ledger,
+        query: OutboxQuery,
+        mut visit: impl AsyncFnMut(Delivery) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let mut after = None;
+        loop {
+            let found = ledger.deliveries(query, after, QUERY_ROWS_MAX).await?;
+            for row in found.deliveries.into_iter().filter(|row| self.matches(row)) {
+                visit(row).await?;
+            }
+            after = found.next;
+            if after.is_none() {
+                return Ok(());
+            }
+        }
+    }
 }
 
 #[derive(Debug, Args)]
 pub(super) struct DiscardArgs {
     #[command(flatten)]
     common: Common,
-    /// The row's number
+    /// Delivery id, as shown by `outbox list`
     delivery: u64,
-    /// Why
+    /// Why the delivery is discarded; stored with the row
     #[arg(long)]
     reason: String,
 }
@@ -57,13 +128,9 @@ pub(super) async fn outbox(command: OutboxCommand) -> Result<Ended, Failure> {
         OutboxCommand::Retry(args) => {
             let reason = args.reason.as_ref().map(Reason::new).transpose()?;
             let format = args.common.format();
-            with_ledger(&args.common, async |ledger| {
-                let id = ClaimId::new(args.delivery);
-                let amended = match reason {
-                    None => ledger.retry_delivery(id).await?,
-                    Some(reason) => ledger.resend_delivery(id, reason).await?,
-                };
-                answer(format, &amended)
+            with_ledger(&args.common, async |ledger| match args.delivery {
+                Some(id) => answer(format, &retry(ledger, ClaimId::new(id), reason).await?),
+                None => retry_all(ledger, &args.filter, reason, format).await,
             })
             .await
         }
@@ -87,46 +154,72 @@ async fn list(args: ListArgs) -> Result<Ended, Failure> {
     };
     let format = args.common.format();
     with_ledger_read_only(&args.common, async |ledger| {
-        let mut after = None;
-        loop {
-            let found = ledger.deliveries(query, after, QUERY_ROWS_MAX).await?;
-            for delivery in &found.deliveries {
-                format.say(&in_words(delivery), &json::delivery(delivery))?;
-            }
-            after = found.next;
-            if after.is_none() {
-                return Ok(Ended::Done);
-            }
-        }
+        let say = async |row: Delivery| Ok(format.say(&in_words(&row), &json::delivery(&row))?);
+        args.filter.for_each(ledger, query, say).await?;
+        Ok(Ended::Done)
     })
     .await
 }
 
+async fn retry(ledger: &Ledger, id: ClaimId, reason: Option<Reason>) -> Result<Amended, StoreError> {
+    match reason {
+        None => ledger.retry_delivery(id).await,
+        Some(reason) => ledger.resend_delivery(id, reason).await,
+    }
+}
+
+async fn retry_all(
+    ledger: &Ledger,
+    filter: &Filter,
+    reason: Option<Reason>,
+    format: Format,
+) -> Result<Ended, Failure> {
+    let (mut requeued, mut rejected) = (0_u64, 0_u64);
+    let visit = async |row: Delivery| {
+        // For a reversal, a reason asserts that the player got the reward. That must not happen as a side effect.
+        let reason = reason
+            .clone()
+            .filter(|_| row.reversal.is_none() || filter.kind.is_some());
+        let amended = match retry(ledger, row.id, reason).await? {
+            // Requeued since it was listed, as a held reversal is with its grant.
+            Amended::Refused(row) => Amended::Done(row),
+            other @ (Amended::Done(_)
+            | Amended::TakenBack(_)
+            | Amended::Unexplained(_)
+            | Amended::Held(_)
+            | Amended::NotFound) => other,
+        };
+        match answer(format, &amended)? == Ended::Done {
+            true => requeued += 1,
+            false => rejected += 1,
+        }
+        Ok(())
+    };
+    filter.for_each(ledger, OutboxQuery::Dead, visit).await?;
+    say_progress(&format!("{requeued} requeued, {rejected} rejected"));
+    Ok(if rejected == 0 {
+        Ended::Done
+    } else {
+        Ended::Refused
+    })
+}
+
 fn answer(format: Format, amended: &Amended) -> Result<Ended, Failure> {
-    let (words, json, ended) = match amended {
-        Amended::Done(delivery) => (in_words(delivery), json::delivery(delivery), Ended::Done),
-        Amended::Refused(delivery) => (
-            format!("not for such a row: {}", in_words(delivery)),
-            json::delivery(delivery),
+    let (words, json, ended) = match (amended, amended.rejection()) {
+        (Amended::Done(row), _) => (in_words(row), json::delivery(row), Ended::Done),
+        (_, Some((_, why, row))) => {
+            let why = why.replace("give a reason", "give --reason");
+            (
+                format!("{why}: {}", in_words(row)),
+                json::delivery(row),
+                Ended::Refused,
+            )
+        }
+        (_, None) => (
+            "no such row; see `outbox list`".to_owned(),
+            Value::Null,
             Ended::Refused,
         ),
-        Amended::TakenBack(delivery) => (
-            format!(
-                "it was taken back, and the outside may know that: {}",
-                in_words(delivery)
-            ),
-            json::delivery(delivery),
-            Ended::Refused,
-        ),
-        Amended::Unexplained(delivery) => (
-            format!(
-                "whoever discarded it may have done it by hand; --reason has it sent all the same: {}",
-                in_words(delivery)
-            ),
-            json::delivery(delivery),
-            Ended::Refused,
-        ),
-        Amended::NotFound => ("there is no such row".to_owned(), Value::Null, Ended::Refused),
     };
     format.say(&words, &json)?;
     Ok(ended)
@@ -140,7 +233,7 @@ fn in_words(delivery: &Delivery) -> String {
         delivery.idempotency_key(),
         progress.state().name(),
         progress.tries(),
-        progress.doubt().name(),
+        progress.outcome(),
     );
     match progress.note().as_str() {
         "" => words,

@@ -1,15 +1,14 @@
 //! The publisher that `serve` runs beside the service, if it is given an outside server.
 
-use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 
 use super::Failure;
-use super::serve::read_token;
+use super::watched::{self, Watched};
 use crate::ledger::Ledger;
-use crate::outbox::{HttpTarget, PublishPolicy, Publisher, Territory};
+use crate::outbox::{HttpTarget, HttpTargetBuilder, PublishPolicy, Publisher, Territory};
 
 /// How long a stop waits until the leases of partitions are given back.
 #[cfg(feature = "lease-guard")]
@@ -17,7 +16,7 @@ const GIVE_BACK_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub(super) struct PublishArgs {
-    /// Publish the outbox to the outside server at this URL
+    /// Deliver outbox rows to the downstream service at this URL; HTTP_PROXY, HTTPS_PROXY and NO_PROXY apply
     #[arg(
         long,
         env = "REWARD_LEDGER_TARGET",
@@ -25,25 +24,34 @@ pub(super) struct PublishArgs {
         value_name = "URL"
     )]
     target: Option<String>,
-    /// A file with the bearer token that is shown to the outside server
+    /// File with the bearer token for the target; reloaded when it changes
     #[arg(long, value_name = "FILE", requires = "target")]
     target_token_file: Option<PathBuf>,
-    /// A file with certificates (PEM) of authorities that are trusted to vouch for the outside server, besides the system's
+    /// File with extra headers for the target, as `Name: value` lines; reloaded when it changes
+    #[arg(long, value_name = "FILE", requires = "target")]
+    target_header_file: Option<PathBuf>,
+    /// Query a delivery's status with GET URL?NAME=KEY instead of GET URL/KEY
+    #[arg(long, value_name = "NAME", requires = "target")]
+    target_status_query: Option<String>,
+    /// The target has no status route; a delivery still unknown at the give-up time becomes a dead letter
+    #[arg(long, requires = "target", conflicts_with_all = ["target_status_query", "target_tells"])]
+    target_no_status: bool,
+    /// CA bundle (PEM) for the target, in addition to the system's; reloaded when it changes
     #[arg(long, value_name = "FILE", requires = "target")]
     target_ca: Option<PathBuf>,
-    /// Seconds that one request to it may take; deliveries of a service that died are taken over after six times as long
+    /// Request timeout; a crashed service's in-flight deliveries are taken over after six times this
     #[arg(long, value_name = "SECONDS", default_value_t = 5, requires = "target")]
     target_timeout: u64,
-    /// Seconds for which the outside server remembers an idempotency key after it did the work
+    /// How long the target retains an idempotency key; too high a value can cause duplicates
     #[arg(long, value_name = "SECONDS", default_value_t = 86_400, requires = "target")]
     target_remembers: u64,
-    /// Seconds for which it can tell that it did the work [default: as long as it remembers the key]
+    /// How long the target's status route reports an applied key [default: --target-remembers]
     #[arg(long, value_name = "SECONDS", requires = "target")]
     target_tells: Option<u64>,
-    /// Seconds for which a delivery is sent again, from when the outside first heard of it [default: half of --target-remembers]
+    /// How long a delivery is resent after the target may first have received it [default: half of --target-remembers]
     #[arg(long, value_name = "SECONDS", requires = "target")]
     target_give_up: Option<u64>,
-    /// Tries before a delivery is given up [default: as many as there is time for]
+    /// Maximum tries per delivery [default: unlimited]
     #[arg(long, requires = "target")]
     target_tries: Option<u32>,
     /// Share deliveries with other ledger services through these lease-store servers: comma-separated HOST:PORT, or
@@ -56,13 +64,13 @@ pub(super) struct PublishArgs {
         requires = "target"
     )]
     publish_guard: Option<String>,
-    /// A file with the password of that lease-store
+    /// File with the password for --publish-guard
     #[arg(long, value_name = "FILE", requires = "publish_guard")]
     publish_guard_password_file: Option<PathBuf>,
-    /// A file with the certificates (PEM) of the authorities that vouch for that lease-store; encrypts (TLS), too
+    /// CA bundle (PEM) for --publish-guard; enables TLS
     #[arg(long, value_name = "FILE", requires = "publish_guard")]
     publish_guard_ca: Option<PathBuf>,
-    /// What the ledger is called there: alike for all its services, and different for each ledger
+    /// Name of this ledger in lease-store; the same for all its services, and different for each ledger
     #[arg(
         long,
         value_name = "NAME",
@@ -79,21 +87,68 @@ pub(super) struct Publishing {
     guard: Option<fence_client::FenceClient>,
 }
 
+/// The target's settings, with the files that they are reloaded from.
+struct TargetSettings {
+    url: String,
+    status_query: Option<String>,
+    token: Option<Watched<Vec<String>>>,
+    headers: Option<Watched<Vec<(String, String)>>>,
+    ca: Option<Watched<Vec<u8>>>,
+}
+
+impl TargetSettings {
+    fn builder(&self) -> HttpTargetBuilder {
+        let mut target = HttpTarget::builder(&self.url);
+        if let Some(name) = &self.status_query {
+            target = target.status_query(name);
+        }
+        if let Some(file) = &self.token {
+            target = target.bearer_token_forms(file.value.clone());
+        }
+        for (name, value) in self.headers.iter().flat_map(|file| &file.value) {
+            target = target.header(name, value);
+        }
+        if let Some(file) = &self.ca {
+            target = target.root_certificates(file.value.clone());
+        }
+        target
+    }
+}
+
+/// Applies changes of the target's files to the running publisher.
+pub(super) struct TargetReloader(HttpTarget, TargetSettings);
+
+impl TargetReloader {
+    pub(super) fn reload(&mut self) {
+        let Self(target, settings) = self;
+        let changed = [
+            settings.token.as_mut().map(Watched::reload),
+            settings.headers.as_mut().map(Watched::reload),
+            settings.ca.as_mut().map(Watched::reload),
+        ];
+        if changed.contains(&Some(true))
+            && let Err(error) = target.reconfigure(settings.builder())
+        {
+            tracing::error!(%error, "reload failed; keeping the previous target settings");
+        }
+    }
+}
+
 impl PublishArgs {
     /// Starts the publisher, if there is somebody to tell.
-    pub(super) fn start(&self, ledger: &Ledger) -> Result<Option<Publishing>, Failure> {
+    pub(super) fn start(&self, ledger: &Ledger) -> Result<Option<(Publishing, TargetReloader)>, Failure> {
         let Some(url) = &self.target else {
             return Ok(None);
         };
-        let mut target = HttpTarget::builder(url);
-        if let Some(file) = &self.target_token_file {
-            target = target.bearer_token(read_token(file)?);
-        }
-        if let Some(file) = &self.target_ca {
-            let pem = fs::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
-            target = target.root_certificates(pem);
-        }
-        let (target, policy) = (target.build()?, self.policy()?);
+        let settings = TargetSettings {
+            url: url.clone(),
+            status_query: self.target_status_query.clone(),
+            token: Watched::open(self.target_token_file.as_deref(), watched::token_forms)?,
+            headers: Watched::open(self.target_header_file.as_deref(), watched::headers)?,
+            ca: Watched::open(self.target_ca.as_deref(), watched::ca_bundle)?,
+        };
+        let (target, policy) = (settings.builder().build()?, self.policy()?);
+        let reloader = TargetReloader(target.clone(), settings);
         let start = |territory| Publisher::start(ledger.clone(), target, policy, territory);
         #[cfg(feature = "lease-guard")]
         {
@@ -106,15 +161,15 @@ impl PublishArgs {
                 )),
             };
             let publisher = start(territory);
-            Ok(Some(Publishing { publisher, guard }))
+            Ok(Some((Publishing { publisher, guard }, reloader)))
         }
         #[cfg(not(feature = "lease-guard"))]
         {
             if self.publish_guard.is_some() {
-                return Err("this build shares no deliveries by leases".into());
+                return Err("--publish-guard needs a build with the lease-guard feature".into());
             }
             let publisher = start(Territory::everything());
-            Ok(Some(Publishing { publisher }))
+            Ok(Some((Publishing { publisher }, reloader)))
         }
     }
 
@@ -131,6 +186,9 @@ impl PublishArgs {
         }
         if let Some(tries) = self.target_tries {
             policy = policy.tries_max(tries);
+        }
+        if self.target_no_status {
+            policy = policy.without_status();
         }
         Ok(policy.build()?)
     }

@@ -17,9 +17,9 @@ pub(super) fn hide(message: &str, arguments: impl Iterator<Item = String>) -> St
     shown
 }
 
-/// A URL with credentials, or PostgreSQL's own form.
+/// A URL, which can have a secret in any part, or PostgreSQL's own form.
 fn may_hold_a_password(text: &str) -> bool {
-    text.contains('@') || text.contains("password")
+    text.contains(['@', '?']) || text.contains("://") || text.contains("password")
 }
 
 #[cfg(test)]

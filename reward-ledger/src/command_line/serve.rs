@@ -1,21 +1,23 @@
 //! `serve`.
 
-use std::fs;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use lease_tls::Identity;
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::publishing::PublishArgs;
-use super::{Common, Ended, Failure, of_file};
-use crate::http::{Access, Service};
+use super::watched::{Watched, token_forms};
+use super::{Common, Ended, Failure};
+use crate::http::{Access, BearerTokens, Service};
+use crate::outbox::spawn;
 use crate::store::Health;
 
-/// Bytes of a token at the least: 16 random ones as text are more.
-const TOKEN_BYTES_MIN: usize = 16;
+/// How often token, header and CA files are checked for changes.
+const RELOAD_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
 #[expect(
@@ -25,13 +27,13 @@ const TOKEN_BYTES_MIN: usize = 16;
 pub(super) struct ServeArgs {
     #[command(flatten)]
     common: Common,
-    /// The address to listen on
+    /// Address to listen on
     #[arg(long, env = "REWARD_LEDGER_LISTEN", default_value = "127.0.0.1:7430")]
     listen: SocketAddr,
-    /// A file with the bearer token that callers must show
+    /// File with the bearer token that clients must send; reloaded when it changes
     #[arg(long, env = "REWARD_LEDGER_TOKEN_FILE", value_name = "FILE")]
     token_file: Option<PathBuf>,
-    /// The certificate that callers are shown, in PEM: it speaks HTTPS then, and nothing else
+    /// Server certificate (PEM); the service then accepts only HTTPS
     #[arg(
         long,
         env = "REWARD_LEDGER_TLS_CERT",
@@ -39,7 +41,7 @@ pub(super) struct ServeArgs {
         requires = "tls_key"
     )]
     tls_cert: Option<PathBuf>,
-    /// The private key of the certificate, in PEM
+    /// Private key (PEM) for --tls-cert
     #[arg(
         long,
         env = "REWARD_LEDGER_TLS_KEY",
@@ -47,10 +49,10 @@ pub(super) struct ServeArgs {
         requires = "tls_cert"
     )]
     tls_key: Option<PathBuf>,
-    /// Listen on other addresses than loopback in plain text, or without a token
+    /// Allow a non-loopback address without TLS or without a token
     #[arg(long)]
     insecure: bool,
-    /// Take claims that show no fence; the unique key protects them alone
+    /// Accept claims without a fencing token; only the unique event id protects them
     #[arg(long)]
     allow_unfenced: bool,
     #[command(flatten)]
@@ -58,16 +60,19 @@ pub(super) struct ServeArgs {
 }
 
 pub(super) async fn serve(args: ServeArgs) -> Result<Ended, Failure> {
-    let access = match (&args.token_file, args.insecure) {
-        (Some(file), _) => Access::Token(read_token(file)?),
+    let hangup = signal(SignalKind::hangup())?;
+    let token_file = Watched::open(args.token_file.as_deref(), token_forms)?;
+    let mut token = token_file.map(|file| (BearerTokens::new(file.value.clone()), file));
+    let access = match (&token, args.insecure) {
+        (Some((tokens, _)), _) => Access::Tokens(tokens.clone()),
         (None, true) => Access::Everybody,
         (None, false) => Access::LoopbackOnly,
     };
     let tls = open_tls(&args)?;
     if tls.is_none() && !args.insecure && !args.listen.ip().is_loopback() {
         return Err(format!(
-            "{} can be reached from other machines, which would send their token in plain text: give --tls-cert and \
-             --tls-key, or --insecure if the network is trusted",
+            "{} is reachable from other hosts, which would send their token in plain text; set --tls-cert and \
+             --tls-key, or --insecure on a trusted network",
             args.listen
         )
         .into());
@@ -84,7 +89,17 @@ pub(super) async fn serve(args: ServeArgs) -> Result<Ended, Failure> {
     if let Some(tls) = tls {
         service = service.encrypted_by(tls);
     }
-    let publishing = args.publish.start(&ledger)?;
+    let (publishing, mut target) = args.publish.start(&ledger)?.unzip();
+    spawn(keep_reloading(hangup, move || {
+        if let Some((tokens, file)) = &mut token
+            && file.reload()
+        {
+            tokens.replace(file.value.clone());
+        }
+        if let Some(target) = &mut target {
+            target.reload();
+        }
+    }));
     let address = service.address();
     args.common.format().say(
         &format!("ready http={scheme}://{address}"),
@@ -101,7 +116,9 @@ pub(super) async fn serve(args: ServeArgs) -> Result<Ended, Failure> {
         publishing.stop().await;
     }
     match ledger.health() {
-        Health::Stopped(failure) => Err(format!("the ledger stopped at a storage error: {failure}").into()),
+        Health::Stopped(failure) => {
+            Err(format!("the ledger stopped after a storage error: {failure}").into())
+        }
         Health::Serving | Health::Stalled | Health::Closed => {
             ledger.close().await?;
             Ok(Ended::Done)
@@ -116,12 +133,17 @@ fn open_tls(args: &ServeArgs) -> Result<Option<lease_tls::Server>, Failure> {
     Ok(Some(lease_tls::Server::open(&Identity { certificate, key })?))
 }
 
-/// The token in a file.
-pub(super) fn read_token(file: &Path) -> Result<String, Failure> {
-    let text = fs::read_to_string(file).map_err(of_file(file))?;
-    let token = text.trim_end_matches(['\r', '\n']);
-    if token.len() < TOKEN_BYTES_MIN {
-        return Err(format!("{}: a token has {TOKEN_BYTES_MIN} bytes or more", file.display()).into());
+/// Runs `reload` regularly and on SIGHUP, until the runtime ends.
+async fn keep_reloading(mut hangup: Signal, mut reload: impl FnMut() + Send + 'static) {
+    loop {
+        let _signalled = tokio::time::timeout(RELOAD_EVERY, hangup.recv()).await;
+        let reloaded = tokio::task::spawn_blocking(move || {
+            reload();
+            reload
+        });
+        match reloaded.await {
+            Ok(again) => reload = again,
+            Err(_) => return,
+        }
     }
-    Ok(token.to_owned())
 }

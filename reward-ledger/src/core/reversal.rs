@@ -1,18 +1,18 @@
 //! Taking a grant back: a linked row, at most one a claim.
 
 use crate::core::NextClaim;
-use crate::types::{Reason, Receipt, Reversal};
+use crate::types::{DeliveryProgress, DeliveryState, Doubt, Reason, Receipt, Reversal, UnixMillis};
 
-/// The answer to a reversal.
+/// The result of a reversal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use = "a refusal is an answer, not an error"]
 #[non_exhaustive]
 pub enum ReversalOutcome {
-    /// Taken back now.
+    /// The reversal was recorded.
     Reversed(Reversal),
-    /// Taken back before, perhaps for another reason: the first reversal.
+    /// The claim was already reversed. This is the original reversal, with its reason.
     Replayed(Reversal),
-    /// There is no such claim.
+    /// The claim does not exist.
     NotFound,
 }
 
@@ -35,4 +35,45 @@ pub(crate) fn reverse(
             reason: reason.clone(),
         }),
     }
+}
+
+/// What the state of a grant means for the delivery of its reversal.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Gate {
+    /// The player has the reward.
+    Send,
+    /// The grant is ahead in the player's queue.
+    Wait,
+    /// The reversal leaves the queue unsent, in this state.
+    Close(DeliveryProgress),
+}
+
+/// Decides whether a reversal may be sent. `grant` is `None` if its outbox row was deleted.
+pub(crate) fn gate(grant: Option<&DeliveryProgress>, reversal: &DeliveryProgress, at: UnixMillis) -> Gate {
+    let held = DeliveryState::Dead { at };
+    let (state, note) = match grant.map(|grant| (&grant.state, grant.doubt)) {
+        Some((DeliveryState::Delivered { .. }, _)) => return Gate::Send,
+        Some((DeliveryState::Pending { .. } | DeliveryState::Leased { .. }, _)) => return Gate::Wait,
+        Some((DeliveryState::Dead { .. }, Doubt::NotDone)) if reversal.doubt == Doubt::NotDone => (
+            DeliveryState::Discarded { at },
+            "not sent: the grant was never applied, so there is nothing to reverse",
+        ),
+        Some((DeliveryState::Dead { .. }, _)) => (
+            held,
+            "held: the grant is a dead letter; retry or discard the grant first",
+        ),
+        Some((DeliveryState::Discarded { .. }, _)) | None if reversal.resend_reason.is_some() => {
+            return Gate::Send;
+        }
+        Some((DeliveryState::Discarded { .. }, _)) | None => (
+            held,
+            "held: the grant was discarded or deleted; if the player got the reward, retry this reversal with a reason, \
+             otherwise discard it",
+        ),
+    };
+    Gate::Close(DeliveryProgress {
+        state,
+        note: note.into(),
+        ..reversal.clone()
+    })
 }

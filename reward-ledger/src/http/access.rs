@@ -1,6 +1,7 @@
 //! Who is let in.
 
 use std::net::IpAddr;
+use std::sync::{Arc, PoisonError, RwLock};
 
 use axum::extract::{Request, State as Shared};
 use axum::http::HeaderMap;
@@ -12,16 +13,49 @@ use axum::response::Response;
 use super::State;
 use super::problem::Problem;
 
-/// Who is let in.
+/// Which clients the HTTP service accepts.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Access {
-    /// Every program on this machine, and no page in its browsers; other addresses are not listened on.
+    /// Local programs, but not web pages. The service listens only on a loopback address.
     LoopbackOnly,
-    /// Whoever shows this token as `Authorization: Bearer`.
+    /// Clients that send this token as `Authorization: Bearer TOKEN`.
     Token(String),
-    /// Everybody. Asked for by name.
+    /// All clients, without authentication.
     Everybody,
+    /// Like [`Access::Token`], for any of several tokens that can be replaced while the service runs.
+    Tokens(BearerTokens),
+}
+
+/// The tokens of [`Access::Tokens`]. Clones share them, and only clones are equal.
+#[derive(Clone)]
+pub struct BearerTokens(Arc<RwLock<Vec<String>>>);
+
+impl BearerTokens {
+    /// Accepts any of `tokens`.
+    #[must_use]
+    pub fn new(tokens: Vec<String>) -> Self {
+        Self(Arc::new(RwLock::new(tokens)))
+    }
+
+    /// Accepts only `tokens` from the next request on.
+    pub fn replace(&self, tokens: Vec<String>) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = tokens;
+    }
+}
+
+impl PartialEq for BearerTokens {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for BearerTokens {}
+
+impl std::fmt::Debug for BearerTokens {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("BearerTokens").finish_non_exhaustive()
+    }
 }
 
 impl std::fmt::Debug for Access {
@@ -30,17 +64,31 @@ impl std::fmt::Debug for Access {
             Self::LoopbackOnly => "LoopbackOnly",
             Self::Token(_) => "Token(..)",
             Self::Everybody => "Everybody",
+            Self::Tokens(_) => "Tokens(..)",
         })
     }
 }
 
 impl Access {
     fn lets_in(&self, shown: Option<&[u8]>) -> bool {
-        let Self::Token(token) = self else {
-            return true;
+        // The scheme is case-insensitive, and one or more spaces follow it (RFC 9110, section 11).
+        let shown = shown.and_then(|shown| shown.split_at_checked("bearer ".len()));
+        let shown = shown.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"bearer "));
+        let is_shown = |token: &String| {
+            shown.is_some_and(|(_, shown)| {
+                are_equal(shown.trim_ascii_start(), token.as_bytes().trim_ascii_start())
+            })
         };
-        let shown = shown.and_then(|shown| shown.strip_prefix(b"Bearer "));
-        shown.is_some_and(|shown| are_equal(shown, token.as_bytes()))
+        match self {
+            Self::LoopbackOnly | Self::Everybody => true,
+            Self::Token(token) => is_shown(token),
+            Self::Tokens(tokens) => tokens
+                .0
+                .read()
+                .unwrap_or_else(PoisonError::into_inner)
+                .iter()
+                .any(is_shown),
+        }
     }
 }
 
@@ -68,13 +116,15 @@ pub(super) async fn check(
 ) -> Result<Response, Problem> {
     if *state.access == Access::LoopbackOnly && may_be_of_a_page(request.headers()) {
         return Err(Problem::unauthorized(
-            "a service without a token answers no web page, and no other host name than localhost: start it with --token-file",
+            "requests from web pages or for a host name other than localhost need authentication; start the service with --token-file",
         ));
     }
     let shown = request.headers().get(AUTHORIZATION);
     if state.access.lets_in(shown.map(|value| value.as_bytes())) {
         Ok(next.run(request).await)
     } else {
-        Err(Problem::unauthorized("a bearer token is needed"))
+        Err(Problem::unauthorized(
+            "missing or invalid bearer token; send `Authorization: Bearer TOKEN`",
+        ))
     }
 }

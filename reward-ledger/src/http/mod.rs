@@ -39,7 +39,7 @@ use thiserror::Error;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-pub use self::access::Access;
+pub use self::access::{Access, BearerTokens};
 use self::connections::{Door, Patience};
 use self::metrics::Metrics;
 use crate::ledger::Ledger;

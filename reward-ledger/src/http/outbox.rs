@@ -30,7 +30,9 @@ pub(super) async fn list(
             OutboxQuery::OpenOf(PlayerId::new(json::read_signed("player_id", &player)?))
         }
         _ => {
-            return Err(BadField::new("state", "dead or all is needed, or open with the player_id").into());
+            return Err(
+                BadField::new("state", "must be dead or all, or open together with player_id").into(),
+            );
         }
     };
     params.end()?;
@@ -66,26 +68,12 @@ pub(super) async fn discard(
 }
 
 fn answer(amended: Result<Amended, StoreError>) -> Result<Answer<Value>, Problem> {
-    match amended? {
-        Amended::Done(delivery) => Ok(Answer(json::delivery(&delivery))),
-        Amended::NotFound => Err(Problem::not_found("delivery")),
-        Amended::Refused(delivery) => Err(Problem::new(
-            StatusCode::CONFLICT,
-            "delivery-state",
-            format!("the delivery is {}", delivery.progress.state().name()),
-        )
-        .with(json::delivery(&delivery))),
-        Amended::TakenBack(delivery) => Err(Problem::new(
-            StatusCode::CONFLICT,
-            "delivery-taken-back",
-            "the grant was taken back, and the outside may know that: it would be granted for good",
-        )
-        .with(json::delivery(&delivery))),
-        Amended::Unexplained(delivery) => Err(Problem::new(
-            StatusCode::CONFLICT,
-            "delivery-discarded",
-            "whoever discarded it may have done it by hand: give a reason to have it sent all the same",
-        )
-        .with(json::delivery(&delivery))),
+    let amended = amended?;
+    match (&amended, amended.rejection()) {
+        (Amended::Done(delivery), _) => Ok(Answer(json::delivery(delivery))),
+        (_, Some((kind, why, delivery))) => {
+            Err(Problem::new(StatusCode::CONFLICT, kind, why).with(json::delivery(delivery)))
+        }
+        (_, None) => Err(Problem::not_found("delivery")),
     }
 }

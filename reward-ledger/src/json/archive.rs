@@ -154,8 +154,10 @@ fn read_progress(fields: &mut Fields, name: &str) -> Result<DeliveryProgress, Ba
     let tries = fields.take("tries").and_then(|tries| tries.as_u64());
     let tries = tries.and_then(|tries| u32::try_from(tries).ok());
     let doubt = match (fields.text("outcome")?.as_str(), &state) {
-        ("done", DeliveryState::Delivered { .. }) | ("not-done", _) => Doubt::NotDone,
-        ("unknown", _) => Doubt::Unknown,
+        // Older exports say `not-done` of a delivered row, and of one in flight.
+        ("done" | "not-done" | "unknown", DeliveryState::Delivered { .. }) => Doubt::NotDone,
+        ("not-done", DeliveryState::Leased { .. }) | ("unknown", _) => Doubt::Unknown,
+        ("not-done", _) => Doubt::NotDone,
         _ => return Err(contradicts("outcome", "state").within(name)),
     };
     let progress = DeliveryProgress {

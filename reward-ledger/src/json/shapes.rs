@@ -141,7 +141,7 @@ pub(super) fn progress(progress: &DeliveryProgress) -> Value {
     fields.insert("tries".to_owned(), progress.tries().into());
     let first = progress.first_sent().map_or(Value::Null, millis);
     fields.insert("first_sent_ms".to_owned(), first);
-    fields.insert("outcome".to_owned(), progress.doubt().name().into());
+    fields.insert("outcome".to_owned(), progress.outcome().into());
     fields.insert("note".to_owned(), progress.note().as_str().into());
     let reason = progress.resend_reason().map(|reason| reason.as_str());
     fields.insert("resend_reason".to_owned(), reason.into());

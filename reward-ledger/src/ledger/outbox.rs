@@ -7,13 +7,13 @@ use crate::store::{AmendRequest, Amended, Amendment, Deliveries, OutboxQuery};
 use crate::types::{ClaimId, Reason};
 
 impl Ledger {
-    /// The next outbox rows of a query, at most `rows_max` and never more than [`QUERY_ROWS_MAX`].
+    /// Returns a page of outbox rows: at most `rows_max`, capped at [`QUERY_ROWS_MAX`].
     ///
     /// # Errors
-    /// [`StoreError`]. Reading applies nothing.
+    /// [`StoreError`]. Nothing is changed.
     ///
     /// # Cancel safety
-    /// Safe.
+    /// Cancel safe.
     pub async fn deliveries(
         &self,
         query: OutboxQuery,
@@ -25,45 +25,43 @@ impl Ledger {
             .await
     }
 
-    /// Has a dead row tried again, with all its tries: before what its player is still to be told, and behind
-    /// what the player was told meanwhile. What is under way for the player ends first, so that may take as long as a
-    /// publisher's lease.
+    /// Requeues a dead letter ahead of the player's pending rows and resets its tries. It waits for the player's rows in
+    /// flight, for at most one row lease. A reversal that was held for this grant is requeued too.
     ///
-    /// What surely was not done is sent. Where that is not known, the outside is asked, and the row is sent only as long as
-    /// the outside surely knows its key; past that it is a dead letter again, and [`Ledger::resend_delivery`] takes the risk.
+    /// A row with an unknown outcome is queried first, and is sent only until its original give-up time. After that, use
+    /// [`Ledger::resend_delivery`].
     ///
-    /// A grant whose reversal the outside may know of is not told any more: [`Amended::TakenBack`]. A discarded row may have
-    /// been done by hand: [`Amended::Unexplained`].
+    /// Rejects a grant whose reversal is closed or may have been applied ([`Amended::TakenBack`]), a discarded row
+    /// ([`Amended::Unexplained`]), and a reversal whose grant was not delivered ([`Amended::Held`]).
     ///
     /// # Errors
-    /// [`StoreError`]. [`StoreError::may_have_applied`] says whether it may have been done all the same.
+    /// [`StoreError::may_have_applied`] says whether the row may have been requeued.
     ///
     /// # Cancel safety
-    /// A dropped call may or may not have been carried out; look at the row.
+    /// A dropped call may have taken effect; read the row to find out.
     pub async fn retry_delivery(&self, id: ClaimId) -> Result<Amended, StoreError> {
         self.amend(id, Amendment::Retry).await
     }
 
-    /// As [`Ledger::retry_delivery`], on a person's word that it is to be sent although it may have been done: also long
-    /// after the outside has forgotten its key, and also what was discarded. The outside is still asked first, and what it
-    /// says was done is not sent. The reason stays on record.
+    /// Like [`Ledger::retry_delivery`], but also sends a discarded row, or one that may have been applied and whose key may
+    /// have expired. It is not sent if a status query confirms that it was applied. The reason is stored.
     ///
     /// # Errors
-    /// As [`Ledger::retry_delivery`].
+    /// As for [`Ledger::retry_delivery`].
     ///
     /// # Cancel safety
-    /// As [`Ledger::retry_delivery`].
+    /// As for [`Ledger::retry_delivery`].
     pub async fn resend_delivery(&self, id: ClaimId, reason: Reason) -> Result<Amended, StoreError> {
         self.amend(id, Amendment::Resend(reason)).await
     }
 
-    /// Gives a dead row up for good. It stays on record, with the reason.
+    /// Closes a dead letter without delivering it. The row and the reason are kept.
     ///
     /// # Errors
-    /// As [`Ledger::retry_delivery`].
+    /// As for [`Ledger::retry_delivery`].
     ///
     /// # Cancel safety
-    /// As [`Ledger::retry_delivery`].
+    /// As for [`Ledger::retry_delivery`].
     pub async fn discard_delivery(&self, id: ClaimId, reason: Reason) -> Result<Amended, StoreError> {
         self.amend(id, Amendment::Discard(reason)).await
     }
@@ -73,8 +71,42 @@ impl Ledger {
         let request = AmendRequest { id, amendment, at };
         let amended = self.store().amend_outbox(request).await?;
         if let Amended::Done(delivery) = &amended {
-            tracing::warn!(%id, state = delivery.progress.state().name(), "a person moved an outbox row");
+            tracing::warn!(%id, state = delivery.progress.state().name(), "outbox row changed by an operator");
         }
         Ok(amended)
+    }
+}
+
+#[cfg(feature = "server")]
+impl Amended {
+    /// Why an existing row was left unchanged: the problem type, the message and the row.
+    pub(crate) fn rejection(&self) -> Option<(&'static str, String, &crate::types::Delivery)> {
+        let (kind, why, row) = match self {
+            Self::Done(_) | Self::NotFound => return None,
+            Self::Refused(row) => {
+                let why = format!(
+                    "the delivery is {}, not a dead letter",
+                    row.progress.state().name()
+                );
+                return Some(("delivery-state", why, row));
+            }
+            Self::TakenBack(row) => (
+                "delivery-taken-back",
+                "this grant was reversed, and its reversal would not follow it; discard the grant",
+                row,
+            ),
+            Self::Unexplained(row) => (
+                "delivery-discarded",
+                "this discarded delivery may have been fulfilled manually; give a reason to resend it",
+                row,
+            ),
+            Self::Held(row) => (
+                "delivery-held",
+                "the grant of this reversal was not delivered; retry the grant, or discard it and give a reason to \
+                 send the reversal",
+                row,
+            ),
+        };
+        Some((kind, why.to_owned(), row))
     }
 }

@@ -12,6 +12,8 @@ use crate::types::{DeliveryProgress, DeliveryState, Doubt, Note, UnixMillis, Ver
 
 /// Doublings past this change nothing: any cap is reached long before.
 const DOUBLINGS_MAX: u32 = 30;
+/// The longest backoff after rejected credentials, so that deliveries resume soon after they are corrected.
+const UNAUTHORIZED_DELAY_MAX: Duration = Duration::from_secs(5);
 
 /// What is to be done with a leased row.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,29 +28,51 @@ pub(super) enum Plan {
     GiveUp(Note),
 }
 
-/// What the outside said to a request.
+/// The result of sending a delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// It is done, now or before.
+    /// Applied, now or earlier.
     Done,
-    /// Nothing was done, and a later try may succeed.
+    /// Not applied; a later try may succeed.
     Busy(Note),
-    /// The outside heard nothing of it: there was no way to it.
+    /// The target did not process the request. The give-up time does not start.
     Unreachable(Note),
-    /// Nothing was done, and no try will ever succeed.
+    /// Not applied, and rejected permanently.
     Refused(Note),
-    /// Whether it was done is not known: no answer, or one that does not say.
+    /// The request may have been applied: there was no response, or an inconclusive one.
     Unknown(Note),
 }
 
-/// What the outside said to a question for the status of a key.
+/// An [`Answer`] with hints for the next try. Create one with `Reply::from(answer)`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Reply {
+    /// The result of the request.
+    pub answer: Answer,
+    /// The minimum delay before the next try. It is cut short at the give-up time.
+    pub retry_after: Option<Duration>,
+    /// With [`Answer::Unreachable`]: the credentials were rejected. The publisher pauses, and the try does not count.
+    pub unauthorized: bool,
+}
+
+impl From<Answer> for Reply {
+    fn from(answer: Answer) -> Self {
+        Self {
+            answer,
+            retry_after: None,
+            unauthorized: false,
+        }
+    }
+}
+
+/// The result of a status query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Status {
-    /// It was done.
+    /// The delivery was applied.
     Done,
-    /// It was not done, and is not being done.
+    /// The delivery was not applied and is not in progress.
     NotDone,
-    /// The outside cannot tell, or did not answer.
+    /// The query failed or was inconclusive.
     Unknown(Note),
 }
 
@@ -61,14 +85,13 @@ pub(super) struct Moment {
 
 /// What to do with a row that is leased at `at`.
 pub(super) fn plan(row: &DeliveryProgress, at: UnixMillis, policy: &PublishPolicy) -> Plan {
-    match row.doubt() {
-        Doubt::NotDone => match why_give_up(row, at, policy) {
-            Some(why) => Plan::GiveUp(why),
-            None => Plan::Send,
-        },
-        Doubt::Unknown if policy.may_send(row, at) && row.tries() < policy.tries_max => Plan::AskThenSend,
+    if row.doubt() == Doubt::NotDone || !policy.has_status {
+        why_give_up(row, at, policy).map_or(Plan::Send, Plan::GiveUp)
+    } else if policy.may_send(row, at) && row.tries() < policy.tries_max {
+        Plan::AskThenSend
+    } else {
         // Also when the last answer that counts is over: "done" always counts.
-        Doubt::Unknown => Plan::AskOnly,
+        Plan::AskOnly
     }
 }
 
@@ -86,15 +109,20 @@ pub(super) fn lease_lasts(row: &DeliveryProgress, at: UnixMillis, policy: &Publi
 /// Why a row is given up rather than tried again, if it is.
 fn why_give_up(row: &DeliveryProgress, at: UnixMillis, policy: &PublishPolicy) -> Option<Note> {
     let tries = row.tries();
-    let why = match row.doubt() {
-        Doubt::NotDone if tries >= policy.tries_max => format!("given up after {tries} tries"),
-        Doubt::NotDone if !policy.may_send(row, at) => {
-            format!("given up after {:?}: it was not taken", policy.give_up_after)
-        }
+    let may_learn = match policy.has_status {
         // As many questions as tries.
-        Doubt::Unknown if !policy.is_remembered(row, at) || tries >= policy.tries_max.saturating_mul(2) => {
-            "nobody can tell whether it was done: look for it outside".to_owned()
+        true => policy.is_remembered(row, at) && tries < policy.tries_max.saturating_mul(2),
+        false => policy.may_send(row, at) && tries < policy.tries_max,
+    };
+    let why = match row.doubt() {
+        Doubt::NotDone if tries >= policy.tries_max => format!("gave up after {tries} tries"),
+        Doubt::NotDone if !policy.may_send(row, at) => {
+            format!(
+                "gave up after {:?}: the target did not accept it",
+                policy.give_up_after
+            )
         }
+        Doubt::Unknown if !may_learn => "outcome unknown: check the target's records".to_owned(),
         Doubt::NotDone | Doubt::Unknown => return None,
     };
     Some(note_of(row, &why))
@@ -105,6 +133,37 @@ fn note_of(row: &DeliveryProgress, why: &str) -> Note {
         "" => Note::new(why),
         last => Note::new(format!("{why}; last: {last}")),
     }
+}
+
+/// The verdict on a row that was sent, with the target's hints applied.
+pub(super) fn judge_reply(
+    row: &DeliveryProgress,
+    reply: Reply,
+    moment: Moment,
+    policy: &PublishPolicy,
+) -> Verdict {
+    let mut verdict = match reply.answer {
+        Answer::Unreachable(note) if reply.unauthorized => {
+            // The tries stay as they are, but each lease raises the epoch.
+            let leases = u32::try_from(row.epoch()).unwrap_or(u32::MAX);
+            let due = moment
+                .now
+                .after(delay(leases, moment.random, policy).min(UNAUTHORIZED_DELAY_MAX));
+            Verdict::Unheard { due, note }
+        }
+        answer @ (Answer::Done
+        | Answer::Busy(_)
+        | Answer::Unreachable(_)
+        | Answer::Refused(_)
+        | Answer::Unknown(_)) => judge_answer(row, answer, moment, policy),
+    };
+    if let (Verdict::Again { due, .. } | Verdict::Unheard { due, .. }, Some(wait)) =
+        (&mut verdict, reply.retry_after)
+    {
+        let horizon = row.first_sent().unwrap_or(moment.now).after(policy.give_up_after);
+        *due = moment.now.after(wait).min(horizon).max(*due);
+    }
+    verdict
 }
 
 /// The verdict on a row that was sent. A try that surely did nothing says nothing of an earlier one whose outcome is
@@ -146,7 +205,7 @@ pub(super) fn judge_question(
     let why = match status {
         Status::Done => return Some(Verdict::Delivered),
         Status::NotDone | Status::Unknown(_) if is_in_time => return None,
-        Status::NotDone => "the question took too long to send it now".into(),
+        Status::NotDone => "the status query left no time to resend".into(),
         Status::Unknown(note) => note,
     };
     Some(again(row, Doubt::Unknown, why, moment, policy))
@@ -163,10 +222,13 @@ pub(super) fn judge_status(
         Status::Done => Verdict::Delivered,
         Status::NotDone if policy.proves_not_done(row, moment.now) => Verdict::Dead {
             doubt: Doubt::NotDone,
-            note: note_of(row, "it was not done, and is too late to be sent again"),
+            note: note_of(
+                row,
+                "the target confirms that it was not applied, and the give-up time has passed",
+            ),
         },
         Status::NotDone => {
-            let note = "the outside knows nothing of it, which proves nothing now".into();
+            let note = "the target does not know the key, but a request may be in flight or the key may have expired".into();
             again(row, Doubt::Unknown, note, moment, policy)
         }
         Status::Unknown(note) => again(row, Doubt::Unknown, note, moment, policy),

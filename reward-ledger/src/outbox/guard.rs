@@ -19,10 +19,9 @@ const TTL: Duration = Duration::from_secs(10);
 /// How often free partitions are looked for: a share of [`TTL`], so that a dead publisher's partitions move on soon.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Takes and holds the leases of partitions.
+/// Acquires and renews partition leases in lease-store.
 ///
-/// All publishers of a ledger have equal shares: each is known by a lease of its own, and takes and gives back partitions as
-/// others come and go.
+/// The publishers of a ledger hold equal shares, and rebalance as publishers start and stop.
 #[derive(Debug)]
 pub struct LeaseGuard {
     held: Arc<Held>,
@@ -47,10 +46,10 @@ impl Leases {
 }
 
 impl LeaseGuard {
-    /// Guards partitions of the ledger called `name` by leases of `client`'s store. Publishers of one ledger name it alike.
+    /// Starts acquiring partitions. All publishers of a ledger must use the same `name`.
     ///
     /// # Panics
-    /// Outside of a tokio runtime.
+    /// Outside a tokio runtime.
     #[must_use]
     pub fn start(client: FenceClient, name: &str) -> Self {
         let held = Arc::new(Held::default());
@@ -67,16 +66,16 @@ impl LeaseGuard {
         Self { held, stop }
     }
 
-    /// Partitions whose lease is good now.
+    /// The partitions whose lease is currently valid.
     #[must_use]
     pub fn partitions(&self) -> Vec<Partition> {
         lock(&self.held).good().map(|(partition, _)| partition).collect()
     }
 
-    /// Waits until it holds `partitions` of them, and no more are lost meanwhile.
+    /// Waits until it holds at least this many partitions.
     ///
     /// # Cancel safety
-    /// Safe.
+    /// Cancel safe.
     pub async fn wait_until_held(&self, partitions: usize) {
         while self.partitions().len() < partitions {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -156,10 +155,10 @@ impl Seeker {
         lock(&self.held).partitions.retain(|_, lease| lease.is_valid());
         let looked = self.share_out().await;
         match &looked {
-            Ok(()) if self.store == StoreIs::Away => tracing::info!("the lease store answers again"),
+            Ok(()) if self.store == StoreIs::Away => tracing::info!("lease-store is reachable again"),
             Err(error) if self.store == StoreIs::Here => tracing::warn!(
                 error = &**error as &dyn std::error::Error,
-                "without the lease store no partition is taken, and those that are held end with their leases"
+                "cannot reach lease-store; deliveries stop when the partition leases expire"
             ),
             Ok(()) | Err(_) => {}
         }

@@ -1,59 +1,40 @@
-//! An outside server over HTTP.
-//!
-//! | request | answer | means |
-//! |---|---|---|
-//! | `POST url` with the delivery as JSON, `Idempotency-Key`, and `Fence-Token` for a grant under a lease | 2xx | done |
-//! | | 429 | not done now |
-//! | | no connection | nothing was heard of it |
-//! | | any other 4xx but 408, 409, 425 | never done |
-//! | | anything else, or no answer | unknown |
-//! | `GET url/KEY` | 200 | done |
-//! | | 404 | neither done nor under way, as far as it remembers |
-//! | | anything else, or no answer | unknown |
+//! The settings of an HTTP target, checked and turned into a client. `http_exchange` makes the requests.
 
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
-use reqwest::{Certificate, Client, Response, StatusCode, Url, redirect};
-use serde_json::json;
+use lease_core::text::Lines;
+use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
+use reqwest::{Certificate, Client, Url, redirect};
 
-use super::decide::{Answer, Status};
-use super::target::{Target, TargetFuture};
+use super::http_exchange::{Endpoint, HttpTarget, with_causes};
+use super::redact::Secrets;
 use crate::error::InvalidConfig;
-use crate::types::{Authority, Delivery, Note};
 
-const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
-const FENCE_TOKEN: HeaderName = HeaderName::from_static("fence-token");
-/// Bytes of an answer that are read at the most: the connection is used again if that was all, and thrown away if not.
-const ANSWER_BYTES_MAX: usize = 16 * 1_024;
 /// A connection that cannot be made in this time was surely not used.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Idle connections that are kept: as many as there are usually requests side by side.
 const IDLE_CONNECTIONS_MAX: usize = 256;
-
-/// An outside server over HTTP or HTTPS.
-pub struct HttpTarget {
-    client: Client,
-    url: Url,
-}
-
-/// Without the rest of the URL: it may hold a password.
-impl fmt::Debug for HttpTarget {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let host = self.url.host_str();
-        f.debug_struct("HttpTarget")
-            .field("host", &host)
-            .finish_non_exhaustive()
-    }
-}
+/// Headers that differ from one request to the next.
+const RESERVED_HEADERS: [&str; 5] = [
+    "idempotency-key",
+    "fence-token",
+    "content-type",
+    "content-length",
+    "transfer-encoding",
+];
+const PROXY_VARIABLES: [&str; 3] = ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"];
 
 /// Builds an [`HttpTarget`].
 #[must_use = "a builder makes nothing until `build`"]
 pub struct HttpTargetBuilder {
     url: String,
-    bearer: Option<String>,
+    /// The token, then its untrimmed form if it has one.
+    tokens: Vec<String>,
+    headers: Vec<(String, String)>,
     roots: Option<Vec<u8>>,
+    status_query: Option<String>,
 }
 
 /// Without the URL and the token: both may be secrets.
@@ -63,193 +44,180 @@ impl fmt::Debug for HttpTargetBuilder {
     }
 }
 
+impl HttpTarget {
+    /// Starts building a target that posts deliveries to `url`.
+    pub fn builder(url: impl Into<String>) -> HttpTargetBuilder {
+        HttpTargetBuilder {
+            url: url.into(),
+            tokens: Vec::new(),
+            headers: Vec::new(),
+            roots: None,
+            status_query: None,
+        }
+    }
+
+    /// Replaces the settings of this target and its clones, for example to rotate a token. Requests in flight are not
+    /// affected.
+    ///
+    /// # Errors
+    /// As for [`HttpTargetBuilder::build`]. The previous settings stay in effect.
+    pub fn reconfigure(&self, settings: HttpTargetBuilder) -> Result<(), InvalidConfig> {
+        self.switch_to(settings.endpoint()?);
+        Ok(())
+    }
+}
+
 impl HttpTargetBuilder {
-    /// Shows this token as `Authorization: Bearer`.
-    pub fn bearer_token(mut self, token: impl Into<String>) -> Self {
-        self.bearer = Some(token.into());
+    /// Sends `Authorization: Bearer TOKEN`. Credentials in the URL take precedence.
+    pub fn bearer_token(self, token: impl Into<String>) -> Self {
+        self.bearer_token_forms(vec![token.into()])
+    }
+
+    /// Sends the first form of a token, and the second if the target rejects the first.
+    pub(crate) fn bearer_token_forms(mut self, forms: Vec<String>) -> Self {
+        self.tokens = forms;
         self
     }
 
-    /// Trusts these certificate authorities (PEM, one or several) besides those of the system.
+    /// Adds a header to every request. Its value is treated as a secret.
+    pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.headers.push((name.into(), value.into()));
+        self
+    }
+
+    /// Trusts the CA certificates in this PEM bundle, in addition to the system's.
     pub fn root_certificates(mut self, pem: impl Into<Vec<u8>>) -> Self {
         self.roots = Some(pem.into());
         self
     }
 
-    /// The target.
+    /// Queries the status with `GET URL?NAME=KEY` instead of `GET URL/KEY`.
+    pub fn status_query(mut self, name: impl Into<String>) -> Self {
+        self.status_query = Some(name.into());
+        self
+    }
+
+    /// Builds the target.
     ///
     /// # Errors
-    /// [`InvalidConfig::Target`] where the URL, the token or the certificate is not valid.
+    /// [`InvalidConfig::Target`] if a setting is invalid. The message contains no secret.
     pub fn build(self) -> Result<HttpTarget, InvalidConfig> {
-        let says = |problem: String| InvalidConfig::Target { problem };
-        // The URL is not shown: it may hold a password.
-        let url = Url::parse(&self.url).map_err(|error| says(format!("the target's URL: {error}")))?;
+        self.endpoint().map(HttpTarget::new)
+    }
+
+    fn endpoint(self) -> Result<Endpoint, InvalidConfig> {
+        self.check().map_err(|problem| InvalidConfig::Target { problem })
+    }
+
+    fn check(self) -> Result<Endpoint, String> {
+        let url = Url::parse(&self.url).map_err(|error| format!("invalid target URL: {error}"))?;
         if !matches!(url.scheme(), "http" | "https") || url.cannot_be_a_base() {
-            return Err(says(
-                "the target's URL: http://.. or https://.. is needed".to_owned(),
-            ));
+            return Err("invalid target URL: it must start with http:// or https://".to_owned());
         }
+        if let Some(name) = &self.status_query
+            && (name.is_empty() || url.query_pairs().any(|(taken, _)| taken == **name))
+        {
+            return Err(
+                "the status query parameter needs a name that the target URL does not use".to_owned(),
+            );
+        }
+        let client = self.client(&url)?;
+        // The client turns a user and password in the URL into this header.
+        let request = client.get(url.clone()).build();
+        let basic = request
+            .ok()
+            .and_then(|request| request.headers().get(AUTHORIZATION).cloned());
+        let mut headers = HeaderMap::new();
+        for (name, value) in &self.headers {
+            let (name, value) = parse_header(name, value).map_err(|why| format!("target header: {why}"))?;
+            headers
+                .try_append(name, value)
+                .map_err(|_| "too many target headers")?;
+        }
+        if headers.contains_key(AUTHORIZATION) && (basic.is_some() || !self.tokens.is_empty()) {
+            return Err(
+                "the target has an Authorization header and also a token or URL credentials; keep one".into(),
+            );
+        }
+        let mut bearers = Vec::new();
+        for token in &self.tokens {
+            let bearer = parse_header("authorization", &format!("Bearer {token}"));
+            bearers.push(bearer.map_err(|why| format!("target bearer token: {why}"))?.1);
+        }
+        if basic.is_some() && !bearers.is_empty() {
+            tracing::warn!(
+                "the target's bearer token is not sent, because its URL has credentials; remove one"
+            );
+            bearers.clear();
+        }
+        Ok(Endpoint {
+            secrets: self.secrets(&url, basic.as_ref()),
+            client,
+            url,
+            headers,
+            bearers,
+            prefers_second_bearer: AtomicBool::new(false),
+            status_query: self.status_query,
+        })
+    }
+
+    fn client(&self, url: &Url) -> Result<Client, String> {
         // Another part of the process may have chosen one already; then that one is used.
         let _chosen = rustls::crypto::ring::default_provider().install_default();
-        let mut headers = HeaderMap::new();
-        if let Some(token) = &self.bearer {
-            let mut value = HeaderValue::try_from(format!("Bearer {token}"))
-                .map_err(|_| says("the bearer token holds characters that no header may".to_owned()))?;
-            value.set_sensitive(true);
-            headers.insert(reqwest::header::AUTHORIZATION, value);
-        }
-        let mut client = Client::builder()
-            .default_headers(headers)
+        let client = Client::builder()
             .redirect(redirect::Policy::none())
             .connect_timeout(CONNECT_TIMEOUT)
             .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
-        let roots = match &self.roots {
-            Some(pem) => read_roots(pem).map_err(says)?,
-            None => Vec::new(),
-        };
-        client = match url.scheme() {
+        let roots = self.roots.as_deref().map(parse_roots).transpose();
+        let roots = roots
+            .map_err(|why| format!("target CA bundle: {why}"))?
+            .unwrap_or_default();
+        let client = match url.scheme() {
             "https" => client.tls_certs_merge(roots),
             // Nobody is to be vouched for; a machine without any authorities is no trouble.
             _ => client.tls_certs_only(roots),
         };
-        let client = client
-            .build()
-            .map_err(|error| says(note(&error).as_str().to_owned()))?;
-        Ok(HttpTarget { client, url })
+        let failed = |error| format!("cannot set up TLS for the target: {}", with_causes(error));
+        client.build().map_err(failed)
     }
-}
 
-fn read_roots(pem: &[u8]) -> Result<Vec<Certificate>, String> {
-    let roots = Certificate::from_pem_bundle(pem).map_err(|error| note(&error).as_str().to_owned())?;
-    match roots.is_empty() {
-        true => Err("the authorities of the target: no certificate in PEM is there".to_owned()),
-        false => Ok(roots),
-    }
-}
-
-impl HttpTarget {
-    /// The server at `url`, which deliveries are posted to.
-    pub fn builder(url: impl Into<String>) -> HttpTargetBuilder {
-        HttpTargetBuilder {
-            url: url.into(),
-            bearer: None,
-            roots: None,
+    fn secrets(&self, url: &Url, basic: Option<&HeaderValue>) -> Secrets {
+        let mut secrets = Secrets::default();
+        secrets.add_url(url);
+        let values = self.headers.iter().map(|(_, value)| value).chain(&self.tokens);
+        let basic = basic.and_then(|basic| basic.to_str().ok());
+        for value in values.map(String::as_str).chain(basic) {
+            secrets.add(value);
         }
-    }
-
-    async fn post(&self, delivery: &Delivery) -> Answer {
-        let key = delivery.idempotency_key();
-        let Ok(key) = HeaderValue::try_from(key.as_bytes()) else {
-            return Answer::Refused("its key is no header value".into());
-        };
-        let mut request = self
-            .client
-            .post(self.url.clone())
-            .header(IDEMPOTENCY_KEY, key)
-            .header(CONTENT_TYPE, HeaderValue::from_static("application/json"))
-            .body(body(delivery));
-        // A reversal is the ledger's own: the token of the claim that it takes back vouches for nobody any more.
-        if let (None, Some(token)) = (&delivery.reversal, delivery.receipt.token()) {
-            request = request.header(FENCE_TOKEN, token.get());
+        let names = PROXY_VARIABLES
+            .iter()
+            .flat_map(|name| [name.to_string(), name.to_lowercase()]);
+        for proxy in names.filter_map(|name| Url::parse(&std::env::var(name).ok()?).ok()) {
+            secrets.add(proxy.password().unwrap_or_default());
         }
-        match request.send().await {
-            Ok(response) => answer_of(response).await,
-            Err(error) if error.is_connect() => Answer::Unreachable(note(&error)),
-            Err(error) if error.is_builder() => Answer::Refused(note(&error)),
-            Err(error) => Answer::Unknown(note(&error)),
-        }
-    }
-
-    async fn get(&self, delivery: &Delivery) -> Status {
-        let mut url = self.url.clone();
-        if let Ok(mut path) = url.path_segments_mut() {
-            path.pop_if_empty().push(&delivery.idempotency_key());
-        }
-        let response = match self.client.get(url).send().await {
-            Ok(response) => response,
-            Err(error) => return Status::Unknown(note(&error)),
-        };
-        let status = response.status();
-        let text = read(response).await;
-        match status {
-            StatusCode::OK => Status::Done,
-            StatusCode::NOT_FOUND => Status::NotDone,
-            _ => Status::Unknown(Note::new(format!("status {status}: {text}"))),
-        }
+        secrets
     }
 }
 
-impl Target for HttpTarget {
-    fn deliver<'a>(&'a self, delivery: &'a Delivery) -> TargetFuture<'a, Answer> {
-        Box::pin(self.post(delivery))
+/// Checks an extra header. The error does not quote it.
+pub(crate) fn parse_header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), String> {
+    let name =
+        HeaderName::try_from(name).map_err(|_| "invalid header name; use letters, digits and hyphens")?;
+    if RESERVED_HEADERS.contains(&name.as_str()) {
+        return Err(format!("the publisher sets {name} itself; remove it"));
     }
-
-    fn status<'a>(&'a self, delivery: &'a Delivery) -> TargetFuture<'a, Status> {
-        Box::pin(self.get(delivery))
-    }
+    let mut value = HeaderValue::try_from(value).map_err(|_| "the value contains control characters")?;
+    value.set_sensitive(true);
+    Ok((name, value))
 }
 
-/// The delivery as JSON; numbers of 64 bits as text.
-fn body(delivery: &Delivery) -> String {
-    let receipt = &delivery.receipt;
-    let kind = if delivery.reversal.is_some() {
-        "reverse"
-    } else {
-        "grant"
-    };
-    let resource = match receipt.authority() {
-        Authority::Fenced(fence) => Some(String::from_utf8_lossy(fence.resource.as_bytes()).into_owned()),
-        Authority::Unfenced => None,
-    };
-    json!({
-        "kind": kind,
-        "delivery_id": delivery.id.to_string(),
-        "claim_id": receipt.claim_id().to_string(),
-        "player_id": receipt.player().to_string(),
-        "reward_event_id": receipt.event().as_str(),
-        "item": receipt.item().as_str(),
-        "amount": receipt.amount().to_string(),
-        "resource": resource,
-        "fence_token": receipt.token().map(|token| token.get().to_string()),
-        "reason": delivery.reversal.as_ref().map(|reversal| reversal.reason.as_str().to_owned()),
-    })
-    .to_string()
-}
-
-async fn answer_of(response: Response) -> Answer {
-    let status = response.status();
-    let text = read(response).await;
-    let note = || Note::new(format!("status {status}: {text}"));
-    match status {
-        status if status.is_success() => Answer::Done,
-        StatusCode::TOO_MANY_REQUESTS => Answer::Busy(note()),
-        // The same key is under way, or the request was not read whole: an earlier copy may be at work.
-        StatusCode::REQUEST_TIMEOUT | StatusCode::CONFLICT | StatusCode::TOO_EARLY => Answer::Unknown(note()),
-        status if status.is_client_error() => Answer::Refused(note()),
-        _ => Answer::Unknown(note()),
+/// Parses a CA bundle. One that is not text, for example because of a Latin-1 comment, is parsed as it is.
+pub(crate) fn parse_roots(pem: &[u8]) -> Result<Vec<Certificate>, String> {
+    let lines = |lines: Lines<_>| lines.map(|line| line.map(|(_, text)| text + "\n")).collect();
+    let text: Result<String, _> = Lines::new(pem).and_then(lines);
+    match Certificate::from_pem_bundle(text.as_ref().map_or(pem, String::as_bytes)) {
+        Ok(roots) if roots.is_empty() => Err("no certificate in PEM format was found".to_owned()),
+        Ok(roots) => Ok(roots),
+        Err(_) => Err("a PEM section is damaged; copy it again".to_owned()),
     }
-}
-
-/// The start of an answer, in words. Reading it to its end lets the connection be used again.
-async fn read(mut response: Response) -> String {
-    let mut bytes = Vec::new();
-    while bytes.len() < ANSWER_BYTES_MAX {
-        match response.chunk().await {
-            Ok(Some(chunk)) => bytes.extend_from_slice(&chunk),
-            Ok(None) | Err(_) => break,
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
-/// An error with its causes: reqwest says the most in the last one.
-fn note(error: &dyn std::error::Error) -> Note {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        cause = error.source();
-    }
-    Note::new(text)
 }

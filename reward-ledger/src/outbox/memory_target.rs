@@ -8,28 +8,27 @@ use super::decide::{Answer, Status};
 use super::target::{Target, TargetFuture};
 use crate::types::Delivery;
 
-/// Does each delivery once, by its key, and keeps books of it. With switches to be what outside servers are: busy, silent
-/// after the work, forgetful.
+/// An in-memory target for tests. It applies each key once and can simulate faults.
 #[derive(Debug, Default)]
 pub struct MemoryTarget {
     books: Mutex<Books>,
 }
 
-/// What a [`MemoryTarget`] does with the next requests.
+/// How a [`MemoryTarget`] handles requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Mood {
-    /// Does what it is asked, and says so.
+    /// Applies the delivery and responds.
     #[default]
     Well,
-    /// Does what it is asked, and its answer is lost.
+    /// Applies the delivery and never responds.
     LosesAnswers,
-    /// Does nothing now.
+    /// Rejects the delivery temporarily.
     Busy,
-    /// Does this never.
+    /// Rejects the delivery permanently.
     Refuses,
-    /// Does nothing, and does not answer either.
+    /// Neither applies the delivery nor responds.
     Silent,
-    /// Cannot be reached: it hears nothing.
+    /// Is unreachable.
     Unreachable,
 }
 
@@ -61,52 +60,52 @@ enum Tells {
 }
 
 impl MemoryTarget {
-    /// One that does what it is asked.
+    /// Creates a target without faults.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// What it does from now on.
+    /// Sets how it handles later requests.
     pub fn be(&self, mood: Mood) {
         self.books().mood = mood;
     }
 
-    /// It does the same key again from now on, as a server whose deduplication window is over. It can still tell what it did.
+    /// Stops deduplicating, as if the keys had expired. Status queries still work.
     pub fn forget_keys(&self) {
         self.books().forgets_keys = Keys::Forgotten;
     }
 
-    /// It does not answer questions for a status from now on.
+    /// Makes status queries return [`Status::Unknown`].
     pub fn tell_no_status(&self) {
         self.books().tells_status = Tells::Nothing;
     }
 
-    /// It has forgotten all that it did: it says that it did none of it, and does it again. The books of the test stay.
+    /// Stops deduplicating, and reports earlier deliveries as not applied. [`MemoryTarget::done`] still lists them.
     pub fn forget_everything(&self) {
         let mut books = self.books();
         books.forgets_keys = Keys::Forgotten;
         books.remembered.clear();
     }
 
-    /// It answers questions for a status again.
+    /// Enables status queries again.
     pub fn tell_status(&self) {
         self.books().tells_status = Tells::Status;
     }
 
-    /// Requests that it has seen, questions for a status not counted.
+    /// The number of requests received, excluding status queries.
     #[must_use]
     pub fn requests(&self) -> u64 {
         self.books().requests
     }
 
-    /// The keys of what it has done, in their order.
+    /// The applied keys, in order.
     #[must_use]
     pub fn done(&self) -> Vec<String> {
         self.books().order.clone()
     }
 
-    /// Keys that it has done more than once.
+    /// The keys that were applied more than once.
     #[must_use]
     pub fn done_twice(&self) -> Vec<String> {
         let books = self.books();

@@ -16,27 +16,35 @@ mod decide_tests;
 #[cfg(feature = "lease-guard")]
 mod guard;
 #[cfg(feature = "http-target")]
+mod http_exchange;
+#[cfg(feature = "http-target")]
 mod http_target;
 mod memory_target;
 mod policy;
 mod publisher;
+#[cfg(feature = "http-target")]
+mod redact;
 mod run;
+#[cfg(feature = "http-target")]
+mod status_route;
 #[cfg(any(test, feature = "test-util"))]
 mod stepped;
 mod target;
 #[cfg(test)]
 mod tests;
 
-pub use decide::{Answer, Status};
+pub use decide::{Answer, Reply, Status};
 #[cfg(feature = "lease-guard")]
 pub use guard::LeaseGuard;
-#[cfg(feature = "http-target")]
-pub use http_target::{HttpTarget, HttpTargetBuilder};
+#[cfg(feature = "server")]
+pub(crate) use http_target::{parse_header, parse_roots};
 pub use memory_target::{MemoryTarget, Mood};
 pub use policy::{PublishPolicy, PublishPolicyBuilder};
-#[cfg(all(test, feature = "server"))]
+#[cfg(feature = "server")]
 pub(crate) use publisher::spawn;
 pub use publisher::{Published, Publisher, Territory};
 pub use target::{Target, TargetFuture};
+#[cfg(feature = "http-target")]
+pub use {http_exchange::HttpTarget, http_target::HttpTargetBuilder};
 #[cfg(any(test, feature = "test-util"))]
 pub use {run::Runtime, stepped::SteppedPublisher};

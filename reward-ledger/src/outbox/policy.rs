@@ -6,7 +6,7 @@ use crate::error::InvalidConfig;
 use crate::limits::{CLOCK_RATE_ERROR_PART, LEASED_ROWS_MAX};
 use crate::types::{DeliveryProgress, UnixMillis};
 
-/// How a publisher tries, and when it gives up.
+/// Timeouts, retries and give-up rules of a publisher.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PublishPolicy {
     pub(super) tries_max: u32,
@@ -20,11 +20,12 @@ pub struct PublishPolicy {
     pub(super) backoff_cap: Duration,
     pub(super) poll_every: Duration,
     pub(super) rows_in_flight_max: usize,
+    pub(super) has_status: bool,
 }
 
 impl PublishPolicy {
-    /// A policy towards an outside server that remembers an idempotency key for `dedup_window` after it did the work.
-    /// After that the same key would do the work again, so it is never sent any more: only the status is asked for.
+    /// Starts a policy for a target that retains each idempotency key for `dedup_window`. A delivery is never resent after
+    /// that, because it could be applied twice; only its status is queried.
     pub const fn builder(dedup_window: Duration) -> PublishPolicyBuilder {
         PublishPolicyBuilder {
             policy: Self {
@@ -39,6 +40,7 @@ impl PublishPolicy {
                 backoff_cap: Duration::from_secs(60),
                 poll_every: Duration::from_millis(100),
                 rows_in_flight_max: 256,
+                has_status: true,
             },
         }
     }
@@ -77,80 +79,80 @@ pub struct PublishPolicyBuilder {
 }
 
 impl PublishPolicyBuilder {
-    /// Tries before a row is given up; as many as there is time for unless said, 1 at the least.
+    /// Sets the maximum tries per row, at least 1. Default: unlimited.
     ///
-    /// Too few: a short outage fills the list of dead letters. Too many: what the outside does not take now, and will never,
-    /// holds up its player until the time is over.
+    /// With a low limit, a short outage creates dead letters. With a high one, a failing row blocks its player until the
+    /// give-up time.
     pub const fn tries_max(mut self, tries: u32) -> Self {
         self.policy.tries_max = tries;
         self
     }
 
-    /// How long after the outside first heard of a row it is still sent; unless said, half of the deduplication window. With
-    /// the time of one request, and what clocks may be wrong by, it must end within that window.
+    /// Sets how long a row is resent after the target may first have received it. Default: half the deduplication window.
     ///
-    /// Too short: a long outage fills the list of dead letters. Too long: it does not fit.
+    /// This time, one request timeout and the clock error must fit into the window. A longer outage creates dead letters.
     pub const fn give_up_after(mut self, time: Duration) -> Self {
         self.policy.give_up_after = time;
         self
     }
 
-    /// For how long the outside can tell that it did the work of a key; as long as it remembers the key unless said. After
-    /// that its "not done" says nothing.
+    /// Sets how long the target's status reports an applied key. Later, "not applied" is not proof. Default: the
+    /// deduplication window.
     pub const fn status_window(mut self, time: Duration) -> Self {
         self.policy.status_window = time;
         self
     }
 
-    /// How far the wall clocks of all publishers lie apart at the most, and how far one is ever set; 1 s unless said.
+    /// Never queries the status, for a target without a status route. A row whose outcome is unknown at the give-up time
+    /// becomes a dead letter.
+    pub const fn without_status(mut self) -> Self {
+        self.policy.has_status = false;
+        self
+    }
+
+    /// Sets the maximum skew between the publishers' wall clocks, including any step. Default: 1 s.
     pub const fn clocks_within(mut self, time: Duration) -> Self {
         self.policy.clocks_within = time;
         self
     }
 
-    /// How long one request may take; 5 s unless said. After that its outcome is unknown.
-    ///
-    /// Too short: slow work is asked for again. Too long: a dead server holds up everybody.
+    /// Sets the request timeout, after which the outcome is unknown. Default: 5 s.
     pub const fn request_timeout(mut self, time: Duration) -> Self {
         self.policy.request_timeout = time;
         self
     }
 
-    /// How long rows are leased; 30 s unless said, three times the time of one request at the least: for a question, for the
-    /// work, and for what is between. Rows of a publisher that died wait as long.
+    /// Sets how long rows are leased, at least three request timeouts. A crashed publisher's rows wait this long.
+    /// Default: 30 s.
     pub const fn lease_for(mut self, time: Duration) -> Self {
         self.policy.lease_for = time;
         self
     }
 
-    /// The longest waits after the first failure and ever; 0.2 s and 60 s unless said. They double in between, and each is
-    /// drawn between zero and its longest.
+    /// Sets the first and the maximum retry delay. The delay doubles with each failure and has full jitter. Default: 0.2 s
+    /// and 60 s.
     pub const fn backoff(mut self, base: Duration, cap: Duration) -> Self {
         self.policy.backoff_base = base;
         self.policy.backoff_cap = cap;
         self
     }
 
-    /// How often an idle publisher looks for new rows; 0.1 s unless said.
-    ///
-    /// Too rare: a reward arrives later by that much. Too often: the store is asked for nothing.
+    /// Sets how often an idle publisher polls for new rows. Default: 0.1 s.
     pub const fn poll_every(mut self, time: Duration) -> Self {
         self.policy.poll_every = time;
         self
     }
 
-    /// Rows that are delivered side by side at the most; 256 unless said, 1 to [`LEASED_ROWS_MAX`].
-    ///
-    /// Too few: the outside server idles. Too many: it is overrun.
+    /// Sets the maximum number of rows in flight, from 1 to [`LEASED_ROWS_MAX`]. Default: 256.
     pub const fn rows_in_flight_max(mut self, rows: usize) -> Self {
         self.policy.rows_in_flight_max = rows;
         self
     }
 
-    /// The policy.
+    /// Builds the policy.
     ///
     /// # Errors
-    /// [`InvalidConfig::Publish`] where the times do not fit into each other, or a number is out of its range.
+    /// [`InvalidConfig::Publish`] if the times are inconsistent or a value is out of range.
     pub fn build(self) -> Result<PublishPolicy, InvalidConfig> {
         let mut policy = self.policy;
         if policy.give_up_after.is_zero() {
@@ -166,31 +168,31 @@ impl PublishPolicyBuilder {
             .saturating_add(policy.clock_error(policy.dedup_window));
         if last_request > policy.dedup_window {
             return says(format!(
-                "the last request may end {last_request:?} after the first, the outside server forgets its key after {:?}",
+                "the last request may end {last_request:?} after the first, but the target retains keys for only {:?}; shorten the give-up time or the request timeout",
                 policy.dedup_window
             ));
         }
         if policy.request_timeout.is_zero() || policy.lease_for < policy.request_timeout.saturating_mul(3) {
             return says(format!(
-                "rows leased for {:?} leave no room for requests of {:?}: three times as long at the least",
+                "invalid row lease {:?} or request timeout {:?}: the timeout must be positive and the lease at least three times as long",
                 policy.lease_for, policy.request_timeout
             ));
         }
         if policy.backoff_base > policy.backoff_cap {
             return says(format!(
-                "the first wait of {:?} is above the longest, {:?}",
+                "the first retry delay {:?} must not exceed the maximum {:?}",
                 policy.backoff_base, policy.backoff_cap
             ));
         }
         if policy.poll_every.is_zero() {
-            return says("looking for rows without a pause would never end".to_owned());
+            return says("the poll interval must be positive".to_owned());
         }
         if policy.tries_max == 0 {
-            return says("one try at the least".to_owned());
+            return says("the maximum number of tries must be at least 1".to_owned());
         }
         if !(1..=LEASED_ROWS_MAX).contains(&policy.rows_in_flight_max) {
             return says(format!(
-                "1 to {LEASED_ROWS_MAX} rows in flight, not {}",
+                "the number of rows in flight must be from 1 to {LEASED_ROWS_MAX}, not {}",
                 policy.rows_in_flight_max
             ));
         }

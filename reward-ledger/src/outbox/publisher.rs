@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -14,23 +13,31 @@ use tokio::task::{self, JoinError, JoinSet};
 use tracing::Instrument as _;
 
 use super::policy::PublishPolicy;
-use super::run::{Courier, Tokio, random};
+use super::run::{Courier, Tokio, is_within, random};
 use super::target::Target;
 use crate::error::StoreError;
 use crate::ledger::Ledger;
 use crate::store::{LeaseRequest, SettleRequest, Share};
-use crate::types::{Delivery, Partition, PublisherId, Settled, Settlement, Verdict};
+use crate::types::{
+    Delivery, DeliveryState, Partition, PublisherId, Settled, Settlement, UnixMillis, Verdict,
+};
 
 /// The wait after a store that did not answer.
 const STORE_PAUSE: Duration = Duration::from_millis(500);
+/// No rows are leased for this long after the target has rejected the credentials, unless it accepts another row.
+const UNAUTHORIZED_PAUSE: Duration = Duration::from_secs(1);
+/// Tries that will be repeated are logged this often at the most.
+const WARN_EVERY: Duration = Duration::from_secs(10);
 
-/// Which partitions a publisher works on.
+const DEAD_LETTER: &str = "delivery is a dead letter; resolve it with `reward-ledger outbox`";
+
+/// The partitions that a publisher delivers.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Territory {
-    /// These, whoever else does: rows are still one publisher's at a time, by their epoch.
+    /// A fixed set. Publishers may overlap: each row is still leased to one at a time.
     Fixed(Vec<Partition>),
-    /// Those whose lease it holds; the ledger refuses it rows of a partition that has a newer holder.
+    /// The partitions whose lease it holds in lease-store. A stale token gets no rows.
     #[cfg(feature = "lease-guard")]
     Guarded(super::LeaseGuard),
 }
@@ -63,24 +70,24 @@ impl Territory {
             Self::Guarded(guard) => guard.lose(lost),
         }
         if !lost.is_empty() {
-            tracing::info!(partitions = ?lost, "partitions have a newer holder");
+            tracing::info!(partitions = ?lost, "partitions were taken over by another publisher");
         }
     }
 }
 
-/// What a publisher has done since it started.
+/// A publisher's counters since it started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Published {
-    /// Rows that the outside did.
+    /// Rows delivered.
     pub delivered: u64,
-    /// Rows that will be tried again.
+    /// Tries that failed and will be repeated.
     pub again: u64,
-    /// Rows that were given up.
+    /// Rows that became dead letters.
     pub dead: u64,
-    /// Verdicts that came after others had taken the row.
+    /// Results ignored because the row had been leased again.
     pub superseded: u64,
-    /// Rounds in which there was nothing to do.
+    /// Polls that found no due row.
     pub idle_rounds: u64,
 }
 
@@ -99,10 +106,10 @@ enum Stop {
 }
 
 impl Publisher {
-    /// Starts one on the current tokio runtime. Any number may run, in any number of processes.
+    /// Starts a publisher on the current tokio runtime. Any number can run, in any number of processes.
     ///
     /// # Panics
-    /// Outside of a tokio runtime.
+    /// Outside a tokio runtime.
     #[must_use = "dropping it stops it"]
     pub fn start(ledger: Ledger, target: impl Target, policy: PublishPolicy, territory: Territory) -> Self {
         let id = PublisherId::new(format!("publisher-{:016x}", random()));
@@ -111,48 +118,45 @@ impl Publisher {
         let span = tracing::info_span!("publisher", %id);
         let task = Task {
             id: id.clone(),
-            courier: Courier {
-                runtime: Tokio,
-                ledger,
-                target: Arc::new(target),
-                policy,
-            },
+            courier: Courier::new(Tokio, ledger, target, policy),
             territory,
             under_way: JoinSet::new(),
             rows_of: HashMap::new(),
             rows_in_flight: 0,
             unreadable: Vec::new(),
+            unauthorized_at: None,
+            warned: [None; 2],
             tell,
         };
         spawn(task.run(stopping).instrument(span));
         Self { id, stop, published }
     }
 
-    /// Its name in the rows that it leases.
+    /// The owner recorded in the rows that it leases.
     #[must_use]
     pub const fn id(&self) -> &PublisherId {
         &self.id
     }
 
-    /// What it has done so far.
+    /// The current counters.
     #[must_use]
     pub fn published(&self) -> Published {
         *self.published.borrow()
     }
 
-    /// Waits until `enough` holds of what it has done; `None` if it ended before.
+    /// Waits until the counters satisfy `enough`. Returns `None` if the publisher stops first.
     ///
     /// # Cancel safety
-    /// Safe.
+    /// Cancel safe.
     pub async fn published_until(&self, enough: impl FnMut(&Published) -> bool) -> Option<Published> {
         let mut published = self.published.clone();
         published.wait_for(enough).await.ok().map(|published| *published)
     }
 
-    /// Stops it, and waits until what it has leased is settled.
+    /// Stops the publisher, and waits until the results of deliveries in flight are recorded.
     ///
     /// # Cancel safety
-    /// Safe: it stops all the same.
+    /// Cancel safe: the publisher still stops.
     pub async fn stop(self) -> Published {
         self.stop.send_replace(Stop::Yes);
         let mut published = self.published.clone();
@@ -175,14 +179,21 @@ struct Task {
     id: PublisherId,
     courier: Courier,
     territory: Territory,
-    under_way: JoinSet<Vec<Settlement>>,
+    under_way: JoinSet<Vec<Keyed>>,
     /// How many rows each task has: one that panics settles none, and they are no longer in flight all the same.
     rows_of: HashMap<task::Id, usize>,
     rows_in_flight: usize,
     /// What was last passed over, in words.
     unreadable: Vec<String>,
+    /// When the target last rejected the credentials, if it has accepted no row since.
+    unauthorized_at: Option<UnixMillis>,
+    /// When a failed try was last logged: for other causes, and for rejected credentials.
+    warned: [Option<UnixMillis>; 2],
     tell: watch::Sender<Published>,
 }
+
+/// A settlement with the idempotency key of its row, for the log.
+type Keyed = (String, Settlement);
 
 /// Whether there was anything to lease.
 enum Found {
@@ -234,11 +245,14 @@ impl Task {
     }
 
     /// The verdicts of a player's rows; none where their task panicked, and their lease ends by time.
-    fn on_done(&mut self, done: Result<(task::Id, Vec<Settlement>), JoinError>) -> Vec<Settlement> {
+    fn on_done(&mut self, done: Result<(task::Id, Vec<Keyed>), JoinError>) -> Vec<Keyed> {
         let (id, settlements) = match done {
             Ok((id, settlements)) => (id, settlements),
             Err(error) => {
-                tracing::error!(error = &error as &dyn std::error::Error, "a delivery panicked");
+                tracing::error!(
+                    error = &error as &dyn std::error::Error,
+                    "delivery task panicked; its rows are retried when their lease expires"
+                );
                 (error.id(), Vec::new())
             }
         };
@@ -253,6 +267,13 @@ impl Task {
     }
 
     async fn lease(&mut self) -> Result<Found, StoreError> {
+        if is_within(
+            self.unauthorized_at,
+            UNAUTHORIZED_PAUSE,
+            self.courier.ledger.now(),
+        ) {
+            return Ok(Found::Nothing);
+        }
         let shares = self.territory.shares();
         if shares.is_empty() {
             self.count(|published| published.idle_rounds += 1);
@@ -272,7 +293,7 @@ impl Task {
             Err(error) => {
                 tracing::warn!(
                     error = &error as &dyn std::error::Error,
-                    "the store leased nothing"
+                    "cannot lease outbox rows; retrying"
                 );
                 return Err(error);
             }
@@ -280,10 +301,19 @@ impl Task {
         self.territory.lose(&leased.lost);
         if leased.unreadable != self.unreadable {
             // Once, and not at each look for work.
-            tracing::warn!(rows = ?leased.unreadable, "players with rows that do not read back are passed over: run an audit");
+            tracing::warn!(rows = ?leased.unreadable, "skipping players with corrupt outbox rows; run an audit");
             self.unreadable = leased.unreadable;
         }
-        if leased.deliveries.is_empty() {
+        for reversal in &leased.unsent {
+            let (id, key, note) = (reversal.id, reversal.idempotency_key(), reversal.progress.note());
+            if matches!(reversal.progress.state(), DeliveryState::Dead { .. }) {
+                tracing::error!(%id, key, outcome = reversal.progress.outcome(), %note, "{DEAD_LETTER}");
+                self.count(|published| published.dead += 1);
+            } else {
+                tracing::warn!(%id, key, %note, "reversal discarded");
+            }
+        }
+        if leased.deliveries.is_empty() && leased.unsent.is_empty() {
             self.count(|published| published.idle_rounds += 1);
             return Ok(Found::Nothing);
         }
@@ -297,25 +327,37 @@ impl Task {
         }
         for deliveries in players.into_values() {
             let rows = deliveries.len();
-            let task = self.under_way.spawn(self.courier.clone().deliver_all(deliveries));
+            let keys: Vec<_> = deliveries.iter().map(Delivery::idempotency_key).collect();
+            let settlements = self.courier.clone().deliver_all(deliveries);
+            let task = self
+                .under_way
+                .spawn(async { keys.into_iter().zip(settlements.await).collect() });
             self.rows_of.insert(task.id(), rows);
         }
         Ok(Found::Rows)
     }
 
     /// Writes verdicts. If that fails the rows stay leased until their time is over, and are tried again by somebody.
-    async fn settle(&mut self, settlements: Vec<Settlement>) -> ControlFlow<()> {
+    async fn settle(&mut self, settlements: Vec<Keyed>) -> ControlFlow<()> {
         if settlements.is_empty() {
             return ControlFlow::Continue(());
         }
         let request = SettleRequest {
-            settlements: settlements.clone(),
+            settlements: settlements
+                .iter()
+                .map(|(_, settlement)| settlement.clone())
+                .collect(),
             at: self.courier.ledger.now(),
         };
         match self.courier.ledger.store().settle_outbox(request).await {
             Ok(answers) => {
+                for ((key, settlement), settled) in settlements.iter().zip(&answers) {
+                    if *settled == Settled::Done {
+                        self.observe(key, settlement);
+                    }
+                }
                 self.count(|published| {
-                    for (settlement, settled) in settlements.iter().zip(answers) {
+                    for ((_, settlement), settled) in settlements.iter().zip(answers) {
                         published.note(&settlement.verdict, settled);
                     }
                 });
@@ -325,10 +367,38 @@ impl Task {
             Err(error) => {
                 tracing::warn!(
                     error = &error as &dyn std::error::Error,
-                    "verdicts were not written"
+                    "cannot record delivery results; the rows are retried when their lease expires"
                 );
                 ControlFlow::Continue(())
             }
+        }
+    }
+
+    /// Logs a verdict that was written, and pauses or resumes leasing.
+    fn observe(&mut self, key: &str, settlement: &Settlement) {
+        let (id, now) = (settlement.id, self.courier.ledger.now());
+        match &settlement.verdict {
+            Verdict::Delivered => self.unauthorized_at = None,
+            Verdict::Dead { doubt, note } => {
+                tracing::error!(%id, key, outcome = doubt.name(), %note, "{DEAD_LETTER}");
+            }
+            Verdict::Again { note, .. } | Verdict::Unheard { note, .. } => {
+                let [other, credentials] = &mut self.warned;
+                let (warned, message) = if settlement.unauthorized {
+                    self.unauthorized_at = Some(now);
+                    (
+                        credentials,
+                        "the target rejected the credentials; deliveries pause and retry until they are updated",
+                    )
+                } else {
+                    (other, "delivery failed and will be retried")
+                };
+                if !is_within(*warned, WARN_EVERY, now) {
+                    *warned = Some(now);
+                    tracing::warn!(%id, key, %note, "{message}");
+                }
+            }
+            Verdict::Released => {}
         }
     }
 

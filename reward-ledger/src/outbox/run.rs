@@ -5,24 +5,34 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use tokio::sync::Mutex;
+
 use super::decide::{
-    Answer, Moment, Plan, Status, judge_answer, judge_question, judge_status, lease_lasts, plan,
+    Answer, Moment, Plan, Reply, Status, judge_question, judge_reply, judge_status, lease_lasts, plan,
 };
 use super::policy::PublishPolicy;
 use super::target::Target;
+use crate::error::StoreError;
 use crate::ledger::Ledger;
-use crate::types::{Delivery, Settlement, UnixMillis, Verdict};
+use crate::store::OutboxQuery;
+use crate::types::{ClaimId, Delivery, DeliveryState, Settlement, UnixMillis, Verdict};
 
-/// Timeouts and chance: all that delivering takes from its runtime, so that a simulation can be that.
+/// How often the ledger is searched for delivered rows while the target is being queried.
+const RECALL_EVERY: Duration = Duration::from_secs(5);
+/// Rows in each of the two pages that are searched.
+const RECALL_ROWS: u16 = 256;
+const TIMED_OUT: &str = "the request timed out";
+
+/// The timeouts and randomness that a publisher uses. A simulation supplies its own.
 pub trait Runtime: Clone + Send + Sync {
-    /// What `work` gives, or `None` if it takes longer.
+    /// Returns the output of `work`, or `None` if it times out.
     fn timeout<F: Future + Send>(
         &self,
         within: Duration,
         work: F,
     ) -> impl Future<Output = Option<F::Output>> + Send;
 
-    /// For jitter.
+    /// Returns a random number for jitter.
     fn random(&self) -> u64;
 }
 
@@ -43,66 +53,82 @@ impl Runtime for Tokio {
 /// What delivering needs.
 #[derive(Debug, Clone)]
 pub(super) struct Courier<R = Tokio> {
-    pub(super) runtime: R,
+    runtime: R,
     pub(super) ledger: Ledger,
-    pub(super) target: Arc<dyn Target>,
+    target: Arc<dyn Target>,
     pub(super) policy: PublishPolicy,
+    /// When delivered rows were last searched for. Held during the search, so that other queries wait for its result.
+    recalled: Arc<Mutex<Option<UnixMillis>>>,
 }
 
 impl<R: Runtime> Courier<R> {
+    pub(super) fn new(runtime: R, ledger: Ledger, target: impl Target, policy: PublishPolicy) -> Self {
+        Self {
+            runtime,
+            ledger,
+            target: Arc::new(target),
+            policy,
+            recalled: Arc::default(),
+        }
+    }
+
     /// Delivers a player's rows in their order. Behind a row that is not delivered nothing is sent, behind a dead one neither:
     /// until that verdict is written it can be lost, and the row would be sent again after those that follow it.
     pub(super) async fn deliver_all(self, deliveries: Vec<Delivery>) -> Vec<Settlement> {
         let mut settlements = Vec::with_capacity(deliveries.len());
         let mut held_up = false;
         for delivery in &deliveries {
-            let verdict = if held_up || !lease_lasts(&delivery.progress, self.now(), &self.policy) {
-                Verdict::Released
+            let settlement = if held_up || !lease_lasts(&delivery.progress, self.now(), &self.policy) {
+                Settlement::new(delivery, Verdict::Released)
             } else {
                 self.deliver(delivery).await
             };
-            held_up = match verdict {
+            held_up = match settlement.verdict {
                 Verdict::Again { .. }
                 | Verdict::Unheard { .. }
                 | Verdict::Released
                 | Verdict::Dead { .. } => true,
                 Verdict::Delivered => false,
             };
-            settlements.push(Settlement::new(delivery, verdict));
+            settlements.push(settlement);
         }
         settlements
     }
 
-    async fn deliver(&self, delivery: &Delivery) -> Verdict {
+    async fn deliver(&self, delivery: &Delivery) -> Settlement {
         let row = &delivery.progress;
+        let settle = |verdict| Settlement::new(delivery, verdict);
         // Nothing is waited for between a look at the clock and the request that it allows.
         match plan(row, self.now(), &self.policy) {
             Plan::Send => {}
             Plan::GiveUp(note) => {
                 let doubt = row.doubt();
-                return Verdict::Dead { doubt, note };
+                return settle(Verdict::Dead { doubt, note });
             }
             Plan::AskOnly => {
                 let status = self.ask(delivery).await;
-                return judge_status(row, status, self.moment(), &self.policy);
+                return settle(judge_status(row, status, self.moment(), &self.policy));
             }
             Plan::AskThenSend => {
                 let status = self.ask(delivery).await;
                 if let Some(verdict) = judge_question(row, status, self.moment(), &self.policy) {
-                    return verdict;
+                    return settle(verdict);
                 }
             }
         }
-        let answer = self.send(delivery).await;
-        judge_answer(row, answer, self.moment(), &self.policy)
+        let reply = self.send(delivery).await;
+        Settlement {
+            unauthorized: reply.unauthorized && matches!(reply.answer, Answer::Unreachable(_)),
+            ..settle(judge_reply(row, reply, self.moment(), &self.policy))
+        }
     }
 
     /// Sends it, and lets go of it at the first step after its time: a process that was stopped while it made a connection
     /// does not go on to use it.
-    async fn send(&self, delivery: &Delivery) -> Answer {
-        let late = || Answer::Unknown("no answer in time".into());
+    async fn send(&self, delivery: &Delivery) -> Reply {
+        let late = || Answer::Unknown(TIMED_OUT.into()).into();
         let end = self.now().after(self.policy.request_timeout);
-        let mut sent = self.target.deliver(delivery);
+        let mut sent = self.target.deliver_with_hints(delivery);
         let in_time = poll_fn(|context| match self.now() > end {
             true => Poll::Ready(late()),
             false => sent.as_mut().poll(context),
@@ -112,9 +138,39 @@ impl<R: Runtime> Courier<R> {
     }
 
     async fn ask(&self, delivery: &Delivery) -> Status {
+        if self.target.verifies_status() {
+            // If this fails, the target may lack a delivered key, and then reports that the status is unknown.
+            let _recalled = self
+                .runtime
+                .timeout(self.policy.request_timeout, self.recall(delivery.id))
+                .await;
+        }
         let asked = self.target.status(delivery);
         let status = self.runtime.timeout(self.policy.request_timeout, asked).await;
-        status.unwrap_or_else(|| Status::Unknown("no answer in time".into()))
+        status.unwrap_or_else(|| Status::Unknown(TIMED_OUT.into()))
+    }
+
+    /// Shows the target rows that were delivered before a restart or by other publishers: those around the row in doubt,
+    /// which are the newest if a backlog has built up behind it, and those at the end of the outbox.
+    async fn recall(&self, id: ClaimId) -> Result<(), StoreError> {
+        let mut recalled = self.recalled.lock().await;
+        if is_within(*recalled, RECALL_EVERY, self.now()) {
+            return Ok(());
+        }
+        *recalled = Some(self.now());
+        let rows = u64::from(RECALL_ROWS);
+        let last = self.ledger.standing().await?.last;
+        for after in [id.get().saturating_sub(rows / 2), last.get().saturating_sub(rows)] {
+            let page =
+                self.ledger
+                    .deliveries(OutboxQuery::All, Some(ClaimId::new(after)), RECALL_ROWS.into());
+            for row in &page.await?.deliveries {
+                if matches!(row.progress.state(), DeliveryState::Delivered { .. }) {
+                    self.target.remember_delivered(row);
+                }
+            }
+        }
+        Ok(())
     }
 
     fn moment(&self) -> Moment {
@@ -127,6 +183,11 @@ impl<R: Runtime> Courier<R> {
     fn now(&self) -> UnixMillis {
         self.ledger.now()
     }
+}
+
+/// Whether less than `span` has passed since `start`. A clock that was set back ends the span.
+pub(super) fn is_within(start: Option<UnixMillis>, span: Duration, now: UnixMillis) -> bool {
+    start.is_some_and(|start| (start..start.after(span)).contains(&now))
 }
 
 /// For jitter; without random numbers there is none, which harms nothing but load.

@@ -1,7 +1,5 @@
 //! A publisher without a task of its own, for a simulation: the same three steps, each when it is asked for.
 
-use std::sync::Arc;
-
 use super::run::{Courier, Runtime};
 use super::{PublishPolicy, Target, Territory};
 use crate::error::StoreError;
@@ -9,7 +7,8 @@ use crate::ledger::Ledger;
 use crate::store::{LeaseRequest, SettleRequest};
 use crate::types::{Delivery, PublisherId, Settled, Settlement};
 
-/// A publisher of all partitions. A step that is dropped is as a publisher that dies: its rows wait for their lease's end.
+/// A publisher of all partitions that runs one step at a time. Dropping a step acts like a crash: its rows wait for their
+/// lease to expire.
 #[derive(Debug, Clone)]
 pub struct SteppedPublisher<R> {
     id: PublisherId,
@@ -17,7 +16,7 @@ pub struct SteppedPublisher<R> {
 }
 
 impl<R: Runtime> SteppedPublisher<R> {
-    /// One that has leased nothing yet.
+    /// Creates a publisher without leased rows.
     pub fn new(
         id: PublisherId,
         ledger: Ledger,
@@ -25,22 +24,14 @@ impl<R: Runtime> SteppedPublisher<R> {
         policy: PublishPolicy,
         runtime: R,
     ) -> Self {
-        let target = Arc::new(target);
-        Self {
-            id,
-            courier: Courier {
-                runtime,
-                ledger,
-                target,
-                policy,
-            },
-        }
+        let courier = Courier::new(runtime, ledger, target, policy);
+        Self { id, courier }
     }
 
-    /// Leases the rows that are due, in the order of their numbers.
+    /// Leases the due rows, ordered by id.
     ///
     /// # Errors
-    /// [`StoreError`] says whether they may be leased all the same.
+    /// [`StoreError`] says whether rows may have been leased.
     pub async fn lease(&self) -> Result<Vec<Delivery>, StoreError> {
         let Courier { ledger, policy, .. } = &self.courier;
         let at = ledger.now();
@@ -59,10 +50,10 @@ impl<R: Runtime> SteppedPublisher<R> {
         self.courier.clone().deliver_all(rows).await
     }
 
-    /// Writes verdicts; the answers are in their order.
+    /// Records the verdicts, and returns a result for each in order.
     ///
     /// # Errors
-    /// [`StoreError`] says whether they may be written all the same.
+    /// [`StoreError`] says whether they may have been recorded.
     pub async fn settle(&self, settlements: Vec<Settlement>) -> Result<Vec<Settled>, StoreError> {
         let ledger = &self.courier.ledger;
         let at = ledger.now();

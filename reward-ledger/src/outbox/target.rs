@@ -1,23 +1,41 @@
-//! The outside, as a publisher sees it.
+//! The downstream service, as a publisher sees it.
 
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 
-use super::decide::{Answer, Status};
+use super::decide::{Answer, Reply, Status};
 use crate::types::Delivery;
 
-/// The answer of a target, later.
+/// The future that a [`Target`] returns.
 pub type TargetFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// An outside server that does each delivery once, by its [`Delivery::idempotency_key`].
+/// A downstream service that applies each [`Delivery::idempotency_key`] once.
 ///
-/// Both calls may be dropped at any moment, when their time is over; then their outcome is unknown. They never fail: what
-/// is not known is [`Answer::Unknown`].
+/// The publisher drops a future when it times out, and treats the outcome as unknown. Report errors as
+/// [`Answer::Unknown`] or [`Status::Unknown`] unless the outcome is certain.
+///
+/// A type that wraps another target should forward the provided methods too.
 pub trait Target: fmt::Debug + Send + Sync + 'static {
-    /// Has the delivery done.
+    /// Sends the delivery.
     fn deliver<'a>(&'a self, delivery: &'a Delivery) -> TargetFuture<'a, Answer>;
 
-    /// Asks whether it was done. A server that cannot tell answers [`Status::Unknown`].
+    /// Queries whether the delivery was applied. The publisher treats [`Status::Done`] and [`Status::NotDone`] as proof.
     fn status<'a>(&'a self, delivery: &'a Delivery) -> TargetFuture<'a, Status>;
+
+    /// Like [`Target::deliver`], but can also request a delay or report rejected credentials. The publisher calls this
+    /// method; by default it calls `deliver`.
+    fn deliver_with_hints<'a>(&'a self, delivery: &'a Delivery) -> TargetFuture<'a, Reply> {
+        let answer = self.deliver(delivery);
+        Box::pin(async move { answer.await.into() })
+    }
+
+    /// Whether [`Target::status`] tests the service with keys that are known to be delivered. If so, the publisher passes
+    /// delivered rows from the ledger to [`Target::remember_delivered`]. Default: `false`.
+    fn verifies_status(&self) -> bool {
+        false
+    }
+
+    /// Receives a row that this or another publisher has delivered; see [`Target::verifies_status`].
+    fn remember_delivered(&self, _delivery: &Delivery) {}
 }

@@ -153,7 +153,7 @@ impl OutboxRow {
 
     pub(crate) fn progress(&self) -> DeliveryProgress {
         let at = UnixMillis::new;
-        DeliveryProgress {
+        delivery::corrected(DeliveryProgress {
             state: match &self.state {
                 StateRow::Pending { due_ms } => DeliveryState::Pending { due: at(*due_ms) },
                 StateRow::Leased {
@@ -182,7 +182,7 @@ impl OutboxRow {
                 .resend_reason
                 .as_ref()
                 .and_then(|reason| Reason::new(reason).ok()),
-        }
+        })
     }
 
     /// When a publisher may take the row; `None` for one that is not open.

@@ -79,6 +79,8 @@ pub struct LeasedRows {
     pub(crate) lost: Vec<Partition>,
     /// Rows that do not read back, in words: nothing of their players was leased.
     pub(crate) unreadable: Vec<String>,
+    /// Reversals that were discarded or held instead of leased, because their grant was not delivered.
+    pub(crate) unsent: Vec<Delivery>,
 }
 
 /// A publisher's verdicts.
@@ -119,6 +121,8 @@ pub enum Amended {
     TakenBack(Delivery),
     /// The row stands so, and whoever discarded it may have done the work by hand: it is tried again only with a reason.
     Unexplained(Delivery),
+    /// The row is unchanged: it reverses a grant that is a dead letter, or a discarded one and no reason was given.
+    Held(Delivery),
     /// There is no such row.
     NotFound,
 }

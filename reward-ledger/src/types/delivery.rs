@@ -1,19 +1,24 @@
 use std::fmt;
 use std::sync::Arc;
 
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+
 use super::{ClaimId, Note, Reason, Receipt, Reversal, UnixMillis};
 
-/// One row of the outbox: what the outside is to be told, and how far that has come.
+/// Encoded in the key of a non-ASCII event id, in addition to the non-ASCII bytes.
+const ENCODED: &AsciiSet = &CONTROLS.add(b'%');
+
+/// An outbox row: a grant or reversal to deliver, and its progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Delivery {
-    /// Its number: that of the claim, or of the reversal. A player's rows are delivered in this order.
+    /// The id of the claim or reversal. A player's rows are delivered in this order.
     pub id: ClaimId,
-    /// The claim it is about.
+    /// The claim that is granted or reversed.
     pub receipt: Receipt,
-    /// The reversal, where the outside is to take the grant back.
+    /// The reversal, if this row delivers one.
     pub reversal: Option<Reversal>,
-    /// How far it has come.
+    /// The state of the delivery.
     pub progress: DeliveryProgress,
 }
 
@@ -32,8 +37,8 @@ impl Delivery {
         }
     }
 
-    /// The key under which the outside must do this once: event and player, and for a reversal that it is one. Equal for
-    /// every try of this row, different for every other row.
+    /// The key by which the target deduplicates: `grant/PLAYER/EVENT` or `reverse/PLAYER/EVENT`. It is always ASCII; a
+    /// non-ASCII event id is percent-encoded, under `grant-utf8` or `reverse-utf8`.
     #[must_use]
     pub fn idempotency_key(&self) -> String {
         let kind = if self.reversal.is_some() {
@@ -41,11 +46,15 @@ impl Delivery {
         } else {
             "grant"
         };
-        format!("{kind}/{}/{}", self.receipt.player(), self.receipt.event())
+        let (player, event) = (self.receipt.player(), self.receipt.event().as_str());
+        match event.is_ascii() {
+            true => format!("{kind}/{player}/{event}"),
+            false => format!("{kind}-utf8/{player}/{}", utf8_percent_encode(event, ENCODED)),
+        }
     }
 }
 
-/// How far the delivery of an outbox row has come.
+/// The delivery state and history of an outbox row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeliveryProgress {
     pub(crate) state: DeliveryState,
@@ -58,80 +67,92 @@ pub struct DeliveryProgress {
 }
 
 impl DeliveryProgress {
-    /// Where it stands.
+    /// The current state.
     #[must_use]
     pub const fn state(&self) -> &DeliveryState {
         &self.state
     }
 
-    /// Raised each time the row is leased; whoever shows a lower one is a publisher of the past.
+    /// Incremented by each lease. A result reported under an older epoch is ignored.
     #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    /// Tries that were made, or may have been.
+    /// The number of tries that were or may have been made.
     #[must_use]
     pub const fn tries(&self) -> u32 {
         self.tries
     }
 
-    /// When the outside may have heard of it first, since it was last begun anew; `None` if it surely has not.
+    /// When the target may first have received the row, which starts the give-up time. A retry by an operator can reset it.
     #[must_use]
     pub const fn first_sent(&self) -> Option<UnixMillis> {
         self.first_sent
     }
 
-    /// Whether the outside may have done it already.
+    /// Whether an undelivered row may have been applied. It has no meaning for a delivered row; see [`Self::outcome`].
     #[must_use]
     pub const fn doubt(&self) -> Doubt {
         self.doubt
     }
 
-    /// What the last try came to, in words.
+    /// `done`, `not-done` or `unknown`, as in JSON. The outcome of a row in flight is unknown.
+    #[must_use]
+    pub const fn outcome(&self) -> &'static str {
+        match self.state {
+            DeliveryState::Delivered { .. } => "done",
+            DeliveryState::Leased { .. } => Doubt::Unknown.name(),
+            DeliveryState::Pending { .. } | DeliveryState::Dead { .. } | DeliveryState::Discarded { .. } => {
+                self.doubt.name()
+            }
+        }
+    }
+
+    /// A description of the last failure, or the reason for discarding the row.
     #[must_use]
     pub const fn note(&self) -> &Note {
         &self.note
     }
 
-    /// Why a person had it sent anew although the outside may have done it already; `None` if nobody did.
+    /// The reason that an operator gave for resending the row.
     #[must_use]
     pub const fn resend_reason(&self) -> Option<&Reason> {
         self.resend_reason.as_ref()
     }
 }
 
-/// Where an outbox row stands.
+/// The state of an outbox row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DeliveryState {
-    /// It waits for a publisher.
+    /// Waiting for a publisher.
     Pending {
-        /// Not before this.
+        /// The earliest time of the next try.
         due: UnixMillis,
     },
-    /// A publisher works on it.
+    /// In flight.
     Leased {
-        /// Which.
+        /// The publisher that holds the lease.
         owner: PublisherId,
-        /// Since when.
+        /// When the lease began.
         since: UnixMillis,
-        /// Others may take it from then on.
+        /// When the lease expires.
         until: UnixMillis,
     },
-    /// The outside did it.
+    /// Applied by the target.
     Delivered {
-        /// When the publisher learned of it.
+        /// When the result was recorded.
         at: UnixMillis,
     },
-    /// The publisher has given up: a person retries or discards it.
+    /// A dead letter, which an operator must retry or discard.
     Dead {
-        /// Since when.
+        /// When it became a dead letter.
         at: UnixMillis,
     },
-    /// A person decided that it is not to be delivered; the note says why.
+    /// Closed without delivery, by an operator or because it reverses a grant that was never applied. The note says why.
     Discarded {
-        /// When.
+        /// When it was discarded.
         at: UnixMillis,
     },
 }
@@ -149,17 +170,17 @@ impl DeliveryState {
         }
     }
 
-    /// Whether a publisher still has work with it.
+    /// Whether the row is pending or leased.
     #[must_use]
     pub const fn is_open(&self) -> bool {
         matches!(self, Self::Pending { .. } | Self::Leased { .. })
     }
 }
 
-/// What is known of the tries so far.
+/// Whether an undelivered row may have been applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Doubt {
-    /// Nothing was done outside: never sent, or surely refused.
+    /// Not applied: never sent, rejected, or confirmed by a status query.
     NotDone,
     /// A try was sent and its outcome is unknown.
     Unknown,
@@ -176,12 +197,12 @@ impl Doubt {
     }
 }
 
-/// Which publisher, of all that work on a ledger: unique for each start of one.
+/// Identifies one run of a publisher.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct PublisherId(Arc<str>);
 
 impl PublisherId {
-    /// A publisher's name, cut to fit.
+    /// Creates an id, truncating a long name.
     #[must_use]
     pub fn new(name: impl AsRef<str>) -> Self {
         Self(Arc::from(Note::new(name).as_str()))
@@ -200,35 +221,35 @@ impl fmt::Display for PublisherId {
     }
 }
 
-/// What a publisher's work on a row came to.
+/// The result of processing a leased row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// The outside did it, now or before.
+    /// The target applied it, now or earlier.
     Delivered,
-    /// It is tried again.
+    /// The try failed and will be repeated.
     Again {
-        /// Not before this.
+        /// The earliest time of the next try.
         due: UnixMillis,
-        /// What is known of the try.
+        /// Whether the row may have been applied.
         doubt: Doubt,
-        /// What the try came to.
+        /// A description of the failure.
         note: Note,
     },
-    /// It is tried again, and the outside has surely heard nothing of this try: its memory of the key did not begin.
+    /// The target did not process the try, so the give-up time does not start. It will be repeated.
     Unheard {
-        /// Not before this.
+        /// The earliest time of the next try.
         due: UnixMillis,
-        /// What the try came to.
+        /// A description of the failure.
         note: Note,
     },
-    /// The publisher gives up.
+    /// The row becomes a dead letter.
     Dead {
-        /// What is known of the tries.
+        /// Whether the row may have been applied.
         doubt: Doubt,
-        /// Why.
+        /// The cause.
         note: Note,
     },
-    /// It was not sent at all: as it was before it was leased.
+    /// The row was not sent, and is pending again.
     Released,
 }
 
@@ -239,33 +260,36 @@ pub struct Settlement {
     /// The row's epoch when it was leased.
     pub(crate) epoch: u64,
     pub(crate) verdict: Verdict,
+    /// The target rejected the credentials, so the try does not count.
+    pub(crate) unauthorized: bool,
 }
 
 impl Settlement {
-    /// The verdict on a row that was leased.
+    /// Creates the settlement of a leased row.
     #[must_use]
     pub fn new(delivery: &Delivery, verdict: Verdict) -> Self {
         Self {
             id: delivery.id,
             epoch: delivery.progress.epoch,
             verdict,
+            unauthorized: false,
         }
     }
 
-    /// What the work on the row came to.
+    /// The verdict.
     #[must_use]
     pub const fn verdict(&self) -> &Verdict {
         &self.verdict
     }
 }
 
-/// What became of a settlement.
+/// The result of recording a [`Settlement`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Settled {
-    /// It was written.
+    /// Recorded.
     Done,
-    /// The row was leased again since, or is no longer leased: nothing was written.
+    /// Ignored, because the row was leased again or is no longer leased.
     Superseded,
-    /// There is no such row.
+    /// The row does not exist.
     Missing,
 }

@@ -10,6 +10,7 @@
 mod archive;
 mod audits;
 mod contradictions;
+mod frameworks;
 mod outage;
 mod outside;
 mod postgres;
@@ -18,6 +19,7 @@ mod publishing;
 mod secrets;
 mod service;
 mod spellings;
+mod targets;
 mod upgrade;
 
 use std::io::{Read as _, Write as _};

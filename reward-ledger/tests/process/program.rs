@@ -133,9 +133,13 @@ impl Serving {
 
     /// Tells it to stop. It may still have work to end.
     pub(crate) fn tell_to_stop(&self) {
+        self.signal(Signal::TERM);
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) {
         // It is our child and was not waited for, so the id is still its own.
         let process = Pid::from_raw(i32::try_from(self.child.id()).unwrap()).unwrap();
-        kill_process(process, Signal::TERM).unwrap();
+        kill_process(process, signal).unwrap();
     }
 
     /// Tells it to stop, and gives its exit code. It has said nothing more than that it was ready.

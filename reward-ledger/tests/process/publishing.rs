@@ -90,11 +90,21 @@ fn a_target_over_tls_is_believed_by_the_authority_that_was_named() {
     let outside = Outside::start_with_tls(&vouched);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("ca.pem");
-    fs::write(&file, &vouched.authority).unwrap();
+    fs::write(&file, Vouched::of("127.0.0.1").authority).unwrap();
     let url = format!("https://{}/items", outside.address);
     let authority = file.to_str().unwrap();
     let serving = Serving::start_with("memory:", &["--target", &url, "--target-ca", authority]);
     assert_eq!(serving.post("/v1/claims", &body(102)).0, 201);
+    // Replaced while the service runs, with a file as Windows saves it.
+    let saved = format!("\u{feff}{}", vouched.authority.replace('\n', " \r\n"));
+    fs::write(
+        &file,
+        saved
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect::<Vec<_>>(),
+    )
+    .unwrap();
     assert_eq!(outside.done(1), [(KEY.to_owned(), (1, "102".to_owned()))].into());
     listed(&serving, "delivered");
     assert_eq!(serving.stop(), Some(0));

@@ -1,7 +1,11 @@
-//! A password that stands in the arguments is not shown, whatever is wrong with them.
+//! Secret files work as editors save them and are reloaded. A password in the arguments is never shown.
 
+use std::fs;
 use std::process::{Command, Stdio};
 
+use rustix::process::Signal;
+
+use crate::frameworks::{Framework, Items, Logged, eventually};
 use crate::program::{program, run};
 
 const PASSWORD: &str = "hunter2";
@@ -36,6 +40,8 @@ fn an_argument_that_is_mistyped_is_named_without_its_password() {
         &["audit", &glued],
         &[url],
         &["outbox", url],
+        &["serve", "--targe", "http://items/grant?http_key=hunter2"],
+        &["serve", "http://items/grant/hunter2"],
         &["serve", "--listen", url],
     ] {
         let exit = run("memory:", words);
@@ -88,4 +94,129 @@ fn a_target_that_is_mistyped_is_named_without_its_password() {
         );
         assert!(!exit.stderr.contains(PASSWORD), "{exit:#?}");
     }
+}
+
+const TOKEN: &str = "0123456789abcdef";
+
+fn status_with(ledger: &Logged, authorization: &str) -> u16 {
+    let header = format!("authorization: {authorization}\r\n");
+    ledger.serving.ask("GET", "/v1/outbox", &header, "").unwrap().0
+}
+
+#[test]
+fn a_token_file_works_as_editors_save_it_and_the_scheme_in_any_case() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let utf16 = format!("\u{feff}{TOKEN}\r\n");
+    for (content, untrimmed) in [
+        (format!("{TOKEN} \r\n\r\n").into_bytes(), TOKEN.to_owned()),
+        (format!("\n{TOKEN}\n \n").into_bytes(), TOKEN.to_owned()),
+        (
+            utf16.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            TOKEN.to_owned(),
+        ),
+        (
+            format!("\u{feff}{TOKEN}\n").into_bytes(),
+            format!("\u{feff}{TOKEN}"),
+        ),
+        (
+            format!("\t{TOKEN}\u{a0}").into_bytes(),
+            format!("\t{TOKEN}\u{a0}"),
+        ),
+    ] {
+        fs::write(&file, content).unwrap();
+        let ledger = Logged::start("memory:", &["--token-file", file.path().to_str().unwrap()]);
+        for scheme in ["Bearer", "bearer", "BEARER "] {
+            assert_eq!(status_with(&ledger, &format!("{scheme} {TOKEN}")), 200);
+        }
+        assert_eq!(status_with(&ledger, &format!("Bearer {untrimmed}")), 200);
+        for wrong in [
+            format!("Bearer{TOKEN}"),
+            format!("Bearer {}", TOKEN.to_uppercase()),
+        ] {
+            assert_eq!(status_with(&ledger, &wrong), 401);
+        }
+    }
+}
+
+#[test]
+fn the_token_file_is_reloaded_and_sighup_does_not_stop_the_service() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, TOKEN).unwrap();
+    let ledger = Logged::start("memory:", &["--token-file", file.path().to_str().unwrap()]);
+    fs::write(&file, format!("{TOKEN}\n{PASSWORD}")).unwrap();
+    ledger.serving.signal(Signal::HUP);
+    assert!(!ledger.logged("line 2").contains(PASSWORD));
+    assert_eq!(status_with(&ledger, &format!("Bearer {TOKEN}")), 200);
+    fs::write(&file, format!("new-{TOKEN}")).unwrap();
+    eventually(|| match status_with(&ledger, &format!("Bearer new-{TOKEN}")) {
+        200 => Ok(()),
+        status => Err(status.to_string()),
+    });
+    assert_eq!(status_with(&ledger, &format!("Bearer {TOKEN}")), 401);
+    ledger.stop();
+}
+
+#[test]
+fn a_target_that_expects_the_untrimmed_token_still_gets_it() {
+    let (theirs, ours) = (
+        tempfile::NamedTempFile::new().unwrap(),
+        tempfile::NamedTempFile::new().unwrap(),
+    );
+    // Flask decodes headers as Latin-1.
+    fs::write(&theirs, format!("\u{ef}\u{bb}\u{bf}{TOKEN}")).unwrap();
+    fs::write(&ours, format!("\u{feff}{TOKEN}\n")).unwrap();
+    let Some(items) = Items::start(
+        Framework::Flask,
+        &["--token-file", theirs.path().to_str().unwrap()],
+    ) else {
+        return;
+    };
+    let ledger = Logged::start(
+        "memory:",
+        &[
+            "--target",
+            &items.url(),
+            "--target-token-file",
+            ours.path().to_str().unwrap(),
+        ],
+    );
+    ledger.claim(42, "daily");
+    ledger.settled();
+    assert_eq!(items.gold(42), 500);
+}
+
+#[test]
+fn the_header_file_is_sent_and_reloaded() {
+    let (token, headers) = (
+        tempfile::NamedTempFile::new().unwrap(),
+        tempfile::NamedTempFile::new().unwrap(),
+    );
+    fs::write(&token, TOKEN).unwrap();
+    fs::write(&headers, "Authorization: Bearer expired").unwrap();
+    let (token, file) = (token.path().to_str().unwrap(), headers.path().to_str().unwrap());
+    let Some(items) = Items::start(Framework::Express, &["--token-file", token]) else {
+        return;
+    };
+    let options = ["--target", &items.url(), "--target-header-file", file];
+    let both = run(
+        "memory:",
+        &[
+            &["serve", "--listen", "127.0.0.1:0", "--target-token-file", token],
+            &options[..],
+        ]
+        .concat(),
+    );
+    assert!(
+        both.code == Some(1) && both.stderr.contains("keep one"),
+        "{both:#?}"
+    );
+    let ledger = Logged::start("memory:", &options);
+    ledger.claim(42, "daily");
+    ledger.logged("status 401");
+    fs::write(
+        file,
+        format!("\u{feff}X-Tenant: 7\r\n\r\nAuthorization: Bearer {TOKEN} \r\n"),
+    )
+    .unwrap();
+    assert_eq!(ledger.settled(), ["delivered done"]);
 }

@@ -34,6 +34,11 @@ fn effects(books: &Books, found: &mut Vec<Violation>) {
     for key in &books.effects {
         *done.entry(key).or_default() += 1;
     }
+    for key in done.keys() {
+        if grant_of(key).is_some_and(|grant| !done.contains_key(grant.as_str())) {
+            found.push(Rule::DeliveredOnce.broken(format!("{key} was done, and its grant was not")));
+        }
+    }
     for OutboxRow { id, key, state, .. } in &books.outbox {
         let times = done.remove(key.as_str()).unwrap_or_default();
         let is_right = match state {
@@ -53,6 +58,11 @@ fn effects(books: &Books, found: &mut Vec<Violation>) {
     }
 }
 
+/// The key of the grant that the key of a reversal takes back.
+fn grant_of(key: &str) -> Option<String> {
+    key.strip_prefix("reverse").map(|rest| format!("grant{rest}"))
+}
+
 fn dead_letters(books: &Books, found: &mut Vec<Violation>) {
     let is_dead = |row: &&OutboxRow| matches!(row.state, RowState::DeadNotDone | RowState::DeadUnknown);
     let dead: BTreeSet<u64> = books.outbox.iter().filter(is_dead).map(|row| row.id).collect();
@@ -64,9 +74,14 @@ fn dead_letters(books: &Books, found: &mut Vec<Violation>) {
     }
 }
 
-/// A dead letter holds up nobody, so it has no place in the order.
+/// A dead letter holds up nobody, so it has no place in the order. Nor has a reversal that was held for one.
 fn order(books: &Books, found: &mut Vec<Violation>) {
-    let in_line = |row: &&OutboxRow| row.state == RowState::Delivered && !books.retried.contains(&row.id);
+    let retried = books.outbox.iter().filter(|row| books.retried.contains(&row.id));
+    let retried: BTreeSet<&String> = retried.map(|row| &row.key).collect();
+    let in_line = |row: &&OutboxRow| {
+        let follows_retry = grant_of(&row.key).is_some_and(|grant| retried.contains(&grant));
+        row.state == RowState::Delivered && !retried.contains(&row.key) && !follows_retry
+    };
     let rows: BTreeMap<_, _> = books
         .outbox
         .iter()

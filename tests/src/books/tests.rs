@@ -153,6 +153,10 @@ fn c4_a_row_too_few_or_too_many_is_seen() {
 fn c5_done_twice_never_or_against_the_word_of_the_row_is_seen() {
     breaks(&["C5"], |books| books.effects.push("reverse/7/a".to_owned()));
     breaks(&["C5"], |books| books.effects.pop());
+    breaks(&["C5"], |books| {
+        books.outbox[0].state = RowState::Discarded;
+        books.effects.remove(0)
+    });
     breaks(&["C5"], |books| books.outbox[0].state = RowState::Open);
     breaks(&["C5"], |books| {
         books.outbox[0].state = RowState::DeadNotDone;

@@ -1,8 +1,8 @@
 //! Dead letters: listed, tried again and given up by hand, in their player's order, and never behind a reversal.
 #![expect(clippy::indexing_slicing, reason = "a suite fails by panicking")]
 
-use super::is_sound;
 use super::outbox::{LEASE_MS, counts, dead, four_claims, ids, lease, row, settle};
+use super::{ManualClock, applied, claim, event, gold, is_sound};
 use crate::config::LedgerBuilder;
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
@@ -165,7 +165,7 @@ pub(super) async fn a_dead_letter_that_is_tried_again_keeps_its_players_order(op
     is_sound(&ledger).await;
 }
 
-/// A grant that was taken back while it was dead is told before the reversal, or not at all.
+/// The reversal of a grant that was refused is not sent, and after that neither is the grant.
 pub(super) async fn a_grant_is_never_told_after_its_reversal(open: LedgerBuilder) {
     let ledger = one_dead(open).await;
     let reversed = match RewardEventId::parse("a") {
@@ -186,9 +186,13 @@ pub(super) async fn a_grant_is_never_told_after_its_reversal(open: LedgerBuilder
             settle(&ledger, 10_000, &row, verdict).await;
         }
     }
-    let at = |key: &str| told.iter().position(|told| told == key);
-    assert!(at("grant/42/a") < at("reverse/42/a"), "{told:?}");
-    assert!(at("grant/42/a").is_some(), "{told:?}");
+    assert!(told.contains(&"grant/42/a".to_owned()), "{told:?}");
+    assert!(!told.contains(&"reverse/42/a".to_owned()), "{told:?}");
+    assert_eq!(row(&ledger, 5).await.progress.state().name(), "discarded");
+    let forced = ledger
+        .resend_delivery(ClaimId::new(5), reason("all the same"))
+        .await;
+    assert!(matches!(forced, Ok(Amended::Held(_))), "{forced:?}");
 
     let late = ledger.retry_delivery(ClaimId::new(1)).await;
     assert!(matches!(late, Ok(Amended::TakenBack(_))), "{late:?}");
@@ -198,4 +202,87 @@ pub(super) async fn a_grant_is_never_told_after_its_reversal(open: LedgerBuilder
         .await;
     assert!(matches!(given_up, Ok(Amended::Done(_))), "{given_up:?}");
     is_sound(&ledger).await;
+}
+
+/// Gives each due row this verdict until none is open, and returns their ids.
+async fn drain(ledger: &Ledger, verdict: &Verdict) -> Vec<u64> {
+    let mut sent = Vec::new();
+    while counts(ledger).await.0 > 0 {
+        for row in lease(ledger, "a", 10_000, 256).await {
+            sent.push(row.id.get());
+            settle(ledger, 10_000, &row, verdict.clone()).await;
+        }
+    }
+    sent
+}
+
+/// Many at once, because a store may need a round of reads for each.
+pub(super) async fn a_reversal_waits_until_the_outcome_of_its_grant_is_known(open: LedgerBuilder) {
+    const GRANTS: u64 = 40;
+    let ledger = open.clock(ManualClock::at(100)).open();
+    for player in 1..=GRANTS.cast_signed() {
+        applied(claim(&ledger, gold(1, player, "a")).await);
+    }
+    for player in 1..=GRANTS.cast_signed() {
+        assert!(
+            ledger
+                .reverse(player, &event("a"), reason("a chargeback"))
+                .await
+                .is_ok()
+        );
+    }
+    let unknown = Verdict::Dead {
+        doubt: Doubt::Unknown,
+        note: Note::new("no answer"),
+    };
+    let sent = drain(&ledger, &unknown).await;
+    assert!(sent.iter().all(|id| *id <= GRANTS), "only grants: {sent:?}");
+    assert_eq!(counts(&ledger).await, (0, 2 * GRANTS));
+    let id = ClaimId::new;
+    let forced = ledger.resend_delivery(id(GRANTS + 1), reason("too early")).await;
+    assert!(matches!(forced, Ok(Amended::Held(_))), "{forced:?}");
+
+    assert!(matches!(ledger.retry_delivery(id(1)).await, Ok(Amended::Done(_))));
+    assert_eq!(drain(&ledger, &Verdict::Delivered).await, [1, GRANTS + 1]);
+
+    assert!(matches!(ledger.retry_delivery(id(2)).await, Ok(Amended::Done(_))));
+    assert_eq!(drain(&ledger, &dead()).await, [2]);
+    assert_eq!(
+        row(&ledger, GRANTS + 2).await.progress.state().name(),
+        "discarded"
+    );
+
+    let discarded = ledger.discard_delivery(id(3), reason("it was applied")).await;
+    assert!(matches!(discarded, Ok(Amended::Done(_))), "{discarded:?}");
+    assert!(matches!(
+        ledger.retry_delivery(id(GRANTS + 3)).await,
+        Ok(Amended::Held(_))
+    ));
+    let explained = ledger
+        .resend_delivery(id(GRANTS + 3), reason("the player has it"))
+        .await;
+    assert!(matches!(explained, Ok(Amended::Done(_))), "{explained:?}");
+    assert_eq!(drain(&ledger, &Verdict::Delivered).await, [GRANTS + 3]);
+    is_sound(&ledger).await;
+}
+
+/// The notes are those that version 0.1.0 wrote.
+pub(super) async fn old_dead_letters_show_no_url_and_no_unverified_outcome(open: LedgerBuilder) {
+    let ledger = four_claims(open).await;
+    let verdict = Verdict::Dead {
+        doubt: Doubt::NotDone,
+        note: Note::new(
+            "it was not done, and is too late to be sent again; last: error sending request for url \
+             (http://items/grant?http_key=SECRET): connection closed",
+        ),
+    };
+    drain(&ledger, &verdict).await;
+    let old = row(&ledger, 1).await.progress;
+    assert_eq!(old.outcome(), "unknown");
+    assert!(
+        old.note()
+            .as_str()
+            .ends_with("last: error sending request: connection closed"),
+        "{old:?}"
+    );
 }

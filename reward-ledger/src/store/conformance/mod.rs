@@ -64,6 +64,8 @@ pub async fn check<F: AsyncFn(Protections) -> LedgerBuilder>(open: F) {
     dead_letters::what_may_have_been_done_begins_anew_only_with_a_reason(fresh().await).await;
     dead_letters::a_dead_letter_that_is_tried_again_keeps_its_players_order(fresh().await).await;
     dead_letters::a_grant_is_never_told_after_its_reversal(fresh().await).await;
+    dead_letters::a_reversal_waits_until_the_outcome_of_its_grant_is_known(fresh().await).await;
+    dead_letters::old_dead_letters_show_no_url_and_no_unverified_outcome(fresh().await).await;
     outbox::a_publisher_whose_partition_has_a_newer_holder_is_leased_nothing(fresh().await).await;
     outbox::many_rows_of_one_player_that_are_not_due_hide_nobody(fresh().await).await;
 

@@ -313,7 +313,13 @@ fn put_outbox(rows: &mut LoadedRows, row: &Row) -> Result<Option<Unit>, StorageF
     }
     rows.know(Unit::Reversal(about));
     match column::<Option<i64>>(row, 16)? {
-        Some(_) => Ok(Some(put_reversal(rows, row, 16)?)),
+        // A grant and its reversal are read together: each decides whether the other may be sent.
+        Some(_) => put_reversal(rows, row, 16).map(|reversal| {
+            match reversal == Unit::Outbox(super::signed(id.get())) {
+                true => Some(Unit::Outbox(about)),
+                false => Some(reversal),
+            }
+        }),
         None => Ok(None),
     }
 }

@@ -6,6 +6,7 @@ use super::Transaction;
 use super::outbox::listed;
 use super::read::{corrupt, join_delivery, read_fence};
 use crate::core::delivery;
+use crate::core::reversal::Gate;
 use crate::error::StorageFailure;
 use crate::limits::{LEASED_ROWS_MAX, LEASED_ROWS_OF_PLAYER_MAX};
 use crate::store::rows::{Row, Rows};
@@ -153,14 +154,20 @@ impl Transaction<'_> {
                     Vec::new()
                 }),
         };
-        if leased.len() < open.len() {
+        if leased.iter().filter(|row| row.progress.state().is_open()).count() < open.len() {
             batch.expected = None;
         }
-        batch.leased.deliveries.extend(leased);
+        for row in leased {
+            match row.progress.state().is_open() {
+                true => batch.leased.deliveries.push(row),
+                false => batch.leased.unsent.push(row),
+            }
+        }
         Ok(())
     }
 
-    /// Leases open rows of one player, up to the first that is not due.
+    /// Leases open rows of one player, up to the first that is not due. A reversal is leased only once its grant is delivered;
+    /// if that will not happen, it is closed instead.
     fn lease_rows(&mut self, open: &[Row], request: &LeaseRequest) -> Result<Vec<Delivery>, StorageFailure> {
         let mut leased = Vec::with_capacity(open.len());
         for (key, _) in open {
@@ -170,7 +177,11 @@ impl Transaction<'_> {
             else {
                 break;
             };
-            let next = row.with(&progress);
+            let next = match self.gate(&row, &progress, request.at)? {
+                Gate::Send => row.with(&progress),
+                Gate::Wait => break,
+                Gate::Close(unsent) => row.with(&unsent),
+            };
             leased.push(join_delivery(&self.rows, id, &next)?);
             self.change_outbox(id, &row, &next)?;
         }

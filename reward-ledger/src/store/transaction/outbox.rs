@@ -6,12 +6,13 @@
 use super::Transaction;
 use super::read::{corrupt, join_delivery, read};
 use crate::core::delivery;
+use crate::core::reversal::{self, Gate};
 use crate::error::StorageFailure;
 use crate::store::codec::Record;
-use crate::store::outbox_records::{OutboxRow, StateRow};
+use crate::store::outbox_records::{OutboxRow, StateRow, SubjectRow};
 use crate::store::rows::Rows;
 use crate::store::{AmendRequest, Amended, Amendment, SettleRequest, keys};
-use crate::types::{ClaimId, PlayerId, Settled, UnixMillis};
+use crate::types::{ClaimId, DeliveryProgress, PlayerId, Settled, UnixMillis};
 
 impl Transaction<'_> {
     /// Writes verdicts, each if its epoch is still that of the row.
@@ -27,6 +28,10 @@ impl Transaction<'_> {
             let Some(next) = next else {
                 answers.push(Settled::Superseded);
                 continue;
+            };
+            let next = match settlement.unauthorized {
+                true => delivery::uncounted(&progress, next),
+                false => next,
             };
             self.change_outbox(settlement.id, &row, &row.with(&next))?;
             answers.push(Settled::Done);
@@ -50,27 +55,65 @@ impl Transaction<'_> {
             return Ok(Amended::Refused(join_delivery(&self.rows, request.id, &row)?));
         };
         let is_to_be_sent = !matches!(request.amendment, Amendment::Discard(_));
-        if is_to_be_sent && self.is_taken_back_outside(request.id, &row)? {
+        let reversal = match is_to_be_sent {
+            true => self.reversal_row(request.id, &row)?,
+            false => None,
+        };
+        // Granted after its reversal, the reward would stand.
+        if reversal
+            .as_ref()
+            .is_some_and(|(_, row)| delivery::may_be_done(&row.progress()))
+        {
             return Ok(Amended::TakenBack(join_delivery(&self.rows, request.id, &row)?));
         }
         if matches!(request.amendment, Amendment::Retry) && delivery::needs_reason(&progress) {
             return Ok(Amended::Unexplained(join_delivery(&self.rows, request.id, &row)?));
         }
+        if is_to_be_sent && matches!(self.gate(&row, &next, request.at)?, Gate::Close(_)) {
+            return Ok(Amended::Held(join_delivery(&self.rows, request.id, &row)?));
+        }
         let next = row.with(&next);
         self.change_outbox(request.id, &row, &next)?;
+        // A reversal that was held for this grant follows it.
+        if let Some((id, held)) = reversal
+            && let Some(requeued) = delivery::retry(&held.progress(), request.at, front, None)
+        {
+            self.change_outbox(id, &held, &held.with(&requeued))?;
+        }
         Ok(Amended::Done(join_delivery(&self.rows, request.id, &next)?))
     }
 
-    /// Whether the row grants what the outside may have been told to take back. Granted now, it would stand.
-    fn is_taken_back_outside(&self, id: ClaimId, row: &OutboxRow) -> Result<bool, StorageFailure> {
-        let claim = row.claim_id(id);
-        if claim != id {
-            return Ok(false);
+    /// The outbox row that reverses this row, if it is a grant and was reversed.
+    fn reversal_row(
+        &self,
+        id: ClaimId,
+        row: &OutboxRow,
+    ) -> Result<Option<(ClaimId, OutboxRow)>, StorageFailure> {
+        if row.subject != SubjectRow::Grant {
+            return Ok(None);
         }
-        let Some(reversal) = self.reversal_of(claim)? else {
-            return Ok(false);
+        let reversal = self.reversal_of(id)?;
+        reversal
+            .map(|reversal| Ok((reversal.id, self.outbox_row(reversal.id)?)))
+            .transpose()
+    }
+
+    /// Whether the row may be sent once it has this progress. A grant always may.
+    pub(super) fn gate(
+        &self,
+        row: &OutboxRow,
+        progress: &DeliveryProgress,
+        at: UnixMillis,
+    ) -> Result<Gate, StorageFailure> {
+        let SubjectRow::Reversal { claim_id } = row.subject else {
+            return Ok(Gate::Send);
         };
-        Ok(delivery::may_be_done(&self.outbox_row(reversal.id)?.progress()))
+        let grant = read::<OutboxRow>(&self.rows, &keys::outbox(ClaimId::new(claim_id)))?;
+        Ok(reversal::gate(
+            grant.map(|grant| grant.progress()).as_ref(),
+            progress,
+            at,
+        ))
     }
 
     /// A new row. Where it is the player's highest, as all but restored ones are, its place is behind the others.
