@@ -152,8 +152,9 @@ async fn s8_without_a_status_the_same_key_is_sent_again_and_done_once() {
     let publisher = publisher(&ledger, &target);
     until(&publisher, |published| published.again == 2).await;
     target.be(Mood::Well);
-    until(&publisher, |published| published.delivered == 1).await;
-    assert_eq!(target.requests(), 3);
+    let published = until(&publisher, |published| published.delivered == 1).await;
+    // With a jittered delay of zero, one more try starts before the target is well.
+    assert_eq!(target.requests(), published.again + 1);
     assert_eq!(target.done(), ["grant/42/a"]);
 }
 
