@@ -28,6 +28,7 @@ pub(crate) extern "C" fn getaddrinfo(
         return unsafe { real(name, service, hints, found) };
     }
     if orders::stands("dns slow") {
+        orders::confirm("a lookup is slow");
         // SAFETY: it takes a number.
         unsafe { libc::usleep(1_200_000) };
     }
@@ -36,6 +37,9 @@ pub(crate) extern "C" fn getaddrinfo(
     match address.and_then(|address| CString::new(address.to_string()).ok()) {
         // SAFETY: the caller's arguments, with another C string as the name.
         Some(address) => unsafe { real(address.as_ptr(), service, hints, found) },
-        None => libc::EAI_AGAIN,
+        None => {
+            orders::confirm("a lookup fails");
+            libc::EAI_AGAIN
+        }
     }
 }

@@ -116,7 +116,7 @@ impl Fault<'_> {
     /// Starts a node, and waits until it votes, at the address of its proxy.
     fn add(&mut self, new: Member) -> Result {
         self.note(format!("new {}", new.process.name));
-        let (id, address) = (json!(new.id), new.seat.peers.proxy.address().to_string());
+        let (id, address) = (json!(new.id), new.seat.peer_address());
         new.process.start()?;
         self.system.cluster.enlist(new);
         let votes =

@@ -29,6 +29,8 @@ pub enum Kind {
     BrokenLog,
     /// Silent connections crowd every port of a node and the sled ledger
     SilentConnections,
+    /// DNS fails or is slow on all nodes while one of them is killed
+    BrokenDns,
     /// A node is cut off from one of the others, or from all
     Partition,
     /// The same, in one direction
@@ -106,6 +108,7 @@ impl Kind {
             | Self::PauseLedger
             | Self::CrashPostgres
             | Self::BrokenLog
+            | Self::BrokenDns
             | Self::SilentConnections
             | Self::ItemServer => Family::Process,
             Self::Partition

@@ -1,11 +1,11 @@
-//! Disks, power and clocks, by the library of `tests/faults`. A fault has taken effect when the library says so.
+//! Disks, power, clocks and DNS, by the library of `tests/faults`. A fault has taken effect when the library says so.
 
 use std::time::Duration;
 
 use super::Fault;
 use super::victims::Take;
 use crate::nemesis::failure::Result;
-use crate::nemesis::system::{Process, Subject};
+use crate::nemesis::system::{DNS_WORKS, Process, Subject};
 
 /// For so long a process is given to meet its disk. One that is cut off from all others has nothing to write.
 const WRITES_WITHIN: Duration = Duration::from_secs(3);
@@ -76,6 +76,22 @@ impl<'a> Fault<'a> {
         self.last(0..2_000)?;
         victims.each(Process::start)?;
         Ok(taken > 0)
+    }
+
+    /// A node is killed too, because only a new connection needs a lookup.
+    pub(super) fn break_dns(&mut self) -> Result<bool> {
+        let nodes = self.take_all_nodes()?;
+        let killed = *self.random.choose(&Vec::from_iter(nodes.iter()));
+        self.note(format!("{} killed", killed.name));
+        let slow = self.random.percent(50).then(|| format!("dns slow\n{DNS_WORKS}"));
+        self.note(if slow.is_some() { "slow" } else { "failing" });
+        let watch = Watch::from_now(nodes.iter());
+        nodes.each(|node| node.order(Subject::Dns, slow.as_deref()))?;
+        killed.kill()?;
+        self.last(2_000..5_000)?;
+        nodes.each(|node| node.order(Subject::Dns, Some(DNS_WORKS)))?;
+        killed.start()?;
+        Ok(watch.said().any(|said| said.contains("faults: a lookup")))
     }
 
     /// Two steps for each: away, and back. Other faults hit the same processes meanwhile.

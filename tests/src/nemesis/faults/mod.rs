@@ -143,6 +143,7 @@ impl Fault<'_> {
             Kind::CrashPostgres => crash_postgres(self.system, self.pace).map(|()| true),
             Kind::BrokenLog => self.break_log(),
             Kind::SilentConnections => self.crowd_ports(),
+            Kind::BrokenDns => self.break_dns(),
             Kind::ItemServer => self.upset_item_server(),
             Kind::Partition => self.partition(),
             Kind::OneWayPartition => self.partition_one_way(),

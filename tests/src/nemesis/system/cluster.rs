@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::host::Host;
-use super::process::Process;
+use super::process::{Process, Subject};
 use super::{Endpoint, ask};
 use crate::http::Request;
 use crate::nemesis::failure::{Failure, Result};
@@ -19,6 +19,8 @@ use crate::proxy::Proxy;
 pub(crate) const MEMBERS: usize = 3;
 /// A snapshot every few seconds, and so few entries behind it that a node that was away needs one.
 const SNAPSHOTS: [&str; 4] = ["--snapshot-after", "16384", "--entries-kept", "64"];
+/// The order that resolves the host name of every peer to its proxy.
+pub(crate) const DNS_WORKS: &str = "dns 127.0.0.1";
 /// For a look at a node that may be stopped.
 const GLANCE: Duration = Duration::from_millis(200);
 
@@ -61,7 +63,7 @@ impl Cluster {
         };
         let list = (1..=MEMBERS).zip(&cluster.seats);
         let list: Vec<_> = list
-            .map(|(id, seat)| format!("{id}={}", seat.peers.proxy.address()))
+            .map(|(id, seat)| format!("{id}={}", seat.peer_address()))
             .collect();
         for _ in 0..MEMBERS {
             let member = cluster.prepare(host, &["--cluster", &list.join(",")])?;
@@ -90,6 +92,7 @@ impl Cluster {
             .args(SNAPSHOTS)
             .args(arguments);
         let process = host.process(&name, command)?;
+        process.order(Subject::Dns, Some(DNS_WORKS))?;
         Ok(Member { id, seat, process })
     }
 
@@ -126,6 +129,13 @@ impl Cluster {
             .iter()
             .map(|seat| seat.clients.proxy.address().to_string())
             .collect()
+    }
+}
+
+impl Seat {
+    /// Where peers dial it: its proxy, by a name that only the fault library resolves.
+    pub(crate) fn peer_address(&self) -> String {
+        format!("peer.test:{}", self.peers.proxy.address().port())
     }
 }
 

@@ -13,7 +13,7 @@ use reward_ledger::testing::server::PostgresServer;
 use serde_json::Value;
 
 use cluster::Cluster;
-pub(super) use cluster::{MEMBERS, Member};
+pub(super) use cluster::{DNS_WORKS, MEMBERS, Member};
 pub use host::Binaries;
 pub(super) use host::Host;
 use ledger::{Ledger, Server};

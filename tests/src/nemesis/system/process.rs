@@ -29,6 +29,7 @@ pub(crate) enum Subject {
     LyingDisk,
     Log,
     Clock,
+    Dns,
 }
 
 #[derive(Debug)]
