@@ -26,6 +26,7 @@ mod forwarding;
 mod handover;
 mod kills;
 mod latency;
+mod ledger_files;
 mod ledger_health;
 mod libraries;
 mod limits;

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -61,7 +62,11 @@ pub(super) async fn export(args: ExportArgs) -> Result<Ended, Failure> {
 }
 
 async fn export_to_file(ledger: &Ledger, path: &Path) -> Result<u64, Failure> {
-    let file = File::create_new(path)?;
+    let file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
     let written = write_export(ledger, &file).await;
     let written = written.and_then(|rows| Ok(file.sync_all().map(|()| rows)?));
     if written.is_err()
