@@ -5,7 +5,7 @@ use tests::clock::wait_until;
 use tests::proxy::Impairment;
 use tests::resp::{encoded, words};
 
-use crate::trio::{Trio, others};
+use crate::trio::{NODES, Trio, others};
 
 fn send(client: &mut Client, commands: &[&str]) {
     let bytes = commands.iter().flat_map(|command| encoded(&words(command)));
@@ -58,4 +58,24 @@ fn a_read_that_is_resent_does_not_see_the_writes_behind_it() {
         assert_ne!(get, "\"2\"");
         (applied && set == "+OK" && get == "\"1\"").then_some(())
     });
+}
+
+#[test]
+fn reads_of_a_value_that_a_script_makes_large_succeed() {
+    let trio = Trio::form(NODES);
+    let mut client = trio.client(others(trio.leader())[0]);
+    let value = "v".repeat(500_000);
+    assert_eq!(client.say(&format!("SET large {value}")), "+OK");
+    for key in ["a", "b", "c"] {
+        let copy = format!("EVAL return(redis.call('set',KEYS[1],redis.call('get',KEYS[2]))) 2 {key} large");
+        let read = format!("STRLEN {key}");
+        send(
+            &mut client,
+            &[&[copy.as_str()][..], &[read.as_str(); 200]].concat(),
+        );
+        assert_eq!(client.hear(), "+OK");
+        for _ in 0..200 {
+            assert_eq!(client.hear(), ":500000");
+        }
+    }
 }

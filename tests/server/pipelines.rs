@@ -34,6 +34,28 @@ fn reads_and_no_op_writes_alone_take_no_entry() {
 }
 
 #[test]
+fn a_read_behind_a_stalled_reply_sees_the_current_time() {
+    let node = Launch::in_memory().start();
+    let (mut client, mut observer) = (node.client(), node.client());
+    let left = |client: &mut tests::Client| match client.receive() {
+        Reply::Integer(millis) => millis,
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(client.say(&format!("SET large {}", "v".repeat(1_000_000))), "+OK");
+    assert_eq!(client.say("SET key v PX 600000"), "+OK");
+    // More than the socket buffers hold.
+    let commands = std::iter::repeat_n("GET large", 64).chain(["PTTL key"]);
+    client.send_raw(&pipeline(commands.map(str::to_owned)));
+    client.receive();
+    observer.send("PTTL key");
+    let before = left(&mut observer);
+    for _ in 1..64 {
+        client.receive();
+    }
+    assert!(left(&mut client) < before);
+}
+
+#[test]
 fn large_values_are_read_in_order_too() {
     let node = Launch::in_memory().start();
     let mut client = node.client();

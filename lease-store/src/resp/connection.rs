@@ -242,6 +242,8 @@ impl Connection {
         }
         if changes.len() >= PIPELINE_MAX || self.out.len() >= WRITE_BYTES {
             self.finish(changes).await?;
+            // The client may stall the write, and absolute times are computed from the time of the ReadIndex.
+            pipeline.forget_read_index();
             self.flush().await?;
         }
         Ok(())
@@ -252,6 +254,9 @@ impl Connection {
         while let Some(change) = changes.pop_front() {
             let answer = change.await;
             self.answer(answer);
+            if self.out.len() >= WRITE_BYTES {
+                self.flush().await?;
+            }
         }
         Ok(())
     }

@@ -3,10 +3,11 @@
 //! With no write in flight, reads and writes that would change nothing are answered from this replica, and share one
 //! ReadIndex. Behind a write they join it in the log, which orders them without another round trip.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use lease_core::Timestamp;
-use lease_core::machine::{Command, KeyCommand, LeaseMachine, Outcome};
+use lease_core::machine::{Command, KeyCommand, LeaseKey, LeaseMachine, Outcome};
 use lease_core::redis::{Asked, Change, Context, Look};
 use lease_core::wire::Reply;
 
@@ -19,9 +20,12 @@ use crate::runtime::{Tokio, unix_time};
 use crate::service::{CallError, Room, changed, looked};
 use crate::store::LeaseStore;
 
-/// Limits for a read that goes through the log. Its result travels between nodes and is cached for retries.
+/// Limits for reads that go through the log. Their results travel between nodes and are cached for retries.
 const LOGGED_READ_KEYS_MAX: usize = 8;
 const LOGGED_READ_VALUE_BYTES_MAX: usize = 1_024;
+/// Reads of a key since the pipeline last wrote it. A script or another client may make the value large in the meantime,
+/// and each read would copy it.
+const LOGGED_READS_PER_KEY_MAX: u8 = 4;
 
 /// State shared by the requests that arrived together.
 #[derive(Debug, Default)]
@@ -30,6 +34,7 @@ pub(super) struct Pipeline {
     read_index: Option<Result<Timestamp, StoreError>>,
     /// Whether a request so far may have stored a value too large for a read in the log.
     has_large_request: bool,
+    logged_reads: HashMap<LeaseKey, u8>,
 }
 
 impl Pipeline {
@@ -60,21 +65,20 @@ impl Pipeline {
         let store = store.clone();
         match asked {
             Asked::Change(change) => {
+                if let KeyCommand::Set(set) = &change.command {
+                    self.logged_reads.remove(&set.key);
+                }
                 let pubsub = Arc::clone(pubsub);
                 Plan::Change(Box::pin(async move {
                     let outcome = store.propose_change(change.command.clone()).await;
                     answer(&pubsub, &change, outcome)
                 }))
             }
-            Asked::Look(look)
-                if !self.has_large_request && store.glance(|machine| is_small(machine, &look)) =>
-            {
-                Plan::Change(Box::pin(async move {
-                    let outcome = store.propose_read(&look).await;
-                    let reply = |outcome| looked(&look, outcome, wall_ms(), &mut Room::whole());
-                    outcome.map_or_else(|error| error.to_reply(), reply).into()
-                }))
-            }
+            Asked::Look(look) if self.admit_to_log(&store, &look) => Plan::Change(Box::pin(async move {
+                let outcome = store.propose_read(&look).await;
+                let reply = |outcome| looked(&look, outcome, wall_ms(), &mut Room::whole());
+                outcome.map_or_else(|error| error.to_reply(), reply).into()
+            })),
             Asked::Look(look) => Plan::Read(Box::pin(async move {
                 let found = store.find(&look.keys).await;
                 found
@@ -82,6 +86,17 @@ impl Pipeline {
                     .into()
             })),
         }
+    }
+
+    fn admit_to_log(&mut self, store: &LeaseStore, look: &Look) -> bool {
+        let mut count = |key: &LeaseKey| {
+            let reads = self.logged_reads.entry(key.clone()).or_default();
+            *reads = reads.saturating_add(1);
+            *reads <= LOGGED_READS_PER_KEY_MAX
+        };
+        !self.has_large_request
+            && store.glance(|machine| is_small(machine, look))
+            && look.keys.iter().all(&mut count)
     }
 
     /// Returns the outcome of a command that needs no log entry.
