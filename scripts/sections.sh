@@ -31,6 +31,8 @@ begin() {
     section_began=$SECONDS
     skipped=()
     trap close EXIT
+    trap 'exit 130' INT
+    trap 'exit 143' TERM
 }
 
 section() {
