@@ -154,6 +154,8 @@ fn an_export_is_imported_however_an_editor_saved_it() {
     for saved in saved_forms(OLD).into_iter().chain(saved_forms(&current)) {
         done(&import("memory:", saved), "16 rows");
     }
+    let repeated = current.replacen(r#""item":"#, r#""item":"gems","item":"#, 1);
+    fails(&import("memory:", repeated), 1, "item: appears more than once");
     let spaced = current.replace('\n', "\n\n").replacen("try-9", "try-8", 1);
     fails(&import("memory:", spaced), 1, "backup.jsonl: line 11, checksum");
     fails(

@@ -142,6 +142,10 @@ fn a_line_that_cannot_be_used_is_named_with_its_file_and_cause() {
         ),
         (br#"{"kind": "a", "amount": "1", "item": "gold"}"#, "item: "),
         (br#"{"id": "ch_1"}"#, "does not say what it is about"),
+        (
+            br#"{"payment_attempt_id": "a", "amount": 1, "amount": 2}"#,
+            "amount: appears more than once",
+        ),
         (b"kind,amount", "one JSON object"),
         (b"{\"kind\": \"caf\xe9\"}", "not UTF-8"),
     ] {
