@@ -10,9 +10,9 @@ use crate::types::FenceState;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum FenceCommand {
-    /// Show the highest token that was seen of a resource
+    /// Show the highest token seen for a resource
     Get(GetArgs),
-    /// Set it, also to a lower one: for an issuer that has lost its counter
+    /// Reset the highest token after the token issuer has lost its counter
     Reset(ResetArgs),
 }
 
@@ -30,10 +30,10 @@ pub(super) struct ResetArgs {
     common: Common,
     /// The resource
     resource: String,
-    /// The highest token seen from now on; none unless said
+    /// New highest token; all tokens from it upwards are accepted, even superseded ones [default: none]
     #[arg(long)]
     to: Option<u64>,
-    /// Why. Every token from there up is taken then, also one that was superseded
+    /// Reason for the reset, which is stored with the fence
     #[arg(long)]
     reason: String,
 }
@@ -50,7 +50,7 @@ pub(super) async fn fence(command: FenceCommand) -> Result<Ended, Failure> {
                         Ok(Ended::Done)
                     }
                     None => {
-                        format.say("no claim has shown a token of it", &Value::Null)?;
+                        format.say("no token has been seen for this resource", &Value::Null)?;
                         Ok(Ended::Refused)
                     }
                 }

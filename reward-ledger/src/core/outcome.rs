@@ -18,7 +18,7 @@ pub enum ClaimOutcome {
         presented: FenceToken,
         /// The highest token that had been seen.
         seen: FenceToken,
-        /// The receipt of this event, if it had been granted.
+        /// The receipt, if the event had been granted under this spelling.
         applied: Option<Receipt>,
     },
     /// The attempt id or event id was used with different values. Retrying does not help.

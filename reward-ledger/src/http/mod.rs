@@ -52,21 +52,23 @@ const REQUESTS_MAX: usize = 1_024;
 /// its body a byte at a time ends here.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why the service does not listen.
+/// The service could not start listening.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ServiceError {
-    /// The address cannot be had.
+    /// The address could not be bound.
     #[error("could not listen on {address}")]
     Listen {
         /// The address.
         address: SocketAddr,
-        /// What the system said.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// The address is not of this machine alone, and everybody would be let in.
-    #[error("{address} can be reached from other machines: a token is needed, or the word that none is")]
+    /// The address is not loopback, and no access policy was chosen.
+    #[error(
+        "{address} can be reached from other machines; require a token (--token-file) or allow open access (--insecure)"
+    )]
     Open {
         /// The address.
         address: SocketAddr,
@@ -92,7 +94,7 @@ pub(crate) struct State {
 }
 
 impl Service {
-    /// Takes the address. Nothing is answered until [`Service::run`].
+    /// Binds the address. Requests are not served until [`Service::run`].
     ///
     /// # Errors
     /// [`ServiceError`]. Nothing was applied.
@@ -118,23 +120,23 @@ impl Service {
         })
     }
 
-    /// Speaks HTTPS, and nothing else.
+    /// Serves HTTPS only.
     #[must_use]
     pub fn encrypted_by(mut self, tls: lease_tls::Server) -> Self {
         self.state.tls = Some(tls);
         self
     }
 
-    /// The address, with the port that was chosen.
+    /// Returns the bound address, including the assigned port.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Serves until `stop` is done or the ledger has ended; then takes no more connections, and ends what it has begun.
+    /// Serves until `stop` completes or the ledger ends, then stops accepting connections and drains requests.
     ///
     /// # Cancel safety
-    /// A dropped call cuts connections off; what was asked may or may not have been applied.
+    /// A dropped call closes connections; their requests may or may not have been applied.
     pub async fn run(self, stop: impl Future<Output = ()> + Send) {
         let ledger = self.state.ledger.clone();
         let metrics = Arc::clone(&self.state.metrics);

@@ -28,17 +28,17 @@ pub(crate) const UNREADABLE: &[u8] = &[0];
 /// Bytes that are not those of the record, or a record that has none.
 #[derive(Debug, Error)]
 pub(crate) enum CodecError {
-    #[error("its parts do not fit together")]
+    #[error("its columns are inconsistent")]
     Unreadable,
     #[error("version {found} is unknown")]
     Version { found: u8 },
     #[error("it is empty")]
     Empty,
-    #[error("{bytes} bytes follow after it")]
+    #[error("it has {bytes} trailing bytes")]
     Trailing { bytes: usize },
-    #[error("it does not decode")]
+    #[error("it cannot be decoded")]
     Decode(#[source] bincode::error::DecodeError),
-    #[error("it does not encode")]
+    #[error("it cannot be encoded")]
     Encode(#[source] bincode::error::EncodeError),
 }
 

@@ -64,7 +64,7 @@ fn is_of_a_claim(query: &Query, (key, value): &Row) -> Result<bool, StorageFailu
 
 /// The claim whose number a key ends with.
 fn record(rows: &dyn Rows, key: &[u8]) -> Result<ClaimRecord, StorageFailure> {
-    let missing = || corrupt("list of claims", key, "its claim is not there");
+    let missing = || corrupt("list of claims", key, "its claim is missing");
     let id = keys::read_number(key).ok_or_else(missing)?;
     let outbox: OutboxRow = read(rows, &keys::outbox(id))?.ok_or_else(missing)?;
     let event = outbox.event().map_err(|source| corrupt("outbox", key, source))?;
@@ -89,7 +89,7 @@ pub(crate) fn deliveries(
     found.iter().for_each(|(key, _)| rows.prefetch(key));
     let mut deliveries = Vec::with_capacity(found.len());
     for (key, _) in &found {
-        let missing = || corrupt("list of outbox rows", key, "its row is not there");
+        let missing = || corrupt("list of outbox rows", key, "its row is missing");
         let id = keys::read_number(key).ok_or_else(missing)?;
         let row: OutboxRow = read(rows, &keys::outbox(id))?.ok_or_else(missing)?;
         deliveries.push(join_delivery(rows, id, &row)?);

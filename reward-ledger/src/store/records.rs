@@ -118,9 +118,9 @@ impl Record for AttemptRow {
 pub(crate) enum InvalidRow {
     #[error(transparent)]
     Field(#[from] InvalidField),
-    #[error("a resource or token breaks its rule")]
+    #[error("its resource or token is invalid")]
     Fence,
-    #[error("it rests on a claim that is not there")]
+    #[error("it refers to a missing claim")]
     ClaimMissing,
 }
 

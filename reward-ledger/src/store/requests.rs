@@ -222,31 +222,30 @@ pub struct Deliveries {
     pub next: Option<ClaimId>,
 }
 
-/// The tables of an export, in the order in which they are written and read: fences first, so that an import that breaks
-/// off has them, and then what a row rests on before the row.
+/// The tables of an export, in the order in which they are written and imported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ArchiveTable {
     /// Fences.
     Fences,
-    /// Claims, with their ledger and outbox rows and their reversals, in the order of their numbers.
+    /// Claims with their ledger rows, outbox rows and reversals, by claim id.
     Claims,
-    /// Answers to attempts.
+    /// Stored results of claim attempts.
     Attempts,
     /// Payment attempts.
     Payments,
 }
 
 impl ArchiveTable {
-    /// In their order.
+    /// All tables, in export order.
     pub const ALL: [Self; 4] = [Self::Fences, Self::Claims, Self::Attempts, Self::Payments];
 }
 
-/// One row of an export: everything that a store must keep of it.
+/// One row of an export.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Archived {
     /// A claim.
     Claim(ArchivedClaim),
-    /// The answer to an attempt.
+    /// The stored result of a claim attempt.
     Attempt(ArchivedAttempt),
     /// A payment attempt.
     Payment(PaymentAttempt),
@@ -288,7 +287,7 @@ pub(crate) enum Shown {
     Yes,
 }
 
-/// Some rows of an export.
+/// A page of an export.
 #[derive(Debug)]
 pub struct ArchivePage {
     /// In the order of the table's key.
@@ -297,16 +296,16 @@ pub struct ArchivePage {
     pub next: Option<Cursor>,
 }
 
-/// How an import may begin.
+/// The result of starting an import.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ImportStart {
-    /// Rows may come. Until the import is finished nothing else is served.
+    /// The import can proceed. Nothing else is served until it finishes.
     GoOn,
-    /// This very export was put in before, to its end.
+    /// This export has already been imported completely.
     IsInAlready,
-    /// Another export was begun here, and not finished.
+    /// The import of another export is unfinished.
     OtherUnfinished,
-    /// There is a ledger here already.
+    /// The ledger is not empty.
     NotEmpty,
 }
 

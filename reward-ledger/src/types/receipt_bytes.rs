@@ -26,16 +26,16 @@ pub enum InvalidReceipt {
         found: u8,
     },
     /// The input is truncated.
-    #[error("the receipt is cut short")]
+    #[error("the receipt is truncated")]
     Short,
     /// The input has trailing bytes.
-    #[error("{bytes} bytes follow after the receipt")]
+    #[error("the receipt has {bytes} trailing bytes")]
     Trailing {
         /// The number of trailing bytes.
         bytes: usize,
     },
     /// The input exceeds the maximum receipt size.
-    #[error("a receipt has at most {max} bytes, this one has {len}")]
+    #[error("the receipt has {len} bytes, and the limit is {max}")]
     Long {
         /// The maximum length in bytes.
         max: usize,
@@ -49,7 +49,7 @@ pub enum InvalidReceipt {
         what: &'static str,
     },
     /// A field is invalid.
-    #[error("a value of the receipt breaks its rule")]
+    #[error("the receipt has an invalid value")]
     Field(#[from] InvalidField),
     /// The token or resource is invalid, or only one of them is present.
     #[error("the receipt's fence is not valid")]

@@ -126,7 +126,7 @@ fn every_command_does_its_work(store: &str) {
     done(&run(store, &["get", "42", EVENT]), "pending");
     refused(&run(store, &["get", "43", EVENT]), "no such claim");
     done(&run(store, &["fence", "get", LOCK, "--json"]), r#""102""#);
-    refused(&run(store, &["fence", "get", "lock:other"]), "no claim");
+    refused(&run(store, &["fence", "get", "lock:other"]), "no token");
     done(&run(store, &["outbox", "list", "--all"]), "grant/42/");
     let none = run(store, &["outbox", "list"]);
     assert_eq!((none.code, none.stdout.as_str()), (Some(0), ""), "{none:#?}");

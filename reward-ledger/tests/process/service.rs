@@ -153,7 +153,7 @@ async fn it_speaks_https_with_a_certificate_and_no_plain_text_off_loopback_witho
     );
     let open = run("memory:", &[&anywhere[..3], &shown].concat());
     assert!(
-        open.code == Some(1) && open.stderr.contains("a token is needed"),
+        open.code == Some(1) && open.stderr.contains("require a token"),
         "{open:#?}"
     );
 }

@@ -342,7 +342,7 @@ fn outbox_row(row: &Row, id: ClaimId) -> Result<OutboxRow, StorageFailure> {
         ("delivered", None, None, Some(at_ms)) => StateRow::Delivered { at_ms },
         ("dead", None, None, Some(at_ms)) => StateRow::Dead { at_ms },
         ("discarded", None, None, Some(at_ms)) => StateRow::Discarded { at_ms },
-        _ => return Err(corrupt("outbox", id, "its columns do not fit together")),
+        _ => return Err(corrupt("outbox", id, "its columns are inconsistent")),
     };
     let tries = number("outbox", column(row, 10)?)?;
     Ok(OutboxRow {
@@ -389,7 +389,7 @@ pub(super) fn put_answer(rows: &mut LoadedRows, row: &Row) -> Result<Vec<u8>, St
         0 => None,
         token => Some(
             lease_core::FenceToken::new(token)
-                .map_err(|_| corrupt("answer", text, "its token breaks its rule"))?,
+                .map_err(|_| corrupt("answer", text, "its token is invalid"))?,
         ),
     };
     let key = keys::attempt(&attempt, token);
@@ -415,7 +415,7 @@ fn answer_row(row: &Row, text: &str) -> Result<AttemptRow, StorageFailure> {
         ("conflict", None, None, Some(fields)) => AnswerRow::EventConflict {
             fields: u8::try_from(fields).map_err(|error| corrupt("answer", text, error))?,
         },
-        _ => return Err(corrupt("answer", text, "its columns do not fit together")),
+        _ => return Err(corrupt("answer", text, "its columns are inconsistent")),
     };
     Ok(AttemptRow {
         resource: column(row, 7)?,

@@ -78,11 +78,7 @@ fn payment_row(row: &Row, text: &str) -> Result<PaymentRow, StorageFailure> {
         ("approved", Some(finding)) => PaymentStatusRow::Approved(finding),
         ("failed", Some(finding)) => PaymentStatusRow::Failed(finding),
         _ => {
-            return Err(corrupt(
-                "payment attempt",
-                text,
-                "its columns do not fit together",
-            ));
+            return Err(corrupt("payment attempt", text, "its columns are inconsistent"));
         }
     };
     let settled = match column::<Option<i64>>(row, 16)? {

@@ -255,9 +255,7 @@ fn refusal(row: &Row) -> Result<Vec<u8>, StorageFailure> {
     let attempt = AttemptId::new(text).map_err(|error| corrupt("answer", text, error))?;
     let token = match number("answer", column(row, 2)?)? {
         0 => None,
-        token => {
-            Some(FenceToken::new(token).map_err(|_| corrupt("answer", text, "its token breaks its rule"))?)
-        }
+        token => Some(FenceToken::new(token).map_err(|_| corrupt("answer", text, "its token is invalid"))?),
     };
     Ok(keys::refusal(time("answer", column(row, 0)?)?, &attempt, token))
 }

@@ -213,7 +213,7 @@ fn check_format(dir: &Path, rows: &SledRows) -> Result<(), OpenError> {
         None if rows.scan(&[], None, 1).map_err(corrupt(dir))?.is_empty() => rows
             .apply([current].into())
             .map_err(files(dir, "write the format")),
-        None => Err(corrupt(dir)("there are rows, and no format row")),
+        None => Err(corrupt(dir)("the format row is missing")),
     }
 }
 

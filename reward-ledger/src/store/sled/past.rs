@@ -176,7 +176,7 @@ impl Exports {
             }
         }
         if let Err(failure) = past.keep(copies) {
-            tracing::warn!(error = ?failure, "an export is given up: what it must still read could not be kept");
+            tracing::warn!(error = ?failure, "export aborted: cannot write its snapshot; check the disk space");
             self.past = None;
         }
         Ok(())

@@ -78,7 +78,7 @@ impl Watchdog {
             stalled
         });
         if recovered {
-            tracing::warn!("the ledger's writer moves again");
+            tracing::warn!("the ledger's writer has recovered");
         }
     }
 
@@ -96,7 +96,7 @@ impl Watchdog {
                 source: source.into(),
             });
         if let Some(failure) = &failure {
-            tracing::error!(error = ?failure, "the ledger stops at a storage error; stop this process");
+            tracing::error!(error = ?failure, "the ledger stopped after a storage error; restart this process");
         }
         self.health.send_if_modified(|health| match (&*health, failure) {
             (Health::Serving | Health::Stalled, Some(failure)) => {

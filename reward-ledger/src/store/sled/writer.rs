@@ -201,7 +201,7 @@ impl Writer {
 
     /// The first storage error: nothing is answered any more, and no file is touched again.
     fn stop(self, failure: StorageFailure, mut inbox: mpsc::Receiver<Message>) {
-        tracing::error!(error = ?failure, "the ledger stops at a storage error; stop this process");
+        tracing::error!(error = ?failure, "the ledger stopped after a storage error; restart this process");
         let failure = Arc::new(failure);
         self.health.end(Health::Stopped(Arc::clone(&failure)));
         inbox.close();

@@ -118,7 +118,7 @@ pub(crate) fn read_payment(
 pub(crate) fn read_payments(rows: &dyn Rows, order: &OrderId) -> Result<Vec<PaymentAttempt>, StorageFailure> {
     let mut attempts = Vec::new();
     for (key, _) in rows.scan(&keys::payments_of(order), None, usize::MAX)? {
-        let missing = || corrupt("list of payments", &key, "its attempt is not there");
+        let missing = || corrupt("list of payments", &key, "its attempt is missing");
         let attempt = keys::read_payment_of(order, &key).ok_or_else(missing)?;
         attempts.push(read_payment(rows, &attempt)?.ok_or_else(missing)?);
     }

@@ -131,7 +131,7 @@ pub(crate) fn join_record(rows: &dyn Rows, receipt: Receipt) -> Result<ClaimReco
     let claim_id = receipt.claim_id();
     let key = keys::outbox(claim_id);
     let row: OutboxRow = read(rows, &key)?
-        .ok_or_else(|| corrupt(OutboxRow::NAME, &key, "it is missing, and its claim is there"))?;
+        .ok_or_else(|| corrupt(OutboxRow::NAME, &key, "its claim exists, but the row is missing"))?;
     Ok(ClaimRecord::new(
         receipt,
         row.progress(),
