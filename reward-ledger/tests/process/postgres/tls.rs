@@ -198,6 +198,11 @@ async fn credentials_come_from_the_environment_and_the_home_directory() {
     fails(site.connect("", "secured@localhost", ""), &["password"]);
     site.connects("PGUSER=secured PGPASSWORD=a:b", "localhost", "");
     site.write_private(".pg_service.conf", "[game]\nuser=secured\n");
+    site.write_private(".pgpass", "# note\n*:*:*:*:a\\:b \n");
+    fails(
+        site.connect("HOME=~", "secured@localhost", ""),
+        &[".pgpass, line 2: trailing whitespace"],
+    );
     site.write_private(".pgpass", "\u{feff}localhost:*:*:secured:a\\:b\r\n\r\n");
     site.connects("HOME=~ PGSERVICE=game", "localhost", "");
 

@@ -57,11 +57,9 @@ pub(in crate::store::postgres) fn password(
         ));
     }
     let matches = |field: &str, wanted: &str| field == "*" || field == wanted;
-    for line in read(path)?
-        .lines()
-        .map(str::trim_start)
-        .filter(|line| !line.starts_with('#'))
-    {
+    let text = read(path)?;
+    let lines = (1..).zip(text.lines().map(str::trim_start));
+    for (number, line) in lines.filter(|(_, line)| !line.starts_with('#')) {
         if let [host, port, database, user, password, ..] = fields(line).as_slice()
             && hosts.iter().any(|wanted| matches(host, wanted))
             && [port, database, user]
@@ -69,6 +67,13 @@ pub(in crate::store::postgres) fn password(
                 .zip(rest)
                 .all(|(field, wanted)| matches(field, wanted))
         {
+            if password.ends_with(char::is_whitespace) && !line.ends_with(':') {
+                tracing::warn!(
+                    "{}, line {number}: trailing whitespace is part of the password, as in psql; remove it, or end \
+                     the line with a colon if it is intended",
+                    path.display()
+                );
+            }
             return Ok(Some(password.clone()));
         }
     }
