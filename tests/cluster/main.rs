@@ -33,6 +33,7 @@ mod limits;
 mod links;
 mod load;
 mod log_output;
+mod main_job;
 mod members;
 mod one_machine;
 mod pause;
