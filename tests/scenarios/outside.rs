@@ -85,26 +85,33 @@ async fn s09_without_the_outbox_the_item_never_arrives() {
     }
 }
 
+/// A first reward is delivered, so that the status route can be verified. The second gets no answer under these switches.
+async fn a_second_reward_arrives_once(place: Place, switches: Switches) {
+    let (ledger, items) = (granted(place).await, OutsideServer::of_items().await);
+    let publisher = publisher(&ledger, &items);
+    let first = until(&publisher, |published| published.delivered == 1).await;
+    items.switch(switches);
+    applied(claim(&ledger, gold(fence(101), quest_9())).await);
+    let published = until(&publisher, |published| published.delivered == 2).await;
+    assert!(published.again > first.again, "{place:?}: {published:?}");
+    publisher.stop().await;
+    let second = format!("grant/{PLAYER}/{}", quest_9());
+    assert_eq!(items.effects(), [key(), second], "{place:?}");
+    let report = ledger.audit_with(items.books()).await;
+    assert!(report.is_clean(), "{place:?}: {:?}", report.violations);
+    assert_eq!((report.delivered, report.outbox_open), (2, 0));
+}
+
 #[tokio::test]
 async fn s08_a_lost_answer_is_learnt_by_asking_and_the_item_is_handed_out_once() {
     for place in Place::ALL {
-        let (ledger, items) = (granted(place).await, OutsideServer::of_items().await);
-        // The status route is verified with a delivered key.
-        let publisher = publisher(&ledger, &items);
-        until(&publisher, |published| published.delivered == 1).await;
         // It would do the same again: only the question for the status keeps it from that.
-        items.switch(Switches {
+        let switches = Switches {
             lose_answers: 1,
             forget_keys: true,
             ..Switches::default()
-        });
-        applied(claim(&ledger, gold(fence(101), quest_9())).await);
-        let published = until(&publisher, |published| published.delivered == 2).await;
-        assert!(published.again >= 1, "{place:?}: {published:?}");
-        let second = format!("grant/{PLAYER}/{}", quest_9());
-        assert_eq!(items.effects(), [key(), second], "{place:?}");
-        let report = ledger.audit_with(items.books()).await;
-        assert!(report.is_clean(), "{place:?}: {:?}", report.violations);
+        };
+        a_second_reward_arrives_once(place, switches).await;
     }
 }
 
@@ -129,18 +136,11 @@ async fn s08_without_a_status_the_same_key_is_sent_again_and_the_item_is_handed_
 #[tokio::test]
 async fn l03_an_outside_that_answers_after_everybody_gave_up_has_done_it_once() {
     for place in Place::ALL {
-        let (ledger, items) = (granted(place).await, OutsideServer::of_items().await);
-        let slow_ms = u64::try_from(PATIENCE.as_millis()).unwrap() * 2;
-        items.switch(Switches {
-            slow_ms,
+        let switches = Switches {
+            slow_ms: u64::try_from(PATIENCE.as_millis()).unwrap() * 2,
             ..Switches::default()
-        });
-        let publisher = publisher(&ledger, &items);
-        let published = until(&publisher, |published| published.delivered == 1).await;
-        assert!(published.again >= 1, "{place:?}: {published:?}");
-        publisher.stop().await;
-        assert_eq!(items.effects(), [key()], "{place:?}");
-        both_agree(&ledger, &items).await;
+        };
+        a_second_reward_arrives_once(place, switches).await;
     }
 }
 
