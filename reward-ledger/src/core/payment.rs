@@ -248,13 +248,14 @@ pub enum Judgement {
 pub enum ReportOutcome {
     /// The attempt has the reported status.
     Recorded(PaymentAttempt),
-    /// A higher token has been seen for the resource. Nothing was changed.
+    /// A higher token has been seen for the resource, so the status is unchanged. An approval of a failed attempt is still
+    /// recorded in [`PaymentAttempt::contradiction`].
     Stale {
         /// The token of the request.
         presented: FenceToken,
         /// The highest token that had been seen.
         seen: FenceToken,
-        /// The unchanged attempt.
+        /// The attempt.
         attempt: PaymentAttempt,
     },
     /// The attempt is already approved or failed, and keeps that status. If the report says the opposite, it is recorded
@@ -282,11 +283,24 @@ pub(crate) fn report(
         PaymentWitness::Worker(presented) => {
             let presented = *presented;
             if let Some(seen) = seen.filter(|&seen| presented < seen) {
-                return PaymentDecision::answer(ReportOutcome::Stale {
-                    presented,
-                    seen,
-                    attempt: same.clone(),
-                });
+                // A stale worker decides nothing, but its approval is evidence of a charge that must not be repeated.
+                let mut attempt = same.clone();
+                if matches!(
+                    (&same.status, report.result),
+                    (PaymentStatus::Failed(_), PaymentResult::Approved)
+                ) {
+                    let finding = Finding::new(at, FoundBy::Worker(presented), report.note.clone());
+                    review(&mut attempt, report.result, finding);
+                }
+                return PaymentDecision {
+                    write: (attempt != *same).then(|| attempt.clone()),
+                    outcome: ReportOutcome::Stale {
+                        presented,
+                        seen,
+                        attempt,
+                    },
+                    raise: None,
+                };
             }
             raise = seen.is_none_or(|seen| seen < presented).then_some(presented);
             FoundBy::Worker(presented)
@@ -319,11 +333,13 @@ pub(crate) fn report(
 /// Applies a definite report to an attempt that is already approved or failed.
 fn review(attempt: &mut PaymentAttempt, result: PaymentResult, finding: Finding) {
     let agrees = agrees(&attempt.status, result);
-    let recorded = attempt.contradiction.as_deref_mut();
-    // A retry must neither reopen a settled contradiction nor settle the one that it opened.
-    let repeats = |known: &Contradiction| known.report.by == finding.by && known.report.note == finding.note;
-    match (recorded, &finding.by) {
-        (Some(known), _) if !agrees && repeats(known) => {}
+    // A retry neither reopens a settled contradiction nor settles one, whichever side of it the retry is on.
+    let repeats = |known: &Finding| known.by == finding.by && known.note == finding.note;
+    if agrees && attempt.status.finding().is_some_and(repeats) {
+        return;
+    }
+    match (attempt.contradiction.as_deref_mut(), &finding.by) {
+        (Some(known), _) if !agrees && repeats(&known.report) => {}
         (Some(open), FoundBy::Person(reason)) if open.settled.is_none() => {
             open.settled = Some((finding.at, reason.clone()));
             if let Some(overruled) = attempt.status.finding().filter(|_| !agrees).cloned() {
