@@ -22,7 +22,7 @@ pub(super) struct Checker<'a, F, P> {
     rows: u64,
     effects: Comparison<'a>,
     charges: Comparison<'a>,
-    /// Reversals that were delivered after their grant was discarded, without a reason: how many, and the first.
+    /// Delivered reversals whose discarded grant may never have been given: how many, and the first.
     unexplained: Option<(u64, ClaimId)>,
     spellings: Spellings,
     report: AuditReport,
@@ -72,9 +72,16 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
                 .push("deliveries were not compared: the external records have no effects".to_owned()),
             _ => {}
         }
+        let undelivered = report.outbox_dead + report.discarded;
+        if undelivered > 0 && self.expectations.iter().any(Matching::has_matched) {
+            report.warnings.push(format!(
+                "expected amounts were compared with claims, but dead or discarded outbox rows exist: {undelivered}; \
+                 check that those players received their rewards"
+            ));
+        }
         if let Some((count, first)) = self.unexplained {
             report.warnings.push(format!(
-                "reversals delivered after their grant was discarded: {count}, the first is {first}; \
+                "reversals delivered although their grant was discarded: {count}, the first is {first}; \
                  check that those players received the grant"
             ));
         }
@@ -268,10 +275,11 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             });
             return;
         };
-        // 0.1.0 sent these unasked. Whoever discarded the grant may have given the reward by hand, or not.
-        if matches!(reversal.progress.state(), DeliveryState::Delivered { at } if at > discarded)
-            && reversal.progress.resend_reason().is_none()
-        {
+        // The operator who discarded the grant may have given the reward by hand, or not. 0.1.0 sent these reversals
+        // unasked, and external records that lack the grant cast doubt on any reason.
+        let is_unasked = matches!(reversal.progress.state(), DeliveryState::Delivered { at } if at > discarded)
+            && reversal.progress.resend_reason().is_none();
+        if is_unasked || self.effects.is_shown() {
             self.unexplained.get_or_insert((0, reversal.id)).0 += 1;
         }
     }

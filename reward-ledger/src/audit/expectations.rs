@@ -83,6 +83,10 @@ impl<'a> Matching<'a> {
         }
     }
 
+    pub(super) fn has_matched(&self) -> bool {
+        !self.kinds.is_empty() || !self.events.is_empty()
+    }
+
     /// The amount that this grant should have, if anything is said of it.
     pub(super) fn amount_of(&mut self, receipt: &Receipt) -> Option<Amount> {
         let Expectations { kinds, events, .. } = self.expectations;

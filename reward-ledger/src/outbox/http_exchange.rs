@@ -2,7 +2,7 @@
 
 use std::error::Error as _;
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -24,6 +24,8 @@ const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 const FENCE_TOKEN: HeaderName = HeaderName::from_static("fence-token");
 /// Bytes of an answer that are read at the most: the connection is used again if that was all, and thrown away if not.
 const ANSWER_BYTES_MAX: usize = 16 * 1_024;
+/// The longest `Retry-After` of the status route that is honored, since it pauses the queries for all rows.
+const STATUS_PAUSE_MAX: Duration = Duration::from_secs(600);
 
 /// A downstream service reached over HTTP or HTTPS. Clones share their settings and connections.
 ///
@@ -48,6 +50,8 @@ pub(super) struct Endpoint {
     pub(super) bearers: Vec<HeaderValue>,
     pub(super) prefers_second_bearer: AtomicBool,
     pub(super) status_query: Option<String>,
+    /// The Unix time in milliseconds before which the status route asked not to be queried.
+    pub(super) status_not_before: AtomicU64,
     pub(super) secrets: Secrets,
 }
 
@@ -193,6 +197,9 @@ impl Endpoint {
 
     /// What the status route says of a key, unverified.
     async fn get(&self, key: &str) -> Status {
+        if SystemClock.now().get() < self.status_not_before.load(Ordering::Relaxed) {
+            return Status::Unknown("waiting for the status route's Retry-After".into());
+        }
         let mut url = self.url.clone();
         if let Some(name) = &self.status_query {
             url.query_pairs_mut().append_pair(name, key);
@@ -204,7 +211,13 @@ impl Endpoint {
             Ok(response) => response,
             Err(error) => return Status::Unknown(self.failure(error)),
         };
-        let status = response.status();
+        let (status, now) = (response.status(), SystemClock.now());
+        if !matches!(status, StatusCode::OK | StatusCode::NOT_FOUND)
+            && let Some(wait) = retry_after(response.headers(), now)
+        {
+            let until = now.after(wait.min(STATUS_PAUSE_MAX));
+            self.status_not_before.store(until.get(), Ordering::Relaxed);
+        }
         let text = read(response).await;
         match status {
             StatusCode::OK => Status::Done,

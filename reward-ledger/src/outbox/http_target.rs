@@ -158,6 +158,7 @@ impl HttpTargetBuilder {
             bearers,
             prefers_second_bearer: AtomicBool::new(false),
             status_query: self.status_query,
+            status_not_before: 0.into(),
         })
     }
 

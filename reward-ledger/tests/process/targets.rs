@@ -41,6 +41,8 @@ on_both_stores!(
     without_a_status_route_an_unknown_row_is_dead_at_the_give_up_time,
     a_rotated_token_loses_no_delivery,
     retry_after_delays_the_row,
+    retry_after_of_the_status_route_pauses_queries,
+    the_audit_warns_of_rewards_that_may_not_have_arrived,
     no_secret_reaches_a_row_an_export_or_the_log,
     only_a_grant_that_was_applied_is_reversed,
     dead_letters_are_logged_and_retried_by_filter,
@@ -230,6 +232,53 @@ fn retry_after_delays_the_row(store: &str) -> Option<()> {
             "{status} {retry_after}: {wait}"
         );
     }
+    Some(())
+}
+
+fn retry_after_of_the_status_route_pauses_queries(store: &str) -> Option<()> {
+    let items = Items::start(Flask, &[])?;
+    items.set_faults(&json!({"status": 504, "status_retry_after": "600"}));
+    let ledger = Logged::start(store, &["--target", &items.url(), "--target-tries", "2"]);
+    ledger.claim(42, EVENT);
+    assert_eq!(ledger.settled(), ["dead unknown"]);
+    let rows = ledger.rows(|_| true);
+    assert!(
+        rows[0]["note"].as_str().unwrap().contains("waiting for"),
+        "{rows:?}"
+    );
+    Some(())
+}
+
+fn the_audit_warns_of_rewards_that_may_not_have_arrived(store: &str) -> Option<()> {
+    let items = Items::start(Flask, &[])?;
+    let ledger = Logged::start(store, &["--target", &items.url()]);
+    let audit = |record: Value| {
+        ledger
+            .serving
+            .post("/v1/audit", &json!({"books": [record]}).to_string())
+            .1
+    };
+    items.set_faults(&json!({"status": 422, "apply": false}));
+    ledger.claim(42, EVENT);
+    ledger.settled();
+    let report = audit(json!({"reward_event_id": EVENT, "amount": "500"}));
+    assert!(
+        report.contains("dead or discarded outbox rows exist: 1"),
+        "{report}"
+    );
+
+    items.set_faults(&json!({}));
+    let reason = r#"{"reason": "given by hand"}"#;
+    assert_eq!(ledger.serving.post("/v1/outbox/1/discard", reason).0, 200);
+    ledger.reverse(42, EVENT);
+    ledger.settled();
+    assert_eq!(ledger.serving.post("/v1/outbox/2/retry", reason).0, 200);
+    ledger.settled();
+    let report = audit(json!({"idempotency_key": format!("reverse/42/{EVENT}")}));
+    assert!(
+        report.contains("although their grant was discarded: 1"),
+        "{report}"
+    );
     Some(())
 }
 

@@ -35,6 +35,7 @@ class Faults:
     status: int | None = None  # respond to POST with this status
     apply: bool = True  # whether POST changes the wallet
     retry_after: str | None = None
+    status_retry_after: str | None = None  # respond to GET with 429 and this Retry-After
     forget_keys: bool = False  # apply known keys again, as after their expiry
 
 
@@ -70,6 +71,8 @@ def create_app(status_route: str, token_file: Path | None) -> Flask:
         if status_route == "catch-all":
             return "<html>Welcome</html>"
         with lock:
+            if faults.status_retry_after:
+                return {}, 429, {"Retry-After": faults.status_retry_after}
             if (key or request.args["key"]) not in applied:
                 abort(404)
         return {"status": "done"}
