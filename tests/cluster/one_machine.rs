@@ -90,7 +90,7 @@ fn one_command_runs_three_nodes_and_the_next_one_goes_on_with_their_data() {
     let status = machine.say(&["status"]);
     let runs: Vec<bool> = status
         .lines()
-        .map(|line| !line.contains("does not run") && !line.contains("no answer"))
+        .map(|line| !line.contains("is not running") && !line.contains("no answer"))
         .collect();
     assert_eq!(runs, [true, false, true], "{status}");
     machine.say(&["start", "2"]);

@@ -20,7 +20,7 @@ fn a_quota_is_named_when_it_is_reached_and_others_go_on() {
     let mut client = node.client();
     assert_eq!(client.say("SET lock:a:1 me NX PX 600000"), "+OK");
     assert_eq!(client.say("SET lock:a:2 me NX PX 600000"), "+OK");
-    let full = "-LIMIT limit reached: leases held at once, of names that begin with 'lock:a:' (at most 2)";
+    let full = "-LIMIT limit reached: leases held at once for prefix 'lock:a:' (at most 2)";
     assert_eq!(client.say("SET lock:a:3 me NX PX 600000"), full);
     assert_eq!(client.say("LEASE.ACQUIRE lock:a:3 me 60000"), full);
     assert_eq!(client.say("SET lock:b:3 me NX PX 600000"), "+OK");
@@ -38,7 +38,7 @@ fn a_quota_is_named_when_it_is_reached_and_others_go_on() {
         view.contains(":1").then_some(())?;
         let answer = client.say("LEASE.ACQUIRE lock:a:1 they 1000 WAIT 1");
         answer
-            .contains("waiting callers, of names that begin with 'lock:a:'")
+            .contains("waiting callers for prefix 'lock:a:'")
             .then_some(())
     });
     let answers: Vec<_> = (0..50).map(|_| client.say("GET fast:1")).collect();

@@ -70,7 +70,7 @@ fn a_settings_file_that_cannot_be_used_is_named_with_the_line() {
     );
     refused(
         "workers = true\n",
-        &["lease-store.toml:1: workers must be a whole number"],
+        &["lease-store.toml:1: workers must be an unquoted integer"],
     );
     refused("workers = 0\n", &["--workers must be 1 to 256, not 0"]);
     refused(

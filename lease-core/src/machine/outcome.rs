@@ -211,7 +211,7 @@ pub enum Refusal {
         known: u64,
     },
     /// Another wait has this attachment.
-    #[error("another wait has this attachment")]
+    #[error("duplicate waiter id")]
     AttachmentInUse,
     /// A batch renewal has too many leases.
     #[error("one renewal takes at most {max} leases")]
@@ -237,14 +237,14 @@ pub enum Refusal {
     NotRemembered,
     /// The store was restored from a backup, and earlier holders may still consider their leases valid.
     #[error(
-        "nothing is granted for another {remaining_ms} ms: the store was restored, and holders from before may still be at work"
+        "grants are suspended for another {remaining_ms} ms after a restore, because earlier holders may still be running"
     )]
     HeldOff {
         /// The remaining hold-off in milliseconds, as of this entry.
         remaining_ms: u64,
     },
     /// A prefix quota was reached.
-    #[error("limit reached: {kind}, of names that begin with '{}' (at most {max})", prefix.as_slice().escape_ascii())]
+    #[error("limit reached: {kind} for prefix '{}' (at most {max})", prefix.as_slice().escape_ascii())]
     Quota {
         /// The name prefix.
         prefix: SharedBytes,

@@ -50,7 +50,11 @@ impl Context {
     pub(super) fn check(&self, what: &str, bytes: &[u8]) -> Result<(), ErrorReply> {
         let (max, len) = (self.value_bytes_max, bytes.len());
         if len > max {
-            let text = format!("a {what} has at most {max} bytes here (--max-value), this one has {len}");
+            let text = match self.wall_ms {
+                Some(_) => format!("the {what} is {len} bytes, but --max-value is {max}"),
+                // A script can store this text, so every release must produce the same one.
+                None => format!("a {what} has at most {max} bytes here (--max-value), this one has {len}"),
+            };
             return Err(ErrorReply::new(ErrorWord::Limit, text));
         }
         Ok(())

@@ -232,7 +232,7 @@ async fn force(
         ForceReply::NotHeld => Err(Problem::new(
             StatusCode::CONFLICT,
             "not-held",
-            "that hold is over already",
+            "the lease has already ended",
         )),
     }
 }

@@ -37,7 +37,7 @@ impl<S> Moving<S> {
         ready!(stalled.as_mut().poll(context));
         Poll::Ready(Err(io::Error::new(
             io::ErrorKind::TimedOut,
-            "the peer reads nothing",
+            "the client stopped reading",
         )))
     }
 }

@@ -240,7 +240,10 @@ impl Ledger {
             reason: reason.into_text(),
         };
         let state = self.store.reset_fence(request).await?;
-        tracing::warn!(%resource, to = to.map(FenceToken::get), ?state.last_reset, "an operator reset a fence");
+        if let Some(reset) = &state.last_reset {
+            let (from, to) = (reset.from.map(FenceToken::get), to.map(FenceToken::get));
+            tracing::warn!(%resource, from, to, reason = &*reset.reason, "an operator reset a fence");
+        }
         Ok(state)
     }
 

@@ -27,7 +27,10 @@ pub(crate) async fn release(store: &Store, args: ReleaseArgs) -> Result<Ended, F
         }
         ReleaseReply::Lost { reason } => {
             let reason = reason.to_string();
-            let words = format!("already ended: {reason}");
+            let words = format!(
+                "token {} does not hold the lease; end reason: {reason}",
+                fence.token
+            );
             output.say(&words, &json!({"released": false, "reason": reason}))?;
             Ok(Ended::Refused)
         }

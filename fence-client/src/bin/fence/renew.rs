@@ -33,7 +33,10 @@ pub(crate) async fn renew(store: &Store, args: RenewArgs) -> Result<Ended, Failu
         RenewReply::Lost { reason } => {
             let reason = reason.to_string();
             output.say(
-                &format!("lost: {reason}"),
+                &format!(
+                    "token {} does not hold the lease; end reason: {reason}",
+                    fence.token
+                ),
                 &json!({"renewed": false, "reason": reason}),
             )?;
             Ok(Ended::Refused)

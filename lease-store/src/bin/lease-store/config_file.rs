@@ -238,7 +238,7 @@ impl Entry<'_> {
         number
             .and_then(|number| i128::from_str_radix(number.as_str(), number.radix()).ok())
             .and_then(|number| T::try_from(number).ok())
-            .ok_or_else(|| self.must_be("a whole number in its range"))
+            .ok_or_else(|| self.must_be("an unquoted integer in its range"))
     }
 
     /// The nodes by their ids, with where their peers reach them.
@@ -415,12 +415,12 @@ mod tests {
             (
                 "workers = -1",
                 1,
-                "workers must be a whole number in its range, not -1",
+                "workers must be an unquoted integer in its range, not -1",
             ),
             (
                 "databases = 256",
                 1,
-                "databases must be a whole number in its range, not 256",
+                "databases must be an unquoted integer in its range, not 256",
             ),
             ("cluster = \"1=a:1\"", 1, "cluster must be a section"),
             (

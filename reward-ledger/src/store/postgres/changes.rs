@@ -181,7 +181,7 @@ impl Changes {
             insert(link, "write reversals", sql::INSERT_REVERSALS, self.reversals.columns()),
             insert(link, "write the ledger", sql::INSERT_LEDGER, self.ledger.columns()),
             insert(link, "write the outbox", sql::INSERT_OUTBOX, self.outbox.columns()),
-            insert(link, "move the outbox on", sql::UPDATE_OUTBOX, self.outbox_moved.columns()),
+            insert(link, "update the outbox", sql::UPDATE_OUTBOX, self.outbox_moved.columns()),
             insert(link, "write the attempts", sql::INSERT_ATTEMPTS, self.attempts.columns()),
             insert(link, "write the answers", sql::INSERT_ANSWERS, self.answers.columns()),
             insert(link, "write payments", sql::PUT_PAYMENTS, self.payments.columns()),

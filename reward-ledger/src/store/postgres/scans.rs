@@ -218,7 +218,7 @@ impl Reader<'_> {
         let found = self.link.rows(ACTION, BY_TOKEN, params).await?;
         self.listed(&found, 1, |row| {
             let token = FenceToken::new(number("claim", column(row, 0)?)?)
-                .map_err(|_| corrupt("claim", "of a token", "it breaks its rule"))?;
+                .map_err(|_| corrupt("claim", "of a token", "it is invalid"))?;
             Ok(keys::by_token(resource, Some(token)))
         })
     }

@@ -124,8 +124,8 @@ impl Exports {
     ) -> Result<ArchivePage, Trouble> {
         let Some(past) = &self.past else {
             return Err(Trouble::Export(StorageFailure::Files {
-                action: "go on with an export",
-                source: "what it must still read could not be kept; begin it anew".into(),
+                action: "continue an export",
+                source: "its snapshot could not be kept; run the export again".into(),
             }));
         };
         let rows = AsItWas {

@@ -199,7 +199,7 @@ impl Transaction<'_> {
 
     pub(super) fn outbox_row(&self, id: ClaimId) -> Result<OutboxRow, StorageFailure> {
         let key = keys::outbox(id);
-        read(&self.rows, &key)?.ok_or_else(|| corrupt(OutboxRow::NAME, &key, "it is listed and not there"))
+        read(&self.rows, &key)?.ok_or_else(|| corrupt(OutboxRow::NAME, &key, "it is indexed but missing"))
     }
 }
 
