@@ -25,6 +25,8 @@ impl Server {
             .unwrap()
             .keep();
         fs::create_dir(dir.join("data")).unwrap();
+        // A starting server deletes the temporary tables of any other that shares its directory.
+        let tmpdir = format!("--tmpdir={}", dir.display());
         let made = Command::new("mariadb-install-db")
             .args([
                 "--no-defaults",
@@ -32,6 +34,7 @@ impl Server {
                 "--skip-test-db",
             ])
             .arg(format!("--datadir={}", dir.join("data").display()))
+            .arg(&tmpdir)
             .output()
             .expect("MariaDB's server is not installed; on Debian: apt-get install mariadb-server");
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
@@ -40,6 +43,7 @@ impl Server {
             .arg(&dir)
             .args(["mariadbd", "--no-defaults", "--user=root", "--skip-networking"])
             .arg(format!("--datadir={}", dir.join("data").display()))
+            .arg(&tmpdir)
             .arg(format!("--socket={}", dir.join("socket").display()))
             .stdin(Stdio::piped())
             .spawn()
