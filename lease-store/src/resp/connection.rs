@@ -223,14 +223,12 @@ impl Connection {
             }
             Plan::Watch(sightings) => {
                 self.finish(changes).await?;
-                let answer = match sightings.await {
-                    Ok(seen) => {
-                        self.session.watched.extend(seen);
-                        Reply::OK
-                    }
-                    Err(error) => error.to_reply(),
-                };
-                self.answer(answer.into());
+                let watched = sightings.await.map(|seen| self.session.watched.extend(seen));
+                self.answer(
+                    watched
+                        .map_or_else(|error| error.to_reply(), |()| Reply::OK)
+                        .into(),
+                );
             }
             Plan::Wait(call) => {
                 self.finish(changes).await?;
