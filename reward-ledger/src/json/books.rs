@@ -111,7 +111,7 @@ impl Books {
         let expectations = match subject {
             (Some(kind), None) => expectations.kind(kind, amount()?),
             (None, Some(event)) => {
-                let event = RewardEventId::stored(&event)
+                let event = RewardEventId::parse_allowing_random_look(&event)
                     .map_err(|error| BadField::new("reward_event_id", error.to_string()))?;
                 expectations.event(event, amount()?)
             }
