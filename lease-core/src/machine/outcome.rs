@@ -211,7 +211,7 @@ pub enum Refusal {
         known: u64,
     },
     /// Another wait has this attachment.
-    #[error("duplicate waiter id")]
+    #[error("another wait has this attachment")]
     AttachmentInUse,
     /// A batch renewal has too many leases.
     #[error("one renewal takes at most {max} leases")]
