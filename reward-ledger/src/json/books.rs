@@ -41,8 +41,8 @@ impl Books {
     /// Takes a line of any kind. `place` says where in the input it is.
     pub(crate) fn take(&mut self, mut fields: Fields, place: impl Display) -> Result<BookKind, BadField> {
         match (
-            scalar(&mut fields, "idempotency_key")?,
-            scalar(&mut fields, "payment_attempt_id")?,
+            fields.maybe_text("idempotency_key")?,
+            fields.maybe_text("payment_attempt_id")?,
         ) {
             (Some(_), Some(_)) => Err(BadField::new(
                 "idempotency_key",
