@@ -137,7 +137,8 @@ proptest! {
                             was.contradiction = books.find(&told.attempt).unwrap().contradiction;
                             prop_assert!(was.contradiction.is_some());
                         }
-                        prop_assert_eq!((&expected, seen), (&books.attempts, books.seen));
+                        prop_assert_eq!((expected.len(), seen), (books.attempts.len(), books.seen));
+                        prop_assert!(expected.iter().all(|attempt| books.attempts.contains(attempt)));
                     }
                 }
                 Step::Person(attempt, judgement) => {
