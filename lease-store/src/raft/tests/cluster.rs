@@ -153,8 +153,7 @@ async fn a_follower_that_was_away_for_long_catches_up_by_a_snapshot_without_new_
     })
     .await;
     // Cluster time goes on from there where it leads.
-    leads.transfer_leader(away).await.unwrap();
-    let (_, lead) = trio.leader(&[away]).await;
+    let lead = trio.transfer_to(away).await;
     assert_eq!(lead.anchor.unwrap().stamp, Timestamp::from_millis(stamp));
     // It is a whole member again, also after a restart.
     trio.stop(away).await;

@@ -191,6 +191,30 @@ impl Trio {
         found.unwrap()
     }
 
+    /// Makes `to` the leader. A transfer is an election that another node can win, so it is repeated if necessary.
+    pub(super) async fn transfer_to(&self, to: u64) -> Lead {
+        for _ in 0..5 {
+            let (leader, lead) = self.leader(&NODES).await;
+            if leader == to {
+                return lead;
+            }
+            let node = &self.running[&leader].node;
+            let term = node.status().term;
+            eventually("the leader hears the successor", || {
+                let members = node.status().members;
+                let progress = members
+                    .iter()
+                    .find(|member| member.node == to)
+                    .and_then(|member| member.progress);
+                progress.is_some_and(|progress| progress.heard_ago.is_some())
+            })
+            .await;
+            node.transfer_leader(to).await.unwrap();
+            eventually("an election", || node.status().term > term).await;
+        }
+        panic!("node {to} won no election");
+    }
+
     /// Waits until all that run have this sum.
     pub(super) async fn all_have(&self, sum: u64) {
         eventually("the same sum everywhere", || {
