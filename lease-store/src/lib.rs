@@ -33,94 +33,54 @@
 //! [`LeaseStore`] or a server address. The guarantees are described in `docs/guarantees.md`.
 //!
 //! [`LeaseStore`] is the embedded store, [`StoreConfig`] configures it, and [`Server`] adds network listeners. The
-//! `test-util` feature exposes unstable internals for this repository's simulation and fault tests.
+//! `test-util` feature adds the simulated runtime, disk and network. Items hidden from this documentation are unstable.
 
-mod absences;
-mod access;
-mod admin;
-mod backup;
-mod blocks;
-mod clock;
+mod api;
+mod cluster;
 mod config;
-mod crash_point;
-mod error;
-mod events;
-mod formation;
-mod forward;
-mod keeper;
-mod leadership;
-mod limit_overrides;
-mod members;
-mod metrics;
-mod orphans;
-#[cfg(not(feature = "test-util"))]
-#[expect(unreachable_pub, reason = "what the simulation and the fault tests reach")]
-#[expect(unused_imports, reason = "what only they need")]
-#[cfg_attr(not(test), expect(dead_code, reason = "what only they need"))]
-mod peers;
-#[cfg(feature = "test-util")]
+mod disk;
+mod node;
 #[doc(hidden)]
 pub mod peers;
-mod private_files;
-mod proposer;
-mod quotas;
-#[cfg(not(feature = "test-util"))]
-#[expect(unreachable_pub, reason = "what the simulation and the fault tests reach")]
-#[expect(unused_imports, dead_code, reason = "what only they need")]
-mod raft;
-#[cfg(feature = "test-util")]
 #[doc(hidden)]
 pub mod raft;
-mod reader;
-mod readiness;
-mod replica;
-mod resp;
-mod role;
-#[cfg(not(feature = "test-util"))]
-#[expect(unreachable_pub, reason = "what the simulation and the fault tests reach")]
-#[expect(unused_imports, reason = "what only they need")]
-mod runtime;
-#[cfg(feature = "test-util")]
 #[doc(hidden)]
 pub mod runtime;
 mod server;
-mod service;
 #[cfg(any(test, feature = "test-util"))]
 #[doc(hidden)]
-pub mod simulation;
-mod start;
-mod store;
-mod timeouts;
-mod timers;
-mod token_floor;
-mod waiters;
+pub mod testing;
 
-pub use access::{PasswordError, UsersError};
-pub use backup::{
+#[cfg(feature = "test-util")]
+#[doc(hidden)]
+pub use testing as simulation;
+
+pub use api::backup::{
     Backup, BackupError, BackupSummary, HoldOff, RestoreConfig, RestoreError, Restored, restore, verify,
 };
+pub use api::members::{MemberChange, MemberError};
+pub use api::service::{CallError, NamedScript, ScriptCall, Stored, TtlAnswer};
+pub use api::start::StartError;
+pub use api::store::{LeaseStore, MemberStatus, NodeStatus, PeerProgress, Standing, Store};
+pub use cluster::formation::FormationError;
+pub use config::limit_overrides::LimitOverrides;
+pub use config::timeouts::{RaftTimeouts, RaftTimeoutsError};
+pub use config::token_floor::{FloorError, TokenFloor};
 pub use config::{
     ClusterConfig, ClusterConfigError, DEFAULT_NODE, PeerTls, SnapshotCadence, StorageConfig, StoreConfig,
 };
-pub use error::StoreError;
-pub use events::{LeaseEvent, LeaseEventKind};
-pub use formation::FormationError;
 pub use lease_tls::{Identity, TlsError};
-pub use limit_overrides::LimitOverrides;
-pub use members::{MemberChange, MemberError};
-pub use metrics::{Gauges, Metrics};
+pub use node::error::StoreError;
+pub use node::events::{LeaseEvent, LeaseEventKind};
+pub use node::metrics::{Gauges, Metrics};
 pub use peers::OtherCluster;
-pub use quotas::QuotasError;
 pub use raft::data_dir::DataDirError;
 pub use raft::error::StartError as RaftStartError;
 pub use raft::failure::NodeFailure;
-pub use resp::Flushing;
+pub use server::access::{PasswordError, UsersError};
+pub use server::quotas::QuotasError;
+pub use server::resp::Flushing;
 pub use server::{Encryption, Exposure, Ready, Server, ServerConfig, ServerError};
-pub use service::{CallError, NamedScript, ScriptCall, Stored, TtlAnswer};
-pub use start::StartError;
-pub use store::{LeaseStore, MemberStatus, NodeStatus, PeerProgress, Standing, Store};
-pub use timeouts::{RaftTimeouts, RaftTimeoutsError};
-pub use token_floor::{FloorError, TokenFloor};
 
 pub use lease_core::wire::{AcquireCommand, AcquireReply};
 pub use lease_core::{Database, FenceToken, InvalidValue, LeaseName, Metadata, OwnerId, RequestId, Ttl};
@@ -131,7 +91,7 @@ pub use runtime::{Rt, Tokio};
 
 /// The names of the trace target `crash_point`. For the fault tests.
 #[doc(hidden)]
-pub use crash_point::CrashPoint;
+pub use disk::crash_point::CrashPoint;
 
 #[cfg(test)]
 mod tests;

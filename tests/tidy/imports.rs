@@ -21,9 +21,7 @@ const RAFT_RUNTIME: Confined = Confined {
     homes: &[
         "lease-store/src/raft/",
         "lease-store/src/runtime.rs",
-        "lease-store/src/role.rs",
-        "lease-store/src/clock.rs",
-        "lease-store/src/simulation/",
+        "lease-store/src/testing/",
     ],
 };
 
@@ -53,7 +51,11 @@ const SQL: Confined = Confined {
 /// The reference servers in examples/ are services of their own.
 const HTTP_SERVER: Confined = Confined {
     crates: &["axum", "hyper", "hyper_util", "tower", "tower_http"],
-    homes: &["lease-store/src/admin/", "reward-ledger/src/http/", "examples/"],
+    homes: &[
+        "lease-store/src/server/admin/",
+        "reward-ledger/src/http/",
+        "examples/",
+    ],
 };
 
 /// The ledger's driver for PostgreSQL and its HTTP client have handshakes of their own; their tests play the other end.
@@ -141,7 +143,7 @@ mod samples {
 
     #[test]
     fn a_confined_crate_is_caught_outside_its_home_however_it_is_named() {
-        let elsewhere = "lease-store/src/store.rs";
+        let elsewhere = "lease-store/src/api/store.rs";
         assert!(caught(&RAFT, elsewhere, "use openraft::Raft;"));
         assert!(caught(&RAFT, elsewhere, "use {std::fmt, openraft::Raft};"));
         assert!(caught(&RAFT, elsewhere, "use openraft as or;"));
@@ -182,7 +184,7 @@ mod samples {
         ));
         assert!(!caught(
             &RAFT,
-            "lease-store/src/store.rs",
+            "lease-store/src/api/store.rs",
             "//! As openraft::Raft does.\nlet openraft = 1;"
         ));
         assert!(!caught(

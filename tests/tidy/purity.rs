@@ -35,11 +35,7 @@ const IMPURE: [&[&str]; 18] = [
 ];
 
 /// The files that time and tasks enter lease-store through.
-const THE_SEAM: [&str; 3] = [
-    "lease-store/src/runtime.rs",
-    "lease-store/src/main.rs",
-    "lease-store/src/simulation/",
-];
+const THE_SEAM: [&str; 2] = ["lease-store/src/runtime.rs", "lease-store/src/testing/"];
 
 /// What tokio gives only to the seam.
 const SEAM_ONLY: [&[&str]; 3] = [&["tokio", "time"], &["tokio", "spawn"], &["tokio", "task"]];
@@ -105,7 +101,7 @@ mod samples {
     #[test]
     fn a_task_or_a_timer_around_the_seam_is_caught() {
         let caught = |path, text| !around_the_seam(&[RustFile::new(path, text)]).is_empty();
-        let actor = "lease-store/src/timers.rs";
+        let actor = "lease-store/src/node/timers.rs";
         assert!(caught(actor, "fn f() { tokio::spawn(g()); }"));
         assert!(caught(actor, "use tokio::{sync::mpsc, time::sleep};"));
         assert!(caught(actor, "use tokio::task::JoinSet;"));

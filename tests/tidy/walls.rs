@@ -6,12 +6,12 @@ use crate::finding::{Finding, expect_none, find_paths};
 use crate::workspace::{RUST_FILES, RustFile};
 
 /// A folder that must not look into some modules of its own crate.
-struct Wall {
-    folder: &'static str,
+struct Wall<'a> {
+    folder: &'a str,
     never: &'static [&'static str],
 }
 
-fn breaches(wall: &Wall, files: &[RustFile]) -> Vec<Finding> {
+fn breaches(wall: &Wall<'_>, files: &[RustFile]) -> Vec<Finding> {
     let inside = files.iter().filter(|file| file.path.starts_with(wall.folder));
     find_paths(inside, |file, path| {
         let module = in_own_crate(&file.path, path);
@@ -42,12 +42,36 @@ fn in_own_crate<'a>(file: &'a str, path: &'a CodePath) -> Option<&'a str> {
     module.first().copied()
 }
 
+/// Checks that each of `layers`, lowest first, imports only from the layers before it.
+fn expect_layers(source: &str, layers: &'static [&'static str]) {
+    for (at, layer) in layers.iter().enumerate() {
+        let wall = Wall {
+            folder: &format!("{source}{layer}"),
+            never: layers.split_at(at + 1).1,
+        };
+        let exists = RUST_FILES.iter().any(|file| file.path.starts_with(wall.folder));
+        assert!(exists, "{} does not exist", wall.folder);
+        expect_none(
+            breaches(&wall, &RUST_FILES),
+            "Move what both need into the lower layer, or pass it in.",
+        );
+    }
+}
+
+#[test]
+fn the_stores_layers_depend_only_on_lower_ones() {
+    let layers = &[
+        "runtime", "disk", "config", "peers", "raft", "node", "cluster", "api", "server",
+    ];
+    expect_layers("lease-store/src/", layers);
+}
+
 #[test]
 fn the_faces_do_not_know_raft() {
     for folder in [
-        "lease-store/src/resp/",
-        "lease-store/src/admin/",
-        "lease-store/src/service/",
+        "lease-store/src/server/resp/",
+        "lease-store/src/server/admin/",
+        "lease-store/src/api/service/",
     ] {
         let wall = Wall {
             folder,
@@ -55,21 +79,9 @@ fn the_faces_do_not_know_raft() {
         };
         expect_none(
             breaches(&wall, &RUST_FILES),
-            "A face asks the store, never Raft: add the answer to crate::store.",
+            "A face asks the store, never Raft: add the answer to crate::api::store.",
         );
     }
-}
-
-#[test]
-fn raft_does_not_know_the_faces() {
-    let wall = Wall {
-        folder: "lease-store/src/raft/",
-        never: &["resp", "admin", "server"],
-    };
-    expect_none(
-        breaches(&wall, &RUST_FILES),
-        "Raft carries what it is given: pass it in, or send it out as an effect.",
-    );
 }
 
 #[test]
@@ -111,23 +123,23 @@ mod samples {
     #[test]
     fn a_wall_is_seen_through_crate_super_and_groups() {
         let wall = Wall {
-            folder: "lease-store/src/resp/",
+            folder: "lease-store/src/api/",
             never: &["raft"],
         };
         let caught = |path: &str, text: &str| !breaches(&wall, &[RustFile::new(path, text)]).is_empty();
         assert!(caught(
-            "lease-store/src/resp/mod.rs",
+            "lease-store/src/api/mod.rs",
             "use crate::{raft::node::RaftNode, store};"
         ));
         assert!(caught(
-            "lease-store/src/resp/auth.rs",
+            "lease-store/src/api/store.rs",
             "use super::super::raft::node;"
         ));
         assert!(caught(
-            "lease-store/src/resp/mod.rs",
+            "lease-store/src/api/mod.rs",
             "fn f() { crate::raft::node::start() }"
         ));
-        assert!(!caught("lease-store/src/resp/auth.rs", "use super::raft::node;"));
-        assert!(!caught("lease-store/src/store.rs", "use crate::raft::node;"));
+        assert!(!caught("lease-store/src/api/store.rs", "use super::raft::node;"));
+        assert!(!caught("lease-store/src/node/mod.rs", "use crate::raft::node;"));
     }
 }

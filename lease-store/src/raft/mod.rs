@@ -5,6 +5,7 @@
 
 mod applied;
 pub mod applier;
+mod clock_drift;
 mod codec;
 pub mod data_dir;
 pub mod error;
@@ -14,19 +15,21 @@ mod log_store;
 mod network;
 pub mod node;
 pub(crate) mod offline;
-mod pace;
 mod peer_network;
 mod peer_rpc;
 pub mod peer_service;
 mod peer_snapshots;
 mod records;
 mod retention;
-#[cfg(any(test, feature = "test-util"))]
-pub mod simulated;
 mod snapshot;
 mod state_machine;
+#[cfg(any(test, feature = "test-util"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod throughput;
 pub mod types;
 mod work_gate;
+
+#[cfg(feature = "test-util")]
+pub use testing as simulated;

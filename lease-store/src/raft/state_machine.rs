@@ -18,9 +18,9 @@ use tokio::sync::Notify;
 
 use super::applied::AppliedMark;
 use super::applier::Applier;
+use super::clock_drift::ClockDrift;
 use super::failure::{FirstFailure, NodeFailure};
 use super::leadership::{Anchor, Leading};
-use super::pace::Pace;
 use super::retention::Retention;
 use super::snapshot::{SnapshotData, SnapshotError, SnapshotStore};
 use super::types::{
@@ -28,7 +28,7 @@ use super::types::{
     size_of_payload,
 };
 use super::work_gate::{WorkGate, WorkPass};
-use crate::crash_point::CrashPoint;
+use crate::disk::crash_point::CrashPoint;
 use crate::runtime::Rt;
 
 /// Entries after which a snapshot is taken however short they were: the index of the log is kept in memory.
@@ -71,7 +71,7 @@ pub(super) struct StateMachine<R: Rt, A: Applier> {
     last_applied: Option<LogId>,
     membership: StoredMembership,
     stamp: Option<Anchor<R::Instant>>,
-    pace: Pace<R::Instant>,
+    clock_drift: ClockDrift<R::Instant>,
     since_snapshot: SinceSnapshot,
     /// Only a `&mut self` uses it; the mutex makes it shareable, which the runtime's sender need not be.
     started: Mutex<StartedSender<R, A>>,
@@ -85,7 +85,7 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
             last_applied: None,
             membership: StoredMembership::default(),
             stamp: None,
-            pace: Pace::new(),
+            clock_drift: ClockDrift::new(),
             since_snapshot: SinceSnapshot::default(),
             started: Mutex::new(started),
             around,
@@ -136,8 +136,8 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
     /// Warns of a leader whose clock does not keep pace with this node's.
     fn watch_clock(&mut self, leader: LeaderId, stamp: Timestamp, applied_at: R::Instant) {
         if leader.node_id == self.around.node {
-            self.pace.leads();
-        } else if let Some(gained_ppm) = self.pace.note(leader, stamp, applied_at) {
+            self.clock_drift.leads();
+        } else if let Some(gained_ppm) = self.clock_drift.note(leader, stamp, applied_at) {
             tracing::warn!(
                 leader = leader.node_id,
                 gained_ppm,

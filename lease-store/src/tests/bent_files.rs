@@ -3,7 +3,7 @@
 use std::io::{self, Read as _};
 
 use super::bent::{cases, recorded};
-use crate::blocks::{BlockReader, Magic};
+use crate::disk::blocks::{BlockReader, Magic};
 
 /// The head and the body.
 fn read(file: &[u8], magic: Magic) -> io::Result<(Vec<u8>, Vec<u8>)> {

@@ -11,22 +11,22 @@ use lease_core::wire::ListCommand;
 use tokio::sync::watch;
 
 use super::*;
-use crate::error::StoreError;
-use crate::events::Events;
-use crate::forward::{Barrier, Forward, Forwarded, Outcomes};
-use crate::keeper::Keeper;
-use crate::members::{Attempt, Change, Listens, Steward};
-use crate::metrics::Metrics;
-use crate::orphans::Orphans;
-use crate::proposer::{Life, Proposer};
+use crate::api::store::{Parts, Store};
+use crate::cluster::members::{Controller, Listens};
+use crate::node::error::StoreError;
+use crate::node::events::Events;
+use crate::node::forward::{Attempt, Barrier, Change, Forward, Forwarded, Outcomes};
+use crate::node::metrics::Metrics;
+use crate::node::orphans::Orphans;
+use crate::node::proposer::{Life, Proposer};
+use crate::node::reader::Reader;
+use crate::node::replica::{LeaseApplier, Replica};
+use crate::node::role::Role;
+use crate::node::supervisor::Supervisor;
+use crate::node::waiters::Waiters;
 use crate::raft::applier::Applier as _;
 use crate::raft::node::{NodeConfig, RaftNode, Storage};
-use crate::reader::Reader;
-use crate::replica::{LeaseApplier, Replica};
-use crate::role::Role;
 use crate::runtime::{Rt as _, Tasks, Tokio};
-use crate::store::{Parts, Store};
-use crate::waiters::Waiters;
 
 const FOLLOWER: u64 = 1;
 const LEADER: u64 = 2;
@@ -145,7 +145,7 @@ async fn follower() -> LeaseStore {
     }
     .with_mailbox();
     // Nobody asks it here.
-    let (steward, _) = Steward::<Tokio> {
+    let (controller, _) = Controller::<Tokio> {
         node: node.clone(),
         role_since: Tokio::now(),
         role: role.clone(),
@@ -158,7 +158,7 @@ async fn follower() -> LeaseStore {
     tasks.spawn("proposer", propose);
     tasks.spawn("reader", read);
     tasks.spawn("role", async move { told.closed().await });
-    let (keeper, keep) = Keeper {
+    let (supervisor, keep) = Supervisor {
         peers: None,
         node: node.clone(),
         waiters: Arc::clone(&waiters),
@@ -176,8 +176,8 @@ async fn follower() -> LeaseStore {
         events,
         metrics,
         node,
-        keeper,
-        steward,
+        supervisor,
+        controller,
         forward: leader,
         last_contact: Mutex::default(),
         role,

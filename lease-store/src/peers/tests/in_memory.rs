@@ -1,7 +1,7 @@
 //! The network in memory: what its links do to messages.
 
 use super::*;
-use crate::peers::memory::{Link, MemoryNet, Passage};
+use crate::peers::testing::{Link, MemoryNet, Passage};
 use crate::peers::transport::NotSent;
 
 fn net() -> (MemoryNet<Tokio>, Arc<Echo>) {

@@ -14,7 +14,7 @@
 
 mod error;
 #[cfg(any(test, feature = "test-util"))]
-mod simulated;
+mod testing;
 #[cfg(test)]
 mod tests;
 
@@ -25,8 +25,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use self::error::DataDirError;
-use crate::crash_point::CrashPoint;
-use crate::private_files;
+use crate::disk::crash_point::CrashPoint;
+use crate::disk::private_files;
 
 /// The layout that this build reads and writes.
 const FORMAT: u64 = 1;
@@ -90,7 +90,7 @@ enum Place {
     /// The folder, held by its lock.
     Folder { lock: File },
     #[cfg(any(test, feature = "test-util"))]
-    Simulated(super::simulated::SimulatedDisk),
+    Simulated(super::testing::SimulatedDisk),
 }
 
 impl DataDir {

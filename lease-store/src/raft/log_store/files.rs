@@ -19,7 +19,7 @@ use super::index::{Index, Place};
 use super::scan::{Scanned, Tail, damaged, scan};
 use super::sectors::{self, CONTENT_BYTES, SECTOR_BYTES, Sector};
 use super::window::Ends;
-use crate::crash_point::CrashPoint;
+use crate::disk::crash_point::CrashPoint;
 
 /// Bytes of one file, after which the next is begun. Old entries are dropped in whole files, so this is also about what is
 /// kept too long.
@@ -183,7 +183,7 @@ impl LogFiles {
     fn begin_file(&mut self) -> io::Result<()> {
         let number = self.next_group;
         let path = path(&self.folder, number);
-        let file = crate::private_files::options()
+        let file = crate::disk::private_files::options()
             .read(true)
             .create_new(true)
             .open(path)?;

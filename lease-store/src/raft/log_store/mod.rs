@@ -95,11 +95,11 @@ impl LogStore {
     #[cfg(any(test, feature = "test-util"))]
     pub(super) fn simulated<R: Rt>(
         node: u64,
-        disk: &super::simulated::SimulatedDisk,
+        disk: &super::testing::SimulatedDisk,
         mark_member: MarkMember,
         failure: FirstFailure,
     ) -> Self {
-        let (mailbox, ends) = super::simulated::log::spawn::<R>(node, disk, mark_member, failure);
+        let (mailbox, ends) = super::testing::log::spawn::<R>(node, disk, mark_member, failure);
         Self {
             window: Arc::new(Mutex::new(Window::new(ends, WINDOW_BYTES_SIMULATED))),
             backing: Backing::Disk(mailbox),

@@ -17,7 +17,7 @@ use super::super::records::LogRecord;
 use super::super::types::{Entry, LogId, Vote, size_of_payload};
 use super::files::LogFiles;
 use super::window::Ends;
-use crate::crash_point::CrashPoint;
+use crate::disk::crash_point::CrashPoint;
 
 /// Operations that wait for the thread at the most. Raft waits for each but appends, and has few of those in flight.
 pub(in crate::raft) const MAILBOX_DEPTH: usize = 256;

@@ -10,7 +10,7 @@ use super::super::data_dir::DataDir;
 use super::super::error::StartError;
 use super::super::peer_rpc::ENTRIES_MAX;
 use super::super::types::Member;
-use crate::timeouts::RaftTimeouts;
+use crate::config::timeouts::RaftTimeouts;
 
 /// Some half a million commands, which a restart replays in about a second.
 const SNAPSHOT_AFTER_BYTES_DEFAULT: u64 = 64 * 1_024 * 1_024;

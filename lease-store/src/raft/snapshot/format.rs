@@ -1,10 +1,10 @@
-//! The bytes of a snapshot: [`crate::blocks`] with a magic number, whose head says what the snapshot covers.
+//! The bytes of a snapshot: [`crate::disk::blocks`] with a magic number, whose head says what the snapshot covers.
 
 use std::io::{self, Read, Write};
 
 use super::super::codec;
 use super::super::records::SnapshotRecord;
-use crate::blocks::{BlockReader, BlockWriter, Magic};
+use crate::disk::blocks::{BlockReader, BlockWriter, Magic};
 
 const MAGIC: Magic = *b"LEASSNP1";
 

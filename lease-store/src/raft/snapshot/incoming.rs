@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::format::read_head;
 use super::{Draft, Place, SnapshotData, SnapshotError, SnapshotStore};
-use crate::crash_point::CrashPoint;
+use crate::disk::crash_point::CrashPoint;
 use crate::raft::types::SnapshotMeta;
 
 /// Bytes of one snapshot at the most: far above what the machine's bounds allow, and a bound on what a peer can make

@@ -24,8 +24,8 @@ pub(super) use self::incoming::{Incoming, IncomingError};
 use super::applier::{Applier, SnapshotView};
 use super::records::SnapshotRecord;
 use super::types::SnapshotMeta;
-use crate::blocks::BlockReader;
-use crate::crash_point::CrashPoint;
+use crate::disk::blocks::BlockReader;
+use crate::disk::crash_point::CrashPoint;
 
 /// Snapshots kept at the most.
 const KEPT_MAX: usize = 2;
@@ -343,7 +343,7 @@ impl Draft {
         let number = DRAFTS.fetch_add(1, Ordering::Relaxed);
         let path = folder.join(format!("{}.{number}.{UNFINISHED_SUFFIX}", name_of(meta)));
         let draft = Self::at(folder, path, meta);
-        crate::private_files::create(&draft.path).map_err(|error| draft.error("create", error))?;
+        crate::disk::private_files::create(&draft.path).map_err(|error| draft.error("create", error))?;
         Ok(draft)
     }
 

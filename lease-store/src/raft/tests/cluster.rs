@@ -333,7 +333,7 @@ async fn a_leader_that_hears_nobody_is_replaced_although_all_hear_it() {
 #[tokio::test(start_paused = true)]
 async fn a_network_that_delays_and_loses_only_slows_the_cluster_down() {
     let trio = Trio::in_memory(as_it_is).await;
-    trio.net.set_every_link(crate::peers::memory::Link {
+    trio.net.set_every_link(crate::peers::testing::Link {
         delay_min: Duration::from_micros(100),
         delay_max: Duration::from_millis(15),
         lost_per_mille: 50,

@@ -15,7 +15,7 @@ use super::super::node::{Formation, NodeConfig, Storage};
 use super::super::peer_service::RaftService;
 use super::super::types::Member;
 use super::counter::{Counter, Node};
-use crate::peers::memory::MemoryNet;
+use crate::peers::testing::MemoryNet;
 use crate::peers::{PeerIdentity, TcpPeers, TcpServer};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
 

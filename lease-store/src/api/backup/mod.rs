@@ -1,0 +1,187 @@
+//! Backups: the whole state of a running store as one checked file, and a new store that begins after it.
+//!
+//! A backup is a head in text ([`head`]) and the machine's own snapshot, in blocks with checksums. What of it outlives a restore
+//! is the machine's to say.
+
+mod head;
+mod offline;
+mod restore;
+#[cfg(any(test, feature = "test-util"))]
+mod testing;
+#[cfg(test)]
+mod tests;
+
+use std::fs::File;
+use std::io::{self, BufReader, Read, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use lease_core::machine::{LeaseMachine, Stats, View};
+use thiserror::Error;
+
+use self::head::{Head, MAGIC};
+pub use self::restore::{HoldOff, RestoreConfig, RestoreError, Restored, restore};
+use crate::api::store::Store;
+use crate::disk::blocks::{BlockReader, BlockWriter};
+use crate::node::error::StoreError;
+use crate::runtime::{Rt, unix_time};
+
+/// A point-in-time copy of a store.
+#[derive(Debug)]
+pub struct Backup {
+    head: Head,
+    view: View,
+}
+
+/// A summary of a backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BackupSummary {
+    /// When it was taken, as Unix time, by the clock of the node that took it.
+    pub taken_at: Duration,
+    /// The node that took it.
+    pub node: u64,
+    /// The number of leases held.
+    pub leases: u64,
+    /// The number of leases without a TTL.
+    pub endless_leases: u64,
+    /// The last token that was issued.
+    pub last_token: u64,
+    /// The longest time to live among its leases.
+    pub longest_ttl: Duration,
+}
+
+/// Why a backup cannot be read. Nothing was changed.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum BackupError {
+    /// The file cannot be read.
+    #[error("cannot read the backup {}", path.display())]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// The I/O error.
+        #[source]
+        source: io::Error,
+    },
+    /// The directory is not an intact data directory of a stopped node.
+    #[error("cannot read {} as the data directory of a stopped node", path.display())]
+    Directory {
+        /// The directory.
+        path: PathBuf,
+        /// The cause.
+        #[source]
+        source: io::Error,
+    },
+    /// The file is truncated, corrupt or not a backup.
+    #[error("backup {} is incomplete or corrupt: {reason}; use another backup", path.display())]
+    Damaged {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        reason: String,
+    },
+    /// The file is intact, but its format is unsupported.
+    #[error("backup {} has an unsupported format: use the version that wrote it, or a newer one", path.display())]
+    Unreadable {
+        /// The file.
+        path: PathBuf,
+        /// The decoding error.
+        #[source]
+        source: lease_core::machine::SnapshotError,
+    },
+}
+
+impl<R: Rt> Store<R> {
+    /// Takes a backup that includes every write acknowledged before the call. It works on any node and does not block
+    /// clients.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`] without a leader.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: nothing is changed.
+    pub async fn backup(&self) -> Result<Backup, StoreError> {
+        self.proven_time().await?;
+        let taken_at_ms = u64::try_from(unix_time::<R>().as_millis()).unwrap_or(u64::MAX);
+        Ok(Backup {
+            head: Head {
+                taken_at_ms,
+                node: self.status().node,
+            },
+            view: self.glance(LeaseMachine::view),
+        })
+    }
+}
+
+impl Backup {
+    /// Writes the backup. This blocks for about a second for a million leases.
+    ///
+    /// # Errors
+    /// Writing to `out` failed; the output is incomplete.
+    pub fn write(&self, out: impl Write) -> io::Result<()> {
+        let mut writer = BlockWriter::begin(out, MAGIC, self.head.to_bytes())?;
+        self.view.encode(&mut writer)?;
+        writer.finish()?;
+        Ok(())
+    }
+}
+
+/// Checks and summarizes a backup file or a stopped node's data directory. This blocks.
+///
+/// # Errors
+/// [`BackupError`] if the backup cannot be restored.
+pub fn verify(path: &Path) -> Result<BackupSummary, BackupError> {
+    read(path).map(|(summary, _)| summary)
+}
+
+fn read(path: &Path) -> Result<(BackupSummary, LeaseMachine), BackupError> {
+    if path.is_dir() {
+        return offline::read(path).map_err(|source| BackupError::Directory {
+            path: path.to_owned(),
+            source,
+        });
+    }
+    let file = File::open(path).map_err(|source| BackupError::Read {
+        path: path.to_owned(),
+        source,
+    })?;
+    decode(BufReader::new(file), path)
+}
+
+/// `path` is what errors call it.
+fn decode(from: impl Read, path: &Path) -> Result<(BackupSummary, LeaseMachine), BackupError> {
+    let damaged = |reason: String| BackupError::Damaged {
+        path: path.to_owned(),
+        reason,
+    };
+    let (head, mut reader) = BlockReader::begin(from, MAGIC).map_err(|error| damaged(error.to_string()))?;
+    let head = Head::from_bytes(&head).ok_or_else(|| damaged("invalid header".to_owned()))?;
+    let machine = match LeaseMachine::decode(&mut reader) {
+        Ok(machine) => machine,
+        Err(source) => {
+            return Err(match reader.into_broken() {
+                Some(broken) => damaged(broken.to_string()),
+                None => BackupError::Unreadable {
+                    path: path.to_owned(),
+                    source,
+                },
+            });
+        }
+    };
+    reader.finish().map_err(|error| damaged(error.to_string()))?;
+    Ok((summary(&head, &machine), machine))
+}
+
+fn summary(head: &Head, machine: &LeaseMachine) -> BackupSummary {
+    let Stats {
+        leases, last_token, ..
+    } = machine.stats();
+    BackupSummary {
+        taken_at: Duration::from_millis(head.taken_at_ms),
+        node: head.node,
+        leases,
+        endless_leases: machine.endless_leases(),
+        last_token,
+        longest_ttl: Duration::from_millis(machine.longest_ttl_ms()),
+    }
+}

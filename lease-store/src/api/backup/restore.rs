@@ -1,0 +1,210 @@
+//! Makes a new store that begins after a backup.
+//!
+//! It is made by a store of one node, which writes what remains of the backup into its own log: so nothing else has to know how a
+//! directory is laid out. That store works in a folder inside the new directory, whose parts move up at the end, what names
+//! the node last: a directory whose restore did not end is refused by every start.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use lease_core::machine::{Command, Outcome, Refusal};
+use thiserror::Error;
+
+use super::{BackupError, BackupSummary, read};
+use crate::api::start::StartError;
+use crate::api::store::{LeaseStore, Store};
+use crate::config::StoreConfig;
+use crate::config::token_floor::TokenFloor;
+use crate::node::error::StoreError;
+use crate::node::orphans::IfUndelivered;
+use crate::runtime::{Rt, Tokio};
+
+/// The folder in which the new store is made.
+const DRAFT: &str = "restoring";
+/// What names the node, and makes a directory one that was used.
+const IDENTITY: &str = "identity";
+/// A folder that file systems put into every root of theirs.
+const LOST_AND_FOUND: &str = "lost+found";
+/// Longest time for which grants are held off by itself: whoever was asked for longer leases says so.
+const HOLD_OFF_MAX: Duration = Duration::from_secs(300);
+
+/// How long a restored store refuses grants after its first start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HoldOff {
+    /// The longest TTL of any lease in the backup, capped at five minutes.
+    ByBackup,
+    /// For this long. Use zero only if no earlier lease holder is still running.
+    For(Duration),
+}
+
+/// Settings for [`restore`].
+#[derive(Debug, Clone)]
+pub struct RestoreConfig {
+    /// The new data directory: it must be absent or empty.
+    pub directory: PathBuf,
+    /// The id of the new node.
+    pub node: u64,
+    /// How long grants are refused.
+    pub hold_off: HoldOff,
+    /// The token floor, used if it exceeds the backup's last token.
+    pub floor: TokenFloor,
+}
+
+/// The result of [`restore`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Restored {
+    /// A summary of the backup.
+    pub backup: BackupSummary,
+    /// How long grants are refused after the first start.
+    pub hold_off: Duration,
+    /// Every token of the new store is greater than this.
+    pub floor: u64,
+}
+
+/// Why a restore failed. Empty the target directory before retrying.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum RestoreError {
+    /// The backup cannot be used.
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+    /// The target directory is not empty.
+    #[error("{} is not empty (found {found:?}); restore into a new or an empty directory", directory.display())]
+    NotEmpty {
+        /// The directory.
+        directory: PathBuf,
+        /// The name of one entry in the directory.
+        found: String,
+    },
+    /// A file operation failed.
+    #[error("cannot {operation} {}", path.display())]
+    Io {
+        /// The operation.
+        operation: &'static str,
+        /// Its path.
+        path: PathBuf,
+        /// The I/O error.
+        #[source]
+        source: io::Error,
+    },
+    /// The new store failed to start.
+    #[error("cannot start the restored store")]
+    Start(#[from] StartError),
+    /// Writing to the new store failed.
+    #[error("cannot write the backup to the new store")]
+    Store(#[from] StoreError),
+    /// The state machine rejected part of the backup.
+    #[error("the new store rejected part of the backup")]
+    Refused(#[from] Refusal),
+}
+
+/// Creates a data directory from a backup file or a stopped node's data directory. The new store is a single node
+/// without leases. After the hold-off it grants tokens greater than those of the old store.
+///
+/// # Errors
+/// [`RestoreError`] with the cause. The backup is not modified.
+///
+/// # Cancel safety
+/// Not cancel safe: a partly restored directory cannot be started and must be deleted.
+pub async fn restore(backup: &Path, config: RestoreConfig) -> Result<Restored, RestoreError> {
+    let RestoreConfig {
+        directory,
+        node,
+        hold_off,
+        floor,
+    } = config;
+    let file = backup.to_owned();
+    let path = backup.to_owned();
+    let io = |operation, path: &Path| {
+        let path = path.to_owned();
+        move |source| RestoreError::Io {
+            operation,
+            path,
+            source,
+        }
+    };
+    let read = Tokio::run_blocking(move || read(&file)).await;
+    let (backup, machine) = read.map_err(io("read", &path))??;
+    let hold_off = match hold_off {
+        HoldOff::ByBackup => backup.longest_ttl.min(HOLD_OFF_MAX),
+        HoldOff::For(time) => time,
+    };
+    prepare(&directory)?;
+    let draft = directory.join(DRAFT);
+    let store = LeaseStore::start(StoreConfig::in_directory(&draft).node(node).token_floor(floor)).await?;
+    let hold_off_ms = u64::try_from(hold_off.as_millis()).unwrap_or(u64::MAX);
+    let written = write_all(&store, &machine.remains(hold_off_ms)).await;
+    let floor = store.stats().last_token;
+    store.shutdown().await?;
+    written?;
+    let target = directory.clone();
+    let moved = Tokio::run_blocking(move || move_up(&draft, &target)).await;
+    moved
+        .and_then(|moved| moved)
+        .map_err(io("put the new store into", &directory))?;
+    Ok(Restored {
+        backup,
+        hold_off,
+        floor,
+    })
+}
+
+pub(super) async fn write_all<R: Rt>(store: &Store<R>, commands: &[Command]) -> Result<(), RestoreError> {
+    for command in commands {
+        if let Outcome::Refused(refusal) = store.submit(command, IfUndelivered::Keep).await? {
+            return Err(refusal.into());
+        }
+    }
+    Ok(())
+}
+
+/// Makes the directory, or sees that it is empty but for what an earlier restore left.
+fn prepare(directory: &Path) -> Result<(), RestoreError> {
+    let io = |operation| {
+        move |source| RestoreError::Io {
+            operation,
+            path: directory.to_owned(),
+            source,
+        }
+    };
+    crate::disk::private_files::directory()
+        .recursive(true)
+        .create(directory)
+        .map_err(io("create"))?;
+    let mut left = false;
+    for entry in fs::read_dir(directory).map_err(io("list"))? {
+        let found = entry
+            .map_err(io("list"))?
+            .file_name()
+            .to_string_lossy()
+            .into_owned();
+        match found.as_str() {
+            LOST_AND_FOUND => {}
+            DRAFT => left = true,
+            _ => {
+                let directory = directory.to_owned();
+                return Err(RestoreError::NotEmpty { directory, found });
+            }
+        }
+    }
+    if left {
+        fs::remove_dir_all(directory.join(DRAFT)).map_err(io("clear"))?;
+    }
+    Ok(())
+}
+
+/// Moves what the draft holds into the directory itself, the identity last: without it the rest is no data directory.
+fn move_up(draft: &Path, directory: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(draft)? {
+        let name = entry?.file_name();
+        if name != IDENTITY {
+            fs::rename(draft.join(&name), directory.join(&name))?;
+        }
+    }
+    File::open(directory)?.sync_all()?;
+    fs::rename(draft.join(IDENTITY), directory.join(IDENTITY))?;
+    fs::remove_dir(draft)?;
+    File::open(directory)?.sync_all()
+}

@@ -1,0 +1,122 @@
+//! Checks continuously whether this node can serve.
+//!
+//! Raft keeps naming the last leader after quorum is lost, and a stalled disk reports no error. A server therefore probes
+//! the path that commands take, and is ready while its last successful probe is recent. Probes append nothing to the log,
+//! so while the log is idle they sync a separate file.
+
+use std::io;
+use std::sync::{MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tokio::sync::watch;
+
+use crate::api::store::Store;
+use crate::node::reader::try_to_prove;
+use crate::node::replica::Node;
+use crate::node::role::Role;
+use crate::runtime::Rt;
+
+const PROBE_INTERVAL: Duration = Duration::from_millis(250);
+/// Commands time out after the same interval.
+const CONTACT_AGE_MAX: Duration = Duration::from_secs(2);
+/// With [`CONTACT_AGE_MAX`], reports a stalled disk within 3 s.
+const DISK_PROBE_INTERVAL: Duration = Duration::from_millis(700);
+
+impl<R: Rt> Store<R> {
+    /// Returns the leader, provided that this node can serve through it.
+    pub(crate) fn confirmed_leader(&self) -> Option<u64> {
+        self.leader()
+            .filter(|_| self.contact_age() < CONTACT_AGE_MAX && self.failure().is_none())
+    }
+
+    /// Returns the time since the last successful probe.
+    pub(crate) fn contact_age(&self) -> Duration {
+        self.last_contact().map_or(Duration::ZERO, |at| R::now() - at)
+    }
+
+    /// Probes until `stop` is set or closed.
+    pub(crate) async fn monitor_readiness(self, mut stop: watch::Receiver<()>) {
+        // Startup has just committed an entry.
+        *self.last_contact() = Some(R::now());
+        let mut roles = self.role();
+        let mut was_stale = false;
+        let mut disk = DiskProbe {
+            node: &self.parts().node,
+            synced: None,
+            due: R::now(),
+            in_flight: None,
+        };
+        loop {
+            let role = *roles.borrow_and_update();
+            let round = async {
+                if let Ok(Some(())) = R::timeout(CONTACT_AGE_MAX, self.probe(role, &mut disk)).await {
+                    *self.last_contact() = Some(R::now());
+                }
+                R::sleep(PROBE_INTERVAL).await;
+            };
+            tokio::select! {
+                biased;
+                _ = stop.changed() => return,
+                Ok(()) = roles.changed() => {}
+                () = round => {}
+            }
+            let is_stale = self.contact_age() >= CONTACT_AGE_MAX;
+            match (std::mem::replace(&mut was_stale, is_stale), is_stale) {
+                (false, true) => tracing::warn!(
+                    "node is not ready: no quorum contact, or the disk is stalled or failing; check the peers, network and disk"
+                ),
+                (true, false) => tracing::info!("node is ready again"),
+                _ => {}
+            }
+        }
+    }
+
+    async fn probe(&self, role: Role<R::Instant>, disk: &mut DiskProbe<'_, R>) -> Option<()> {
+        let node = &self.parts().node;
+        let appended = node.status().last_index?;
+        // Bypasses the reader's queue, where a probe in flight would delay client reads by a round trip.
+        try_to_prove::<R>(node, role, &*self.parts().forward).await.ok()?;
+        // Heartbeats can succeed while a majority of disks is stalled, and a majority can commit without this node's disk.
+        node.wait_applied(appended).await;
+        node.wait_synced().await.ok()?;
+        disk.check(appended).await.ok()
+    }
+
+    fn last_contact(&self) -> MutexGuard<'_, Option<R::Instant>> {
+        self.parts()
+            .last_contact
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Tests the disk while no log write does, so it never competes with a busy log.
+struct DiskProbe<'a, R: Rt> {
+    node: &'a Node<R>,
+    /// The end of the log at the previous check.
+    synced: Option<u64>,
+    due: R::Instant,
+    /// Outlives a cancelled check, so that a hung disk occupies only one thread.
+    in_flight: Option<BoxFuture<'a, io::Result<()>>>,
+}
+
+impl<R: Rt> DiskProbe<'_, R> {
+    /// The log has just been found synced up to `synced`.
+    async fn check(&mut self, synced: u64) -> io::Result<()> {
+        let has_advanced = self.synced.replace(synced) != Some(synced);
+        if self.in_flight.is_none() && (has_advanced || R::now() < self.due) {
+            return Ok(());
+        }
+        let node = self.node;
+        let result = self
+            .in_flight
+            .get_or_insert_with(|| Box::pin(node.probe_disk()))
+            .await;
+        self.in_flight = None;
+        if result.is_ok() {
+            self.due = R::now() + DISK_PROBE_INTERVAL;
+        }
+        result
+    }
+}

@@ -1,0 +1,209 @@
+//! Scripts: loaded, found by their digests, and run.
+//!
+//! A script is first tried on what this node holds. If it would change something there, it is proposed, and what the log
+//! makes of it counts. If not, it is tried once more on what a proof shows to be no older than the call, and its answer
+//! needs no entry. A trial changes nothing, so a wrong guess costs time alone. One that takes long is proposed as well: the
+//! scripts of an entry are bounded together.
+
+use std::sync::Arc;
+
+use lease_core::Database;
+use lease_core::SharedBytes;
+use lease_core::machine::{Command, Outcome, Preview, Reach, RunScript, ScriptAccess, ScriptSource};
+use lease_core::script::{Program, ScriptDigest, ScriptReply};
+use sha1::{Digest as _, Sha1};
+
+use super::CallError;
+use super::leases::unexpected;
+use crate::api::store::Store;
+use crate::node::orphans::IfUndelivered;
+use crate::runtime::Rt;
+
+/// The arguments and context of a script call.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ScriptCall {
+    /// The initially selected database.
+    pub database: Database,
+    /// The number of databases available to `SELECT` in the script.
+    pub databases: u8,
+    /// Maximum size of a key or value that the script may store, in bytes.
+    pub value_bytes_max: u32,
+    /// `KEYS`
+    pub keys: Vec<SharedBytes>,
+    /// `ARGV`
+    pub arguments: Vec<SharedBytes>,
+    /// The caller's key and channel permissions. `None` is unrestricted.
+    pub reach: Option<Reach>,
+}
+
+/// A reference to a script.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NamedScript {
+    /// The script's source, which is also added to the cache.
+    Text(SharedBytes),
+    /// The digest of a cached script.
+    Digest(ScriptDigest),
+}
+
+/// A call that is ready to be tried.
+#[derive(Debug, Clone)]
+pub(crate) struct Attempt {
+    script: RunScript,
+    text: Option<SharedBytes>,
+}
+
+impl Attempt {
+    pub(crate) fn new(named: NamedScript, call: ScriptCall, access: ScriptAccess) -> Self {
+        let (digest, text) = match named {
+            NamedScript::Text(text) => (digest(text.as_slice()), Some(text)),
+            NamedScript::Digest(digest) => (digest, None),
+        };
+        let script = RunScript {
+            source: ScriptSource::Held { digest },
+            database: call.database,
+            databases: call.databases,
+            value_bytes_max: call.value_bytes_max,
+            access,
+            keys: call.keys,
+            arguments: call.arguments,
+            reach: call.reach,
+        };
+        Self { script, text }
+    }
+}
+
+/// The name of a script's text.
+fn digest(text: &[u8]) -> ScriptDigest {
+    ScriptDigest::new(Sha1::digest(text).into())
+}
+
+fn compile(text: &SharedBytes) -> Result<Arc<Program>, CallError> {
+    Ok(Arc::new(Program::parse(text.as_slice())?))
+}
+
+impl<R: Rt> Store<R> {
+    /// Runs a script (`EVAL`, `EVALSHA` or their read-only forms). The reply may be an error raised by the script, in
+    /// which case its earlier writes persist.
+    ///
+    /// # Errors
+    /// [`CallError`], which reports whether the script may have been applied. It is applied atomically.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped, the script may or may not be applied. Its writes persist.
+    pub async fn run_script(
+        &self,
+        named: NamedScript,
+        call: ScriptCall,
+        access: ScriptAccess,
+    ) -> Result<ScriptReply, CallError> {
+        self.attempt(Attempt::new(named, call, access)).await
+    }
+
+    /// Whether a call would change something, as far as this node knows.
+    pub(crate) fn would_change(&self, attempt: &Attempt) -> bool {
+        let guess = self.glance(|machine| machine.preview(machine.now(), &attempt.script));
+        guess == Preview::Changes
+    }
+
+    pub(crate) async fn attempt(&self, attempt: Attempt) -> Result<ScriptReply, CallError> {
+        if self.would_change(&attempt) {
+            return self.propose_script(attempt).await;
+        }
+        let at = self.proven_time().await?;
+        match self.glance(|machine| machine.preview(at, &attempt.script)) {
+            Preview::Replied(reply) => Ok(reply),
+            Preview::NotHeld if attempt.text.is_none() => Err(CallError::NoScript),
+            Preview::Changes | Preview::Due(_) | Preview::NotHeld => self.propose_script(attempt).await,
+        }
+    }
+
+    /// Has the log decide. A script that it does not hold goes with a second proposal.
+    pub(crate) async fn propose_script(&self, attempt: Attempt) -> Result<ScriptReply, CallError> {
+        let digest = attempt.script.source.digest();
+        let is_held = self.glance(|machine| machine.holds_script(digest));
+        if is_held && let Some(reply) = self.submit_script(&attempt.script).await? {
+            return Ok(reply);
+        }
+        match attempt.text {
+            Some(_) => self.propose_script_once(attempt).await,
+            None => Err(CallError::NoScript),
+        }
+    }
+
+    /// Has the log decide by one proposal, which nothing asked later overtakes: a script named by its text goes with it.
+    pub(crate) async fn propose_script_once(&self, attempt: Attempt) -> Result<ScriptReply, CallError> {
+        let Attempt { mut script, text } = attempt;
+        if let Some(text) = text {
+            let (digest, program) = (script.source.digest(), compile(&text)?);
+            script.source = ScriptSource::Given { digest, program };
+        }
+        self.submit_script(&script).await?.ok_or(CallError::NoScript)
+    }
+
+    /// `None` if the script is not held.
+    async fn submit_script(&self, script: &RunScript) -> Result<Option<ScriptReply>, CallError> {
+        let command = Command::RunScript(script.clone());
+        match self.submit(&command, IfUndelivered::Keep).await? {
+            Outcome::Replied(reply) => Ok(Some(reply)),
+            Outcome::NoScript => Ok(None),
+            other => Err(unexpected("EVAL", other)),
+        }
+    }
+
+    /// Caches a script so that it can be run by digest. No log entry is written if it is already cached.
+    ///
+    /// # Errors
+    /// [`CallError`], which reports whether the command may have been applied. Retrying is safe.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped, the command may or may not be applied. Retrying is safe.
+    pub async fn load_script(&self, text: &SharedBytes) -> Result<ScriptDigest, CallError> {
+        let digest = digest(text.as_slice());
+        self.proven_time().await?;
+        if self.glance(|machine| machine.holds_script(digest)) {
+            return Ok(digest);
+        }
+        let program = compile(text)?;
+        let command = Command::LoadScript { digest, program };
+        match self.submit(&command, IfUndelivered::Keep).await? {
+            Outcome::Done => Ok(digest),
+            other => Err(unexpected("SCRIPT LOAD", other)),
+        }
+    }
+
+    /// Returns which of these scripts are cached. Linearizable.
+    ///
+    /// # Errors
+    /// [`CallError`]; nothing was applied.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: the call is read-only.
+    pub async fn scripts_exist(&self, digests: &[Option<ScriptDigest>]) -> Result<Vec<bool>, CallError> {
+        self.proven_time().await?;
+        Ok(self.glance(|machine| {
+            let is_held =
+                |digest: &Option<ScriptDigest>| digest.is_some_and(|digest| machine.holds_script(digest));
+            digests.iter().map(is_held).collect()
+        }))
+    }
+
+    /// Clears the script cache.
+    ///
+    /// # Errors
+    /// [`CallError`], which reports whether the command may have been applied. Retrying is safe.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped, the command may or may not be applied. Retrying is safe.
+    pub async fn flush_scripts(&self) -> Result<(), CallError> {
+        match self.submit(&Command::FlushScripts, IfUndelivered::Keep).await? {
+            Outcome::Done => Ok(()),
+            other => Err(unexpected("SCRIPT FLUSH", other)),
+        }
+    }
+
+    /// Returns the number of scripts cached on this node.
+    #[must_use]
+    pub fn scripts_held(&self) -> usize {
+        self.glance(lease_core::machine::LeaseMachine::scripts_held)
+    }
+}

@@ -1,0 +1,201 @@
+//! Joins a running Raft node and the actors to a store.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use crate::api::store::{LastContact, Parts, Store};
+use crate::cluster::members::{Controller, Listens};
+use crate::config::{ClusterConfig, StoreConfig};
+use crate::node::events::Events;
+use crate::node::failure_detector::FailureDetector;
+use crate::node::forward::Forward;
+use crate::node::leadership::Leadership;
+use crate::node::metrics::Metrics;
+use crate::node::orphans::Orphans;
+use crate::node::proposer::{Life, Proposer};
+use crate::node::reader::Reader;
+use crate::node::replica::{LeaseApplier, Node, Replica, Schedule};
+use crate::node::role::Role;
+use crate::node::supervisor::{PeerServing, Supervisor};
+use crate::node::timers::Timers;
+use crate::node::waiters::Waiters;
+use crate::runtime::{Rt, Tasks};
+
+/// What the actors share, and what the applier feeds.
+pub(super) struct Shared {
+    replica: Replica,
+    events: Arc<Events>,
+    orphans: Arc<Orphans>,
+    waiters: Arc<Waiters>,
+    metrics: Arc<Metrics>,
+}
+
+/// Everything that a store is made of.
+pub(super) struct Assembly<R: Rt> {
+    pub(super) config: StoreConfig,
+    pub(super) incarnation: u64,
+    pub(super) node: Node<R>,
+    pub(super) schedule: watch::Receiver<Schedule>,
+    pub(super) shared: Shared,
+    pub(super) forward: Arc<dyn Forward>,
+    pub(super) peers: Option<PeerServing<R>>,
+}
+
+/// Hands out one way to hear of the role for each actor: a channel with one waiter is deterministic in a simulation.
+struct Roles<I>(Vec<watch::Sender<Role<I>>>);
+
+impl<I> Roles<I> {
+    fn add(&mut self) -> watch::Receiver<Role<I>> {
+        let (sender, receiver) = watch::channel(Role::Following { leader: None });
+        self.0.push(sender);
+        receiver
+    }
+}
+
+impl Shared {
+    /// The parts of one life of a node that are there before Raft is, and what Raft drives.
+    pub(super) fn new(node: u64, incarnation: u64) -> (Self, LeaseApplier, watch::Receiver<Schedule>) {
+        let orphans = Arc::new(Orphans::default());
+        let waiters = Arc::new(Waiters::new(node, incarnation, Arc::clone(&orphans)));
+        let (replica, events) = (Replica::default(), Arc::new(Events::default()));
+        let (applier, schedule) =
+            LeaseApplier::new(replica.clone(), Arc::clone(&waiters), Arc::clone(&events));
+        let metrics = Arc::new(Metrics::default());
+        (
+            Self {
+                replica,
+                events,
+                orphans,
+                waiters,
+                metrics,
+            },
+            applier,
+            schedule,
+        )
+    }
+}
+
+impl<R: Rt> Assembly<R> {
+    /// Starts the actors.
+    pub(super) fn complete(self) -> Store<R> {
+        let mut tasks = Tasks::new(self.config.node);
+        let mut roles = Roles(Vec::new());
+        let (proposer, propose) = self.proposer(roles.add()).with_mailbox();
+        let (reader, read) = self.reader(roles.add()).with_mailbox();
+        let timers = Timers::<R>::new(roles.add(), self.schedule.clone(), proposer.clone());
+        let failure_detector = self.failure_detector(roles.add());
+        let (controller, keep_members) = self.controller(roles.add()).with_mailbox();
+        let role = roles.add();
+        let leadership = self.leadership(roles);
+        tasks.spawn("proposer", propose);
+        tasks.spawn("reader", read);
+        tasks.spawn("timers", timers.run());
+        tasks.spawn("failure_detector", failure_detector.run());
+        tasks.spawn("controller", keep_members);
+        tasks.spawn("leadership", leadership.run());
+        let Self {
+            config,
+            node,
+            shared,
+            forward,
+            peers,
+            ..
+        } = self;
+        let Shared {
+            replica,
+            events,
+            orphans,
+            waiters,
+            metrics,
+        } = shared;
+        let supervisor = Supervisor {
+            peers,
+            node: node.clone(),
+            waiters: Arc::clone(&waiters),
+            orphans: Arc::clone(&orphans),
+            tasks,
+        };
+        let (supervisor, keep) = supervisor.with_mailbox();
+        // The supervisor joins the others; it ends with the last handle, and nobody joins it.
+        drop(R::spawn_on(config.node, keep));
+        Store::new(Parts {
+            proposer,
+            reader,
+            replica,
+            waiters,
+            orphans,
+            events,
+            metrics,
+            node,
+            supervisor,
+            controller,
+            forward,
+            last_contact: LastContact::default(),
+            role,
+        })
+    }
+
+    fn proposer(&self, role: watch::Receiver<Role<R::Instant>>) -> Proposer<R> {
+        Proposer {
+            node: self.node.clone(),
+            role,
+            forward: Arc::clone(&self.forward),
+            orphans: Arc::clone(&self.shared.orphans),
+            waiters: Arc::clone(&self.shared.waiters),
+            life: Life {
+                node: self.config.node,
+                incarnation: self.incarnation,
+            },
+            metrics: Arc::clone(&self.shared.metrics),
+        }
+    }
+
+    fn reader(&self, role: watch::Receiver<Role<R::Instant>>) -> Reader<R> {
+        Reader {
+            node: self.node.clone(),
+            role,
+            forward: Arc::clone(&self.forward),
+        }
+    }
+
+    fn failure_detector(&self, role: watch::Receiver<Role<R::Instant>>) -> FailureDetector<R> {
+        FailureDetector {
+            node: self.node.clone(),
+            role,
+            replica: self.shared.replica.clone(),
+        }
+    }
+
+    fn controller(&self, role: watch::Receiver<Role<R::Instant>>) -> Controller<R> {
+        let cluster = self.config.cluster.as_ref();
+        let listens = match cluster.map(ClusterConfig::peer_listen) {
+            None => Listens::Not,
+            Some(at) if at.ip().is_unspecified() || at.port() == 0 => Listens::Anywhere,
+            Some(at) => Listens::At(at),
+        };
+        Controller {
+            node: self.node.clone(),
+            role_since: R::now(),
+            role,
+            replica: self.shared.replica.clone(),
+            forward: Arc::clone(&self.forward),
+            listens,
+        }
+    }
+
+    fn leadership(&self, roles: Roles<R::Instant>) -> Leadership<R> {
+        Leadership {
+            node: self.node.clone(),
+            replica: self.shared.replica.clone(),
+            id: self.config.node,
+            incarnation: self.incarnation,
+            floor: self.config.floor,
+            limits: self.config.limits,
+            limit_overrides: self.config.limit_overrides.unwrap_or_default(),
+            quotas: self.config.quotas.clone(),
+            forward: Arc::clone(&self.forward),
+            roles: roles.0,
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Starts a store: storage first, then Raft, then the actors, and waits until it serves.
+
+mod assemble;
+mod cluster;
+mod peer_handler;
+#[cfg(any(test, feature = "test-util"))]
+mod testing;
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use thiserror::Error;
+
+use self::assemble::{Assembly, Shared};
+use crate::api::store::{LeaseStore, Store};
+use crate::cluster::formation::FormationError;
+use crate::config::token_floor::{FloorError, Opened};
+use crate::config::{SnapshotCadence, StorageConfig, StoreConfig};
+use crate::node::forward::NobodyElse;
+use crate::peers::OtherCluster;
+use crate::raft::data_dir::{DataDir, DataDirError};
+use crate::raft::error::StartError as RaftStartError;
+use crate::raft::failure::NodeFailure;
+use crate::raft::node::{NodeConfig, RaftNode, Storage};
+use crate::runtime::Rt;
+
+/// The incarnation of a store in memory: it remembers no earlier one.
+const FIRST_INCARNATION: u64 = 1;
+/// How often it is looked whether a node that was started alone is so.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+/// An error starting a store. No requests were served.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// The data directory cannot be used.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// The stored state is unusable, or Raft rejected it.
+    #[error(transparent)]
+    Raft(#[from] RaftStartError),
+    /// A token floor cannot be derived from the system clock.
+    #[error(transparent)]
+    Clock(#[from] FloorError),
+    /// The blocking task that opens the directory failed.
+    #[error("cannot open the data directory {}", directory.display())]
+    Open {
+        /// The directory.
+        directory: PathBuf,
+        /// The I/O error.
+        #[source]
+        source: std::io::Error,
+    },
+    /// The node failed during startup.
+    #[error("the node failed during startup")]
+    Failed(#[source] Arc<NodeFailure>),
+    /// A cluster member cannot use in-memory storage: it would lose its vote on restart and could vote twice.
+    #[error(
+        "a cluster member needs a data directory: with in-memory storage it would lose its vote on \
+         restart and could vote twice"
+    )]
+    ForgetfulMember,
+    /// This node cannot bootstrap or rejoin the cluster.
+    #[error(transparent)]
+    Formation(#[from] FormationError),
+    /// This node already belongs to another cluster.
+    #[error("the data directory belongs to another cluster")]
+    OtherCluster(#[source] OtherCluster),
+    /// The peer TLS configuration cannot be used.
+    #[error("cannot configure peer TLS")]
+    PeerTls(#[from] lease_tls::TlsError),
+    /// The peer address cannot be bound.
+    #[error("cannot listen for peers on {address}; check whether another process is using it")]
+    PeerListen {
+        /// The address.
+        address: SocketAddr,
+        /// The I/O error.
+        #[source]
+        source: std::io::Error,
+    },
+    /// The store was shut down during startup.
+    #[error("startup was interrupted")]
+    Interrupted,
+    /// A cluster member was started in standalone mode.
+    #[error(
+        "the data directory belongs to a cluster with the nodes {members:?}; start it with --peer-listen \
+         set to its peer address"
+    )]
+    HasPeers {
+        /// The members of the cluster.
+        members: Vec<u64>,
+    },
+    /// The node did not become leader in time.
+    #[error("the node did not become leader within {within:?}; see the log for the cause")]
+    NotLeading {
+        /// The timeout.
+        within: Duration,
+    },
+}
+
+impl LeaseStore {
+    /// Starts an in-process store and returns once it is ready. A cluster member waits for its peers indefinitely.
+    ///
+    /// # Errors
+    /// [`StartError`] with the cause and remedy. No requests were served.
+    ///
+    /// # Cancel safety
+    /// Not cancel safe: if the future is dropped, the data directory may stay locked until the process exits.
+    pub async fn start(config: StoreConfig) -> Result<Self, StartError> {
+        starting(config).await
+    }
+}
+
+/// Behind a pointer, Raft and the actors are compiled here and once. The body of an `async fn` is compiled anew by each
+/// program that awaits it.
+#[inline(never)]
+fn starting(config: StoreConfig) -> Pin<Box<dyn Future<Output = Result<LeaseStore, StartError>> + Send>> {
+    match config.cluster.clone() {
+        None => Box::pin(LeaseStore::start_alone(config)),
+        Some(members) => Box::pin(cluster::start(config, members)),
+    }
+}
+
+impl<R: Rt> Store<R> {
+    /// Starts a store of one node.
+    pub(crate) async fn start_alone(config: StoreConfig) -> Result<Self, StartError> {
+        // An absurd clock is told at once, and not as a leadership that never opens.
+        config.floor.at_start::<R>(Opened::Yes)?;
+        let (storage, incarnation) = open_storage::<R>(&config).await?;
+        let (shared, applier, schedule) = Shared::new(config.node, incarnation);
+        let SnapshotCadence {
+            after_bytes,
+            entries_kept,
+        } = config.snapshots;
+        let raft = NodeConfig::alone(config.node, storage).with_snapshots(after_bytes, entries_kept);
+        let node = RaftNode::start(raft, applier).await?;
+        let lead_within = config.lead_within;
+        let forward = Arc::new(NobodyElse);
+        let store = Assembly {
+            config,
+            incarnation,
+            node,
+            schedule,
+            shared,
+            forward,
+            peers: None,
+        }
+        .complete();
+        store.wait_until_leading(lead_within).await?;
+        Ok(store)
+    }
+
+    /// Waits for the role that serves.
+    async fn wait_until_leading(&self, within: Duration) -> Result<(), StartError> {
+        let mut role = self.role();
+        let leading = role.wait_for(|role| role.leading().is_some());
+        let led = tokio::select! {
+            biased;
+            led = leading => led.map(|_| ()).map_err(|_| StartError::NotLeading { within }),
+            members = self.has_peers() => Err(StartError::HasPeers { members }),
+            failure = self.failed() => Err(StartError::Failed(Arc::new(failure))),
+            () = R::sleep(within) => Err(StartError::NotLeading { within }),
+        };
+        if led.is_err() {
+            // The reason that is returned says more than a second failure.
+            let _ = self.shutdown().await;
+        }
+        led
+    }
+}
+
+impl<R: Rt> Store<R> {
+    /// Waits until the membership that is stored names others; for ever, if it does not.
+    async fn has_peers(&self) -> Vec<u64> {
+        loop {
+            let members = self.status().members;
+            if members.len() > 1 {
+                return members.into_iter().map(|member| member.node).collect();
+            }
+            R::sleep(LOOK_EVERY).await;
+        }
+    }
+}
+
+async fn open_storage<R: Rt>(config: &StoreConfig) -> Result<(Storage, u64), StartError> {
+    match &config.storage {
+        StorageConfig::Memory => Ok((Storage::Memory, FIRST_INCARNATION)),
+        StorageConfig::Directory(directory) => {
+            let data_dir = open_directory::<R>(directory, config.node, DataDir::open).await?;
+            let incarnation = data_dir.incarnation();
+            Ok((Storage::Directory(data_dir), incarnation))
+        }
+    }
+}
+
+async fn open_directory<R: Rt>(
+    directory: &Path,
+    node: u64,
+    open: fn(&Path, u64) -> Result<DataDir, DataDirError>,
+) -> Result<DataDir, StartError> {
+    let directory = directory.to_owned();
+    let opening = directory.clone();
+    let opened = R::run_blocking(move || open(&opening, node)).await;
+    Ok(opened.map_err(|source| StartError::Open { directory, source })??)
+}

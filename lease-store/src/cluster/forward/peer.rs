@@ -1,0 +1,119 @@
+//! The way to the leader over the network between the nodes.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::wire::{Request, decode_barrier, decode_outcomes};
+use super::wire_members::decode_attempt;
+use crate::node::error::StoreError;
+use crate::node::forward::{Answer, Attempt, Barrier, Change, Forward, Forwarded, Outcomes};
+use crate::peers::{Kind, Lane, PeerError, PeerTransport, Refusal};
+
+/// How long a leader may take. Shorter than its callers wait here, so that they are told what is known.
+const ANSWER_WITHIN: Duration = Duration::from_millis(1_800);
+
+/// Forwards over a transport.
+pub(crate) struct OverPeers<T> {
+    peers: T,
+}
+
+impl<T: PeerTransport> OverPeers<T> {
+    pub(crate) const fn new(peers: T) -> Self {
+        Self { peers }
+    }
+
+    async fn call(&self, leader: u64, request: Request) -> Result<Bytes, PeerError> {
+        self.peers
+            .call(
+                leader,
+                Lane::Request,
+                Kind::Request,
+                request.encode(),
+                ANSWER_WITHIN,
+            )
+            .await
+    }
+}
+
+impl<T: PeerTransport> Forward for OverPeers<T> {
+    fn submit(&self, leader: u64, commands: Vec<Forwarded>) -> Answer<'_, Outcomes> {
+        Box::pin(async move {
+            let asked = commands.len();
+            let answer = match self.call(leader, Request::Submit(commands)).await {
+                Ok(answer) => answer,
+                Err(error) => return std::iter::repeat_n(Err(told(&error)), asked).collect(),
+            };
+            decode_outcomes(answer, asked).unwrap_or_else(|error| {
+                tracing::error!(leader, %error, "cannot decode the leader's response");
+                // They may have been applied.
+                std::iter::repeat_n(Err(StoreError::Unknown), asked).collect()
+            })
+        })
+    }
+
+    fn change_members<'a>(&'a self, leader: u64, change: &'a Change) -> Answer<'a, Attempt> {
+        Box::pin(async move {
+            match self.call(leader, Request::ChangeMembers(change.clone())).await {
+                Ok(answer) => decode_attempt(answer).unwrap_or(Attempt::Again),
+                Err(PeerError::Refused {
+                    refusal: Refusal::Malformed,
+                    ..
+                }) => Attempt::Refused(format!(
+                    "the leader, node {leader}, does not support this change; upgrade all nodes first"
+                )),
+                Err(_) => Attempt::Again,
+            }
+        })
+    }
+
+    fn barrier(&self, leader: u64) -> Answer<'_, Result<Barrier, StoreError>> {
+        Box::pin(async move {
+            let answer = self
+                .call(leader, Request::Barrier)
+                .await
+                .map_err(|error| told(&error))?;
+            decode_barrier(answer).unwrap_or_else(|error| {
+                tracing::error!(leader, %error, "cannot decode the leader's response");
+                Err(StoreError::Unavailable { leader: None })
+            })
+        })
+    }
+}
+
+fn told(error: &PeerError) -> StoreError {
+    tracing::debug!(%error, "forwarded request failed or received no response");
+    if error.may_have_applied() {
+        StoreError::Unknown
+    } else {
+        StoreError::Unavailable { leader: None }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::peers::NotSent;
+
+    #[test]
+    fn what_was_sent_and_not_answered_may_have_been_applied() {
+        let within = Duration::from_secs(1);
+        for sent in [
+            PeerError::Broken { to: 2 },
+            PeerError::NoAnswer { to: 2, within },
+            PeerError::Refused {
+                to: 2,
+                refusal: Refusal::Stopped,
+            },
+        ] {
+            assert!(matches!(told(&sent), StoreError::Unknown), "{sent}");
+        }
+        let never_sent = PeerError::NotSent {
+            to: 2,
+            reason: NotSent::NoCluster,
+        };
+        assert!(matches!(told(&never_sent), StoreError::Unavailable { .. }));
+    }
+}

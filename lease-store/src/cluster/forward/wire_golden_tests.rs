@@ -1,0 +1,92 @@
+//! What nodes forward to each other has the recorded bytes, and what was recorded is read.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use lease_core::machine::codec::EncodedCommand;
+use lease_core::machine::{Command, Outcome, Refusal};
+use lease_core::{FenceToken, Timestamp};
+
+use super::wire::{Request, decode_barrier, decode_outcomes, encode_barrier, encode_outcomes};
+use super::wire_members::{decode_attempt, encode_attempt};
+use crate::node::error::StoreError;
+use crate::node::forward::{Attempt, Barrier, Change, Forwarded};
+use crate::tests::recorded::recorded;
+
+#[test]
+fn every_request_that_is_forwarded() {
+    let forwarded = |command, age_ms| Forwarded {
+        command: EncodedCommand::new(&command).unwrap(),
+        age: Duration::from_millis(age_ms),
+    };
+    let tick = forwarded(Command::Tick, 0);
+    let floor = forwarded(Command::RaiseTokenFloor { floor: 300 }, 1_500);
+    let address = "10.0.0.4:7422".to_owned();
+    for (name, request) in [
+        ("submit", Request::Submit(vec![tick, floor])),
+        ("barrier", Request::Barrier),
+        (
+            "member-add",
+            Request::ChangeMembers(Change::Add { node: 4, address }),
+        ),
+        (
+            "member-update",
+            Request::ChangeMembers(Change::Update {
+                node: 4,
+                address: "10.0.0.4:7422".to_owned(),
+            }),
+        ),
+        (
+            "member-remove",
+            Request::ChangeMembers(Change::Remove { node: 300 }),
+        ),
+        (
+            "member-transfer",
+            Request::ChangeMembers(Change::Transfer { to: 2 }),
+        ),
+    ] {
+        let bytes = recorded(&format!("sent/forward-{name}"), &request.encode());
+        assert_eq!(Request::decode(Bytes::from(bytes)), Ok(request));
+    }
+}
+
+#[test]
+fn every_answer_to_them() {
+    let granted = Outcome::Granted {
+        token: FenceToken::new(300).unwrap(),
+        remaining_ms: Some(5_000),
+        waited_ms: 7,
+    };
+    let refused = Outcome::Refused(Refusal::HeldOff { remaining_ms: 9 });
+    let outcomes = vec![
+        Ok(granted.clone()),
+        Ok(refused.clone()),
+        Err(StoreError::Unavailable { leader: Some(2) }),
+        Err(StoreError::Unknown),
+        Err(StoreError::TooLarge),
+    ];
+    let bytes = recorded("sent/forward-outcomes", &encode_outcomes(&outcomes));
+    let read = decode_outcomes(Bytes::from(bytes), outcomes.len()).unwrap();
+    assert_eq!(read[0].as_ref().ok(), Some(&granted));
+    assert_eq!(read[1].as_ref().ok(), Some(&refused));
+    assert!(matches!(
+        read[2],
+        Err(StoreError::Unavailable { leader: Some(2) })
+    ));
+
+    let barrier = Barrier {
+        index: 70_000,
+        time: Timestamp::from_millis(300),
+    };
+    let bytes = recorded("sent/forward-proof", &encode_barrier(&Ok(barrier)));
+    assert_eq!(decode_barrier(Bytes::from(bytes)).unwrap().ok(), Some(barrier));
+
+    for (name, attempt) in [
+        ("done", Attempt::Done),
+        ("again", Attempt::Again),
+        ("refused", Attempt::Refused("it is the last one".to_owned())),
+    ] {
+        let bytes = recorded(&format!("sent/forward-change-{name}"), &encode_attempt(&attempt));
+        assert_eq!(decode_attempt(Bytes::from(bytes)), Ok(attempt));
+    }
+}

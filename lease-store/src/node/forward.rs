@@ -1,0 +1,107 @@
+//! Requests that go to the leader, since it alone stamps entries and proves reads.
+//!
+//! What travels is the request, never a stamped entry: the leader stamps it with its own clock, in its own leadership.
+//! It leaves to `cluster::forward` how bytes reach another node.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::time::Duration;
+
+use lease_core::Timestamp;
+use lease_core::machine::Outcome;
+use lease_core::machine::codec::EncodedCommand;
+
+use crate::node::error::StoreError;
+
+/// One command on its way to the leader.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Forwarded {
+    pub(crate) command: EncodedCommand,
+    /// How long its caller has waited: the leader does not propose what comes too late for an answer.
+    pub(crate) age: Duration,
+}
+
+/// Every change that a leader performs. [`crate::MemberChange`] is exhaustive and public, so it cannot grow.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Change {
+    Add { node: u64, address: String },
+    Update { node: u64, address: String },
+    Remove { node: u64 },
+    Transfer { to: u64 },
+}
+
+impl Change {
+    pub(crate) const fn node(&self) -> u64 {
+        match self {
+            Self::Add { node, .. }
+            | Self::Update { node, .. }
+            | Self::Remove { node }
+            | Self::Transfer { to: node } => *node,
+        }
+    }
+}
+
+/// The result of one attempt at a membership change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Attempt {
+    /// The change is committed.
+    Done,
+    /// Retry with the current leader.
+    Again,
+    /// The change was rejected for this reason.
+    Refused(String),
+}
+
+/// One answer for each command, in order.
+pub(crate) type Outcomes = Vec<Result<Outcome, StoreError>>;
+
+pub(crate) type Answer<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// A way to the leader.
+pub(crate) trait Forward: Send + Sync + 'static {
+    /// Has the leader propose commands; one answer for each. A node that does not lead refuses them all.
+    fn submit(&self, leader: u64, commands: Vec<Forwarded>) -> Answer<'_, Outcomes>;
+
+    /// Has the leader change the members of the cluster.
+    fn change_members<'a>(&'a self, leader: u64, change: &'a Change) -> Answer<'a, Attempt>;
+
+    /// Has the leader prove that it leads.
+    fn barrier(&self, leader: u64) -> Answer<'_, Result<Barrier, StoreError>>;
+}
+
+/// What a leader has proven: everything acknowledged before it was asked lies at or below this index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Barrier {
+    /// The entry up to which a reader must have applied.
+    pub(crate) index: u64,
+    /// The cluster's time at the leader after the proof.
+    pub(crate) time: Timestamp,
+}
+
+/// For a node that is alone: there is nobody to ask.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct NobodyElse;
+
+impl Forward for NobodyElse {
+    fn submit(&self, _leader: u64, commands: Vec<Forwarded>) -> Answer<'_, Outcomes> {
+        let refused = commands
+            .iter()
+            .map(|_| Err(StoreError::Unavailable { leader: None }))
+            .collect();
+        Box::pin(std::future::ready(refused))
+    }
+
+    fn change_members<'a>(&'a self, _leader: u64, _change: &'a Change) -> Answer<'a, Attempt> {
+        Box::pin(std::future::ready(Attempt::Again))
+    }
+
+    fn barrier(&self, _leader: u64) -> Answer<'_, Result<Barrier, StoreError>> {
+        Box::pin(std::future::ready(Err(StoreError::Unavailable { leader: None })))
+    }
+}
+
+impl std::fmt::Debug for dyn Forward {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Forward")
+    }
+}

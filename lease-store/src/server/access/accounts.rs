@@ -1,0 +1,195 @@
+//! The users that all connections share, and who a connection is among them.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use super::user::{Group, Secret, Sum, User, sum};
+
+/// Who a connection is before it says who it is, and whom a password without a name belongs to.
+pub(super) const DEFAULT: &str = "default";
+
+pub(super) type Users = Arc<BTreeMap<String, Arc<User>>>;
+
+/// All users, as they are now.
+#[derive(Debug, Clone)]
+pub(crate) struct Accounts {
+    users: watch::Receiver<Users>,
+}
+
+/// Who a connection is.
+#[derive(Debug, Clone)]
+pub(crate) struct Login {
+    user: Arc<User>,
+    /// Of the password that was shown; `None` if none was asked for.
+    shown: Option<Sum>,
+}
+
+impl Accounts {
+    pub(super) const fn following(users: watch::Receiver<Users>) -> Self {
+        Self { users }
+    }
+
+    /// Who a connection is before it has said anything; nobody, if a password is asked for.
+    pub(crate) fn anonymous(&self) -> Option<Login> {
+        let users = self.users.borrow();
+        let user = users.get(DEFAULT).filter(|user| user.secret == Secret::None)?;
+        Some(Login {
+            user: Arc::clone(user),
+            shown: None,
+        })
+    }
+
+    /// Who shows this password; `None` if it is wrong, or there is no such user.
+    pub(crate) fn login(&self, name: Option<&[u8]>, password: &[u8]) -> Option<Login> {
+        let name = std::str::from_utf8(name.unwrap_or(DEFAULT.as_bytes())).ok()?;
+        let user = self.users.borrow().get(name).cloned();
+        let user = user.filter(|user| user.knows(password))?;
+        let shown = (user.secret != Secret::None).then(|| sum(password));
+        Some(Login { user, shown })
+    }
+
+    /// Who has this password, where no name is said: of several, one who may do what is `asked`, if there is one.
+    pub(crate) fn holder(&self, password: &[u8], asked: Group) -> Option<Login> {
+        let users = self.users.borrow();
+        let holders = users
+            .values()
+            .filter(|user| user.secret != Secret::None && user.knows(password));
+        let holder = holders.max_by_key(|user| (user.may(asked), user.reach().is_none()))?;
+        Some(Login {
+            user: Arc::clone(holder),
+            shown: Some(sum(password)),
+        })
+    }
+
+    /// The same connection among the users as they are now; `None` if its password is not valid any more.
+    pub(crate) fn renewed(&mut self, login: Option<&Login>) -> Option<Login> {
+        let users = self.users.borrow_and_update();
+        let login = login?;
+        let user = users.get(&login.user.name)?;
+        let stands = match (&user.secret, login.shown) {
+            (Secret::None, _) => true,
+            (Secret::Sums(sums), Some(shown)) => sums.contains(&shown),
+            // It may have been shown another one, which a line of the users file had until now.
+            (Secret::File(password), Some(shown)) => password.has(&shown),
+            (Secret::Sums(_) | Secret::File(_), None) => false,
+        };
+        stands.then(|| Login {
+            user: Arc::clone(user),
+            shown: login.shown,
+        })
+    }
+
+    /// Whether the users have changed since this connection has looked.
+    pub(crate) fn have_changed(&self) -> bool {
+        self.users.has_changed().unwrap_or(false)
+    }
+
+    /// Waits until they change; for ever, if they never will. Cancel safe.
+    pub(crate) async fn changed(&mut self) {
+        if self.users.changed().await.is_err() {
+            pending().await
+        }
+        // Who renews its login sees it as seen.
+        self.users.mark_changed();
+    }
+}
+
+impl Login {
+    pub(crate) fn user(&self) -> &User {
+        &self.user
+    }
+
+    /// Whether it may do the same as another.
+    pub(crate) fn is_as(&self, other: &Self) -> bool {
+        self.user == other.user
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::server::access::password::Password;
+    use crate::server::access::{UsersReloader, file};
+
+    fn accounts(text: &str) -> (watch::Sender<Users>, Accounts) {
+        let (send, users) = watch::channel(users(text));
+        (send, Accounts::following(users))
+    }
+
+    fn users(text: &str) -> Users {
+        let users = file::parse("users".as_ref(), text.as_bytes())
+            .unwrap()
+            .into_iter();
+        Arc::new(users.map(|(name, user)| (name, Arc::new(user))).collect())
+    }
+
+    fn line(password: &str, rules: &str) -> String {
+        let digest = sum(password.as_bytes())
+            .map(|byte| format!("{byte:02x}"))
+            .concat();
+        format!("user worker on #{digest} {rules}\n")
+    }
+
+    #[test]
+    fn a_login_lasts_as_long_as_its_password_and_takes_new_rules_over() {
+        let (send, mut accounts) = accounts(&line("one", "~a* +@read"));
+        assert!(accounts.anonymous().is_none());
+        assert!(accounts.login(None, b"one").is_none(), "there is no default user");
+        let login = accounts.login(Some(b"worker"), b"one").unwrap();
+        assert!(!accounts.have_changed());
+        send.send_replace(users(&line("one", "~b* +@hold")));
+        assert!(accounts.have_changed());
+        let login = accounts.renewed(Some(&login)).unwrap();
+        assert!(login.user().reach().unwrap().has_name(b"b") && login.user().may(Group::Hold));
+        assert!(!accounts.have_changed());
+        send.send_replace(users(&line("two", "~b* +@hold")));
+        assert!(accounts.renewed(Some(&login)).is_none());
+        let login = accounts.login(Some(b"worker"), b"two").unwrap();
+        send.send_replace(users(""));
+        assert!(accounts.renewed(Some(&login)).is_none());
+    }
+
+    #[test]
+    fn who_showed_a_password_of_the_users_file_does_not_become_the_user_of_the_password_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("password");
+        std::fs::write(&path, "all").unwrap();
+        let by_file = User::unlimited(Secret::File(Arc::new(Password::from_file(&path).unwrap())));
+        let by_file: Users = Arc::new(BTreeMap::from([(DEFAULT.to_owned(), Arc::new(by_file))]));
+
+        let (send, mut accounts) = accounts(&line("one", "~a* +@read").replace("worker", DEFAULT));
+        let login = accounts.login(None, b"one").unwrap();
+        send.send_replace(by_file);
+        assert!(accounts.renewed(Some(&login)).is_none());
+        let login = accounts.login(None, b"all").unwrap();
+        assert!(accounts.renewed(Some(&login)).is_some());
+    }
+
+    #[test]
+    fn of_those_who_share_a_password_the_one_who_may_do_it_is_meant() {
+        let shared = line("one", "~a* +@force") + &line("one", "~* &* +@read").replace("worker", "zoe");
+        let (_send, accounts) = accounts(&shared);
+        let name = |asked| {
+            let login = accounts.holder(b"one", asked).unwrap();
+            login.user().name().to_owned()
+        };
+        assert_eq!(
+            (name(Group::Read), name(Group::Force)),
+            ("zoe".to_owned(), "worker".to_owned())
+        );
+        assert!(accounts.holder(b"two", Group::Read).is_none());
+    }
+
+    #[test]
+    fn a_password_for_all_is_the_default_users() {
+        let (_, accounts) = UsersReloader::open::<crate::ServerError>(None, None).unwrap();
+        assert!(accounts.anonymous().unwrap().user().is_unlimited());
+        assert!(
+            accounts.holder(b"", Group::Read).is_none(),
+            "who asks nobody for a password knows none"
+        );
+    }
+}

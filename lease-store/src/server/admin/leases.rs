@@ -1,0 +1,267 @@
+//! What is held, what happened to a lease, and its end by force: for people, who look and seldom act.
+
+use axum::extract::rejection::{JsonRejection, QueryRejection};
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use axum::middleware::from_fn_with_state;
+use axum::routing::{get, post};
+use axum::{Extension, Json, Router};
+use lease_core::machine::{LeaseInfo, LeaseKey, LeaseMachine};
+use lease_core::wire::{ForceReply, HistoryEntry, LossReason};
+use lease_core::{Database, FenceToken, InvalidValue, LeaseName, SharedBytes, Timestamp, limits};
+use serde::{Deserialize, Serialize};
+
+use super::AdminState;
+use super::live::live;
+use super::permission::{Asker, Permission, required};
+use super::problem::Problem;
+use super::text::{hex_unless_text, read_name};
+use crate::api::service::CallError;
+use crate::api::store::LeaseStore;
+use crate::node::error::StoreError;
+use crate::server::access::{Group, audit};
+
+/// Leases that are told at once at the most: more than anybody reads.
+const LEASES_MAX: usize = 200;
+/// Looks for them at the most, of [`limits::LIST_RECORDS_MAX`] records each: some milliseconds of one core.
+const LOOKS_MAX: usize = 40;
+/// Events of a lease that are told.
+const EVENTS: u64 = 50;
+
+/// What is held, and by whom, is told to those who may read it.
+pub(super) fn routes(permission: Permission) -> Router<AdminState> {
+    let reading = Router::new()
+        .route("/v1/live", get(live))
+        .route("/v1/history", get(history))
+        .route_layer(from_fn_with_state((permission.clone(), Group::Read), required));
+    let forcing: Router<AdminState> = Router::new()
+        .route("/v1/force", post(force))
+        .route_layer(from_fn_with_state((permission, Group::Force), required));
+    reading.merge(forcing)
+}
+
+/// A lease as it is told.
+#[derive(Debug, Serialize)]
+pub(super) struct Lease {
+    database: u8,
+    name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name_hex: Option<String>,
+    owner: String,
+    token: FenceToken,
+    held_for_ms: u64,
+    /// `None` without a deadline.
+    remaining_ms: Option<u64>,
+    waiters: u64,
+    metadata: Option<String>,
+}
+
+/// Some of the leases of a database.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Leases {
+    pub(super) leases: Vec<Lease>,
+    /// Whether there may be others.
+    pub(super) more: bool,
+}
+
+impl Leases {
+    /// Those that the asker reaches and whose names begin with `prefix`, as this node knows them; the one of just that name
+    /// always.
+    pub(super) async fn look(
+        store: &LeaseStore,
+        database: Database,
+        prefix: &str,
+        at: Timestamp,
+        asker: &Asker,
+    ) -> Self {
+        let exactly = LeaseName::new(prefix)
+            .ok()
+            .filter(|name| asker.reaches(name))
+            .map(|name| LeaseKey::new(database, name));
+        let exactly = exactly.and_then(|key| store.glance(|machine| machine.get(&key)));
+        let (mut found, mut cursor): (Vec<LeaseInfo>, _) = (Vec::new(), 0);
+        for _ in 0..LOOKS_MAX {
+            let room = LEASES_MAX.saturating_sub(found.len());
+            let page = store.glance(|machine| machine.list(database, prefix.as_bytes(), cursor, room));
+            let within = page.leases.into_iter();
+            found.extend(within.filter(|lease| asker.reaches(&lease.name)));
+            cursor = page.next_cursor;
+            if cursor == 0 || found.len() >= LEASES_MAX {
+                break;
+            }
+            // Others have leases to look after.
+            tokio::task::yield_now().await;
+        }
+        if let Some(exactly) = exactly
+            && !found.iter().any(|lease| lease.token == exactly.token)
+        {
+            found.push(exactly);
+        }
+        let stands = found.into_iter().filter(|lease| lease.deadline > at);
+        Self {
+            leases: stands.map(|lease| Lease::new(database, &lease, at)).collect(),
+            more: cursor != 0,
+        }
+    }
+}
+
+impl Lease {
+    fn new(database: Database, lease: &LeaseInfo, at: Timestamp) -> Self {
+        Self {
+            database: database.get(),
+            name: lease.name.to_string(),
+            name_hex: hex_unless_text(lease.name.as_bytes()),
+            owner: lease.owner.to_string(),
+            token: lease.token,
+            held_for_ms: at.millis_since(lease.granted_at),
+            remaining_ms: (lease.deadline != Timestamp::NEVER).then(|| lease.deadline.millis_since(at)),
+            waiters: lease.waiters,
+            metadata: lease.metadata.as_ref().map(ToString::to_string),
+        }
+    }
+}
+
+/// Which lease a request is about.
+#[derive(Debug, Deserialize)]
+struct Which {
+    #[serde(default)]
+    database: u64,
+    name: Option<String>,
+    name_hex: Option<String>,
+}
+
+/// What happened to a lease, as this node remembers it, the newest first.
+#[derive(Debug, Serialize)]
+struct History {
+    /// The cluster's time, for the events' times to be compared with.
+    cluster_ms: u64,
+    events: Vec<Event>,
+}
+
+#[derive(Debug, Serialize)]
+struct Event {
+    event: &'static str,
+    token: FenceToken,
+    owner: String,
+    cluster_ms: u64,
+    reason: Option<String>,
+    /// An operator's.
+    words: Option<String>,
+}
+
+impl Event {
+    fn new(entry: &HistoryEntry) -> Self {
+        let (reason, words) = match &entry.reason {
+            Some(LossReason::Forced { reason }) => (
+                Some("forced".to_owned()),
+                (!reason.is_empty()).then(|| reason.to_string()),
+            ),
+            other => (other.as_ref().map(ToString::to_string), None),
+        };
+        Self {
+            event: entry.event.word(),
+            token: entry.token,
+            owner: entry.owner.to_string(),
+            cluster_ms: entry.at.as_millis(),
+            reason,
+            words,
+        }
+    }
+}
+
+/// `GET /v1/history?name=N`
+async fn history(
+    State(state): State<AdminState>,
+    Extension(asker): Extension<Asker>,
+    which: Result<Query<Which>, QueryRejection>,
+) -> Result<Json<History>, Problem> {
+    let Query(which) = which?;
+    let name = read_name(which.name.as_deref(), which.name_hex.as_deref())?;
+    asker.must_reach(&name)?;
+    // Without a majority it is still worth reading.
+    let now = state.store.proven_time().await;
+    let now = now.unwrap_or_else(|_| state.store.glance(LeaseMachine::now));
+    let history = state
+        .store
+        .history(Database::new(which.database)?, name, Some(EVENTS))?;
+    Ok(Json(History {
+        cluster_ms: now.as_millis(),
+        events: history.events.iter().map(Event::new).collect(),
+    }))
+}
+
+/// Which lease is to end, and why.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Force {
+    #[serde(default)]
+    database: u64,
+    name: Option<String>,
+    name_hex: Option<String>,
+    /// The grant that was seen: one that came after it is not meant.
+    token: u64,
+    reason: String,
+}
+
+/// `POST /v1/force`
+async fn force(
+    State(state): State<AdminState>,
+    Extension(asker): Extension<Asker>,
+    force: Result<Json<Force>, JsonRejection>,
+) -> Result<StatusCode, Problem> {
+    let Json(force) = force?;
+    let name = read_name(force.name.as_deref(), force.name_hex.as_deref())?;
+    asker.must_reach(&name)?;
+    let token = FenceToken::new(force.token)?;
+    let reason = force.reason.trim();
+    if reason.is_empty() || reason.len() > limits::REASON_BYTES_MAX {
+        let what = "reason";
+        let (min, max, len) = (1, limits::REASON_BYTES_MAX, reason.len());
+        return Err(InvalidValue::Length { what, min, max, len }.into());
+    }
+    let (database, why) = (Database::new(force.database)?, SharedBytes::from(reason));
+    let forced = state.store.force(database, name.clone(), Some(token), why).await;
+    let answer = match &forced {
+        Ok(ForceReply::Released { .. }) => "released".to_owned(),
+        Ok(ForceReply::NotHeld) => "nobody held it".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    audit::forced(None, asker.name(), name.as_bytes(), reason.as_bytes(), &answer);
+    match forced? {
+        ForceReply::Released { .. } => Ok(StatusCode::NO_CONTENT),
+        ForceReply::NotHeld => Err(Problem::new(
+            StatusCode::CONFLICT,
+            "not-held",
+            "the lease has already ended",
+        )),
+    }
+}
+
+impl From<InvalidValue> for Problem {
+    fn from(invalid: InvalidValue) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "bad-request", invalid)
+    }
+}
+
+impl From<QueryRejection> for Problem {
+    fn from(rejection: QueryRejection) -> Self {
+        Self::new(rejection.status(), "bad-request", rejection.body_text())
+    }
+}
+
+impl From<CallError> for Problem {
+    fn from(error: CallError) -> Self {
+        let (status, kind) = match &error {
+            CallError::Store(StoreError::Unknown) => (StatusCode::GATEWAY_TIMEOUT, "unknown"),
+            CallError::Store(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
+            CallError::Invalid(_) => (StatusCode::BAD_REQUEST, "bad-request"),
+            CallError::Refused(_)
+            | CallError::Moved
+            | CallError::WaitOver
+            | CallError::NoScript
+            | CallError::Script(_)
+            | CallError::Unexpected { .. } => (StatusCode::CONFLICT, "refused"),
+        };
+        Self::new(status, kind, error)
+    }
+}

@@ -1,0 +1,93 @@
+//! What the dashboard shows, told every second as server-sent events.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{Query, State};
+use axum::response::sse::{Event, Sse};
+use futures_util::stream::{self, Stream};
+use lease_core::Database;
+use lease_core::machine::LeaseMachine;
+use serde::{Deserialize, Serialize};
+
+use super::leases::Leases;
+use super::permission::Asker;
+use super::problem::Problem;
+use super::routes::Cluster;
+use super::{AdminState, Progress};
+use crate::node::metrics::{Counters, Within};
+use crate::runtime::{AsyncRuntime as _, Tokio};
+
+/// How often it is told.
+const EVERY: Duration = Duration::from_secs(1);
+
+/// Which leases are looked at.
+#[derive(Debug, Deserialize)]
+pub(super) struct Watched {
+    #[serde(default)]
+    database: u64,
+    #[serde(default)]
+    prefix: String,
+}
+
+/// All that is shown, as of one moment.
+#[derive(Debug, Serialize)]
+struct Live {
+    /// Whether a majority has just confirmed it; if not, it is what this node last heard.
+    proven: bool,
+    cluster: Cluster,
+    held: u64,
+    waiting: u64,
+    counters: Counters,
+    commits: Vec<Within>,
+    #[serde(flatten)]
+    leases: Leases,
+}
+
+/// `GET /v1/live?database=0&prefix=P`, until something about the asker changes.
+pub(super) async fn live(
+    State(state): State<AdminState>,
+    Extension(progress): Extension<Progress>,
+    Extension(asker): Extension<Asker>,
+    watched: Result<Query<Watched>, QueryRejection>,
+) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, Problem> {
+    let Query(watched) = watched?;
+    let database = Database::new(watched.database)?;
+    let told = stream::unfold(Duration::ZERO, move |pause| {
+        let (state, prefix) = (state.clone(), watched.prefix.clone());
+        let (progress, asker) = (progress.clone(), asker.clone());
+        async move {
+            Tokio::sleep(pause).await;
+            if !state.permission.still_holds(&asker) {
+                return None;
+            }
+            progress.moved();
+            let live = look(&state, database, &prefix, &asker).await;
+            // It holds nothing that has no JSON.
+            let event = Event::default().json_data(&live).ok()?;
+            Some((Ok(event), EVERY))
+        }
+    });
+    Ok(Sse::new(told))
+}
+
+async fn look(state: &AdminState, database: Database, prefix: &str, asker: &Asker) -> Live {
+    let store = &state.store;
+    let proven = match store.confirmed_leader() {
+        Some(_) => store.proven_time().await.ok(),
+        None => None,
+    };
+    let at = proven.unwrap_or_else(|| store.glance(LeaseMachine::now));
+    let (stats, metrics) = (store.stats(), store.metrics());
+    Live {
+        proven: proven.is_some(),
+        cluster: Cluster::of(store),
+        held: stats.leases,
+        waiting: stats.waiters,
+        counters: metrics.counters(),
+        commits: metrics.commits(),
+        leases: Leases::look(store, database, prefix, at, asker).await,
+    }
+}

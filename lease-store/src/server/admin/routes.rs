@@ -1,0 +1,154 @@
+//! The routes of the admin address.
+
+use std::sync::atomic::Ordering;
+
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use serde::Serialize;
+
+use super::{AdminState, backup, dashboard, leases, members};
+use crate::api::store::{LeaseStore, MemberStatus, NodeStatus, Standing};
+use crate::node::metrics::Gauges;
+use crate::server::admin::health;
+
+/// The content type of Prometheus's text format.
+const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
+const NOT_READY: &str = "no leader: this node has no contact with a quorum, or its disk is stalled\n";
+
+pub(super) fn routes(state: AdminState) -> Router {
+    Router::new()
+        .route("/", get(dashboard::page))
+        .route("/healthz", get(healthz))
+        .route("/readyz", get(readyz))
+        .route("/metrics", get(metrics))
+        .route("/v1/cluster", get(cluster))
+        .merge(members::routes(state.permission.clone()))
+        .merge(backup::routes(state.permission.clone()))
+        .merge(leases::routes(state.permission.clone()))
+        .with_state(state)
+}
+
+/// Whether the process is fit to go on: 200 until its storage fails.
+async fn healthz(State(state): State<AdminState>) -> Response {
+    match state.store.failure() {
+        None => (StatusCode::OK, "ok\n").into_response(),
+        Some(failure) => (StatusCode::SERVICE_UNAVAILABLE, format!("{failure}\n")).into_response(),
+    }
+}
+
+/// Whether requests are served: 200 while this node has recent contact with a quorum.
+async fn readyz(State(state): State<AdminState>) -> Response {
+    match (state.store.failure(), state.store.confirmed_leader()) {
+        (None, Some(_)) => (StatusCode::OK, "ready\n").into_response(),
+        (None, None) => (StatusCode::SERVICE_UNAVAILABLE, NOT_READY).into_response(),
+        (Some(failure), _) => (StatusCode::SERVICE_UNAVAILABLE, format!("{failure}\n")).into_response(),
+    }
+}
+
+async fn metrics(State(state): State<AdminState>) -> Response {
+    let (store, status) = (&state.store, state.store.status());
+    let expiry = lease_tls::expiry_metric(
+        state.tls.as_ref().and_then(lease_tls::Server::expires_at),
+        store.metrics().peer_tls.get(),
+    );
+    let gauges = Gauges {
+        stats: store.stats(),
+        parked: store.parked_callers() as u64,
+        connections: state.connections.load(Ordering::Relaxed) as u64,
+        applied_index: status.applied_index.unwrap_or(0),
+        term: status.term,
+        leading: u64::from(store.confirmed_leader() == Some(status.node)),
+    };
+    (
+        [(header::CONTENT_TYPE, PROMETHEUS_TEXT)],
+        store.metrics().render(&gauges) + &health::render(store, state.connections_max) + &expiry,
+    )
+        .into_response()
+}
+
+/// `/v1/cluster`. Ids and terms are small numbers; they are numbers here.
+#[derive(Debug, Serialize)]
+pub(super) struct Cluster {
+    node: u64,
+    leader: Option<u64>,
+    term: u64,
+    change_under_way: bool,
+    last_index: Option<u64>,
+    committed_index: Option<u64>,
+    applied_index: Option<u64>,
+    snapshot_index: Option<u64>,
+    purged_index: Option<u64>,
+    members: Vec<Member>,
+}
+
+#[derive(Debug, Serialize)]
+struct Member {
+    node: u64,
+    address: Option<String>,
+    role: &'static str,
+    /// Entries that it lacks; the leader alone knows, of others.
+    lacks: Option<u64>,
+    /// How long ago the leader sent the last thing that it has answered.
+    heard_ms_ago: Option<u64>,
+}
+
+pub(super) async fn cluster(State(state): State<AdminState>) -> Json<Cluster> {
+    Json(Cluster::of(&state.store))
+}
+
+impl Cluster {
+    pub(super) fn of(store: &LeaseStore) -> Self {
+        let NodeStatus {
+            node,
+            term,
+            last_index,
+            committed_index,
+            applied_index,
+            snapshot_index,
+            purged_index,
+            change_under_way,
+            members,
+            ..
+        } = store.status();
+        Self {
+            node,
+            // Who serves, not who was elected a moment ago.
+            leader: store.confirmed_leader(),
+            term,
+            change_under_way,
+            last_index,
+            committed_index,
+            applied_index,
+            snapshot_index,
+            purged_index,
+            members: members.into_iter().map(|it| member(it, last_index)).collect(),
+        }
+    }
+}
+
+fn member(
+    MemberStatus {
+        node,
+        address,
+        standing,
+        progress,
+    }: MemberStatus,
+    last_index: Option<u64>,
+) -> Member {
+    let next = |index: Option<u64>| index.map_or(0, |index| index.saturating_add(1));
+    let heard_ago = progress.and_then(|progress| progress.heard_ago);
+    Member {
+        node,
+        address: (!address.is_empty()).then_some(address),
+        role: match standing {
+            Standing::Voter => "voter",
+            Standing::Learner => "learner",
+            Standing::Leaving => "leaving",
+        },
+        lacks: progress.map(|progress| next(last_index).saturating_sub(next(progress.matched_index))),
+        heard_ms_ago: heard_ago.map(|ago| u64::try_from(ago.as_millis()).unwrap_or(u64::MAX)),
+    }
+}

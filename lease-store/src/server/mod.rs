@@ -1,0 +1,413 @@
+//! The server: a store with its listeners, and the order in which they start and stop.
+
+pub(crate) mod access;
+mod admin;
+pub(crate) mod quotas;
+pub(crate) mod resp;
+
+use std::fmt;
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use lease_core::limits::{DATABASES_MAX, VALUE_BYTES_DEFAULT, VALUE_BYTES_MAX};
+use lease_process::descriptors;
+use lease_tls::{Identity, TlsError};
+use thiserror::Error;
+use tokio::sync::{Mutex, Notify, watch};
+
+use crate::api::start::StartError;
+use crate::api::store::LeaseStore;
+use crate::config::{ClusterConfig, StoreConfig};
+use crate::node::error::StoreError;
+use crate::raft::failure::NodeFailure;
+use crate::runtime::{AsyncRuntime, Rt as _, Tasks, Tokio};
+use crate::server::access::{PasswordError, UsersError, UsersReloader};
+use crate::server::admin::{Admin, AdminState, Permission};
+use crate::server::quotas::{QuotaFile, QuotasError};
+use crate::server::resp::{Flushing, Listener, Rates, RespConfig};
+
+/// How long connections may take to end once the server stops.
+const CONNECTIONS_END_WITHIN: Duration = Duration::from_secs(5);
+/// How often it is looked whether they have.
+const LOOK_EVERY: Duration = Duration::from_millis(10);
+/// How long the listeners may take to end; they hold nothing up.
+const LISTENERS_END_WITHIN: Duration = Duration::from_secs(5);
+
+/// The configuration of a server.
+#[derive(Debug, Clone)]
+pub struct ServerConfig {
+    /// The underlying store.
+    pub store: StoreConfig,
+    /// The listen address for Redis clients.
+    pub listen: SocketAddr,
+    /// The HTTP listen address for health, metrics and status.
+    pub admin: SocketAddr,
+    /// The certificate and key for the Redis and HTTP listeners. `None` disables TLS.
+    pub tls: Option<Identity>,
+    /// The file containing the client password.
+    pub password_file: Option<PathBuf>,
+    /// The file defining users, their passwords and their permissions.
+    pub users_file: Option<PathBuf>,
+    /// The file defining per-prefix quotas.
+    pub quotas_file: Option<PathBuf>,
+    /// Whether plain text is allowed on non-loopback addresses.
+    pub exposure: Exposure,
+    /// Maximum number of concurrent connections; further clients are refused. Each uses a file descriptor and memory.
+    pub connections_max: usize,
+    /// Maximum size of a `SET` key or value, in bytes.
+    pub max_value: usize,
+    /// The number of databases available to `SELECT`.
+    pub databases: u8,
+    /// Whether `FLUSHDB` and `FLUSHALL` are allowed.
+    pub flushing: Flushing,
+}
+
+/// Whether non-loopback listeners may run unprotected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exposure {
+    /// Non-loopback listeners require TLS and authentication.
+    Protected,
+    /// Any client that can reach a listener is trusted.
+    Insecure,
+}
+
+impl ServerConfig {
+    /// Configures a server for `store` on these addresses, in protected mode with the default limits.
+    #[must_use]
+    pub const fn new(store: StoreConfig, listen: SocketAddr, admin: SocketAddr) -> Self {
+        Self {
+            store,
+            listen,
+            admin,
+            tls: None,
+            password_file: None,
+            users_file: None,
+            quotas_file: None,
+            exposure: Exposure::Protected,
+            connections_max: 10_000,
+            max_value: VALUE_BYTES_DEFAULT,
+            databases: 16,
+            flushing: Flushing::Refused,
+        }
+    }
+
+    /// Descriptors that clients may not use: 64 for storage, 64 for the admin listener and 192 for peers.
+    const fn reserved_descriptors(&self) -> usize {
+        if self.store.cluster.is_some() { 320 } else { 128 }
+    }
+
+    fn check(&self) -> Result<(), ServerError> {
+        if !(1..=VALUE_BYTES_MAX).contains(&self.max_value) {
+            return Err(ServerError::MaxValue {
+                asked: self.max_value,
+            });
+        }
+        if !(1..=DATABASES_MAX).contains(&self.databases) {
+            return Err(ServerError::Databases {
+                asked: self.databases,
+            });
+        }
+        if self.exposure == Exposure::Protected {
+            self.check_exposure()?;
+        }
+        Ok(())
+    }
+
+    /// Off loopback whoever listens in reads nothing, and whoever asks shows a password.
+    fn check_exposure(&self) -> Result<(), ServerError> {
+        for address in [self.listen, self.admin] {
+            if address.ip().is_loopback() {
+                continue;
+            }
+            if self.tls.is_none() {
+                return Err(ServerError::PlainText { address });
+            }
+            if self.password_file.is_none() && self.users_file.is_none() {
+                return Err(ServerError::Unprotected { address });
+            }
+        }
+        let peers = self.store.cluster.as_ref().map(ClusterConfig::peer_listen);
+        match peers {
+            Some(address) if !address.ip().is_loopback() && self.store.peer_tls.is_none() => {
+                Err(ServerError::PlainPeers { address })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// An error that prevented a server from starting or made it stop.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum ServerError {
+    /// Passwords and tokens would cross the network unencrypted.
+    #[error(
+        "refusing to serve {address} in plain text; set --tls-cert and --tls-key, listen on 127.0.0.1, or \
+         use --insecure if the network is trusted"
+    )]
+    PlainText {
+        /// The address.
+        address: SocketAddr,
+    },
+    /// Any client that can reach the address would have full access.
+    #[error(
+        "refusing to serve {address} without a password; set --password-file or --users-file, listen on \
+         127.0.0.1, or use --insecure if all clients are trusted"
+    )]
+    Unprotected {
+        /// The address.
+        address: SocketAddr,
+    },
+    /// Any host could impersonate a peer.
+    #[error(
+        "refusing to listen for peers on {address} without authentication; set --tls-cert, --tls-key and \
+         --tls-ca, listen on 127.0.0.1, or use --insecure if the network between the nodes is trusted"
+    )]
+    PlainPeers {
+        /// The address.
+        address: SocketAddr,
+    },
+    /// `--max-value` is out of range.
+    #[error("--max-value must be 1 to {VALUE_BYTES_MAX} bytes, not {asked}")]
+    MaxValue {
+        /// The configured value.
+        asked: usize,
+    },
+    /// `--databases` is out of range.
+    #[error("--databases must be 1 to {DATABASES_MAX}, not {asked}")]
+    Databases {
+        /// The configured value.
+        asked: u8,
+    },
+    /// The password file cannot be used.
+    #[error(transparent)]
+    Password(#[from] PasswordError),
+    /// The quotas file cannot be used.
+    #[error(transparent)]
+    Quotas(#[from] QuotasError),
+    /// The users file cannot be used.
+    #[error(transparent)]
+    Users(#[from] UsersError),
+    /// The certificate or its key cannot be used.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    /// The store failed to start.
+    #[error(transparent)]
+    Start(#[from] StartError),
+    /// A listen address cannot be bound.
+    #[error("cannot listen on {address}; check whether another process is using it")]
+    Listen {
+        /// The address.
+        address: SocketAddr,
+        /// The I/O error.
+        #[source]
+        source: io::Error,
+    },
+    /// The node had a fatal error. All acknowledged writes are on disk; fix the cause and restart it.
+    #[error("the node has failed")]
+    Failed(#[source] NodeFailure),
+    /// The last sync failed. Everything acknowledged is on disk.
+    #[error("the store did not stop cleanly")]
+    Shutdown(#[source] StoreError),
+}
+
+/// A running server.
+#[derive(Debug)]
+pub struct Server {
+    store: LeaseStore,
+    ready: Ready,
+    stop: watch::Sender<()>,
+    /// All essential: the node fails if one ends before shutdown.
+    tasks: Mutex<Tasks<Tokio>>,
+    connections: Arc<AtomicUsize>,
+    glance: Arc<Notify>,
+}
+
+/// A server's bound addresses. It displays as the `ready` line that the binary prints.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Ready {
+    /// The listen address for Redis clients.
+    pub resp: SocketAddr,
+    /// The HTTP listen address.
+    pub admin: SocketAddr,
+    /// Whether both listeners use TLS.
+    pub encryption: Encryption,
+    /// The node's id.
+    pub node: u64,
+}
+
+/// Whether a listener uses TLS.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Encryption {
+    /// Unencrypted.
+    Plain,
+    /// TLS only.
+    Tls,
+}
+
+impl fmt::Display for Ready {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let scheme = match self.encryption {
+            Encryption::Plain => "http",
+            Encryption::Tls => "https",
+        };
+        let Self {
+            resp, admin, node, ..
+        } = self;
+        write!(f, "ready resp={resp} admin={scheme}://{admin} node={node}")
+    }
+}
+
+impl Server {
+    /// Starts the store and then its listeners. Port 0 selects a free port, which [`Server::ready`] reports.
+    ///
+    /// # Errors
+    /// [`ServerError`] with the cause and remedy. Nothing is left running.
+    ///
+    /// # Cancel safety
+    /// Not cancel safe: if the future is dropped, the data directory may stay locked until the process exits.
+    pub async fn start(config: ServerConfig) -> Result<Self, ServerError> {
+        config.check()?;
+        let (reloader, accounts) = UsersReloader::open::<ServerError>(
+            config.users_file.as_deref(),
+            config.password_file.as_deref(),
+        )?;
+        let tls = config.tls.as_ref().map(lease_tls::Server::open).transpose()?;
+        let (mut store, mut rates) = (config.store.clone(), Vec::new());
+        if let Some(path) = &config.quotas_file {
+            let file = QuotaFile::read(path)?;
+            (store, rates) = (store.quotas(file.quotas), file.rates);
+        }
+        let store = LeaseStore::start(store).await?;
+        let resp = RespConfig {
+            tls,
+            rates: Arc::new(Rates::new(rates, Tokio::now())),
+            accounts,
+            connections_max: descriptors::for_clients(config.connections_max, config.reserved_descriptors()),
+            auth_timeout: config.store.auth_timeout,
+            max_value: config.max_value,
+            databases: config.databases,
+            flushing: config.flushing,
+        };
+        match Self::listen(&config, store.clone(), resp) {
+            Ok(mut server) => {
+                let reloading = reloader.run(Arc::clone(&server.glance), server.stop.subscribe());
+                server.tasks.get_mut().spawn("users", reloading);
+                Ok(server)
+            }
+            Err(error) => {
+                // The reason that is returned says more than a second failure.
+                let _ = store.shutdown().await;
+                Err(error)
+            }
+        }
+    }
+
+    fn listen(config: &ServerConfig, store: LeaseStore, resp: RespConfig) -> Result<Self, ServerError> {
+        let cannot = |address| move |source| ServerError::Listen { address, source };
+        let (tls, permission) = (resp.tls.clone(), Permission::new(resp.accounts.clone()));
+        let encryption = match tls {
+            Some(_) => Encryption::Tls,
+            None => Encryption::Plain,
+        };
+        let connections_max = resp.connections_max;
+        let (listener, announcer) =
+            Listener::bind(config.listen, store.clone(), resp).map_err(cannot(config.listen))?;
+        let connections = listener.connections();
+        let state = AdminState {
+            store: store.clone(),
+            connections: Arc::clone(&connections),
+            connections_max,
+            permission,
+            tls: tls.clone(),
+        };
+        let admin = Admin::bind(config.admin, tls, state).map_err(cannot(config.admin))?;
+        let ready = Ready {
+            resp: listener.local_addr().map_err(cannot(config.listen))?,
+            admin: admin.local_addr().map_err(cannot(config.admin))?,
+            encryption,
+            node: config.store.node,
+        };
+        let (stop, stopped) = watch::channel(());
+        let mut tasks = Tasks::new(config.store.node);
+        tasks.spawn("listener", listener.run(stopped.clone()));
+        tasks.spawn("announcer", announcer.run(stopped.clone()));
+        tasks.spawn("readiness", store.clone().monitor_readiness(stopped.clone()));
+        tasks.spawn("admin", admin.run(stopped));
+        Ok(Self {
+            store,
+            ready,
+            stop,
+            tasks: Mutex::new(tasks),
+            connections,
+            glance: Arc::default(),
+        })
+    }
+
+    /// Returns the bound addresses.
+    #[must_use]
+    pub const fn ready(&self) -> Ready {
+        self.ready
+    }
+
+    /// Reloads the users file and the password file now, instead of within a second.
+    pub fn reload(&self) {
+        self.glance.notify_one();
+    }
+
+    /// The underlying store.
+    #[must_use]
+    pub const fn store(&self) -> &LeaseStore {
+        &self.store
+    }
+
+    /// Waits until storage fails or an essential task ends. The process should then exit.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: the failure is retained.
+    pub async fn failed(&self) -> ServerError {
+        tokio::select! {
+            biased;
+            _ = self.store.failed() => {}
+            Some(end) = async { self.tasks.lock().await.next_end().await } => {
+                self.store.parts().node.task_ended(end.name);
+            }
+        }
+        ServerError::Failed(self.store.failed().await)
+    }
+
+    /// Shuts down gracefully: transfers leadership, stops accepting clients, finishes in-flight requests and stops the
+    /// store.
+    ///
+    /// # Errors
+    /// [`ServerError`] if the last sync failed. Everything acknowledged is on disk.
+    ///
+    /// # Cancel safety
+    /// Not cancel safe: drop the future only when the process is exiting.
+    pub async fn shutdown(mut self) -> Result<(), ServerError> {
+        // First, while the clients here are still served: what they ask goes to the new leader then.
+        self.store.hand_over().await;
+        self.stop.send_replace(());
+        let deadline = Tokio::sleep(CONNECTIONS_END_WITHIN);
+        tokio::pin!(deadline);
+        while self.connections.load(Ordering::Relaxed) > 0 {
+            tokio::select! {
+                biased;
+                () = &mut deadline => {
+                    tracing::warn!("timed out waiting for connections to close");
+                    break;
+                }
+                () = Tokio::sleep(LOOK_EVERY) => {}
+            }
+        }
+        let late = self.tasks.get_mut().join_all(LISTENERS_END_WITHIN).await;
+        if !late.is_empty() {
+            tracing::warn!(?late, "timed out waiting for listeners to stop");
+        }
+        self.store.shutdown().await.map_err(ServerError::Shutdown)
+    }
+}

@@ -1,0 +1,425 @@
+//! Serves one socket: reads all requests there are, asks for them, and writes all answers in one call.
+//!
+//! Owns: the socket and its session. Asks: the store. Asked by: nobody. Stops: when the client leaves, breaks the
+//! protocol or does not read its answers, or the server stops.
+//!
+//! It reads no further while answers wait to be written, so a client that never reads costs one batch of answers.
+
+use std::collections::VecDeque;
+use std::future::{pending, poll_fn};
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use lease_core::limits::BUFFER_KEEP_BYTES;
+use lease_core::wire::{ErrorWord, Reply, Request, RequestDecoder};
+use lease_tls::Stream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tracing::Instrument as _;
+
+use super::answer::{Answer, Unclaimed};
+use super::buffers::{NoRoom, Share};
+use super::info::ServerFacts;
+use super::keys::Pipeline;
+use super::listener::Flushing;
+use super::plan::{Call, Plan};
+use super::pubsub::{Message, Pubsub, Subscriber};
+use super::rates::Rates;
+use super::registry::{Registration, State};
+use super::rights::dismissed;
+use super::session::{Session, Standing};
+use crate::api::store::LeaseStore;
+use crate::disk::crash_point::CrashPoint;
+use crate::runtime::{AsyncRuntime, Rt, Tokio};
+use crate::server::access::User;
+use crate::server::access::audit::Denials;
+
+/// Changes of one connection that are under way at once.
+const PIPELINE_MAX: usize = 256;
+/// Bytes of the changes of one connection that are under way at once, unless a single one is larger.
+const PIPELINE_BYTES_MAX: usize = 32 * 1_024 * 1_024;
+/// Answers are written once they are this long, in bytes, even if more requests are there.
+const WRITE_BYTES: usize = 64 * 1_024;
+/// How long a client may take to read a batch of answers before it is cut off.
+const WRITE_WITHIN: Duration = Duration::from_secs(30);
+/// Bytes that a client may send ahead while it waits in a queue.
+const READ_AHEAD_BYTES_MAX: usize = 64 * 1_024;
+
+/// One client's connection.
+pub(super) struct Connection {
+    pub(super) store: LeaseStore,
+    pub(super) session: Session,
+    pub(super) registration: Registration,
+    pub(super) max_value: usize,
+    pub(super) socket: Stream<TcpStream>,
+    pub(super) decoder: RequestDecoder,
+    pub(super) facts: Facts,
+    pub(super) out: BytesMut,
+    pub(super) share: Share,
+    /// Grants in `out` that their caller cannot ask for again, each with where its answer ends there.
+    pub(super) unclaimed: Vec<(usize, Unclaimed)>,
+    /// Answers in `out`, and how many of them are errors.
+    pub(super) served: u64,
+    pub(super) failed: u64,
+}
+
+/// What a connection knows of its server.
+#[derive(Debug, Clone)]
+pub(super) struct Facts {
+    pub(super) port: u16,
+    pub(super) started_at: <Tokio as AsyncRuntime>::Instant,
+    pub(super) connections: Arc<AtomicUsize>,
+    pub(super) connections_max: usize,
+    pub(super) pubsub: Arc<Pubsub>,
+    pub(super) flushing: Flushing,
+    pub(super) denials: Arc<Denials>,
+    pub(super) rates: Arc<Rates>,
+}
+
+/// Why a connection ends.
+#[derive(Debug)]
+enum End {
+    /// The client left, or cannot be written to.
+    Gone,
+    /// The server ends it, with what is in `out` as its last words.
+    Closing,
+}
+
+impl Connection {
+    /// Serves the client until it leaves or `stop` is closed or set.
+    pub(super) async fn run(mut self, mut stop: watch::Receiver<()>) {
+        let end = loop {
+            tokio::select! {
+                biased;
+                // A change or a closed channel: the server stops.
+                _ = stop.changed() => break End::Closing,
+                () = self.registration.evicted() => break End::Gone,
+                read = read(&mut self.socket, &mut self.decoder) => match read {
+                    Ok(0) | Err(_) => break End::Gone,
+                    Ok(_) => {
+                        let span = tracing::debug_span!("requests", client = self.session.id);
+                        if let Err(end) = self.serve_all(&mut stop).instrument(span).await { break end }
+                    }
+                },
+                // Whoever listens may not be allowed to any more.
+                () = self.session.accounts.changed() => {
+                    if self.session.must_leave() {
+                        break End::Closing;
+                    }
+                    self.registration.update_user(&self.session);
+                }
+                message = heard(self.session.subscriber.as_mut()) => {
+                    if let Err(end) = self.pass_on(message).await {
+                        break end;
+                    }
+                }
+            }
+        };
+        if matches!(end, End::Closing) {
+            let _ = self.flush().await;
+            let _ = self.socket.shutdown().await;
+        }
+        for (_, Unclaimed { key, token }) in self.unclaimed.drain(..) {
+            self.store.orphans().release(key, token);
+        }
+    }
+
+    pub(super) fn facts(&self) -> ServerFacts {
+        ServerFacts {
+            port: self.facts.port,
+            uptime_s: (Tokio::now() - self.facts.started_at).as_secs(),
+            connections: self.facts.connections.load(Ordering::Relaxed) as u64,
+            connections_max: self.facts.connections_max,
+        }
+    }
+
+    /// Serves all whole requests that were read.
+    async fn serve_all(&mut self, stop: &mut watch::Receiver<()>) -> Result<(), End> {
+        let mut pipeline = Pipeline::default();
+        let mut changes = VecDeque::new();
+        let mut bytes = 0_usize;
+        loop {
+            let request = match self.decoder.next_request() {
+                Ok(Some(request)) => request,
+                Ok(None) => break,
+                Err(error) => {
+                    self.finish(&mut changes).await?;
+                    self.answer(error.to_reply().into());
+                    return Err(End::Closing);
+                }
+            };
+            let size = request.args().map(<[u8]>::len).sum();
+            pipeline.note_request(size);
+            bytes = bytes.saturating_add(size);
+            if bytes > PIPELINE_BYTES_MAX {
+                self.finish(&mut changes).await?;
+                bytes = 0;
+            }
+            self.serve(&request, &mut pipeline, &mut changes, stop).await?;
+            self.decoder.set_access(self.session.access);
+        }
+        self.finish(&mut changes).await?;
+        self.flush().await
+    }
+
+    async fn serve(
+        &mut self,
+        request: &Request,
+        pipeline: &mut Pipeline,
+        changes: &mut VecDeque<Call>,
+        stop: &mut watch::Receiver<()>,
+    ) -> Result<(), End> {
+        tracing::debug!(command = %request.command().escape_ascii(), "asked");
+        let protocol = self.session.protocol;
+        let plan = self.plan(request, pipeline, changes.len()).await;
+        if !matches!(plan, Plan::Now(_)) {
+            pipeline.forget_read_index();
+        }
+        if self.session.protocol != protocol {
+            // What was asked before is answered in the protocol of before.
+            let new = std::mem::replace(&mut self.session.protocol, protocol);
+            self.finish(changes).await?;
+            self.session.protocol = new;
+        }
+        match plan {
+            Plan::Now(reply) if changes.is_empty() => self.answer(reply.into()),
+            Plan::Now(reply) => changes.push_back(Box::pin(std::future::ready(Answer::from(reply)))),
+            Plan::Last(reply) => {
+                self.finish(changes).await?;
+                self.answer(reply.into());
+                return Err(End::Closing);
+            }
+            Plan::Change(call) => {
+                let delayed = self.store.proposer().delayed();
+                changes.push_back(begin(call).await);
+                // It may be waiting for a place with the proposer, and the next one could overtake it there.
+                if self.store.proposer().delayed() != delayed {
+                    self.finish(changes).await?;
+                }
+            }
+            Plan::Read(call) => {
+                self.finish(changes).await?;
+                let answer = call.await;
+                self.answer(answer);
+            }
+            Plan::Told(replies) => {
+                self.finish(changes).await?;
+                for reply in replies {
+                    self.answer(reply.into());
+                }
+            }
+            Plan::Exec { call, before } => {
+                self.finish(changes).await?;
+                let answer = call.await;
+                if !matches!(answer.reply, Reply::Array(_)) {
+                    self.session.restore(before);
+                }
+                self.answer(answer);
+            }
+            Plan::Watch(sightings) => {
+                self.finish(changes).await?;
+                let watched = sightings.await.map(|seen| self.session.watched.extend(seen));
+                self.answer(
+                    watched
+                        .map_or_else(|error| error.to_reply(), |()| Reply::OK)
+                        .into(),
+                );
+            }
+            Plan::Wait(call) => {
+                self.finish(changes).await?;
+                // Whoever waits long shall not withhold the answers before.
+                self.flush().await?;
+                let answer = self.wait(call, stop).await?;
+                self.answer(answer);
+            }
+        }
+        if changes.len() >= PIPELINE_MAX || self.out.len() >= WRITE_BYTES {
+            self.finish(changes).await?;
+            // The client may stall the write, and absolute times are computed from the time of the ReadIndex.
+            pipeline.forget_read_index();
+            self.flush().await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for the changes under way, and puts their answers in order.
+    async fn finish(&mut self, changes: &mut VecDeque<Call>) -> Result<(), End> {
+        while let Some(change) = changes.pop_front() {
+            let answer = change.await;
+            self.answer(answer);
+            if self.out.len() >= WRITE_BYTES {
+                self.flush().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits in a queue. A client that leaves meanwhile gives its place up: the call is dropped.
+    async fn wait(&mut self, mut call: Call, stop: &mut watch::Receiver<()>) -> Result<Answer, End> {
+        self.registration.client.details().state = State::Waiting;
+        let mut ahead = 0_usize;
+        loop {
+            tokio::select! {
+                biased;
+                answer = &mut call => return Ok(answer),
+                () = self.registration.evicted() => return Err(End::Gone),
+                _ = stop.changed() => {
+                    let text = "the server is stopping: try again with the same request id";
+                    self.answer(Reply::error(ErrorWord::Unknown, text).into());
+                    return Err(End::Closing);
+                }
+                read = read(&mut self.socket, &mut self.decoder), if ahead < READ_AHEAD_BYTES_MAX => {
+                    match read {
+                        Ok(0) | Err(_) => return Err(End::Gone),
+                        Ok(bytes) => ahead = ahead.saturating_add(bytes),
+                    }
+                }
+                () = self.session.accounts.changed() => {
+                    if self.session.renew() == Standing::Changed {
+                        self.answer(dismissed().into());
+                        return Err(End::Closing);
+                    }
+                }
+                message = heard(self.session.subscriber.as_mut()) => self.pass_on(message).await?,
+            }
+        }
+    }
+
+    /// Passes messages on; `None` is the end of whoever did not keep up.
+    async fn pass_on(&mut self, message: Option<Message>) -> Result<(), End> {
+        let mut next = Some(message.ok_or(End::Gone)?);
+        while let Some(message) = next {
+            message.to_reply().encode(self.session.protocol, &mut self.out);
+            next = if self.out.len() < WRITE_BYTES {
+                self.session.subscriber.as_mut().and_then(Subscriber::waiting)
+            } else {
+                None
+            };
+        }
+        self.flush().await
+    }
+
+    fn answer(&mut self, answer: Answer) {
+        self.served = self.served.saturating_add(1);
+        if let Reply::Error(error) = &answer.reply {
+            self.failed = self.failed.saturating_add(1);
+            let denied = [ErrorWord::NoPerm, ErrorWord::NoAuth, ErrorWord::WrongPass];
+            if error.word().is_some_and(|word| denied.contains(&word)) {
+                let user = self.session.user().map(User::name);
+                self.facts
+                    .denials
+                    .denied(self.session.id, user, &error.to_string());
+            }
+        }
+        answer.reply.encode(self.session.protocol, &mut self.out);
+        let end = self.out.len();
+        self.unclaimed.extend(answer.unclaimed.map(|grant| (end, grant)));
+    }
+
+    /// Counts what this connection holds against what all may hold together. Called before it waits for its client.
+    fn weigh(&mut self) -> Result<(), End> {
+        let held = [
+            self.decoder.capacity_bytes(),
+            self.out.len(),
+            self.transaction_bytes(),
+        ];
+        let bytes = held.into_iter().fold(0, usize::saturating_add);
+        self.share.resize(bytes).map_err(|NoRoom| {
+            tracing::warn!(
+                client = self.session.id,
+                bytes,
+                "closing client connection: total client buffer limit reached"
+            );
+            End::Gone
+        })
+    }
+
+    /// Writes the answers. Once they are written, their grants are the caller's, who may disconnect and keep them.
+    async fn flush(&mut self) -> Result<(), End> {
+        self.registration.update(&self.session);
+        self.weigh()?;
+        if self.out.is_empty() {
+            return Ok(());
+        }
+        let (served, failed) = (std::mem::take(&mut self.served), std::mem::take(&mut self.failed));
+        self.store.metrics().requests_served(served, failed);
+        CrashPoint::BeforeReply.pass();
+        let mut written = 0_usize;
+        let ended = tokio::select! {
+            biased;
+            () = cut_off(self.session.subscriber.as_ref()) => Err(End::Gone),
+            ended = write_all(&mut self.socket, &self.out, &mut written) => ended.map_err(|_| End::Gone),
+            () = self.registration.evicted() => Err(End::Gone),
+            () = too_slow(self.session.id) => Err(End::Gone),
+        };
+        // Whatever was written is its reader's, also when the rest was not.
+        self.unclaimed.retain(|(end, _)| *end > written);
+        ended?;
+        CrashPoint::AfterReply.pass();
+        self.out.clear();
+        // What a large answer took is given back: its connection may be idle from now on.
+        if self.out.capacity() > BUFFER_KEEP_BYTES {
+            self.out = BytesMut::new();
+        }
+        self.weigh()
+    }
+}
+
+/// Asks for a change now, and gives the wait for its answer.
+///
+/// Changes must be asked for in the order in which they stand, also where tokio's budget for one poll is spent. Their waits
+/// can then be finished one after the other.
+async fn begin(mut call: Call) -> Call {
+    let asked = poll_fn(|context| Poll::Ready(call.as_mut().poll(context)));
+    match tokio::task::unconstrained(asked).await {
+        Poll::Ready(answer) => Box::pin(std::future::ready(answer)),
+        Poll::Pending => call,
+    }
+}
+
+/// The next message, or that the connection was cut off; never, if it listens to nothing. Cancel safe.
+async fn heard(subscriber: Option<&mut Subscriber>) -> Option<Message> {
+    match subscriber {
+        Some(subscriber) => subscriber.next().await,
+        None => pending().await,
+    }
+}
+
+async fn cut_off(subscriber: Option<&Subscriber>) {
+    match subscriber {
+        Some(subscriber) => subscriber.cut_off().await,
+        None => pending().await,
+    }
+}
+
+/// Ends when a client has had its time to read. A write that ends at once never polls it, and so sets no timer.
+async fn too_slow(client: u64) {
+    Tokio::sleep(WRITE_WITHIN).await;
+    tracing::info!(
+        client,
+        "closing client connection: the client is not reading its replies"
+    );
+}
+
+/// Writes all of it; `written` tells how much of it was, at any moment.
+async fn write_all(socket: &mut Stream<TcpStream>, out: &[u8], written: &mut usize) -> io::Result<()> {
+    while let Some(rest) = out.get(*written..).filter(|rest| !rest.is_empty()) {
+        match socket.write(rest).await? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            more => *written = written.saturating_add(more),
+        }
+    }
+    // Within TLS the last of it may still be here.
+    socket.flush().await
+}
+
+/// Cancel safe, as the socket's own read.
+async fn read(socket: &mut Stream<TcpStream>, decoder: &mut RequestDecoder) -> io::Result<usize> {
+    let mut space = decoder.space();
+    socket.read_buf(&mut space).await
+}

@@ -1,0 +1,131 @@
+//! Requests a second for names that begin alike, at this node.
+//!
+//! Each bound is a bucket that holds what one second allows: after a pause so many may come at once. What keeps or ends a lease
+//! by its token is never refused.
+
+use std::sync::{Mutex, PoisonError};
+
+use lease_core::wire::{ErrorWord, LeaseVerb, Reply, Request};
+
+use super::verb::Verb;
+use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
+use crate::server::quotas::Rate;
+
+/// One request, in what a bucket counts.
+const REQUEST: u64 = 1_000_000;
+
+type Moment = <Tokio as AsyncRuntime>::Instant;
+
+/// All bounds of a server.
+#[derive(Debug, Default)]
+pub(crate) struct Rates(Vec<Bucket>);
+
+#[derive(Debug)]
+struct Bucket {
+    rate: Rate,
+    level: Mutex<Level>,
+}
+
+#[derive(Debug)]
+struct Level {
+    /// Millionths of a request that may come now.
+    left: u64,
+    at: Moment,
+}
+
+impl Rates {
+    pub(crate) fn new(rates: Vec<Rate>, now: Moment) -> Self {
+        let bucket = |rate: Rate| Bucket {
+            level: Mutex::new(Level {
+                left: rate.full(),
+                at: now,
+            }),
+            rate,
+        };
+        Self(rates.into_iter().map(bucket).collect())
+    }
+
+    /// The reply that refuses a request for now; `None` if it may come.
+    pub(super) fn refuse(&self, verb: Verb, request: &Request) -> Option<Reply> {
+        if self.0.is_empty() {
+            return None;
+        }
+        let name = first_name(verb, request)?;
+        let now = Tokio::now();
+        let mut buckets = self
+            .0
+            .iter()
+            .filter(|bucket| name.starts_with(&bucket.rate.prefix));
+        let full = buckets.find(|bucket| !bucket.admits(now))?;
+        let Rate { prefix, per_second } = &full.rate;
+        let text = format!(
+            "limit reached: requests per second for prefix '{}' (at most {per_second})",
+            prefix.escape_ascii()
+        );
+        Some(Reply::error(ErrorWord::Limit, text))
+    }
+}
+
+impl Rate {
+    const fn full(&self) -> u64 {
+        self.per_second.saturating_mul(REQUEST)
+    }
+}
+
+impl Bucket {
+    fn admits(&self, now: Moment) -> bool {
+        // No code under this lock can panic half-way through a change.
+        let mut level = self.level.lock().unwrap_or_else(PoisonError::into_inner);
+        let passed_us = u64::try_from((now - level.at).as_micros()).unwrap_or(u64::MAX);
+        let more = passed_us.saturating_mul(self.rate.per_second);
+        level.at = now;
+        level.left = level.left.saturating_add(more).min(self.rate.full());
+        match level.left.checked_sub(REQUEST) {
+            Some(left) => {
+                level.left = left;
+                true
+            }
+            None => false,
+        }
+    }
+}
+
+/// The name that a request counts for: its first one.
+fn first_name(verb: Verb, request: &Request) -> Option<&[u8]> {
+    let keeps = [
+        LeaseVerb::Renew,
+        LeaseVerb::RenewMany,
+        LeaseVerb::Release,
+        LeaseVerb::Cancel,
+    ];
+    if matches!(verb, Verb::Lease(verb) if keeps.contains(&verb)) {
+        return None;
+    }
+    if matches!(verb, Verb::Lease(_) | Verb::Key(_) | Verb::Watch) {
+        return request.arg(1);
+    }
+    let has_keys = matches!(verb, Verb::Eval(..)) && request.arg(2) != Some(b"0");
+    if has_keys { request.arg(3) } else { None }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_second_brings_as_many_as_are_allowed_and_a_pause_no_more() {
+        let start = Tokio::now();
+        let rate = Rate {
+            prefix: b"a:".to_vec(),
+            per_second: 10,
+        };
+        let rates = Rates::new(vec![rate], start);
+        let bucket = &rates.0[0];
+        let admitted = |at: Moment| (0..100).filter(|_| bucket.admits(at)).count();
+        assert_eq!(admitted(start), 10);
+        assert_eq!(admitted(start + Duration::from_millis(100)), 1);
+        assert_eq!(admitted(start + Duration::from_secs(60)), 10);
+    }
+}

@@ -1,0 +1,141 @@
+//! What a connection's user may do: looked at before a command is queued, proposed or answered, and once more by the machine
+//! for what a script does.
+
+use lease_core::machine::{Beyond, Reach};
+use lease_core::redis::{ask, read_integer};
+use lease_core::wire::{ErrorWord, LeaseCommand, LeaseVerb, Reply, Request};
+
+use super::connection::Connection;
+use super::keys::context;
+use super::table::Spec;
+use super::verb::{Question, Verb};
+use crate::server::access::Group;
+
+/// Bytes of a name that an error text repeats.
+const SHOWN_BYTES_MAX: usize = 128;
+
+/// The last words to a connection whose user may do something else now, while it waits or listens.
+pub(super) fn dismissed() -> Reply {
+    let text = "this user's permissions have changed: connect again";
+    Reply::error(ErrorWord::NoAuth, text)
+}
+
+impl Connection {
+    /// The reply that refuses a command for whom or how often it is sent. A transaction that it stands in is not done.
+    pub(super) fn refused(&mut self, spec: Spec, request: &Request) -> Option<Reply> {
+        let denied = self.denied(spec, request);
+        let refused = denied.or_else(|| self.facts.rates.refuse(spec.verb, request))?;
+        if let Some(transaction) = &mut self.session.transaction {
+            transaction.spoil();
+        }
+        Some(refused)
+    }
+
+    /// The reply that refuses a command to this connection's user; `None` if it is allowed, or wrong in itself.
+    fn denied(&self, spec: Spec, request: &Request) -> Option<Reply> {
+        let user = self.session.user()?;
+        if user.is_unlimited() {
+            return None;
+        }
+        if group(spec, request).is_some_and(|group| !user.may(group)) {
+            let command = shown(request.command()).to_ascii_lowercase();
+            let text = format!(
+                "User {} has no permissions to run the '{command}' command",
+                user.name()
+            );
+            return Some(Reply::error(ErrorWord::NoPerm, text));
+        }
+        let (kind, name) = self.beyond(user.reach()?, spec.verb, request)?;
+        let text = format!(
+            "User {} has no permissions to access the '{}' {kind}",
+            user.name(),
+            shown(&name)
+        );
+        Some(Reply::error(ErrorWord::NoPerm, text))
+    }
+
+    /// The first of what a command names that is out of reach, and what it is.
+    fn beyond(&self, reach: &Reach, verb: Verb, request: &Request) -> Option<(&'static str, Vec<u8>)> {
+        let arguments = || request.args().skip(1);
+        let owned = |kind: &'static str| move |name: &[u8]| (kind, name.to_vec());
+        let (key, keys_like) = (owned("key"), owned("pattern"));
+        match verb {
+            Verb::Key(verb) => {
+                let args: Vec<&[u8]> = request.args().collect();
+                let asked = ask(verb, &args, &context(self)).ok()?;
+                reach.beyond(&asked).map(|beyond| match beyond {
+                    Beyond::Name(name) => key(name),
+                    Beyond::Channel(channel) => owned("channel")(channel),
+                })
+            }
+            Verb::Lease(LeaseVerb::List) => {
+                let LeaseCommand::List(list) = LeaseCommand::parse(LeaseVerb::List, request).ok()? else {
+                    return None;
+                };
+                // A prefix is no pattern: a `*` in it is a letter.
+                let all = [list.prefix.as_slice(), b"*"].concat();
+                (!reach.has_names_like(&all)).then(|| keys_like(&all))
+            }
+            Verb::Lease(verb) => {
+                let command = LeaseCommand::parse(verb, request).ok()?;
+                let mut names = command.names().into_iter().map(|name| name.as_bytes());
+                names.find(|name| !reach.has_name(name)).map(key)
+            }
+            Verb::Watch => arguments().find(|name| !reach.has_name(name)).map(key),
+            Verb::Eval(..) => {
+                let count = read_integer(request.arg(2)?).ok();
+                let count = count.and_then(|count| usize::try_from(count).ok())?;
+                let mut declared = request.args().skip(3).take(count);
+                declared.find(|name| !reach.has_name(name)).map(key)
+            }
+            Verb::Subscribe => arguments()
+                .find(|name| !reach.has_channel(name))
+                .map(owned("channel")),
+            Verb::Psubscribe => arguments()
+                .find(|pattern| !reach.has_channels_like(pattern))
+                .map(owned("channel")),
+            Verb::Ask(Question::Pubsub) => (!reach.has_channels_like(b"*")).then(|| owned("channel")(b"*")),
+            Verb::Keys => arguments()
+                .find(|pattern| !reach.has_names_like(pattern))
+                .map(keys_like),
+            Verb::Scan => {
+                let options: Vec<&[u8]> = arguments().skip(1).collect();
+                let is_match = |option: &&[&[u8]]| {
+                    let name = option.first();
+                    name.is_some_and(|name| name.eq_ignore_ascii_case(b"MATCH"))
+                };
+                let pattern = options.chunks(2).rfind(is_match).and_then(<[_]>::last);
+                let pattern = pattern.copied().unwrap_or(b"*");
+                (!reach.has_names_like(pattern)).then(|| keys_like(pattern))
+            }
+            Verb::Dbsize | Verb::Flushall | Verb::Flushdb => {
+                (!reach.has_names_like(b"*")).then(|| keys_like(b"*"))
+            }
+            Verb::Ask(_)
+            | Verb::Discard
+            | Verb::Exec
+            | Verb::Multi
+            | Verb::Punsubscribe
+            | Verb::Quit
+            | Verb::Reset
+            | Verb::Script
+            | Verb::Unsubscribe => None,
+        }
+    }
+}
+
+/// The group of a command, or of its subcommand where that needs more rights.
+fn group(spec: Spec, request: &Request) -> Option<Group> {
+    let flushes = || {
+        request
+            .arg(1)
+            .is_some_and(|word| word.eq_ignore_ascii_case(b"FLUSH"))
+    };
+    let is_admin = (spec.verb == Verb::Script && flushes())
+        || (spec.verb == Verb::Ask(Question::Client) && super::client_admin::handles(request));
+    if is_admin { Some(Group::Admin) } else { spec.group }
+}
+
+fn shown(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes.get(..SHOWN_BYTES_MAX).unwrap_or(bytes)).into_owned()
+}

@@ -1,0 +1,191 @@
+//! The table of all commands, and `COMMAND`, which reports it. Rows for commands on keys come from the core's table.
+
+use lease_core::machine::ScriptAccess::{ReadOnly, ReadWrite};
+use lease_core::redis::{Arity, KeyVerb, Keys};
+use lease_core::wire::{LeaseVerb, Reply, Request};
+
+use super::scripts::Naming::{Digest, Text};
+use super::verb::{Question as Q, Verb};
+use crate::server::access::Group;
+
+/// Allowed before authentication.
+pub(super) const NO_AUTH: u8 = 1;
+/// Allowed on a subscribed RESP2 connection, where replies and messages look alike.
+pub(super) const SUBSCRIBED: u8 = 2;
+/// In a transaction, runs at `EXEC`. A command with neither this flag nor the next is refused there.
+pub(super) const QUEUED: u8 = 4;
+/// In a transaction, runs at once.
+pub(super) const UNQUEUED: u8 = 8;
+
+/// One command.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Spec {
+    pub(super) name: &'static str,
+    pub(super) verb: Verb,
+    pub(super) arity: Arity,
+    /// `None` allows every authenticated user.
+    pub(super) group: Option<Group>,
+    flags: u8,
+}
+
+const fn row(name: &'static str, verb: Verb, arity: Arity, group: Option<Group>, flags: u8) -> Spec {
+    Spec {
+        name,
+        verb,
+        arity,
+        group,
+        flags,
+    }
+}
+
+#[rustfmt::skip]
+const TABLE: [Spec; 35] = [
+    row("auth", Verb::Ask(Q::Auth), Arity::at_least(1), None, NO_AUTH),
+    row("client", Verb::Ask(Q::Client), Arity::at_least(1), None, QUEUED),
+    row("cluster", Verb::Ask(Q::Cluster), Arity::at_least(1), None, QUEUED),
+    row("command", Verb::Ask(Q::Command), Arity::at_least(0), None, QUEUED),
+    row("config", Verb::Ask(Q::Config), Arity::at_least(1), None, QUEUED),
+    row("dbsize", Verb::Dbsize, Arity::exactly(0), Some(Group::Read), 0),
+    row("discard", Verb::Discard, Arity::exactly(0), None, UNQUEUED),
+    row("echo", Verb::Ask(Q::Echo), Arity::exactly(1), None, QUEUED),
+    row("eval", Verb::Eval(Text, ReadWrite), Arity::at_least(2), Some(Group::Hold), 0),
+    row("eval_ro", Verb::Eval(Text, ReadOnly), Arity::at_least(2), Some(Group::Read), 0),
+    row("evalsha", Verb::Eval(Digest, ReadWrite), Arity::at_least(2), Some(Group::Hold), 0),
+    row("evalsha_ro", Verb::Eval(Digest, ReadOnly), Arity::at_least(2), Some(Group::Read), 0),
+    row("exec", Verb::Exec, Arity::exactly(0), None, UNQUEUED),
+    row("flushall", Verb::Flushall, Arity::at_least(0), Some(Group::Admin), 0),
+    row("flushdb", Verb::Flushdb, Arity::at_least(0), Some(Group::Admin), 0),
+    row("function", Verb::Ask(Q::Function), Arity::at_least(1), None, QUEUED),
+    row("hello", Verb::Ask(Q::Hello), Arity::at_least(0), None, NO_AUTH),
+    row("info", Verb::Ask(Q::Info), Arity::at_least(0), None, QUEUED),
+    row("keys", Verb::Keys, Arity::exactly(1), Some(Group::Read), 0),
+    row("multi", Verb::Multi, Arity::exactly(0), None, UNQUEUED),
+    row("ping", Verb::Ask(Q::Ping), Arity { min: 0, max: 1 }, None, QUEUED | SUBSCRIBED),
+    row("psubscribe", Verb::Psubscribe, Arity::at_least(1), Some(Group::Read), SUBSCRIBED),
+    row("pubsub", Verb::Ask(Q::Pubsub), Arity::at_least(1), Some(Group::Read), 0),
+    row("punsubscribe", Verb::Punsubscribe, Arity::at_least(0), None, SUBSCRIBED),
+    row("quit", Verb::Quit, Arity::at_least(0), None, NO_AUTH | UNQUEUED | SUBSCRIBED),
+    row("reset", Verb::Reset, Arity::exactly(0), None, NO_AUTH | UNQUEUED | SUBSCRIBED),
+    row("scan", Verb::Scan, Arity::at_least(1), Some(Group::Read), 0),
+    row("script", Verb::Script, Arity::at_least(1), Some(Group::Hold), 0),
+    row("select", Verb::Ask(Q::Select), Arity::exactly(1), None, QUEUED),
+    row("subscribe", Verb::Subscribe, Arity::at_least(1), Some(Group::Read), SUBSCRIBED),
+    row("time", Verb::Ask(Q::Time), Arity::exactly(0), None, QUEUED),
+    row("unsubscribe", Verb::Unsubscribe, Arity::at_least(0), None, SUBSCRIBED),
+    row("unwatch", Verb::Ask(Q::Unwatch), Arity::exactly(0), None, QUEUED),
+    row("wait", Verb::Ask(Q::Wait), Arity::exactly(2), None, QUEUED),
+    row("watch", Verb::Watch, Arity::at_least(1), Some(Group::Read), UNQUEUED),
+];
+
+fn key_row(verb: KeyVerb) -> Spec {
+    let group = if verb.only_reads() {
+        Group::Read
+    } else {
+        Group::Hold
+    };
+    row(verb.name(), Verb::Key(verb), verb.arity(), Some(group), QUEUED)
+}
+
+/// These commands count their own arguments. `LEASE.TOKEN` is a command on keys, since it takes any key and value.
+fn lease_row(verb: LeaseVerb) -> Option<Spec> {
+    use LeaseVerb::{Acquire, Cancel, Force, Get, History, Leader, List, Release, Renew, RenewMany, Token};
+    let group = match verb {
+        Acquire | Renew | RenewMany | Release | Cancel => Some(Group::Hold),
+        Get | List | History => Some(Group::Read),
+        Force => Some(Group::Force),
+        Leader => None,
+        Token => return None,
+    };
+    Some(row(verb.name(), Verb::Lease(verb), Arity::at_least(0), group, 0))
+}
+
+impl Spec {
+    /// Looks up a command by case-insensitive name.
+    pub(super) fn named(name: &[u8]) -> Option<Self> {
+        let is_it = |spec: &&Self| name.eq_ignore_ascii_case(spec.name.as_bytes());
+        LeaseVerb::parse(name)
+            .and_then(lease_row)
+            .or_else(|| KeyVerb::parse(name).map(key_row))
+            .or_else(|| TABLE.iter().find(is_it).copied())
+    }
+
+    fn all() -> impl Iterator<Item = Self> {
+        let leases = LeaseVerb::ALL.into_iter().filter_map(lease_row);
+        TABLE.into_iter().chain(KeyVerb::all().map(key_row)).chain(leases)
+    }
+
+    pub(super) const fn has(self, flag: u8) -> bool {
+        self.flags & flag != 0
+    }
+
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "other commands have no keys at fixed positions"
+    )]
+    fn keys(self) -> Keys {
+        match self.verb {
+            Verb::Key(verb) => verb.keys(),
+            Verb::Watch => Keys::All,
+            Verb::Lease(LeaseVerb::RenewMany) => Keys::Pairs,
+            Verb::Lease(LeaseVerb::List | LeaseVerb::Leader) => Keys::None,
+            Verb::Lease(_) => Keys::First,
+            _ => Keys::None,
+        }
+    }
+
+    /// The ten fields of Redis 7. The last four (ACL categories, tips, key specifications, subcommands) are empty.
+    fn describe(self) -> Reply {
+        // Redis counts the name, and negates a minimum.
+        let least = i64::try_from(self.arity.min).unwrap_or(0).saturating_add(1);
+        let arity = if self.arity.min == self.arity.max {
+            least
+        } else {
+            -least
+        };
+        let [first, last, step] = self.keys().positions();
+        let flags = [
+            ("readonly", first > 0 && self.group == Some(Group::Read)),
+            ("write", first > 0 && self.group != Some(Group::Read)),
+            ("no_auth", self.has(NO_AUTH)),
+            ("no_multi", !self.has(QUEUED | UNQUEUED)),
+            ("movablekeys", matches!(self.verb, Verb::Eval(..))),
+        ];
+        let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
+        let flags = flags.map(|(flag, _)| Reply::Simple(lease_core::wire::Line::from_static(flag)));
+        let mut fields = vec![
+            Reply::bulk(self.name.to_ascii_lowercase()),
+            Reply::Integer(arity),
+            Reply::Array(flags.collect()),
+        ];
+        fields.extend([first, last, step].map(Reply::Integer));
+        fields.resize(10, Reply::Array(Vec::new()));
+        Reply::Array(fields)
+    }
+}
+
+/// `COMMAND [COUNT | DOCS | LIST | INFO [name ..]]`
+pub(super) fn command(request: &Request) -> Reply {
+    let is = |name: &[u8]| request.arg(1).is_some_and(|word| word.eq_ignore_ascii_case(name));
+    if request.len() == 1 || (is(b"INFO") && request.len() == 2) {
+        Reply::Array(Spec::all().map(Spec::describe).collect())
+    } else if is(b"INFO") {
+        let specs = request.args().skip(2).map(Spec::named);
+        Reply::Array(
+            specs
+                .map(|spec| spec.map_or(Reply::Nil, Spec::describe))
+                .collect(),
+        )
+    } else if is(b"COUNT") {
+        Reply::count(Spec::all().count() as u64)
+    } else if is(b"LIST") && request.len() == 2 {
+        Reply::Array(
+            Spec::all()
+                .map(|spec| Reply::bulk(spec.name.to_ascii_lowercase()))
+                .collect(),
+        )
+    } else if is(b"DOCS") {
+        Reply::Map(Vec::new())
+    } else {
+        Reply::Array(Vec::new())
+    }
+}
