@@ -28,64 +28,33 @@
 //! Only the protected resource can reject a stale write, so send it [`Lease::fence`] with every write.
 //!
 //! # Source guide
-//! Start with `client.rs`, `lease_request.rs`, `acquire.rs` and `lease.rs`. The pure renewal logic is in
-//! `watchdog/decide.rs` and `watchdog/window.rs`, and the state shared by handles and the watchdog is in `hold.rs`. For
-//! networking, read `transport.rs`, then `course.rs`.
+//! Each module imports only from those after it: `client`, `lease`, `config`, `watchdog`, `error`, `transport`,
+//! `runtime`. The pure renewal logic is in `watchdog/decide.rs` and `watchdog/window.rs`.
 
-mod acquire;
-mod backoff;
-mod builder;
-mod by_token;
-mod call_error;
-mod caller;
 mod client;
-mod clock;
 mod config;
-mod connection;
-mod course;
-#[cfg(any(test, feature = "embedded"))]
-mod embedded;
-mod endpoint;
-mod errands;
 mod error;
-mod failover;
-mod greeting;
-mod hold;
 mod lease;
-mod lease_request;
-mod link;
-mod lookout;
-mod loss;
-mod password;
-mod random;
-mod release;
-mod short_durations;
-mod socket;
-mod tasks;
-mod tcp;
-mod terms;
+mod runtime;
 #[cfg(any(test, feature = "test-util"))]
 pub mod testing;
 mod transport;
-mod unavailable;
-mod url;
-mod watch;
 mod watchdog;
 
-pub use builder::ClientBuilder;
-pub use call_error::CallError;
 pub use client::FenceClient;
-pub use endpoint::InvalidEndpoint;
+pub use client::builder::ClientBuilder;
+pub use client::watch::{LeaseEvent, Watch};
+pub use config::short_durations::ShortDurations;
+pub use config::unavailable::{UnavailablePolicy, UnfencedPermit};
+pub use error::loss::{LossReason, Lost};
 pub use error::{AcquireError, ConnectError, Holder, ReleaseError, RequestError};
 pub use lease::Lease;
-pub use lease_request::LeaseRequest;
-pub use loss::{LossReason, Lost};
-pub use release::Released;
-pub use short_durations::ShortDurations;
+pub use lease::release::Released;
+pub use lease::request::{Authority, LeaseRequest};
+pub use transport::error::CallError;
+pub use transport::tcp::endpoint::InvalidEndpoint;
 #[cfg(feature = "tls")]
-pub use socket::{Roots, TlsError};
-pub use unavailable::{Authority, UnavailablePolicy, UnfencedPermit};
-pub use watch::{LeaseEvent, Watch};
+pub use transport::tcp::socket::{Roots, TlsError};
 
 pub use lease_core::wire::{
     CancelReply, ErrorReply, ErrorWord, HistoryEntry, HistoryEvent, LeaseView, ListCursor, ListEntry,

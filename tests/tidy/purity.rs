@@ -9,7 +9,7 @@ const PURE: [&str; 5] = [
     "reward-ledger/src/core/",
     "reward-ledger/src/event_id/",
     "fence-client/src/watchdog/decide.rs",
-    "fence-client/src/backoff.rs",
+    "fence-client/src/runtime/backoff.rs",
 ];
 
 /// What no pure code may touch. `std::io` is not among them: its traits also read and write memory.

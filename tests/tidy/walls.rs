@@ -67,6 +67,20 @@ fn the_stores_layers_depend_only_on_lower_ones() {
 }
 
 #[test]
+fn the_clients_layers_depend_only_on_lower_ones() {
+    let layers = &[
+        "runtime",
+        "transport",
+        "error",
+        "watchdog",
+        "config",
+        "lease",
+        "client",
+    ];
+    expect_layers("fence-client/src/", layers);
+}
+
+#[test]
 fn the_faces_do_not_know_raft() {
     for folder in [
         "lease-store/src/server/resp/",

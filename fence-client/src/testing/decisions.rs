@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use crate::clock::Moment;
 use crate::config::Settings;
+use crate::runtime::clock::Moment;
 use crate::watchdog::{Caution, Decision, HoldId, Roster, Standing, Window};
 
 /// Determines how much earlier than the store a client considers a lease expired.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use lease_core::wire::LeaseVerb;
 use tokio::sync::watch;
 
-use crate::clock::{Clock, Moment};
+use crate::runtime::clock::{Clock, Moment};
 
 /// Blocks one request or reply until the gate is opened or dropped.
 #[derive(Debug)]

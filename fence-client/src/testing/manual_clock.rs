@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::clock::{Clock, Moment, timer_now};
+use crate::runtime::clock::{Clock, Moment, timer_now};
 
 /// A client clock that follows tokio's timers and that a test can advance.
 ///

@@ -29,8 +29,8 @@ use std::time::Duration;
 
 use lease_core::wire::LeaseVerb;
 
-use crate::clock::{Clock, Moment};
 use crate::lease::Lease;
+use crate::runtime::clock::{Clock, Moment};
 use crate::transport::Transport;
 use faults::{Fault, Faults};
 use transport::Faulty;

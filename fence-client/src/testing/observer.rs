@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use lease_core::wire::{LeaseCommand, Reply};
 
-use crate::call_error::CallError;
+use crate::transport::error::CallError;
 use crate::transport::{Call, Lane, Request, Transport};
 
 /// A callback that receives a reply before the client does. It is dropped without being called if the request times

@@ -11,8 +11,8 @@ use tokio::time::{sleep, timeout};
 use tracing::info_span;
 
 use super::faults::{Fault, Faults, GateWatch};
-use crate::call_error::CallError;
-use crate::tasks;
+use crate::runtime::tasks;
+use crate::transport::error::CallError;
 use crate::transport::{Answered, Call, Lane, Request, Transport};
 
 #[derive(Debug)]

@@ -4,9 +4,10 @@ use lease_core::wire::LossReason as EndReason;
 use lease_core::{OwnerId, RequestId};
 
 use super::*;
+use crate::config::unavailable::UnavailablePolicy;
 use crate::error::AcquireError;
-use crate::random::jitter;
-use crate::unavailable::{Authority, UnavailablePolicy};
+use crate::lease::request::Authority;
+use crate::runtime::random::jitter;
 
 #[tokio::test(start_paused = true)]
 async fn a_refusal_says_who_holds_under_which_token_and_for_how_long() {

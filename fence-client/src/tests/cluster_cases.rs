@@ -2,7 +2,7 @@
 
 use super::fake_server::{FakeServer, Mode};
 use super::*;
-use crate::release::Released;
+use crate::lease::release::Released;
 use crate::{LossReason, OwnerId};
 
 fn quick() -> ClientBuilder {

@@ -3,7 +3,7 @@ use lease_core::wire::LossReason as EndReason;
 use lease_core::{Database, LeaseName, SharedBytes, Ttl};
 
 use super::*;
-use crate::loss::LossReason;
+use crate::error::loss::LossReason;
 
 fn key(name: &str) -> LeaseKey {
     LeaseKey::new(Database::ZERO, LeaseName::new(name).unwrap())
@@ -322,10 +322,10 @@ async fn c14_whoever_only_waits_for_the_loss_hears_of_it_soon_after_the_suspend(
     let lease = a.client.lease("l").ttl(ms(3_600_000)).acquire().await.unwrap();
     tokio::time::sleep(ms(10)).await;
     a.clock.advance(Duration::from_secs(7_200));
-    let resumed = crate::clock::timer_now();
+    let resumed = crate::runtime::clock::timer_now();
     lease
         .hold()
-        .wait_for_phase(|phase| (*phase != crate::hold::Phase::Held).then_some(()))
+        .wait_for_phase(|phase| (*phase != crate::watchdog::hold::Phase::Held).then_some(()))
         .await;
     assert!(resumed.elapsed() <= ms(501), "{:?}", resumed.elapsed());
 }

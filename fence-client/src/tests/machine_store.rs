@@ -21,10 +21,10 @@ use lease_core::wire::{
 use lease_core::{Attachment, Database, FenceToken, LeaseName, Timestamp};
 use tokio::sync::oneshot;
 
-use crate::call_error::CallError;
-use crate::clock::Clock;
-use crate::random::jitter;
+use crate::runtime::clock::Clock;
+use crate::runtime::random::jitter;
 use crate::testing::ManualClock;
+use crate::transport::error::CallError;
 use crate::transport::{Answered, Call, Lane, Request, Transport};
 
 /// How often the store ends what is due.
@@ -58,7 +58,7 @@ impl MachineStore {
             state: Mutex::new(state),
         });
         store.apply(&[Command::RaiseTokenFloor { floor: 0 }]);
-        crate::tasks::spawn(tracing::Span::none(), tick(Arc::downgrade(&store)));
+        crate::runtime::tasks::spawn(tracing::Span::none(), tick(Arc::downgrade(&store)));
         store
     }
 

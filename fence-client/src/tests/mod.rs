@@ -18,8 +18,8 @@ use std::time::Duration;
 
 use lease_core::wire::LeaseVerb;
 
-use crate::builder::ClientBuilder;
 use crate::client::FenceClient;
+use crate::client::builder::ClientBuilder;
 use crate::testing::{ManualClock, TestKit};
 use machine_store::{CountedFrom, Direct, MachineStore};
 

@@ -6,8 +6,8 @@ use lease_store::{LeaseStore, Server, ServerConfig, StoreConfig};
 
 use super::*;
 use crate::error::AcquireError;
-use crate::loss::LossReason;
-use crate::release::Released;
+use crate::error::loss::LossReason;
+use crate::lease::release::Released;
 use crate::{EndReason, HistoryEvent, LeaseName};
 
 /// Short, since these tests run in real time; long enough for a machine that is busy with other tests.

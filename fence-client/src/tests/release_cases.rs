@@ -2,12 +2,12 @@ use lease_core::machine::{Command, EndReason, LeaseKey, Outcome, Renewal};
 use lease_core::{Database, Fence};
 
 use super::*;
-use crate::call_error::CallError;
+use crate::error::loss::LossReason;
 use crate::error::{AcquireError, ReleaseError};
 use crate::lease::Lease;
-use crate::loss::LossReason;
-use crate::random::jitter;
-use crate::release::Released;
+use crate::lease::release::Released;
+use crate::runtime::random::jitter;
+use crate::transport::error::CallError;
 
 fn renew_of(fence: &Fence) -> Command {
     let key = LeaseKey::new(Database::ZERO, fence.resource.clone());

@@ -1,9 +1,9 @@
 use super::fake_server::{FakeServer, Mode};
 use super::*;
-use crate::call_error::CallError;
+use crate::error::loss::LossReason;
 use crate::error::{AcquireError, ConnectError};
-use crate::loss::LossReason;
-use crate::release::Released;
+use crate::lease::release::Released;
+use crate::transport::error::CallError;
 
 fn quick() -> ClientBuilder {
     FenceClient::builder()
@@ -94,7 +94,7 @@ async fn a_missing_or_wrong_password_is_told_at_once_and_the_right_one_works() {
         assert!(matches!(
             error,
             ConnectError::Unreachable {
-                source: CallError::Greeting { .. }
+                source: CallError::Handshake { .. }
             }
         ));
     }

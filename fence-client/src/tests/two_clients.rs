@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::lease::Lease;
-use crate::random::{jitter, seeded};
+use crate::runtime::random::{jitter, seeded};
 
 /// What one step does to one side.
 async fn step(side: &Side, lease: &mut Option<Lease>, random: u64) {

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use lease_core::wire::{LeaseCommand, LeaseVerb, RenewManyCommand, RenewManyReply, RenewReply};
 
-use crate::call_error::CallError;
-use crate::caller::Caller;
-use crate::clock::Moment;
-use crate::hold::Hold;
+use crate::runtime::clock::Moment;
+use crate::transport::caller::Caller;
+use crate::transport::error::CallError;
 use crate::transport::{Lane, Request};
+use crate::watchdog::hold::Hold;
 
 /// Part of the shortest time to live after which an unanswered renewal is given up and its connection is replaced, so
 /// that another attempt fits before the deadline.

@@ -7,14 +7,14 @@
 //! - At its deadline, or at its maximum hold, a lease is lost, also while a renewal is in flight.
 //! - Nothing is renewed whose holder does not feed it, or has asked for its release.
 //!
-//! It leaves to others: sending, the validity that callers see ([`crate::hold`]), and why a lease is lost.
+//! It leaves to others: sending, the validity that callers see ([`crate::watchdog::hold`]), and why a lease is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::window::Window;
-use crate::backoff::Backoff;
-use crate::clock::Moment;
+use crate::runtime::backoff::Backoff;
+use crate::runtime::clock::Moment;
 
 /// Names one lease within its client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,13 +1,16 @@
 //! Renews all leases of a client in one request, over a connection of its own, and raises their losses in time.
 //!
-//! Owns: the schedule of all leases ([`decide`]). Asks: the store, and [`crate::errands`] to release what came too
+//! Owns: the schedule of all leases ([`decide`]). Asks: the store, and [`crate::watchdog::cleanup`] to release what came too
 //! late. Asked by: whoever acquires or gives up a lease. Stops: when its last handle is dropped; the client and each
 //! lease hold one.
 //!
 //! Its timers only wake it up: each time it asks the clock, which counts suspend, before it does anything.
 
 mod batch;
+pub(crate) mod cleanup;
 mod decide;
+pub(crate) mod hold;
+pub(crate) mod validity;
 mod window;
 
 use std::collections::BTreeMap;
@@ -24,13 +27,13 @@ use lease_core::wire::RenewReply;
 use tokio::sync::mpsc;
 use tracing::info_span;
 
-use crate::call_error::CallError;
-use crate::caller::Caller;
-use crate::clock::{Clock, Moment};
-use crate::errands::ErrandsHandle;
-use crate::hold::{Extended, Hold};
-use crate::random::jitter;
-use crate::tasks;
+use crate::runtime::clock::{Clock, Moment};
+use crate::runtime::random::jitter;
+use crate::runtime::tasks;
+use crate::transport::caller::Caller;
+use crate::transport::error::CallError;
+use crate::watchdog::cleanup::CleanupHandle;
+use crate::watchdog::hold::{Extended, Hold};
 use batch::{Answers, Batch, Renewed};
 
 #[cfg(any(test, feature = "test-util"))]
@@ -64,13 +67,13 @@ pub(crate) struct WatchdogHandle {
 }
 
 impl WatchdogHandle {
-    pub(crate) fn spawn(caller: Caller, clock: Clock, errands: ErrandsHandle) -> Self {
+    pub(crate) fn spawn(caller: Caller, clock: Clock, cleanup: CleanupHandle) -> Self {
         let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
         let watched = Arc::new(AtomicUsize::new(0));
         let watchdog = Watchdog {
             caller,
             clock,
-            errands,
+            cleanup,
             roster: Roster::default(),
             watched: BTreeMap::new(),
             gauge: Arc::clone(&watched),
@@ -128,7 +131,7 @@ impl Drop for Watched {
 struct Watchdog {
     caller: Caller,
     clock: Clock,
-    errands: ErrandsHandle,
+    cleanup: CleanupHandle,
     roster: Roster,
     watched: BTreeMap<HoldId, Watched>,
     gauge: Arc<AtomicUsize>,
@@ -263,7 +266,7 @@ impl Watchdog {
     /// A lease was renewed that the client has given up: it must not stand longer than it would have without.
     fn on_late(&self, hold: &Arc<Hold>) {
         if hold.standing() == Standing::Over && hold.is_lost() {
-            self.errands.release(hold.fence.clone());
+            self.cleanup.release(hold.fence.clone());
         }
     }
 

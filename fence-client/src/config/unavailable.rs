@@ -6,8 +6,7 @@ use std::time::Duration;
 use lease_core::LeaseName;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::clock::{Clock, Moment};
-use crate::lease::Lease;
+use crate::runtime::clock::{Clock, Moment};
 
 /// The behavior of [`crate::LeaseRequest::acquire_or_unfenced`] while the store is unavailable.
 #[derive(Debug, Clone, Default)]
@@ -36,15 +35,6 @@ impl UnavailablePolicy {
         let permits = Arc::new(Semaphore::new(max_permits.min(Semaphore::MAX_PERMITS)));
         Self(Some(Open { permits, for_at_most }))
     }
-}
-
-/// The authorization to do work: a lease or an unfenced permit.
-#[derive(Debug)]
-pub enum Authority {
-    /// A lease, with a token to send to the resource.
-    Fenced(Lease),
-    /// No lease: the store is unavailable and the client is configured to fail open.
-    Unfenced(UnfencedPermit),
 }
 
 /// A permit to work without a lease while the store is unavailable. It has no token and provides no mutual exclusion.

@@ -10,14 +10,14 @@ use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::backoff::Backoff;
-use crate::call_error::CallError;
-use crate::clock::{Clock, timer_now};
-use crate::connection::Connection;
-use crate::failover::{Choice, Failover};
-use crate::greeting::{Greeting, GreetingFailed};
-use crate::random::jitter;
-use crate::socket::{Encryption, Socket};
+use crate::runtime::backoff::Backoff;
+use crate::runtime::clock::{Clock, timer_now};
+use crate::runtime::random::jitter;
+use crate::transport::error::CallError;
+use crate::transport::tcp::connection::Connection;
+use crate::transport::tcp::failover::{Choice, Failover};
+use crate::transport::tcp::handshake::{Handshake, HandshakeFailed};
+use crate::transport::tcp::socket::{Encryption, Socket};
 use crate::transport::{Answered, Request};
 
 /// Makes connections to the servers of one client.
@@ -29,8 +29,8 @@ pub(crate) struct Dialer {
     /// How long a host name that has never resolved is waited for.
     pub(crate) lookup_timeout: Duration,
     pub(crate) encryption: Encryption,
-    pub(crate) greeting: Greeting,
-    /// How long one server may take to answer a new connection's greeting.
+    pub(crate) handshake: Handshake,
+    /// How long one server may take to answer a new connection's handshake.
     pub(crate) connect_timeout: Duration,
     pub(crate) clock: Clock,
 }
@@ -42,7 +42,7 @@ pub(crate) struct Dialled {
     pub(crate) choice: Choice,
 }
 
-/// A socket whose greeting is done.
+/// A socket whose handshake is done.
 #[derive(Debug)]
 pub(crate) struct Greeted {
     pub(crate) stream: Socket,
@@ -130,7 +130,7 @@ impl Dialer {
             let stream = TcpStream::connect(addresses.as_slice()).await?;
             stream.set_nodelay(true)?;
             let mut stream = self.encryption.of(stream, &endpoint.host).await?;
-            Ok((self.greeting.exchange(&mut stream).await, stream))
+            Ok((self.handshake.exchange(&mut stream).await, stream))
         });
         let (greeted, stream) = match dialled.await {
             Ok(dialled) => dialled.map_err(failed)?,
@@ -138,11 +138,11 @@ impl Dialer {
         };
         match greeted {
             Ok(decoder) => Ok(Greeted { stream, decoder }),
-            Err(GreetingFailed::Io(error)) => Err(failed(error)),
-            Err(GreetingFailed::Garbled(source)) => {
+            Err(HandshakeFailed::Io(error)) => Err(failed(error)),
+            Err(HandshakeFailed::Garbled(source)) => {
                 Err(failed(io::Error::new(io::ErrorKind::InvalidData, source)))
             }
-            Err(GreetingFailed::Refused(reply)) => Err(CallError::Greeting {
+            Err(HandshakeFailed::Refused(reply)) => Err(CallError::Handshake {
                 endpoint: endpoint.to_string(),
                 reply,
             }),

@@ -1,7 +1,13 @@
 //! How a request gets to the store and its answer back: over TCP, or to a store in the same process.
 //!
-//! One request, one answer, no retry: that is left to [`crate::caller`]. A transport says when the request left,
+//! One request, one answer, no retry: that is left to [`crate::transport::caller`]. A transport says when the request left,
 //! since every deadline counts from there, and tells what was certainly not sent from what may have been applied.
+
+pub(crate) mod caller;
+#[cfg(any(test, feature = "embedded"))]
+pub(crate) mod embedded;
+pub(crate) mod error;
+pub(crate) mod tcp;
 
 use std::fmt;
 use std::future::Future;
@@ -10,8 +16,8 @@ use std::time::Duration;
 
 use lease_core::wire::{LeaseCommand, LeaseVerb, Reply};
 
-use crate::call_error::CallError;
-use crate::clock::Moment;
+use crate::runtime::clock::Moment;
+use crate::transport::error::CallError;
 
 /// Which connection a request takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

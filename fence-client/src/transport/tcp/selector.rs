@@ -30,14 +30,14 @@ struct Place {
 
 /// The endpoints of a client by number, and the one in use.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Course {
+pub(crate) struct Selector {
     places: Vec<Place>,
     current: usize,
     /// Counts the moves from one endpoint to another.
     moves: u64,
 }
 
-impl Course {
+impl Selector {
     /// The first of so many endpoints is tried first.
     pub(crate) fn new(endpoints: usize) -> Self {
         Self {
@@ -127,7 +127,7 @@ impl Course {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::timer_now;
+    use crate::runtime::clock::timer_now;
 
     fn leads(term: u64) -> LeaderReply {
         LeaderReply {
@@ -147,81 +147,84 @@ mod tests {
 
     #[test]
     fn a_failure_moves_on_once_however_many_saw_it() {
-        let mut course = Course::new(2);
-        let seen = course.moves();
-        course.leave(seen);
-        course.leave(seen);
-        assert_eq!(course.current(), 1);
-        course.leave(course.moves());
-        assert_eq!(course.current(), 0);
+        let mut selector = Selector::new(2);
+        let seen = selector.moves();
+        selector.leave(seen);
+        selector.leave(seen);
+        assert_eq!(selector.current(), 1);
+        selector.leave(selector.moves());
+        assert_eq!(selector.current(), 0);
     }
 
     #[test]
     fn whoever_leads_is_preferred_and_of_several_the_one_of_the_highest_term() {
-        let (mut course, now) = (Course::new(3), timer_now());
-        course.told(0, follows(Some(7)), now);
+        let (mut selector, now) = (Selector::new(3), timer_now());
+        selector.told(0, follows(Some(7)), now);
         assert_eq!(
-            (course.current(), course.moves()),
+            (selector.current(), selector.moves()),
             (0, 0),
             "others are not known by their numbers"
         );
-        course.told(2, leads(5), now);
-        assert_eq!(course.current(), 2);
+        selector.told(2, leads(5), now);
+        assert_eq!(selector.current(), 2);
         // One that was cut off from the others still believes that it leads.
-        course.told(1, leads(4), now);
-        assert_eq!((course.current(), course.moves()), (2, 1));
-        course.told(0, leads(6), now);
-        assert_eq!(course.current(), 0);
-        course.told(0, follows(None), now);
-        assert_eq!(course.current(), 2, "the next best that says so");
+        selector.told(1, leads(4), now);
+        assert_eq!((selector.current(), selector.moves()), (2, 1));
+        selector.told(0, leads(6), now);
+        assert_eq!(selector.current(), 0);
+        selector.told(0, follows(None), now);
+        assert_eq!(selector.current(), 2, "the next best that says so");
     }
 
     #[test]
     fn a_hint_that_changes_nothing_moves_nothing() {
-        let (mut course, now) = (Course::new(2), timer_now());
-        course.told(0, leads(1), now);
-        course.told(0, leads(2), now);
-        course.told(7, leads(9), now);
-        assert_eq!((course.current(), course.moves()), (0, 0));
+        let (mut selector, now) = (Selector::new(2), timer_now());
+        selector.told(0, leads(1), now);
+        selector.told(0, leads(2), now);
+        selector.told(7, leads(9), now);
+        assert_eq!((selector.current(), selector.moves()), (0, 0));
     }
 
     #[test]
     fn a_leader_that_leaves_requests_unanswered_is_not_preferred_for_a_while() {
-        let (mut course, now) = (Course::new(2), timer_now());
-        course.told(0, leads(3), now);
-        course.found_silent(0, now);
-        assert_eq!((course.current(), course.silences(0)), (1, 1));
-        course.told(0, leads(3), now);
-        assert_eq!(course.current(), 1);
-        course.told(0, leads(3), now + DISTRUST);
-        assert_eq!(course.current(), 0);
+        let (mut selector, now) = (Selector::new(2), timer_now());
+        selector.told(0, leads(3), now);
+        selector.found_silent(0, now);
+        assert_eq!((selector.current(), selector.silences(0)), (1, 1));
+        selector.told(0, leads(3), now);
+        assert_eq!(selector.current(), 1);
+        selector.told(0, leads(3), now + DISTRUST);
+        assert_eq!(selector.current(), 0);
     }
 
     #[test]
     fn an_endpoint_that_is_not_in_use_falls_silent_without_a_move() {
-        let mut course = Course::new(2);
-        course.found_silent(1, timer_now());
-        assert_eq!((course.current(), course.moves(), course.silences(1)), (0, 0, 1));
+        let mut selector = Selector::new(2);
+        selector.found_silent(1, timer_now());
+        assert_eq!(
+            (selector.current(), selector.moves(), selector.silences(1)),
+            (0, 0, 1)
+        );
     }
 
     #[test]
     fn waits_are_counted_for_each_endpoint() {
-        let mut course = Course::new(2);
-        course.wait_begins(1);
-        course.wait_begins(1);
-        course.wait_ends(1);
-        assert!(course.has_waits());
-        course.wait_ends(1);
-        course.wait_ends(0);
-        assert!(!course.has_waits());
+        let mut selector = Selector::new(2);
+        selector.wait_begins(1);
+        selector.wait_begins(1);
+        selector.wait_ends(1);
+        assert!(selector.has_waits());
+        selector.wait_ends(1);
+        selector.wait_ends(0);
+        assert!(!selector.has_waits());
     }
 
     #[test]
     fn without_endpoints_nothing_happens() {
-        let mut course = Course::new(0);
-        course.leave(0);
-        course.told(0, leads(1), timer_now());
-        course.found_silent(3, timer_now());
-        assert_eq!(course.current(), 0);
+        let mut selector = Selector::new(0);
+        selector.leave(0);
+        selector.told(0, leads(1), timer_now());
+        selector.found_silent(3, timer_now());
+        assert_eq!(selector.current(), 0);
     }
 }

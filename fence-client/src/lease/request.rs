@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use lease_core::{InvalidValue, LeaseName, OwnerId, RequestId};
 
-use crate::acquire::Acquiring;
-use crate::client::Core;
+use crate::config::unavailable::UnfencedPermit;
 use crate::error::AcquireError;
 use crate::lease::Lease;
-use crate::unavailable::Authority;
+use crate::lease::acquire::Acquiring;
+use crate::lease::context::Core;
 
 /// A builder for acquiring a lease.
 #[derive(Clone)]
@@ -23,6 +23,15 @@ pub struct LeaseRequest {
     pub(crate) metadata: Option<Vec<u8>>,
     pub(crate) maximum_hold: Option<Duration>,
     pub(crate) fed: Option<Duration>,
+}
+
+/// The authorization to do work: a lease or an unfenced permit.
+#[derive(Debug)]
+pub enum Authority {
+    /// A lease, with a token to send to the resource.
+    Fenced(Lease),
+    /// No lease: the store is unavailable and the client is configured to fail open.
+    Unfenced(UnfencedPermit),
 }
 
 impl LeaseRequest {

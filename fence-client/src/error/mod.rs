@@ -3,15 +3,17 @@
 //! Each answers two questions: can the same call help later (`is_retryable`), and may the request have been applied
 //! (`may_have_applied`)? Unknown is not failed.
 
+pub(crate) mod loss;
+
 use std::time::Duration;
 
 use lease_core::wire::{ErrorReply, LossReason as EndReason};
 use lease_core::{FenceToken, InvalidValue, OwnerId};
 use thiserror::Error;
 
-use crate::call_error::CallError;
-use crate::endpoint::InvalidEndpoint;
-use crate::loss::Lost;
+use crate::error::loss::Lost;
+use crate::transport::error::CallError;
+use crate::transport::tcp::endpoint::InvalidEndpoint;
 
 /// The holder of a lease at the time an acquire was denied.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,7 +76,7 @@ pub enum ConnectError {
     #[error("cannot load the CA certificates")]
     Tls {
         /// The cause.
-        source: crate::socket::TlsError,
+        source: crate::transport::tcp::socket::TlsError,
     },
     /// No server was reachable, or the server rejected the client.
     #[error("no server could be reached")]

@@ -6,7 +6,7 @@
 //! A wait holds up its connection, so nothing on it shows that its server still lives: without a look a client whose
 //! server stands still would keep waiting there while the cluster strikes its place.
 //!
-//! [`Failover`]: crate::failover::Failover
+//! [`Failover`]: crate::transport::tcp::failover::Failover
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,11 +17,11 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 use tracing::info_span;
 
-use crate::call_error::CallError;
-use crate::clock::timer_now;
-use crate::link::Dialer;
-use crate::tasks;
+use crate::runtime::clock::timer_now;
+use crate::runtime::tasks;
 use crate::transport::Request;
+use crate::transport::error::CallError;
+use crate::transport::tcp::link::Dialer;
 
 /// Between two looks: a hop that is saved is worth little, and many clients may look.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
@@ -29,32 +29,32 @@ const LOOK_EVERY: Duration = Duration::from_secs(10);
 /// silence after which a cluster strikes the waits of a node.
 const LOOK_EVERY_WAITING: Duration = Duration::from_secs(2);
 
-/// Ends the lookout when it is dropped.
+/// Ends the health probe when it is dropped.
 #[derive(Debug)]
-pub(crate) struct LookoutHandle {
+pub(crate) struct HealthProbeHandle {
     _stop: oneshot::Sender<()>,
 }
 
-impl LookoutHandle {
+impl HealthProbeHandle {
     /// Looks from now on; `None` with a single endpoint, since there is nowhere else to go.
     pub(crate) fn spawn(dialer: &Arc<Dialer>) -> Option<Self> {
         if dialer.failover.len() < 2 {
             return None;
         }
         let (stop, stopped) = oneshot::channel();
-        let lookout = Lookout {
+        let health_probe = HealthProbe {
             dialer: Arc::clone(dialer),
         };
-        tasks::spawn(info_span!("lookout"), lookout.run(stopped));
+        tasks::spawn(info_span!("health_probe"), health_probe.run(stopped));
         Some(Self { _stop: stop })
     }
 }
 
-struct Lookout {
+struct HealthProbe {
     dialer: Arc<Dialer>,
 }
 
-impl Lookout {
+impl HealthProbe {
     async fn run(self, stopped: oneshot::Receiver<()>) {
         let looking = async {
             loop {
@@ -86,7 +86,7 @@ impl Lookout {
         match asked {
             Ok(Ok(reply)) => self.dialer.failover.told(index, reply),
             // It answers, and gives no hint: an older version, or one that wants a password.
-            Ok(Err(CallError::Answer { .. } | CallError::Greeting { .. } | CallError::Garbled { .. })) => {}
+            Ok(Err(CallError::Answer { .. } | CallError::Handshake { .. } | CallError::Garbled { .. })) => {}
             // A slow lookup says nothing about the server.
             Err(_) if !self.dialer.is_resolved(index) => {}
             Ok(Err(_)) | Err(_) => self.dialer.failover.found_silent(index),

@@ -1,3 +1,8 @@
+mod acquire;
+pub(crate) mod context;
+pub(crate) mod release;
+pub(crate) mod request;
+
 use std::fmt;
 use std::future::Future;
 use std::pin::pin;
@@ -9,13 +14,13 @@ use lease_core::{Fence, FenceToken, LeaseName, OwnerId};
 use tokio::sync::oneshot;
 use tracing::info_span;
 
-use crate::call_error::CallError;
-use crate::client::Core;
 use crate::error::ReleaseError;
-use crate::hold::{Hold, Left, Phase};
-use crate::loss::{LossReason, Lost};
-use crate::release::{Part, Released, Releasing};
-use crate::tasks;
+use crate::error::loss::{LossReason, Lost};
+use crate::lease::context::Core;
+use crate::lease::release::{Part, Released, Releasing};
+use crate::runtime::tasks;
+use crate::transport::error::CallError;
+use crate::watchdog::hold::{Hold, Left, Phase};
 
 /// A handle to an acquired lease, renewed in the background until it is released, lost or dropped.
 ///
@@ -224,7 +229,7 @@ impl Lease {
         *part = next;
         drop(part);
         if begun == Begun::Over && self.hold.may_stand_in_store() {
-            self.core.errands.release(self.fence());
+            self.core.cleanup.release(self.fence());
         }
         begun
     }
@@ -285,7 +290,7 @@ impl Drop for Lease {
             return;
         }
         match self.hold.drop_handle() {
-            Left::Last => self.core.errands.release(self.fence()),
+            Left::Last => self.core.cleanup.release(self.fence()),
             Left::Shared => return,
             Left::Over => {}
         }

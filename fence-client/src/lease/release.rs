@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use lease_core::wire::{LeaseCommand, LossReason as EndReason, ReleaseReply};
 
-use crate::caller::{Caller, Earlier, Failure, Repeat};
 use crate::error::ReleaseError;
-use crate::hold::Hold;
-use crate::loss::{LossReason, Lost};
+use crate::error::loss::{LossReason, Lost};
+use crate::transport::caller::{Caller, Earlier, Failure, Repeat};
 use crate::watchdog::WatchdogHandle;
+use crate::watchdog::hold::Hold;
 
 /// The result of a successful release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -8,9 +8,9 @@ use lease_core::wire::{
 };
 use lease_core::{Fence, Ttl};
 
-use crate::caller::{Earlier, Repeat};
 use crate::client::{FenceClient, request_error, valid_reason};
 use crate::error::RequestError;
+use crate::transport::caller::{Earlier, Repeat};
 
 impl FenceClient {
     /// Renews a lease by token, for `ttl` from now or, by default, for the TTL it was acquired with.

@@ -1,6 +1,6 @@
 //! One socket: sends requests as they come, many before the first answer, and hands each its answer in order.
 //!
-//! Owns: the socket, and who waits for which answer. Asks: nobody. Asked by: [`crate::link`] and [`crate::tcp`].
+//! Owns: the socket, and who waits for which answer. Asks: nobody. Asked by: [`crate::transport::tcp::link`] and [`crate::transport::tcp`].
 //! Stops: when the socket breaks, when an answer is overdue, or when its last handle is dropped. Then the socket is
 //! closed, and all who wait are told what became of their request.
 
@@ -15,9 +15,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tracing::info_span;
 
-use crate::call_error::CallError;
-use crate::clock::{Clock, Moment, timer_now};
-use crate::tasks;
+use crate::runtime::clock::{Clock, Moment, timer_now};
+use crate::runtime::tasks;
+use crate::transport::error::CallError;
 use crate::transport::{Answered, Request};
 
 /// Requests on their way to the socket: callers past this wait for their turn.
@@ -40,7 +40,7 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Takes a socket over whose greeting is done; `decoder` stands at the start of the next answer.
+    /// Takes a socket over whose handshake is done; `decoder` stands at the start of the next answer.
     pub(crate) fn open<S>(stream: S, decoder: ReplyDecoder, clock: Clock) -> Self
     where
         S: AsyncRead + AsyncWrite + Send + 'static,

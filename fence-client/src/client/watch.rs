@@ -9,11 +9,11 @@ use lease_process::dns::Resolver;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
-use crate::call_error::CallError;
-use crate::clock::timer_now;
 use crate::error::ConnectError;
-use crate::failover::Choice;
-use crate::link::{Dialer, Greeted};
+use crate::runtime::clock::timer_now;
+use crate::transport::error::CallError;
+use crate::transport::tcp::failover::Choice;
+use crate::transport::tcp::link::{Dialer, Greeted};
 
 /// What stands before a lease's name in the name of its channel.
 const CHANNEL_PREFIX: &[u8] = b"lease:";
@@ -61,7 +61,7 @@ struct Subscription {
 
 impl Watch {
     pub(crate) fn new(mut dialer: Dialer, names: &[u8]) -> Self {
-        dialer.greeting.subscription = Some(subscription(names));
+        dialer.handshake.subscription = Some(subscription(names));
         Self {
             dialer,
             listening: None,
@@ -98,7 +98,7 @@ impl Watch {
             result = match Subscription::open(greeted).await {
                 subscription if subscription.leaderless == 0 => return Ok((subscription, choice)),
                 subscription if !self.needs_leader => Ok((subscription, choice)),
-                _ => Err(CallError::Greeting {
+                _ => Err(CallError::Handshake {
                     endpoint,
                     reply: ErrorReply::new(ErrorWord::ClusterDown, NO_LEADER),
                 }),
@@ -117,7 +117,7 @@ impl Watch {
     /// # Cancel safety
     /// Cancel safe: no event is lost.
     pub async fn next(&mut self) -> io::Result<LeaseEvent> {
-        let database = self.dialer.greeting.database.unwrap_or(Database::ZERO);
+        let database = self.dialer.handshake.database.unwrap_or(Database::ZERO);
         let listening = self.listening.as_mut();
         let (subscription, choice) = listening.ok_or(io::ErrorKind::NotConnected)?;
         loop {

@@ -7,8 +7,8 @@ use lease_core::Database;
 use lease_store::LeaseStore;
 use tokio::time::timeout;
 
-use crate::call_error::CallError;
-use crate::clock::Clock;
+use crate::runtime::clock::Clock;
+use crate::transport::error::CallError;
 use crate::transport::{Answered, Call, Lane, Request, Transport};
 
 /// A handle on the store.

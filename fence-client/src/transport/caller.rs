@@ -6,10 +6,10 @@ use std::time::Duration;
 use lease_core::wire::{AnswerError, LeaseCommand, Reply};
 use tokio::time::Instant;
 
-use crate::backoff::Backoff;
-use crate::call_error::CallError;
-use crate::clock::{Moment, timer_now};
-use crate::random::jitter;
+use crate::runtime::backoff::Backoff;
+use crate::runtime::clock::{Moment, timer_now};
+use crate::runtime::random::jitter;
+use crate::transport::error::CallError;
 use crate::transport::{Lane, Request, Transport};
 
 /// What came of several attempts: the last failure, and whether any of them may have been applied.

@@ -1,10 +1,10 @@
 //! Work that is done for the sake of others, after the caller is gone: releases of dropped leases, and acquires that
 //! were given up.
 //!
-//! Owns: the errands under way. Asks: the store. Asked by: whoever drops a lease or an acquire, and the watchdog.
-//! Stops: when its last handle is dropped and all errands are done; each is over within the time of one operation.
+//! Owns: the tasks under way. Asks: the store. Asked by: whoever drops a lease or an acquire, and the watchdog.
+//! Stops: when its last handle is dropped and all tasks are done; each is over within the time of one operation.
 //!
-//! Best effort, and bounded: past the bound an errand is not done, and the lease ends with its time to live.
+//! Best effort, and bounded: past the bound a task is not done, and the lease ends with its time to live.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -17,12 +17,12 @@ use lease_core::{Fence, LeaseName, OwnerId, RequestId};
 use tokio::sync::{mpsc, oneshot};
 use tracing::info_span;
 
-use crate::caller::{Caller, Repeat};
-use crate::tasks;
+use crate::runtime::tasks;
+use crate::transport::caller::{Caller, Repeat};
 
-/// Errands that wait for their turn: as many as a busy client drops while the store does not answer.
+/// Tasks that wait for their turn: as many as a busy client drops while the store does not answer.
 const MAILBOX_DEPTH: usize = 4_096;
-/// Errands under way at once: enough to fill one connection, few enough not to crowd out others.
+/// Tasks under way at once: enough to fill one connection, few enough not to crowd out others.
 const UNDER_WAY_MAX: usize = 64;
 
 enum Message {
@@ -34,27 +34,27 @@ enum Message {
         owner: OwnerId,
         request: RequestId,
     },
-    /// Answer once all errands before this one are done.
+    /// Answer once all tasks before this one are done.
     Settle {
         reply: oneshot::Sender<()>,
     },
 }
 
-/// A handle on the errands.
+/// A handle to the cleanup worker.
 #[derive(Debug, Clone)]
-pub(crate) struct ErrandsHandle {
+pub(crate) struct CleanupHandle {
     mailbox: mpsc::Sender<Message>,
 }
 
-impl ErrandsHandle {
+impl CleanupHandle {
     pub(crate) fn spawn(caller: Caller) -> Self {
         let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
-        let errands = Errands {
+        let cleanup = Cleanup {
             caller,
             under_way: FuturesUnordered::new(),
             settling: Vec::new(),
         };
-        tasks::spawn(info_span!("errands"), errands.run(inbox));
+        tasks::spawn(info_span!("cleanup"), cleanup.run(inbox));
         Self { mailbox }
     }
 
@@ -68,7 +68,7 @@ impl ErrandsHandle {
         self.send(Message::Cancel { name, owner, request });
     }
 
-    /// Waits until all errands so far are done, at most for `limit`.
+    /// Waits until all tasks so far are done, at most for `limit`.
     pub(crate) async fn settle(&self, limit: Duration) {
         let (reply, settled) = oneshot::channel();
         let _ = tokio::time::timeout(limit, async {
@@ -89,15 +89,15 @@ impl ErrandsHandle {
     }
 }
 
-type Errand = Pin<Box<dyn Future<Output = ()> + Send>>;
+type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-struct Errands {
+struct Cleanup {
     caller: Caller,
-    under_way: FuturesUnordered<Errand>,
+    under_way: FuturesUnordered<Task>,
     settling: Vec<oneshot::Sender<()>>,
 }
 
-impl Errands {
+impl Cleanup {
     async fn run(mut self, mut inbox: mpsc::Receiver<Message>) {
         loop {
             let has_room = self.under_way.len() < UNDER_WAY_MAX && self.settling.is_empty();

@@ -6,26 +6,27 @@ use std::time::Duration;
 use lease_core::{Database, OwnerId};
 use lease_process::dns::Resolver;
 
-use crate::backoff::Backoff;
-use crate::caller::Caller;
-use crate::client::{Core, FenceClient};
-use crate::clock::Clock;
+use crate::client::FenceClient;
+use crate::client::watch::Watch;
 use crate::config::Settings;
+use crate::config::unavailable::UnavailablePolicy;
+use crate::config::url::parse_servers;
 use crate::error::ConnectError;
-use crate::failover::Failover;
-use crate::link::{Dialer, Pacing};
-use crate::password::Password;
-use crate::random::random_name;
-use crate::socket::Encryption;
-#[cfg(feature = "tls")]
-use crate::socket::Roots;
-use crate::tcp::Tcp;
+use crate::lease::context::Core;
+use crate::runtime::backoff::Backoff;
+use crate::runtime::clock::Clock;
+use crate::runtime::random::random_name;
 #[cfg(any(test, feature = "test-util"))]
 use crate::testing::{Observed, Observer, TestKit};
 use crate::transport::Transport;
-use crate::unavailable::UnavailablePolicy;
-use crate::url::parse_servers;
-use crate::watch::Watch;
+use crate::transport::caller::Caller;
+use crate::transport::tcp::Tcp;
+use crate::transport::tcp::failover::Failover;
+use crate::transport::tcp::link::{Dialer, Pacing};
+use crate::transport::tcp::password::Password;
+use crate::transport::tcp::socket::Encryption;
+#[cfg(feature = "tls")]
+use crate::transport::tcp::socket::Roots;
 
 /// Bytes of the host's name in the default owner at the most.
 const HOST_BYTES_MAX: usize = 64;
@@ -44,7 +45,7 @@ pub struct ClientBuilder {
 impl ClientBuilder {
     /// Sets the password. Default: none.
     pub fn password(mut self, password: impl Into<String>) -> Self {
-        self.settings.greeting.password = Some(Password::exact(password.into().into_bytes()));
+        self.settings.handshake.password = Some(Password::exact(password.into().into_bytes()));
         self
     }
 
@@ -56,13 +57,13 @@ impl ClientBuilder {
     /// # Errors
     /// The file is unreadable or empty, or the password is too long. The message names the file.
     pub fn password_file(mut self, path: impl AsRef<Path>) -> io::Result<Self> {
-        self.settings.greeting.password = Some(Password::from_file(path.as_ref())?);
+        self.settings.handshake.password = Some(Password::from_file(path.as_ref())?);
         Ok(self)
     }
 
     /// Sets the user to authenticate as; requires a password. Default: `default`.
     pub fn user(mut self, user: impl Into<String>) -> Self {
-        self.settings.greeting.user = Some(user.into());
+        self.settings.handshake.user = Some(user.into());
         self
     }
 
@@ -76,7 +77,7 @@ impl ClientBuilder {
 
     /// Selects the database. Default: 0.
     pub const fn database(mut self, database: Database) -> Self {
-        self.settings.greeting.database = Some(database);
+        self.settings.handshake.database = Some(database);
         self
     }
 
@@ -209,7 +210,7 @@ impl ClientBuilder {
             resolvers: resolvers.collect(),
             lookup_timeout: self.settings.operation_timeout,
             failover: Failover::new(endpoints),
-            greeting: self.settings.greeting.clone(),
+            handshake: self.settings.handshake.clone(),
             encryption: self.encryption()?,
             connect_timeout: self.settings.connect_timeout,
             clock: self.clock(),
@@ -233,7 +234,8 @@ impl ClientBuilder {
     #[cfg(any(test, feature = "embedded"))]
     pub fn embedded(self, store: lease_store::LeaseStore) -> Result<FenceClient, ConnectError> {
         let clock = self.clock();
-        let embedded = crate::embedded::Embedded::new(store, self.settings.database(), clock.clone());
+        let embedded =
+            crate::transport::embedded::Embedded::new(store, self.settings.database(), clock.clone());
         self.assemble(Arc::new(embedded), clock)
     }
 

@@ -11,10 +11,10 @@ use lease_core::wire::LossReason as EndReason;
 use lease_core::{Fence, OwnerId, Ttl};
 use tokio::sync::watch;
 
-use crate::call_error::CallError;
-use crate::clock::{Clock, Moment};
-use crate::loss::LossReason;
-use crate::terms::{Feeding, Terms};
+use crate::error::loss::LossReason;
+use crate::runtime::clock::{Clock, Moment};
+use crate::transport::error::CallError;
+use crate::watchdog::validity::{Feeding, Terms};
 use crate::watchdog::{HoldId, Standing};
 
 /// Where a lease stands.

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::clock::Moment;
-use crate::loss::LossReason;
+use crate::error::loss::LossReason;
+use crate::runtime::clock::Moment;
 
 /// Until when a lease stands, and on which conditions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

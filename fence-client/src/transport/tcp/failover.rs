@@ -4,15 +4,15 @@ use tokio::sync::watch;
 
 use lease_core::wire::LeaderReply;
 
-use crate::clock::timer_now;
-use crate::course::Course;
-use crate::endpoint::Endpoint;
+use crate::runtime::clock::timer_now;
+use crate::transport::tcp::endpoint::Endpoint;
+use crate::transport::tcp::selector::Selector;
 
 /// The endpoints, and the one in use.
 #[derive(Debug)]
 pub(crate) struct Failover {
     endpoints: Vec<Endpoint>,
-    course: watch::Sender<Course>,
+    selector: watch::Sender<Selector>,
 }
 
 /// An endpoint to ask, and the count of moves at which it was chosen.
@@ -25,8 +25,8 @@ pub(crate) struct Choice {
 impl Failover {
     /// The first of `endpoints` is tried first.
     pub(crate) fn new(endpoints: Vec<Endpoint>) -> Self {
-        let course = watch::Sender::new(Course::new(endpoints.len()));
-        Self { endpoints, course }
+        let selector = watch::Sender::new(Selector::new(endpoints.len()));
+        Self { endpoints, selector }
     }
 
     pub(crate) const fn len(&self) -> usize {
@@ -39,16 +39,16 @@ impl Failover {
 
     /// The endpoint in use.
     pub(crate) fn current(&self) -> Choice {
-        let course = self.course.borrow();
+        let selector = self.selector.borrow();
         Choice {
-            index: course.current(),
-            moves: course.moves(),
+            index: selector.current(),
+            moves: selector.moves(),
         }
     }
 
     /// Whether this is still the endpoint in use.
     pub(crate) fn is_current(&self, choice: Choice) -> bool {
-        self.course.borrow().current() == choice.index
+        self.selector.borrow().current() == choice.index
     }
 
     /// Moves on from an endpoint if what is done with it fails, or is given up.
@@ -61,30 +61,30 @@ impl Failover {
 
     /// Moves on from an endpoint that cannot serve; does nothing if somebody else has moved on already.
     pub(crate) fn leave(&self, choice: Choice) {
-        self.course.send_if_modified(|course| {
-            course.leave(choice.moves);
+        self.selector.send_if_modified(|selector| {
+            selector.leave(choice.moves);
             false
         });
     }
 
     /// An endpoint leaves requests without an answer. Those who wait at it are told.
     pub(crate) fn found_silent(&self, index: usize) {
-        self.course
-            .send_modify(|course| course.found_silent(index, timer_now()));
+        self.selector
+            .send_modify(|selector| selector.found_silent(index, timer_now()));
     }
 
     /// An endpoint said what it knows of the cluster.
     pub(crate) fn told(&self, index: usize, reply: LeaderReply) {
-        self.course.send_if_modified(|course| {
-            course.told(index, reply, timer_now());
+        self.selector.send_if_modified(|selector| {
+            selector.told(index, reply, timer_now());
             false
         });
     }
 
     /// Counts an acquire that waits at an endpoint, until what this gives is dropped.
     pub(crate) fn waiting(&self, index: usize) -> Waiting<'_> {
-        self.course.send_modify(|course| course.wait_begins(index));
-        let silences = self.course.borrow().silences(index);
+        self.selector.send_modify(|selector| selector.wait_begins(index));
+        let silences = self.selector.borrow().silences(index);
         Waiting {
             failover: self,
             index,
@@ -95,7 +95,7 @@ impl Failover {
     /// Waits until acquires wait at any endpoint.
     pub(crate) async fn has_waits(&self) {
         // The sender lives as long as `self`.
-        let _ = self.course.subscribe().wait_for(Course::has_waits).await;
+        let _ = self.selector.subscribe().wait_for(Selector::has_waits).await;
     }
 }
 
@@ -133,15 +133,15 @@ pub(crate) struct Waiting<'a> {
 impl Waiting<'_> {
     /// Waits until the endpoint is found silent.
     pub(crate) async fn silence(&self) {
-        let heard = |course: &Course| course.silences(self.index) != self.silences;
-        let _ = self.failover.course.subscribe().wait_for(heard).await;
+        let heard = |selector: &Selector| selector.silences(self.index) != self.silences;
+        let _ = self.failover.selector.subscribe().wait_for(heard).await;
     }
 }
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.failover.course.send_if_modified(|course| {
-            course.wait_ends(self.index);
+        self.failover.selector.send_if_modified(|selector| {
+            selector.wait_ends(self.index);
             false
         });
     }
@@ -176,6 +176,6 @@ mod tests {
         }
         assert_eq!(failover.current().index, 1);
         drop((here, there));
-        assert!(!failover.course.borrow().has_waits());
+        assert!(!failover.selector.borrow().has_waits());
     }
 }

@@ -8,14 +8,14 @@ use lease_core::wire::{ErrorReply, ErrorWord, Reply, ReplyDecodeError, ReplyDeco
 use lease_core::{Database, SharedBytes};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use crate::password::Password;
+use crate::transport::tcp::password::Password;
 
 /// User of a password without one, as Redis has it.
 const DEFAULT_USER: &str = "default";
 
 /// The first requests of each connection.
 #[derive(Clone, Default)]
-pub(crate) struct Greeting {
+pub(crate) struct Handshake {
     pub(crate) user: Option<String>,
     pub(crate) password: Option<Password>,
     pub(crate) database: Option<Database>,
@@ -23,17 +23,17 @@ pub(crate) struct Greeting {
     pub(crate) subscription: Option<(&'static str, SharedBytes)>,
 }
 
-/// The greeting was not answered with yes.
+/// The handshake was not answered with yes.
 #[derive(Debug)]
-pub(crate) enum GreetingFailed {
+pub(crate) enum HandshakeFailed {
     Refused(ErrorReply),
     Garbled(ReplyDecodeError),
     Io(io::Error),
 }
 
-impl Greeting {
+impl Handshake {
     /// Says it and reads the answers; gives the decoder back, which stands at the start of the next answer.
-    pub(crate) async fn exchange<S>(&self, stream: &mut S) -> Result<ReplyDecoder, GreetingFailed>
+    pub(crate) async fn exchange<S>(&self, stream: &mut S) -> Result<ReplyDecoder, HandshakeFailed>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -49,7 +49,7 @@ impl Greeting {
         for candidate in candidates {
             self.encode_auth(&candidate, &mut out);
             match round_trip(stream, &mut decoder, &out.split(), 1).await {
-                Err(GreetingFailed::Refused(reply)) if reply.word() == Some(ErrorWord::WrongPass) => {}
+                Err(HandshakeFailed::Refused(reply)) if reply.word() == Some(ErrorWord::WrongPass) => {}
                 result => {
                     result?;
                     password = None;
@@ -96,17 +96,17 @@ async fn round_trip<S: AsyncRead + AsyncWrite + Unpin>(
     decoder: &mut ReplyDecoder,
     requests: &[u8],
     mut missing: usize,
-) -> Result<(), GreetingFailed> {
-    stream.write_all(requests).await.map_err(GreetingFailed::Io)?;
-    stream.flush().await.map_err(GreetingFailed::Io)?;
+) -> Result<(), HandshakeFailed> {
+    stream.write_all(requests).await.map_err(HandshakeFailed::Io)?;
+    stream.flush().await.map_err(HandshakeFailed::Io)?;
     while missing > 0 {
-        match decoder.next_reply().map_err(GreetingFailed::Garbled)? {
-            Some(Reply::Error(reply)) => return Err(GreetingFailed::Refused(reply)),
+        match decoder.next_reply().map_err(HandshakeFailed::Garbled)? {
+            Some(Reply::Error(reply)) => return Err(HandshakeFailed::Refused(reply)),
             Some(_) => missing = missing.saturating_sub(1),
             None => {
                 let read = stream.read_buf(&mut decoder.space()).await;
-                if read.map_err(GreetingFailed::Io)? == 0 {
-                    return Err(GreetingFailed::Io(io::ErrorKind::UnexpectedEof.into()));
+                if read.map_err(HandshakeFailed::Io)? == 0 {
+                    return Err(HandshakeFailed::Io(io::ErrorKind::UnexpectedEof.into()));
                 }
             }
         }
@@ -115,9 +115,9 @@ async fn round_trip<S: AsyncRead + AsyncWrite + Unpin>(
 }
 
 /// Without the password.
-impl fmt::Debug for Greeting {
+impl fmt::Debug for Handshake {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Greeting")
+        f.debug_struct("Handshake")
             .field("user", &self.user)
             .field("password", &self.password.as_ref().map(|_| "..."))
             .field("database", &self.database)
@@ -130,11 +130,11 @@ impl fmt::Debug for Greeting {
 mod tests {
     use super::*;
 
-    async fn greet(greeting: Greeting, answers: &'static [u8]) -> (Result<(), GreetingFailed>, Vec<u8>) {
+    async fn greet(handshake: Handshake, answers: &'static [u8]) -> (Result<(), HandshakeFailed>, Vec<u8>) {
         let (mut ours, mut theirs) = tokio::io::duplex(1_024);
         theirs.write_all(answers).await.unwrap();
         theirs.shutdown().await.unwrap();
-        let answer = greeting.exchange(&mut ours).await.map(drop);
+        let answer = handshake.exchange(&mut ours).await.map(drop);
         drop(ours);
         let mut said = Vec::new();
         theirs.read_to_end(&mut said).await.unwrap();
@@ -143,13 +143,13 @@ mod tests {
 
     #[tokio::test]
     async fn password_and_database_come_first() {
-        let greeting = Greeting {
+        let handshake = Handshake {
             password: Some(Password::exact("secret".into())),
             database: Some(Database::new(3).unwrap()),
-            ..Greeting::default()
+            ..Handshake::default()
         };
-        assert!(!format!("{greeting:?}").contains("secret"));
-        let (answer, said) = greet(greeting, b"+OK\r\n+OK\r\n+PONG\r\n").await;
+        assert!(!format!("{handshake:?}").contains("secret"));
+        let (answer, said) = greet(handshake, b"+OK\r\n+OK\r\n+PONG\r\n").await;
         assert!(answer.is_ok());
         assert_eq!(
             String::from_utf8(said).unwrap(),
@@ -159,17 +159,17 @@ mod tests {
 
     #[tokio::test]
     async fn a_refusal_is_told_as_it_was_said() {
-        let (answer, _) = greet(Greeting::default(), b"-NOAUTH Authentication required.\r\n").await;
+        let (answer, _) = greet(Handshake::default(), b"-NOAUTH Authentication required.\r\n").await;
         assert!(
-            matches!(answer, Err(GreetingFailed::Refused(reply)) if reply.as_bytes().starts_with(b"NOAUTH"))
+            matches!(answer, Err(HandshakeFailed::Refused(reply)) if reply.as_bytes().starts_with(b"NOAUTH"))
         );
     }
 
     #[tokio::test]
     async fn a_peer_that_hangs_up_or_speaks_otherwise_is_an_error() {
-        let (answer, _) = greet(Greeting::default(), b"").await;
-        assert!(matches!(answer, Err(GreetingFailed::Io(_))));
-        let (answer, _) = greet(Greeting::default(), b"HTTP/1.1 400 Bad Request\r\n").await;
-        assert!(matches!(answer, Err(GreetingFailed::Garbled(_))));
+        let (answer, _) = greet(Handshake::default(), b"").await;
+        assert!(matches!(answer, Err(HandshakeFailed::Io(_))));
+        let (answer, _) = greet(Handshake::default(), b"HTTP/1.1 400 Bad Request\r\n").await;
+        assert!(matches!(answer, Err(HandshakeFailed::Garbled(_))));
     }
 }

@@ -1,5 +1,15 @@
 //! The store over TCP: one connection for short requests, one for renewals, and one for each acquire that waits.
 
+mod connection;
+pub(crate) mod endpoint;
+pub(crate) mod failover;
+pub(crate) mod handshake;
+mod health_probe;
+pub(crate) mod link;
+pub(crate) mod password;
+mod selector;
+pub(crate) mod socket;
+
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,10 +17,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Semaphore;
 use tokio::time::timeout_at;
 
-use crate::call_error::CallError;
-use crate::clock::timer_now;
-use crate::link::{Dialer, Dialled, Link, Pacing};
-use crate::lookout::LookoutHandle;
+use crate::runtime::clock::timer_now;
+use crate::transport::error::CallError;
+use crate::transport::tcp::health_probe::HealthProbeHandle;
+use crate::transport::tcp::link::{Dialer, Dialled, Link, Pacing};
 use crate::transport::{Answered, Call, Lane, Request, Transport};
 
 /// Connections of finished waits that are kept for the next ones.
@@ -22,14 +32,14 @@ pub(crate) struct Tcp {
     control: Link,
     renewal: Link,
     waits: Waits,
-    _lookout: Option<LookoutHandle>,
+    _health_probe: Option<HealthProbeHandle>,
 }
 
 impl Tcp {
     /// No connection for requests is made yet. At most `waits_max` acquires wait at once; more queue here.
     pub(crate) fn new(dialer: Dialer, control: Pacing, waits_max: usize) -> Self {
         let dialer = Arc::new(dialer);
-        let lookout = LookoutHandle::spawn(&dialer);
+        let health_probe = HealthProbeHandle::spawn(&dialer);
         Self {
             control: Link::new(Arc::clone(&dialer), control),
             // The watchdog has a schedule of its own, which fits the leases.
@@ -39,7 +49,7 @@ impl Tcp {
                 permits: Semaphore::new(waits_max),
                 idle: Mutex::default(),
             },
-            _lookout: lookout,
+            _health_probe: health_probe,
         }
     }
 }

@@ -1,15 +1,19 @@
 //! The settings of a client, checked against each other.
 
+pub(crate) mod short_durations;
+pub(crate) mod unavailable;
+pub(crate) mod url;
+
 use std::time::Duration;
 
 #[cfg(any(test, feature = "embedded"))]
 use lease_core::Database;
 use lease_core::{OwnerId, Ttl};
 
-use crate::backoff::Backoff;
+use crate::config::unavailable::UnavailablePolicy;
 use crate::error::{AcquireError, ConnectError};
-use crate::greeting::Greeting;
-use crate::unavailable::UnavailablePolicy;
+use crate::runtime::backoff::Backoff;
+use crate::transport::tcp::handshake::Handshake;
 use crate::watchdog::Caution;
 
 /// Highest clock rate error that may be assumed, in parts per million: a tenth. A clock that is worse is broken.
@@ -28,9 +32,9 @@ const MARGIN_AUTO_MAX: Duration = Duration::from_millis(500);
 /// Settings that were not checked yet.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
-    pub(crate) greeting: Greeting,
+    pub(crate) handshake: Handshake,
     #[cfg(feature = "tls")]
-    pub(crate) authority: Option<crate::socket::Roots>,
+    pub(crate) authority: Option<crate::transport::tcp::socket::Roots>,
     pub(crate) owner: Option<OwnerId>,
     pub(crate) default_ttl: Duration,
     pub(crate) rate_error_ppm: u32,
@@ -46,7 +50,7 @@ pub(crate) struct Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
-            greeting: Greeting::default(),
+            handshake: Handshake::default(),
             #[cfg(feature = "tls")]
             authority: None,
             owner: None,
@@ -150,7 +154,7 @@ impl Settings {
     /// The database that all names are in.
     #[cfg(any(test, feature = "embedded"))]
     pub(crate) fn database(&self) -> Database {
-        self.greeting.database.unwrap_or(Database::ZERO)
+        self.handshake.database.unwrap_or(Database::ZERO)
     }
 }
 

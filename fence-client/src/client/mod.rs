@@ -1,6 +1,9 @@
+pub(crate) mod builder;
+mod by_token;
+pub(crate) mod watch;
+
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use lease_core::limits::REASON_BYTES_MAX;
@@ -10,55 +13,16 @@ use lease_core::wire::{
 };
 use lease_core::{FenceToken, InvalidValue, LeaseName, OwnerId, RequestId, SharedBytes};
 
-use crate::builder::ClientBuilder;
-use crate::caller::{Caller, Failure, Read, Repeat};
-use crate::clock::Clock;
-use crate::config::Settings;
-use crate::errands::ErrandsHandle;
+use crate::client::builder::ClientBuilder;
 use crate::error::{ConnectError, RequestError};
-use crate::lease_request::LeaseRequest;
-use crate::unavailable::Outage;
-use crate::watchdog::{HoldId, WatchdogHandle};
+use crate::lease::context::Core;
+use crate::lease::request::LeaseRequest;
+use crate::transport::caller::{Failure, Read, Repeat};
 
 /// A lease-store client. Clones share the connections, the renewal watchdog and the owner id.
 #[derive(Clone)]
 pub struct FenceClient {
     core: Arc<Core>,
-}
-
-/// What a client and all its leases share.
-pub(crate) struct Core {
-    pub(crate) settings: Settings,
-    pub(crate) caller: Caller,
-    pub(crate) clock: Clock,
-    pub(crate) owner: OwnerId,
-    pub(crate) errands: ErrandsHandle,
-    pub(crate) watchdog: WatchdogHandle,
-    pub(crate) outage: Outage,
-    holds: AtomicU64,
-}
-
-impl Core {
-    /// Starts the actors of a client, within a tokio runtime.
-    pub(crate) fn start(settings: Settings, caller: Caller, clock: Clock, owner: OwnerId) -> Arc<Self> {
-        let errands = ErrandsHandle::spawn(caller.clone());
-        let watchdog = WatchdogHandle::spawn(caller.clone(), clock.clone(), errands.clone());
-        let outage = Outage::new(settings.unavailable.clone(), clock.clone());
-        Arc::new(Self {
-            settings,
-            caller,
-            clock,
-            owner,
-            errands,
-            watchdog,
-            outage,
-            holds: AtomicU64::new(0),
-        })
-    }
-
-    pub(crate) fn next_hold(&self) -> HoldId {
-        HoldId(self.holds.fetch_add(1, Ordering::Relaxed))
-    }
 }
 
 impl FenceClient {
@@ -253,7 +217,7 @@ impl FenceClient {
     /// # Cancel safety
     /// Cancel safe: the cleanup continues.
     pub async fn settle(&self, limit: Duration) {
-        self.core.errands.settle(limit).await;
+        self.core.cleanup.settle(limit).await;
     }
 
     pub(crate) async fn reach(&self) -> Result<(), ConnectError> {

@@ -4,9 +4,9 @@ use lease_core::Database;
 use percent_encoding::percent_decode_str;
 
 use crate::config::Settings;
-use crate::endpoint::{Endpoint, InvalidEndpoint, PORT_DEFAULT};
-use crate::greeting::Greeting;
-use crate::password::Password;
+use crate::transport::tcp::endpoint::{Endpoint, InvalidEndpoint, PORT_DEFAULT};
+use crate::transport::tcp::handshake::Handshake;
+use crate::transport::tcp::password::Password;
 
 /// A URL must reach the same server here as in any other Redis client.
 const URL_PORT_DEFAULT: u16 = 6_379;
@@ -25,7 +25,7 @@ fn parse_urls(text: &str, settings: &mut Settings) -> Result<Vec<Endpoint>, &'st
             "URL queries and fragments are not supported (in a password, write ? as %3F and # as %23)",
         );
     }
-    let has_password = settings.greeting.password.is_some();
+    let has_password = settings.handshake.password.is_some();
     let (mut endpoints, mut tls) = (Vec::new(), None);
     let parts: Vec<_> = text.split(',').collect();
     // A comma starts a new URL only before a scheme; otherwise it is in a password or between hosts.
@@ -49,7 +49,7 @@ fn parse_urls(text: &str, settings: &mut Settings) -> Result<Vec<Endpoint>, &'st
             // As in redis-cli.
             None => ("", credentials),
         };
-        set_credentials(user, password, &mut settings.greeting)?;
+        set_credentials(user, password, &mut settings.handshake)?;
         let (hosts, database) = rest.split_once('/').unwrap_or((rest, ""));
         Endpoint::append(hosts, URL_PORT_DEFAULT, &mut endpoints)?;
         if !database.is_empty() {
@@ -57,7 +57,7 @@ fn parse_urls(text: &str, settings: &mut Settings) -> Result<Vec<Endpoint>, &'st
             let database = number.and_then(|number| Database::new(number).ok());
             let database = database.ok_or("the URL path must be a valid database number")?;
             set(
-                &mut settings.greeting.database,
+                &mut settings.handshake.database,
                 database,
                 "two different databases are specified",
             )?;
@@ -65,28 +65,30 @@ fn parse_urls(text: &str, settings: &mut Settings) -> Result<Vec<Endpoint>, &'st
     }
     if tls == Some(true) {
         #[cfg(feature = "tls")]
-        settings.authority.get_or_insert(crate::socket::Roots::System);
+        settings
+            .authority
+            .get_or_insert(crate::transport::tcp::socket::Roots::System);
         #[cfg(not(feature = "tls"))]
         return Err("rediss:// requires the `tls` feature of fence-client");
     }
     Ok(endpoints)
 }
 
-fn set_credentials(user: &str, password: &str, greeting: &mut Greeting) -> Result<(), &'static str> {
+fn set_credentials(user: &str, password: &str, handshake: &mut Handshake) -> Result<(), &'static str> {
     if !user.is_empty() {
         let user = percent_decode_str(user)
             .decode_utf8()
             .map_err(|_| "the user name is not UTF-8")?;
         set(
-            &mut greeting.user,
+            &mut handshake.user,
             user.into_owned(),
             "two different users are specified",
         )?;
     }
     // `USER:@` logs in a `nopass` user.
-    if !password.is_empty() || (!user.is_empty() && greeting.password.is_none()) {
+    if !password.is_empty() || (!user.is_empty() && handshake.password.is_none()) {
         let password: Vec<u8> = percent_decode_str(password).collect();
-        let known = greeting
+        let known = handshake
             .password
             .get_or_insert_with(|| Password::exact(password.clone()));
         if !known.candidates().contains(&password) {
@@ -126,8 +128,8 @@ mod tests {
                 .collect::<Vec<_>>()
                 .join(",");
             let database = settings.database();
-            let user = settings.greeting.user.unwrap_or_default();
-            let password = settings.greeting.password.map(|it| it.candidates().concat());
+            let user = settings.handshake.user.unwrap_or_default();
+            let password = settings.handshake.password.map(|it| it.candidates().concat());
             let password = String::from_utf8(password.unwrap_or_default()).unwrap();
             assert_eq!(format!("{hosts}|{user}|{password}|{database}"), expected);
         }

@@ -8,17 +8,17 @@ use lease_core::wire::{AcquireCommand, AcquireReply, LeaseCommand};
 use lease_core::{Fence, FenceToken, LeaseName, Metadata, OwnerId, RequestId, Ttl};
 use tokio::time::Instant;
 
-use crate::caller::{Attempts, Failure, Repeat};
-use crate::client::Core;
-use crate::clock::{Moment, timer_now};
 use crate::error::{AcquireError, Holder};
-use crate::hold::Hold;
 use crate::lease::Lease;
-use crate::lease_request::LeaseRequest;
-use crate::random::random_name;
-use crate::terms::{Feeding, Terms};
+use crate::lease::context::Core;
+use crate::lease::request::LeaseRequest;
+use crate::runtime::clock::{Moment, timer_now};
+use crate::runtime::random::random_name;
+use crate::transport::caller::{Attempts, Failure, Repeat};
 use crate::transport::{Lane, Request};
 use crate::watchdog::Caution;
+use crate::watchdog::hold::Hold;
+use crate::watchdog::validity::{Feeding, Terms};
 
 /// A wait without an answer for this long asks again over a new connection, in the same place of the queue: the
 /// connection may be dead without a word. Below the time that most middle boxes keep a silent connection.
@@ -190,7 +190,7 @@ impl Acquiring {
         let now = self.core.clock.now();
         if window.deadline <= now {
             self.owed = Owed::Nothing;
-            self.core.errands.release(fence);
+            self.core.cleanup.release(fence);
             return Err(AcquireError::AnsweredTooLate { token });
         }
         let maximum_until = self.maximum_hold.map_or(Moment::NEVER, |hold| now.after(hold));
@@ -240,7 +240,7 @@ impl Drop for Acquiring {
     fn drop(&mut self) {
         if self.owed == Owed::Cancel {
             let (name, owner, request) = (self.name.clone(), self.owner.clone(), self.request.clone());
-            self.core.errands.cancel(name, owner, request);
+            self.core.cleanup.cancel(name, owner, request);
         }
     }
 }

@@ -1,0 +1,46 @@
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use lease_core::OwnerId;
+
+use crate::config::Settings;
+use crate::config::unavailable::Outage;
+use crate::runtime::clock::Clock;
+use crate::transport::caller::Caller;
+use crate::watchdog::cleanup::CleanupHandle;
+use crate::watchdog::{HoldId, WatchdogHandle};
+
+/// What a client and all its leases share.
+pub(crate) struct Core {
+    pub(crate) settings: Settings,
+    pub(crate) caller: Caller,
+    pub(crate) clock: Clock,
+    pub(crate) owner: OwnerId,
+    pub(crate) cleanup: CleanupHandle,
+    pub(crate) watchdog: WatchdogHandle,
+    pub(crate) outage: Outage,
+    holds: AtomicU64,
+}
+
+impl Core {
+    /// Starts the actors of a client, within a tokio runtime.
+    pub(crate) fn start(settings: Settings, caller: Caller, clock: Clock, owner: OwnerId) -> Arc<Self> {
+        let cleanup = CleanupHandle::spawn(caller.clone());
+        let watchdog = WatchdogHandle::spawn(caller.clone(), clock.clone(), cleanup.clone());
+        let outage = Outage::new(settings.unavailable.clone(), clock.clone());
+        Arc::new(Self {
+            settings,
+            caller,
+            clock,
+            owner,
+            cleanup,
+            watchdog,
+            outage,
+            holds: AtomicU64::new(0),
+        })
+    }
+
+    pub(crate) fn next_hold(&self) -> HoldId {
+        HoldId(self.holds.fetch_add(1, Ordering::Relaxed))
+    }
+}
