@@ -70,17 +70,14 @@ mod event_id;
 mod http;
 #[cfg(feature = "server")]
 mod json;
-#[cfg(test)]
-#[cfg(any(feature = "sled", feature = "postgres"))]
-mod killed;
 mod ledger;
 pub mod limits;
 mod outbox;
-#[cfg(all(test, feature = "postgres"))]
-mod sql_kit;
 mod store;
 #[cfg(any(test, feature = "test-util"))]
 pub mod testing;
+#[cfg(test)]
+mod tests;
 mod types;
 
 pub use crate::core::{

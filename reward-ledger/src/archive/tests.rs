@@ -6,9 +6,9 @@ use serde_json::Value;
 use super::{Exporter, ImportError, import};
 use crate::json::{self, Fields, read_archived, write_archived};
 use crate::ledger::Ledger;
-use crate::store::any_rows::archived;
-use crate::store::bent::{JSON, bent, carry_out, cases};
 use crate::store::{Archived, MemoryStore};
+use crate::testing::mutation::{JSON, bent, carry_out, cases};
+use crate::testing::strategies::archived;
 use crate::types::Doubt;
 
 /// Written by 0.1.0.

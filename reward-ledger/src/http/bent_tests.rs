@@ -15,7 +15,7 @@ use super::tests::claim;
 use super::{Access, REQUESTS_MAX, State, routes};
 use crate::ledger::Ledger;
 use crate::store::MemoryStore;
-use crate::store::bent::{JSON, bent, carry_out, cases};
+use crate::testing::mutation::{JSON, bent, carry_out, cases};
 
 const REVERSAL: &str = "/v1/claims/42/season-2026-week-34:player-42:rank-3/reversal";
 

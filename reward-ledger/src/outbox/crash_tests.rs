@@ -20,10 +20,10 @@ use tempfile::TempDir;
 use super::{Answer, PublishPolicy, Publisher, Status, Target, TargetFuture, Territory};
 use crate::audit::{AuditReport, Expectations, OutsideRecords, Violation};
 use crate::event_id::RewardEventId;
-use crate::killed::{self, CrashPoint};
 use crate::ledger::Ledger;
-use crate::store::server::PostgresServer;
 use crate::store::{PostgresConfig, PostgresStage, PostgresStore, SledConfig, SledStore, Stage};
+use crate::testing::crash::{self, CrashPoint};
+use crate::testing::server::PostgresServer;
 use crate::types::{Claim, Delivery, Partition};
 
 const DIR: &str = "REWARD_LEDGER_PUBLISHER_DIR";
@@ -204,7 +204,7 @@ impl Scene {
 
     /// Runs a child to its end; whether it was killed.
     fn run(&self, outside: &str, crash: Option<&str>) -> bool {
-        let mut command = killed::child("outbox::crash_tests::child", crash);
+        let mut command = crash::child("outbox::crash_tests::child", crash);
         command
             .env(DIR, self.dir.path())
             .env(OUTSIDE, outside)

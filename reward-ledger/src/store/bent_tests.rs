@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use lease_core::{FenceToken, LeaseName};
 use proptest::prelude::*;
 
-use super::any_rows::archived;
-use super::bent::{LENGTHS, bent, cases};
 use super::codec::{Record, decode, encode};
 use super::outbox_records::{OutboxRow, ReversalRow};
 use super::payment_records::PaymentRow;
 use super::records::{AttemptRow, FenceRow, HeadRow, ImportRow, LedgerRow};
 use super::{Archived, keys};
 use crate::event_id::RewardEventId;
+use crate::testing::mutation::{LENGTHS, bent, cases};
+use crate::testing::strategies::archived;
 use crate::types::{AttemptId, ClaimId, PlayerId, UnixMillis};
 
 /// The row as it is read back.

@@ -2,10 +2,6 @@
 //! durability, the decision is [`crate::core`]'s.
 
 #[cfg(test)]
-pub(crate) mod any_rows;
-#[cfg(test)]
-pub(crate) mod bent;
-#[cfg(test)]
 mod bent_tests;
 pub(crate) mod codec;
 #[cfg(any(test, feature = "test-util"))]
@@ -44,10 +40,10 @@ use std::sync::Arc;
 use lease_core::LeaseName;
 
 pub use self::memory::MemoryStore;
+#[cfg(all(feature = "postgres", any(test, feature = "test-util")))]
+pub use self::postgres::PostgresStage;
 #[cfg(feature = "postgres")]
 pub use self::postgres::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder, PostgresStore};
-#[cfg(all(feature = "postgres", any(test, feature = "test-util")))]
-pub use self::postgres::{PostgresStage, server};
 pub(crate) use self::requests::{
     AmendRequest, Amendment, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, BatchRequest, ClaimRequest,
     LeaseRequest, LeasedRows, ResetRequest, Restored, ReversalRequest, SettleRequest, Share, Shown,

@@ -1,11 +1,11 @@
 //! A sound ledger that somebody's own SQL has spoiled, once for each thing that an audit looks for.
 
 use super::PostgresStore;
-use super::server::{PostgresServer, connect};
 use super::tests::gold;
 use crate::audit::{AuditReport, Expectations, OutsideRecords};
 use crate::core::ClaimOutcome;
 use crate::ledger::Ledger;
+use crate::testing::server::{PostgresServer, connect};
 
 /// Claims 1 and 2 of player 1, claim 3 of player 2; a claim with a lower token, which is shown claim 1.
 async fn sound(url: &str) -> Ledger {

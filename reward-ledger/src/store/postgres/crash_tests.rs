@@ -6,12 +6,12 @@
 use std::io::{BufRead, BufReader};
 use std::process::Child;
 
-use super::server::PostgresServer;
 use super::tests::gold;
 use super::{PostgresConfig, PostgresStage, PostgresStore};
 use crate::core::ClaimOutcome;
-use crate::killed::{self, Acknowledged, CrashPoint, acknowledge, say};
 use crate::ledger::Ledger;
+use crate::testing::crash::{self, Acknowledged, CrashPoint, acknowledge, say};
+use crate::testing::server::PostgresServer;
 
 const URL: &str = "REWARD_LEDGER_CHILD_URL";
 /// Which worker this is, out of those that share the events.
@@ -75,7 +75,7 @@ async fn claim_for_ever(url: &str, worker: u64) {
 }
 
 fn spawn_child(url: &str, worker: u64, crash: Option<&str>) -> Child {
-    let mut command = killed::child("store::postgres::crash_tests::child", crash);
+    let mut command = crash::child("store::postgres::crash_tests::child", crash);
     command
         .env(URL, url)
         .env(WORKER, worker.to_string())

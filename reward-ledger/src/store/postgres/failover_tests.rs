@@ -1,11 +1,11 @@
 //! Servers that take no writes, as one does that has become a standby.
 
 use super::connection::Role::{Any, ReadWrite};
-use super::server::{PostgresServer, connect};
 use super::tests::{gold, is_sound};
 use super::trouble::Trouble;
 use super::{PostgresConfig, PostgresStore};
 use crate::ledger::Ledger;
+use crate::testing::server::{PostgresServer, connect};
 
 #[tokio::test]
 async fn of_several_hosts_the_one_that_takes_writes_is_used() {

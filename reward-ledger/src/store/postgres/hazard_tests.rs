@@ -3,11 +3,11 @@
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
-use super::server::{PostgresServer, connect};
 use super::tests::{gold, is_sound};
 use super::{PostgresStore, READERS_LOCK};
 use crate::core::ClaimOutcome;
 use crate::ledger::Ledger;
+use crate::testing::server::{PostgresServer, connect};
 
 /// Sessions on a database with a fence and a claim as users have them.
 async fn sessions<const N: usize>() -> [Client; N] {

@@ -6,10 +6,10 @@ use tokio::task::JoinSet;
 
 use super::link::Link;
 use super::migrations::{MIGRATIONS, Migration, apply};
-use super::server::{PostgresServer, connect};
 use super::tests::{gold, is_sound};
 use super::{OpenPostgresError, PostgresConfig, PostgresStore};
 use crate::ledger::Ledger;
+use crate::testing::server::{PostgresServer, connect};
 
 const PATIENCE: Duration = Duration::from_secs(2);
 /// A step that takes longer than [`PATIENCE`].

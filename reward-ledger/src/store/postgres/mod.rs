@@ -50,8 +50,6 @@ mod queues;
 mod rows;
 mod scans;
 mod schema;
-#[cfg(any(test, feature = "test-util"))]
-pub mod server;
 mod snapshot;
 mod stage;
 mod statements;

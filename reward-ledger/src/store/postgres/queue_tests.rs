@@ -6,11 +6,11 @@ use tokio::task::JoinSet;
 use tokio_postgres::Client;
 
 use super::hazard_tests::until_somebody_waits;
-use super::server::{PostgresServer, connect};
 use super::tests::{gold, is_sound, ledger};
 use crate::ledger::Ledger;
 use crate::limits::BATCH_CLAIMS_MAX;
 use crate::store::{LeaseRequest, SettleRequest, Share};
+use crate::testing::server::{PostgresServer, connect};
 use crate::types::{Delivery, Partition, PublisherId, Settlement, Verdict};
 
 /// Rows of one lease.

@@ -8,7 +8,6 @@ use std::time::Duration;
 use lease_core::{Fence, FenceToken, LeaseName};
 
 use super::audit_tests::NO_CHECKS;
-use super::server::{PostgresServer, connect};
 use super::{OpenPostgresError, PostgresConfig, PostgresStage, PostgresStore};
 use crate::core::{ClaimOutcome, Protections};
 use crate::error::{ClaimError, StoreError};
@@ -16,6 +15,7 @@ use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::outbox::{MemoryTarget, PublishPolicy, Publisher, Territory};
 use crate::store::{Health, conformance};
+use crate::testing::server::{PostgresServer, connect};
 use crate::types::{Claim, ClaimBuilder, Receipt};
 
 pub(super) fn gold(token: u64, player: i64, event: &str) -> ClaimBuilder {

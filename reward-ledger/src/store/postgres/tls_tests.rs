@@ -3,11 +3,11 @@
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use tempfile::TempDir;
 
-use super::server::{PostgresServer, connect};
 use super::tests::gold;
 use super::{OpenPostgresError, PostgresConfig, PostgresStore};
 use crate::error::InvalidConfig;
 use crate::ledger::Ledger;
+use crate::testing::server::{PostgresServer, connect};
 
 /// An authority of the tests' own.
 fn authority() -> CertifiedIssuer<'static, KeyPair> {

@@ -15,8 +15,8 @@ use super::{SledConfig, SledStore, Stage};
 use crate::core::ClaimOutcome;
 use crate::error::OpenError;
 use crate::event_id::RewardEventId;
-use crate::killed::{self, Acknowledged, CrashPoint, acknowledge, say};
 use crate::ledger::Ledger;
+use crate::testing::crash::{self, Acknowledged, CrashPoint, acknowledge, say};
 use crate::types::Claim;
 
 const DIR: &str = "REWARD_LEDGER_CHILD_DIR";
@@ -115,7 +115,7 @@ async fn claim_as(ledger: &Ledger, player: u64, round: &str) -> String {
 }
 
 fn child_command(dir: &Path, round: u64, crash: Option<&str>) -> Command {
-    let mut command = killed::child("store::sled::crash_tests::child", crash);
+    let mut command = crash::child("store::sled::crash_tests::child", crash);
     command.env(DIR, dir).env(ROUND, round.to_string());
     command
 }

@@ -10,9 +10,9 @@ use tokio::task::JoinSet;
 
 use super::tests::claim;
 use super::{SledConfig, SledStore, Stage};
-use crate::killed;
 use crate::ledger::Ledger;
 use crate::limits::{BATCH_CLAIMS_MAX, GROUP_REQUESTS_MAX};
+use crate::testing::crash;
 
 const CHILD: &str = "REWARD_LEDGER_GROWS";
 const BATCHES: usize = 80;
@@ -55,7 +55,7 @@ async fn child() {
     let memory = resident_mib_at_most() - before;
     let disk = fs::metadata(dir.path().join("sled/db")).unwrap().len() / MIB;
     let commits = commits.load(Ordering::SeqCst);
-    killed::say(&format!(
+    crash::say(&format!(
         "{claims} claims in {commits} commits: {memory} MiB of memory, {disk} MiB on disk"
     ));
     // Some 50 MiB of memory; 120 if the writer collects no garbage, 800 if all batches are one group.
@@ -64,7 +64,7 @@ async fn child() {
 
 #[test]
 fn a_flood_of_batches_leaves_no_garbage_in_memory_or_on_disk() {
-    let mut child = killed::child("store::sled::growth_tests::child", None);
+    let mut child = crash::child("store::sled::growth_tests::child", None);
     let ended = child.env(CHILD, "yes").output().unwrap();
     let said = String::from_utf8_lossy(&ended.stdout);
     println!("{said}");

@@ -175,7 +175,7 @@ mod tests {
         if std::env::var_os(ALONE).is_none() {
             let this = "store::sled::hold::tests::\
                 while_it_is_held_nothing_counts_as_stable_and_nothing_is_freed_that_recovery_begins_with";
-            let mut child = crate::killed::child(this, None);
+            let mut child = crate::testing::crash::child(this, None);
             child.env(ALONE, "yes").stderr(std::process::Stdio::piped());
             let ended = child.output().unwrap();
             assert!(

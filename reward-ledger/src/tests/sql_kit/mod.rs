@@ -1,9 +1,4 @@
 //! The SQL kit (`sql/`), on real servers: what it promises, asked by two sessions that know nothing of this crate.
-#![expect(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    reason = "a test fails by panicking"
-)]
 
 mod mariadb;
 mod postgres;

@@ -255,7 +255,7 @@ impl PostgresServer {
         let url = self.database().await;
         let (_, name) = url.rsplit_once('=').expect("the URL ends with the name");
         drop(
-            super::PostgresStore::open(&url)
+            crate::PostgresStore::open(&url)
                 .await
                 .expect("the owner migrates"),
         );

@@ -4,8 +4,8 @@ use lease_core::{Fence, FenceToken, LeaseName};
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 
-use super::{Archived, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, Shown};
 use crate::event_id::RewardEventId;
+use crate::store::{Archived, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, Shown};
 use crate::types::{
     Amount, AttemptId, Authority, ClaimBody, ClaimField, ClaimId, DeliveryProgress, DeliveryState, Doubt,
     FenceReset, FenceState, Finding, FoundBy, Grant, Item, Note, OrderId, PaymentAttempt, PaymentStatus,

@@ -2,10 +2,20 @@
 //!
 //! The switches provide negative controls: a test of a protection should fail when that protection is disabled.
 
+#[cfg(test)]
+#[cfg(any(feature = "sled", feature = "postgres"))]
+pub(crate) mod crash;
+#[cfg(test)]
+pub(crate) mod mutation;
+#[cfg(feature = "postgres")]
+pub mod server;
+#[cfg(test)]
+pub(crate) mod strategies;
+
 pub use crate::core::{Protection, Protections};
 pub use crate::outbox::{Runtime, SteppedPublisher};
-pub use crate::store::conformance;
 #[cfg(feature = "postgres")]
-pub use crate::store::{PostgresStage, server};
+pub use crate::store::PostgresStage;
+pub use crate::store::conformance;
 #[cfg(feature = "sled")]
 pub use crate::store::{SimulatedStore, Stage};

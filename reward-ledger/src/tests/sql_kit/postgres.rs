@@ -2,11 +2,11 @@
 
 use std::fmt::Debug;
 
-use crate::store::server::{PostgresServer, connect, execute};
+use crate::testing::server::{PostgresServer, connect, execute};
 
-const KIT: &str = include_str!("../../sql/postgres.sql");
-const REWARD: &str = include_str!("../../sql/postgres_reward.sql");
-const PAYMENT: &str = include_str!("../../sql/postgres_payment.sql");
+const KIT: &str = include_str!("../../../sql/postgres.sql");
+const REWARD: &str = include_str!("../../../sql/postgres_reward.sql");
+const PAYMENT: &str = include_str!("../../../sql/postgres_payment.sql");
 
 /// The SQLSTATE that a statement failed with.
 fn code<T: Debug, E: std::error::Error + 'static>(outcome: Result<T, E>) -> String {
@@ -257,7 +257,7 @@ async fn canonical_forms_are_those_of_the_library() {
 async fn an_upgraded_kit_refuses_second_spellings_and_records_contradictions() {
     let url = PostgresServer::shared().await.database().await;
     let call = async |call: &str| execute(&url, &format!("SELECT {}", call.replace('#', ""))).await;
-    execute(&url, include_str!("../../tests/data/0.1.0/sql/postgres.sql"))
+    execute(&url, include_str!("../../../tests/data/0.1.0/sql/postgres.sql"))
         .await
         .unwrap();
     for paid in super::PAID_TWICE {

@@ -5,9 +5,9 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-const KIT: &str = include_str!("../../sql/mariadb.sql");
-const REWARD: &str = include_str!("../../sql/mariadb_reward.sql");
-const PAYMENT: &str = include_str!("../../sql/mariadb_payment.sql");
+const KIT: &str = include_str!("../../../sql/mariadb.sql");
+const REWARD: &str = include_str!("../../../sql/mariadb_reward.sql");
+const PAYMENT: &str = include_str!("../../../sql/mariadb_payment.sql");
 /// Runs the server until the standard input ends, also because whoever holds it was killed; then nothing is left.
 const KEEPER: &str = "dir=$1; shift; \"$@\" >\"$dir/log\" 2>&1 & server=$!; read -r _; kill -KILL $server; wait $server; rm -rf \"$dir\"";
 
@@ -274,7 +274,7 @@ fn an_upgraded_mariadb_kit_refuses_second_spellings_and_records_contradictions()
     let mut session = server.session();
     session.run("CREATE DATABASE game; USE game");
     let call = |call: &str| format!("CALL {}", call.replace('#', ", @result"));
-    session.run(include_str!("../../tests/data/0.1.0/sql/mariadb.sql"));
+    session.run(include_str!("../../../tests/data/0.1.0/sql/mariadb.sql"));
     for paid in super::PAID_TWICE {
         assert_eq!(session.run(&call(paid)), [""; 0]);
     }

@@ -1,0 +1,2 @@
+#[cfg(feature = "postgres")]
+mod sql_kit;
