@@ -63,7 +63,7 @@ async fn main() -> ExitCode {
         Ok(End::Done | End::Stopped) => ExitCode::SUCCESS,
         Ok(End::Unfinished) => ExitCode::FAILURE,
         Err(error) => {
-            println!("{}", chain(&*error));
+            println!("{}", lease_core::error_chain(&*error));
             ExitCode::FAILURE
         }
     }
@@ -184,7 +184,7 @@ async fn connect(
         (Some(server), None) => builder.connect(server).await.map_err(|error| {
             let advice =
                 "start a server with `cargo run --release`, or omit --server to use an embedded store";
-            format!("{}\n{advice}", chain(&error)).into()
+            format!("{}\n{advice}", lease_core::error_chain(&error)).into()
         }),
         (None, None) => Err("no server or embedded store is configured".into()),
     }
@@ -195,15 +195,4 @@ fn soundness(audit: &AuditReport) -> String {
         0 => "audit clean".to_owned(),
         found => format!("{found} violations: {:?}", audit.violations),
     }
-}
-
-/// An error with what caused it.
-fn chain(error: &(dyn Error + 'static)) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text = format!("{text}: {error}");
-        cause = error.source();
-    }
-    text
 }

@@ -7,7 +7,6 @@ use fence_client::FenceClient;
 use reward_ledger::{ClaimOutcome, Ledger};
 use tokio::sync::watch;
 
-use crate::chain;
 use crate::job::{Job, JobError};
 use crate::queue::Queue;
 
@@ -89,7 +88,7 @@ impl Worker {
     }
 
     fn on_error(&self, job: Job, error: &JobError, tally: &mut Tally) {
-        let (name, message, error_text) = (&self.name, &job.message, chain(error));
+        let (name, message, error_text) = (&self.name, &job.message, lease_core::error_chain(error));
         if error.is_retryable() {
             tally.delivered_again += 1;
             println!("{name}  {message:<12} requeued  {error_text}");

@@ -11,6 +11,7 @@
     clippy::iter_over_hash_type
 )]
 
+mod error_chain;
 pub mod limits;
 pub mod machine;
 pub mod redis;
@@ -19,6 +20,7 @@ pub mod text;
 pub mod types;
 pub mod wire;
 
+pub use error_chain::error_chain;
 pub use types::{
     Attachment, Database, Fence, FenceToken, InvalidValue, LeaseName, Metadata, OwnerId, RequestId,
     SharedBytes, Timestamp, Ttl,

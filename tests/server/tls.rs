@@ -4,9 +4,9 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use fence_client::{ConnectError, FenceClient, Roots, ShortDurations as _};
+use lease_core::error_chain;
 use lease_tls::issue::{Issuer, Times};
 use tests::clock::wait_until;
-use tests::show::chain;
 use tests::tunnel::{Certificates, Tunnel};
 use tests::{Client, Launch, Node, http};
 
@@ -84,7 +84,11 @@ fn a_certificate_that_is_not_believed_is_refused_with_the_reason_and_nobody_else
     assert_eq!(friend.say("PING"), "+PONG");
     let runtime = runtime();
     let refused = runtime.block_on(connect(&node, &others.authority())).unwrap_err();
-    assert!(chain(&refused).contains("unknown CA"), "{}", chain(&refused));
+    assert!(
+        error_chain(&refused).contains("unknown CA"),
+        "{}",
+        error_chain(&refused)
+    );
     wait_until("it is said", || {
         node.stderr()
             .text()
@@ -110,7 +114,11 @@ fn a_certificate_that_is_not_believed_is_refused_with_the_reason_and_nobody_else
     let refused = runtime
         .block_on(connect(&restarted, &others.authority()))
         .unwrap_err();
-    assert!(chain(&refused).contains("expired"), "{}", chain(&refused));
+    assert!(
+        error_chain(&refused).contains("expired"),
+        "{}",
+        error_chain(&refused)
+    );
     assert_eq!(friend.say("PING"), "+PONG", "who is connected stays so");
     node.stop();
 }

@@ -5,9 +5,9 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use fence_client::{FenceClient, ShortDurations as _};
+use lease_core::error_chain;
 use rustix::process::Signal;
 use tests::clock::wait_until;
-use tests::show::chain;
 use tests::{Client, Launch, Node};
 
 const WRONG: &str = "-WRONGPASS invalid username-password pair or user is disabled.";
@@ -259,7 +259,7 @@ fn c42_the_client_library_reports_revoked_credentials() {
             .await
             .unwrap();
         let refused = client.lease("lock:reward:2").acquire().await.unwrap_err();
-        let text = chain(&refused);
+        let text = error_chain(&refused);
         assert!(text.contains("NOAUTH") || text.contains("WRONGPASS"), "{text}");
     });
 }

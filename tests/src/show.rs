@@ -32,9 +32,3 @@ fn list(open: char, items: &[Reply], close: char) -> String {
     let items: Vec<_> = items.iter().map(show).collect();
     format!("{open}{}{close}", items.join(", "))
 }
-/// An error and what it came from, in one line.
-#[must_use]
-pub fn chain(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(Some(error), |error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
-}

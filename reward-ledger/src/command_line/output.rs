@@ -31,14 +31,7 @@ pub(super) fn say_progress(line: &str) {
 
 /// An error with its causes.
 pub(super) fn say_error(error: &dyn Error) {
-    let mut text = format!("reward-ledger: {error}");
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        cause = error.source();
-    }
-    say_progress(&text);
+    say_progress(&format!("reward-ledger: {}", lease_core::error_chain(error)));
 }
 
 /// Is told how many rows are done, in steps of any size, and says so each time that `rows` more are.

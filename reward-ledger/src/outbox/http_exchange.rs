@@ -1,6 +1,5 @@
 //! Requests to an HTTP target, and what its responses mean. `docs/outbox.md` has the table.
 
-use std::error::Error as _;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -319,9 +318,7 @@ async fn read(mut response: Response) -> String {
 
 /// An error with its causes, and without the URL: reqwest says the most in the last cause.
 pub(super) fn with_causes(error: reqwest::Error) -> String {
-    let error = error.without_url();
-    let causes = std::iter::successors(error.source(), |&cause| cause.source());
-    causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
+    lease_core::error_chain(&error.without_url())
 }
 
 #[cfg(test)]

@@ -218,12 +218,6 @@ fn bad_key(key: &[u8]) -> Problem {
 }
 
 fn bad_value(key: &[u8], error: &dyn std::error::Error) -> Problem {
-    let mut text = format!("the row {} does not read back: {error}", key.escape_ascii());
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        cause = error.source();
-    }
-    Problem::Row(text)
+    let (key, cause) = (key.escape_ascii(), lease_core::error_chain(error));
+    Problem::Row(format!("the row {key} does not read back: {cause}"))
 }

@@ -244,7 +244,7 @@ impl Stage {
     }
 
     fn did_not_start(&self, id: u64, life: u64, error: &lease_store::StartError) {
-        let text = said(error);
+        let text = lease_core::error_chain(error);
         self.notes().say(&format!("node {id} did not start: {text}"));
         // Only a disk that fails may keep a node from starting.
         if !text.contains("simulated disk failed") {
@@ -332,14 +332,4 @@ pub(super) fn skew(random: &mut Random, most_ppm: u32) -> i32 {
             i32::try_from(random.below(span)).unwrap_or_default() - most
         }
     }
-}
-
-fn said(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        text = format!("{text}: {error}");
-        source = error.source();
-    }
-    text
 }

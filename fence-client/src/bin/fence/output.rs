@@ -60,23 +60,12 @@ impl Output {
 
 /// An error with its causes, on the error output.
 pub(crate) fn say_error(error: &(dyn Error + 'static)) {
-    write_note(&format!("fence: {}\n", with_causes(error)));
+    write_note(&format!("fence: {}\n", lease_core::error_chain(error)));
 }
 
 fn write_note(line: &str) {
     // It never fails: a line that cannot be written is dropped.
     let _ = Log::Queued.write(line.as_bytes());
-}
-
-/// An error with its causes, in one line.
-pub(crate) fn with_causes(error: &(dyn Error + 'static)) -> String {
-    let mut words = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        words.push_str(&format!(": {error}"));
-        cause = error.source();
-    }
-    words
 }
 
 /// A time that is left or has passed, as people read it.

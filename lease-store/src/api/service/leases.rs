@@ -415,7 +415,7 @@ pub(super) fn unexpected(command: &'static str, outcome: Outcome) -> CallError {
     CallError::Unexpected { command }
 }
 
-fn loss_reason(reason: EndReason) -> LossReason {
+pub(crate) fn loss_reason(reason: EndReason) -> LossReason {
     match reason {
         EndReason::Expired => LossReason::Expired,
         EndReason::Released => LossReason::Released,

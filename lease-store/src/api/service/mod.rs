@@ -16,5 +16,6 @@ mod scripts;
 pub use call_error::CallError;
 pub(crate) use keys::{Room, changed, looked};
 pub use keys::{Stored, TtlAnswer};
+pub(crate) use leases::loss_reason;
 pub(crate) use scripts::Attempt;
 pub use scripts::{NamedScript, ScriptCall};

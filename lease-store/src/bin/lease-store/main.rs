@@ -110,14 +110,14 @@ fn main() -> ExitCode {
     let served = match set_up {
         Ok((resolved, runtime)) => runtime.block_on(serve(resolved)),
         Err(error) => {
-            tracing::error!("{}", chain(&error));
+            tracing::error!("{}", lease_core::error_chain(&error));
             return ExitCode::FAILURE;
         }
     };
     match served {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            tracing::error!("{}", chain(&error));
+            tracing::error!("{}", lease_core::error_chain(&error));
             ExitCode::FAILURE
         }
     }
@@ -133,7 +133,7 @@ fn restore(args: RestoreArgs) -> ExitCode {
 /// Shows what a command gave: its result on standard output, the rest beside it.
 fn show<E: std::error::Error>(done: Result<Shown, E>) -> ExitCode {
     let printed = done
-        .map_err(|error| chain(&error))
+        .map_err(|error| lease_core::error_chain(&error))
         .and_then(
             |Shown { output, note }| match io::stdout().write_all(output.as_bytes()) {
                 Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(format!(
@@ -185,7 +185,7 @@ async fn serve(resolved: Resolved) -> Result<(), ServerError> {
         tokio::select! {
             biased;
             failed = server.failed() => {
-                tracing::error!("{}", chain(&failed));
+                tracing::error!("{}", lease_core::error_chain(&failed));
                 lease_process::panics::exit_within(FAILED_EXIT_TIMEOUT);
                 // What can still be answered and closed is; the failure is what counts.
                 let _ = server.shutdown().await;
@@ -198,18 +198,6 @@ async fn serve(resolved: Resolved) -> Result<(), ServerError> {
             () = received(hangup.as_mut()) => server.reload(),
         }
     }
-}
-
-/// An error and its causes in one line.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        cause = error.source();
-    }
-    text
 }
 
 /// SIGINT and SIGTERM.

@@ -89,10 +89,7 @@ pub(super) fn failed(action: &'static str, error: impl Into<Cause>) -> StorageFa
 
 /// An error and its causes, on one line.
 pub(super) fn describe(error: &(impl Error + ?Sized)) -> String {
-    let causes = std::iter::successors(error.source(), |cause| (*cause).source());
-    causes
-        .fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
-        .replace('\n', " ")
+    lease_core::error_chain(error).replace('\n', " ")
 }
 
 /// The server's error code, if the failure has one.

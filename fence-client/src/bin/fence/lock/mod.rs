@@ -24,7 +24,7 @@ use self::running::{Running, Stopped};
 use self::signals::Signals;
 use crate::acquire::{Wanted, say_held};
 use crate::connecting::Store;
-use crate::output::{Ended, Failure, Output, say_error, with_causes};
+use crate::output::{Ended, Failure, Output, say_error};
 
 /// As sysexits.h has it: a failure that passes.
 const HELD: u8 = 75;
@@ -155,7 +155,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
             if rest < TTL_MIN {
                 give_back(&client, &lease, output).await;
             } else if let Err(error) = expire_after(&client, lease, rest).await {
-                let reason = with_causes(&*error);
+                let reason = lease_core::error_chain(&*error);
                 output.note(
                     &format!("the lease may end before --min-hold: {reason}"),
                     &json!({"renewed": false, "reason": reason}),
@@ -199,7 +199,7 @@ async fn give_back(client: &FenceClient, lease: &Lease, output: Output) {
     } else {
         "the lease could not be released and will expire after its TTL"
     };
-    let causes = with_causes(&error);
+    let causes = lease_core::error_chain(&error);
     output.note(
         &format!("{what}: {causes}"),
         &json!({"released": false, "reason": causes}),

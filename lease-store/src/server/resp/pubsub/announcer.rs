@@ -7,10 +7,10 @@
 use std::sync::Arc;
 
 use lease_core::SharedBytes;
-use lease_core::machine::EndReason;
 use tokio::sync::watch;
 
 use super::topics::Pubsub;
+use crate::api::service::loss_reason;
 use crate::node::events::{Feed, LeaseEvent, LeaseEventKind, News};
 use crate::runtime::{TimeSlice, Tokio};
 
@@ -77,28 +77,9 @@ fn payload_of(event: &LeaseEvent) -> SharedBytes {
     match &event.kind {
         LeaseEventKind::Granted => SharedBytes::from(format!("granted {token} {database}").as_str()),
         LeaseEventKind::Ended { reason } => {
-            let mut text = format!("ended {token} {database} {}", word_of(reason)).into_bytes();
-            if let EndReason::Forced { reason } = reason
-                && !reason.is_empty()
-            {
-                text.push(b':');
-                text.extend_from_slice(reason.as_slice());
-            }
+            let mut text = format!("ended {token} {database} ").into_bytes();
+            text.extend_from_slice(&loss_reason(reason.clone()).to_bytes());
             SharedBytes::from(text)
         }
-    }
-}
-
-/// As `LEASE.RENEW` says it.
-const fn word_of(reason: &EndReason) -> &'static str {
-    match reason {
-        EndReason::Expired => "expired",
-        EndReason::Released => "released",
-        EndReason::Forced { .. } => "forced",
-        EndReason::Superseded => "superseded",
-        EndReason::Overridden => "overridden",
-        EndReason::Orphaned => "orphaned",
-        EndReason::Cancelled => "cancelled",
-        EndReason::Unknown => "unknown",
     }
 }
