@@ -16,9 +16,19 @@ pub const REASON_BYTES_MAX: usize = 256;
 pub const VALUE_BYTES_MAX: usize = 16 * 1_024 * 1_024;
 /// Default for `--max-value`, in bytes. It allows for clients that use the Redis interface as a cache.
 pub const VALUE_BYTES_DEFAULT: usize = 1_024 * 1_024;
-/// Maximum size of a set's members, including their length prefixes, in bytes. Every `SADD` rewrites the set, which
-/// takes on the order of ten microseconds.
+/// Maximum size of a set's members before state machine version 3, including their length prefixes, in bytes.
 pub const SET_BYTES_MAX: usize = 16 * 1_024;
+/// Maximum size of a hash, set, sorted set or list, in bytes. It must fit in one reply and one snapshot item.
+pub const COLLECTION_BYTES_MAX: usize = 16 * 1_024 * 1_024;
+/// Bytes that each member of a collection counts for in addition to its data: roughly its share of the tree.
+pub const MEMBER_OVERHEAD_BYTES: usize = 128;
+/// How many leases a script that releases something may add beyond the store's limit or a quota. Unlock scripts write
+/// short-lived keys, to remember their result or to wake a waiter.
+pub const RELEASE_HEADROOM_LEASES: usize = 1_024;
+/// How many bytes such a script may add beyond the store's limit.
+pub const RELEASE_HEADROOM_BYTES: usize = 1_024 * 1_024;
+/// How long an unused fence counter is kept, in milliseconds. Its next token does not depend on it.
+pub const FENCE_COUNTER_KEEP_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// Maximum number of databases available to `SELECT`.
 pub const DATABASES_MAX: u8 = 64;
@@ -74,8 +84,8 @@ pub const SCRIPT_NEST_MAX: usize = 160;
 /// Maximum number of steps per script run. At about 30 ns per step, a script blocks the state machine for a few
 /// milliseconds. Locking a thousand keys needs fewer steps.
 pub const SCRIPT_STEPS_MAX: usize = 100_000;
-/// Step budget shared by all scripts in a log entry, in addition to each script's [`SCRIPT_STEPS_ALWAYS`]. In the worst
-/// case, an entry blocks the state machine for about twenty maximum-length runs.
+/// Steps after which the rest of a log entry is deferred, so that other work can run. Before state machine version 3,
+/// the entry's remaining scripts got only [`SCRIPT_STEPS_ALWAYS`] each instead.
 pub const SCRIPT_STEPS_PER_ENTRY_MAX: usize = 300_000;
 /// Steps guaranteed to each script, regardless of the other scripts in its entry. Locking one key needs about a
 /// hundred; a dozen keys need at most a few hundred more than 2,000.

@@ -59,6 +59,11 @@ pub(crate) fn unix_time<R: Rt>() -> Duration {
         .unwrap_or_default()
 }
 
+/// [`unix_time`] in milliseconds.
+pub(crate) fn unix_millis<R: Rt>() -> i64 {
+    i64::try_from(unix_time::<R>().as_millis()).unwrap_or(i64::MAX)
+}
+
 /// A task's time on its thread, for loops whose cost a client decides.
 pub(crate) struct TimeSlice<R: Rt>(R::Instant);
 

@@ -1,17 +1,18 @@
 //! Grants: who gets a lease at once, within which bounds, and what a retry is told.
 
+use super::keyspace::Value;
 use super::leases::{DeadlineSetBy, Hold};
 use super::outcome::{Effect, LimitKind, Outcome, Refusal};
 use super::quotas::Used;
 use super::requests::{RequestKey, RequestState};
 use super::slab::Slot;
-use super::{Acquire, LeaseKey, LeaseMachine, ValueKind};
+use super::{Acquire, LeaseKey, LeaseMachine};
 use crate::limits::SET_BYTES_MAX;
 use crate::types::{FenceToken, Metadata, OwnerId, RequestId, Timestamp, Ttl};
 
 /// What a grant puts on a name.
 pub(super) struct Grant {
-    pub(super) owner: OwnerId,
+    pub(super) value: Value,
     pub(super) token: FenceToken,
     pub(super) deadline: Timestamp,
     pub(super) ttl: Option<Ttl>,
@@ -71,7 +72,7 @@ impl LeaseMachine {
         let slot = slot.unwrap_or_else(|| self.leases.find_or_make(&acquire.key));
         let deadline = self.now.after(acquire.ttl);
         let grant = Grant {
-            owner: acquire.owner.clone(),
+            value: Value::String(acquire.owner.clone()),
             token,
             deadline,
             ttl: Some(acquire.ttl),
@@ -138,13 +139,12 @@ impl LeaseMachine {
         };
         effects.push(Effect::Granted {
             key: record.key.clone(),
-            owner: grant.owner.clone(),
+            owner: grant.value.owner(),
             token: grant.token,
             at: self.now,
         });
         let hold = Hold {
-            kind: ValueKind::String,
-            owner: grant.owner,
+            value: grant.value,
             token: grant.token,
             granted_at: self.now,
             deadline: grant.deadline,

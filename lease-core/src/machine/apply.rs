@@ -2,10 +2,19 @@
 
 use super::outcome::{Applied, Effect, EndReason, Outcome, Refusal, UnsupportedVersion};
 use super::slab::Slot;
-use super::{Command, LeaseKey, LeaseMachine, MachineVersion, Once, Submission};
+use super::{
+    Command, EntryBody, EntryState, LeaseKey, LeaseMachine, MachineVersion, Once, Operation, Submission,
+};
 use crate::limits::{ENDINGS_BYTES_MAX, PRUNE_RECORDS_MAX, RENEW_MANY_MAX, SWEEP_RECORDS_MAX};
 use crate::script::StepsLeft;
 use crate::types::Timestamp;
+
+/// An entry that is partly applied.
+#[derive(Debug)]
+pub struct Applying {
+    operations: std::vec::IntoIter<(Option<Once>, Operation)>,
+    applied: Applied,
+}
 
 impl LeaseMachine {
     /// Applies one log entry: `commands` in order, at the leader's timestamp.
@@ -41,27 +50,75 @@ impl LeaseMachine {
         commands: impl ExactSizeIterator<Item = (Option<Once>, &'a Command)> + Clone,
     ) -> Result<Applied, UnsupportedVersion> {
         check_versions(commands.clone().map(|(_, command)| command))?;
-        self.now = self.now.max(at.min(Timestamp::LAST));
-        self.script_steps = StepsLeft::full();
-        self.prune();
-        let mut applied = Applied {
-            outcomes: Vec::with_capacity(commands.len()),
-            effects: Vec::new(),
-        };
+        let mut applied = self.open_entry(at, None, commands.len());
         for (once, command) in commands {
-            let outcome = match once {
-                None => self.apply_one(command, &mut applied.effects),
-                Some(once) => self.apply_once(&once, command, &mut applied.effects),
-            };
-            applied.outcomes.push(outcome);
+            let apply = |machine: &mut Self| machine.apply_one(command, &mut applied.effects);
+            applied.outcomes.push(self.apply_once(once, apply));
         }
-        self.sweep(&mut applied.effects);
-        #[cfg(debug_assertions)]
-        self.check_sometimes();
+        self.close_entry(&mut applied);
         Ok(applied)
     }
 
-    pub(super) fn apply_one(&mut self, command: &Command, effects: &mut Vec<Effect>) -> Outcome {
+    /// Starts an entry with any operations. Call [`LeaseMachine::continue_entry`] until it returns the result.
+    ///
+    /// # Errors
+    /// [`UnsupportedVersion`] if the entry activates a version that this build does not support.
+    pub fn begin_entry(&mut self, at: Timestamp, body: EntryBody) -> Result<Applying, UnsupportedVersion> {
+        check_versions(
+            body.operations
+                .iter()
+                .filter_map(|(_, operation)| match operation {
+                    Operation::Command(command) => Some(command),
+                    Operation::Call(_) | Operation::Transaction { .. } => None,
+                }),
+        )?;
+        Ok(Applying {
+            applied: self.open_entry(at, body.wall_ms, body.operations.len()),
+            operations: body.operations.into_iter(),
+        })
+    }
+
+    /// Applies the next slice of an entry, which takes a few milliseconds at most. Returns the result after the last
+    /// one. Between slices the state machine may be read, but no other entry may begin.
+    pub fn continue_entry(&mut self, entry: &mut Applying) -> Option<Applied> {
+        for (once, operation) in &mut entry.operations {
+            let effects = &mut entry.applied.effects;
+            let outcome = self.apply_once(once, |machine| match &operation {
+                Operation::Command(command) => machine.apply_one(command, effects),
+                Operation::Call(_) | Operation::Transaction { .. } => {
+                    machine.apply_redis_operation(&operation, effects)
+                }
+            });
+            entry.applied.outcomes.push(outcome);
+            if self.entry.steps.is_spent() && self.version >= MachineVersion::COLLECTIONS {
+                self.entry.steps = StepsLeft::full();
+                return None;
+            }
+        }
+        self.close_entry(&mut entry.applied);
+        Some(std::mem::take(&mut entry.applied))
+    }
+
+    fn open_entry(&mut self, at: Timestamp, wall_ms: Option<i64>, operations: usize) -> Applied {
+        self.now = self.now.max(at.min(Timestamp::LAST));
+        self.entry = EntryState {
+            wall_ms,
+            ..EntryState::default()
+        };
+        self.prune();
+        Applied {
+            outcomes: Vec::with_capacity(operations),
+            effects: Vec::new(),
+        }
+    }
+
+    fn close_entry(&mut self, applied: &mut Applied) {
+        self.sweep(&mut applied.effects);
+        #[cfg(debug_assertions)]
+        self.check_sometimes();
+    }
+
+    fn apply_one(&mut self, command: &Command, effects: &mut Vec<Effect>) -> Outcome {
         match command {
             Command::Tick => Outcome::Done,
             Command::Acquire(acquire) => self.acquire(acquire, effects),
@@ -141,8 +198,10 @@ impl LeaseMachine {
     fn settle(&mut self, slot: Slot, effects: &mut Vec<Effect>) {
         if let Some(hold) = self.leases.hold(slot).filter(|hold| hold.is_due(self.now)) {
             let reason = hold.expiry_reason();
-            self.end_hold(slot, reason, effects);
-            self.serve_queue(slot, effects);
+            if !self.keep_fence_counter(slot) {
+                self.end_hold(slot, reason, effects);
+                self.serve_queue(slot, effects);
+            }
         }
     }
 

@@ -105,13 +105,8 @@ impl LeaseMachine {
             );
             let Some(hold) = &record.hold else { continue };
             held = held.saturating_add(1);
-            let metadata = hold
-                .metadata
-                .as_ref()
-                .map_or(0, |metadata| metadata.as_bytes().len());
-            bytes = bytes
-                .saturating_add(hold.owner.as_bytes().len())
-                .saturating_add(metadata);
+            bytes = bytes.saturating_add(hold.bytes());
+            holds!("no collection is empty", hold.value.holders() > 0);
             holds!(
                 "no token is above the counter",
                 hold.token.get() <= self.tokens.last()

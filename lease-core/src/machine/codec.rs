@@ -8,12 +8,19 @@ use bytes::{BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::{Command, Once, Outcome, Submission};
+use super::{Command, EntryBody, Once, Operation, Outcome, Submission};
 use crate::limits::{BATCH_COMMANDS_MAX, ENTRY_BYTES_MAX};
 
 /// The format version of an entry body. The body is this byte followed by the commands, each prefixed with its length
 /// as a little-endian `u32`.
 pub const BODY_FORMAT: u8 = 1;
+
+/// The format from state machine version 3 on: the leader's Unix time in milliseconds, a little-endian `i64`, precedes
+/// the commands.
+const TIMED_BODY_FORMAT: u8 = 2;
+
+/// Precedes an [`Operation`] other than a [`Command`], whose tags are all lower.
+const OPERATION: u8 = u8::MAX - 1;
 
 /// Stands before the number of a command that has one. No command begins with it: it is no tag, and the codec never
 /// writes it first.
@@ -71,6 +78,19 @@ impl EncodedCommand {
         Ok(Self(Bytes::from(encode("command", command)?)))
     }
 
+    /// Encodes one operation.
+    ///
+    /// # Errors
+    /// [`CodecError::TooLarge`] if the operation does not fit in an entry.
+    pub fn of_operation(operation: &Operation) -> Result<Self, CodecError> {
+        match operation {
+            Operation::Command(command) => Self::new(command),
+            Operation::Call(_) | Operation::Transaction { .. } => {
+                Ok(Self(Bytes::from(encode("command", &(OPERATION, operation))?)))
+            }
+        }
+    }
+
     /// Returns an encoded tick, which is just its tag byte, for callers that cannot handle an error.
     #[must_use]
     pub const fn tick() -> Self {
@@ -82,7 +102,7 @@ impl EncodedCommand {
     /// # Errors
     /// [`CodecError`] if the bytes are not a command that this build supports.
     pub fn from_bytes(bytes: Bytes) -> Result<Self, CodecError> {
-        decode_submission(&bytes)?;
+        decode_operation(&bytes)?;
         Ok(Self(bytes))
     }
 
@@ -121,14 +141,29 @@ impl EncodedCommand {
 /// [`CodecError::TooLarge`] above [`BATCH_COMMANDS_MAX`] commands or [`ENTRY_BYTES_MAX`] bytes: every replica would stop
 /// at such an entry.
 pub fn join(commands: &[EncodedCommand]) -> Result<Bytes, CodecError> {
+    join_after(&[BODY_FORMAT], commands)
+}
+
+/// Like [`join`], with the leader's Unix time in milliseconds. State machine version 3 must be active.
+///
+/// # Errors
+/// As for [`join`].
+pub fn join_timed(wall_ms: i64, commands: &[EncodedCommand]) -> Result<Bytes, CodecError> {
+    let mut header = [TIMED_BODY_FORMAT; 1 + size_of::<i64>()];
+    let [_, time @ ..] = &mut header;
+    *time = wall_ms.to_le_bytes();
+    join_after(&header, commands)
+}
+
+fn join_after(header: &[u8], commands: &[EncodedCommand]) -> Result<Bytes, CodecError> {
     check_size("commands per entry", commands.len(), BATCH_COMMANDS_MAX)?;
     let len = commands
         .iter()
         .map(EncodedCommand::body_len)
-        .fold(1, usize::saturating_add);
+        .fold(header.len(), usize::saturating_add);
     check_size("entry", len, ENTRY_BYTES_MAX)?;
     let mut body = BytesMut::with_capacity(len);
-    body.put_u8(BODY_FORMAT);
+    body.put_slice(header);
     for command in commands {
         // One command is bounded far below u32::MAX where it is encoded.
         body.put_u32_le(u32::try_from(command.0.len()).unwrap_or(u32::MAX));
@@ -143,15 +178,35 @@ pub fn join(commands: &[EncodedCommand]) -> Result<Bytes, CodecError> {
 /// [`CodecError`] if the body was not produced by [`join`]. The node must then stop: its log is corrupt or was written
 /// by a newer build.
 pub fn split(body: &[u8]) -> Result<Vec<Submission>, CodecError> {
-    let (format, mut rest) = body
-        .split_first()
-        .ok_or_else(|| malformed("entry", "the record is empty"))?;
-    if *format != BODY_FORMAT {
-        return Err(CodecError::UnknownFormat {
-            found: *format,
-            known: BODY_FORMAT,
-        });
-    }
+    let operations = decode_body(body)?.operations.into_iter();
+    let submissions = operations.map(|(once, operation)| match operation {
+        Operation::Command(command) => Ok(Submission { once, command }),
+        Operation::Call(_) | Operation::Transaction { .. } => {
+            Err(malformed("entry", "it needs `decode_body`"))
+        }
+    });
+    submissions.collect()
+}
+
+/// Decodes an entry body with any operations.
+///
+/// # Errors
+/// [`CodecError`] if the body was not produced by [`join`] or [`join_timed`]. The node must then stop.
+pub fn decode_body(body: &[u8]) -> Result<EntryBody, CodecError> {
+    let (wall_ms, mut rest) = match body {
+        [] => return Err(malformed("entry", "the record is empty")),
+        [BODY_FORMAT, rest @ ..] => (None, rest),
+        [TIMED_BODY_FORMAT, rest @ ..] => {
+            let (time, rest) = rest
+                .split_first_chunk()
+                .ok_or_else(|| malformed("entry", "truncated time"))?;
+            (Some(i64::from_le_bytes(*time)), rest)
+        }
+        [found, ..] => {
+            let (found, known) = (*found, TIMED_BODY_FORMAT);
+            return Err(CodecError::UnknownFormat { found, known });
+        }
+    };
     let mut commands = Vec::new();
     while !rest.is_empty() {
         let count = commands.len().saturating_add(1);
@@ -163,10 +218,13 @@ pub fn split(body: &[u8]) -> Result<Vec<Submission>, CodecError> {
         let (command, after) = after
             .split_at_checked(length)
             .ok_or_else(|| malformed("entry", "truncated command"))?;
-        commands.push(decode_submission(command)?);
+        commands.push(decode_operation(command)?);
         rest = after;
     }
-    Ok(commands)
+    Ok(EntryBody {
+        wall_ms,
+        operations: commands,
+    })
 }
 
 /// Encodes an outcome for the node that forwarded the command.
@@ -219,7 +277,7 @@ pub(super) fn encode<T: Serialize>(what: &'static str, value: &T) -> Result<Vec<
 }
 
 /// A command, and its number if it has one: never a number within a number, so that no bytes nest.
-fn decode_submission(bytes: &[u8]) -> Result<Submission, CodecError> {
+fn decode_operation(bytes: &[u8]) -> Result<(Option<Once>, Operation), CodecError> {
     let (once, command) = match bytes.split_first() {
         Some((&ONCE, numbered)) => {
             let (once, used) = decode_first("number", numbered)?;
@@ -227,8 +285,10 @@ fn decode_submission(bytes: &[u8]) -> Result<Submission, CodecError> {
         }
         _ => (None, bytes),
     };
-    let command = decode("command", command)?;
-    Ok(Submission { once, command })
+    Ok(match command {
+        [OPERATION, operation @ ..] => (once, decode("command", operation)?),
+        _ => (once, Operation::Command(decode("command", command)?)),
+    })
 }
 
 fn check_size(what: &'static str, found: usize, max: usize) -> Result<(), CodecError> {

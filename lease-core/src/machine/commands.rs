@@ -1,7 +1,7 @@
 //! The Redis commands on keys, each written once against a [`Keyspace`]. A key is a lease, and its value the owner.
 
 use super::key_command::{KeyCommand, ManyCondition};
-use super::keyspace::{Entry, Expiry, Keyspace, Members, Value};
+use super::keyspace::{Entry, Expiry, Keyspace, PackedSet, Value};
 use super::leases::DeadlineSetBy;
 use super::outcome::{EndReason, Found, Outcome};
 use super::{LeaseKey, Set, SetCondition, SetExpiry, TtlCondition};
@@ -30,13 +30,17 @@ impl Policy<'_> {
         }
     }
 
-    /// Whether an unconditional deletion is the holder's release: in a script that was passed the stored value.
+    /// Whether an unconditional deletion is the holder's release: in a script that was passed the stored value, or one of
+    /// its members.
     fn releases(self, value: Value) -> bool {
         let Self::Script { arguments } = self else {
             return false;
         };
-        let value = value.into_stored();
         let mut proofs = arguments.iter().take(PROOFS_MAX);
+        if let Value::Collection(collection) = &value {
+            return proofs.any(|proof| collection.members.has_holder(proof));
+        }
+        let value = value.owner();
         // Longer values are no lock tokens, and a script may delete many keys.
         value.as_bytes().len() <= OWNER_BYTES_MAX && proofs.any(|proof| proof.as_slice() == value.as_bytes())
     }
@@ -95,7 +99,7 @@ impl<'a, K: Keyspace> Engine<'a, K> {
         let Some(holds) = self.check(&set.condition, entry.as_ref()) else {
             return Ok(Outcome::WrongType);
         };
-        let previous = entry.as_ref().map(|entry| entry.value.clone().into_stored());
+        let previous = entry.as_ref().map(|entry| entry.value.owner());
         if !holds {
             return Ok(Outcome::NotStored { current: previous });
         }
@@ -146,16 +150,17 @@ impl<'a, K: Keyspace> Engine<'a, K> {
         Ok(Outcome::Count(pairs.len() as u64))
     }
 
-    /// New members change the value, so the key gets a new token. Its deadline stays.
+    /// `SADD` as versions 1 and 2 log it. New members change the value, so the key gets a new token. Its deadline stays.
     fn add_members(&mut self, key: &LeaseKey, members: &[SharedBytes]) -> Result<Outcome, K::Stop> {
         let entry = self.keys.get(key)?;
         let set = match entry.as_ref().map(|entry| &entry.value) {
             Some(Value::String(_)) => return Ok(Outcome::WrongType),
-            Some(Value::Set(set)) => Some(set),
+            Some(Value::PackedSet(set)) => Some(set),
+            Some(Value::Collection(_)) => return self.add_to_collection(key, members),
             None => None,
         };
-        let (value, added) = match Members::with(set, members) {
-            Ok((set, added)) => (Value::Set(set), added),
+        let (value, added) = match PackedSet::with(set, members) {
+            Ok((set, added)) => (Value::PackedSet(set), added),
             Err(refusal) => return Ok(Outcome::Refused(refusal)),
         };
         self.walked_bytes = self.walked_bytes.saturating_add(value.bytes());
@@ -245,7 +250,9 @@ impl<'a, K: Keyspace> Engine<'a, K> {
     fn check(&mut self, condition: &SetCondition, entry: Option<&Entry>) -> Option<bool> {
         match entry.map(|entry| &entry.value) {
             None => Some(condition.holds(None)),
-            Some(Value::Set(_)) => (!condition.needs_string()).then(|| !condition.is_if_absent()),
+            Some(Value::PackedSet(_) | Value::Collection(_)) => {
+                (!condition.needs_string()).then(|| !condition.is_if_absent())
+            }
             Some(Value::String(value)) => {
                 if matches!(
                     condition,
@@ -258,7 +265,7 @@ impl<'a, K: Keyspace> Engine<'a, K> {
         }
     }
 
-    fn expiry(&self, asked: SetExpiry, entry: Option<&Entry>) -> Expiry {
+    pub(super) fn expiry(&self, asked: SetExpiry, entry: Option<&Entry>) -> Expiry {
         let now = self.keys.now();
         let never = Expiry::after(now, None);
         match (asked, entry) {

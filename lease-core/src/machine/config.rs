@@ -14,19 +14,10 @@ impl MachineVersion {
     pub const FIRST: Self = Self(1);
     /// Limits each prefix that has a quota to a share of the request ids.
     pub const REQUEST_SHARES: Self = Self(2);
+    /// Adds counters, collections and the leader's wall clock, and defers scripts instead of refusing them.
+    pub const COLLECTIONS: Self = Self(3);
     /// The latest version that this build supports.
-    pub const LATEST: Self = Self::REQUEST_SHARES;
-
-    /// Returns the version to activate for a store with this many quotas. A store without quotas stays on the first
-    /// version, so older builds can still join it and open its data.
-    #[must_use]
-    pub const fn needed_for(quotas: usize) -> Self {
-        if quotas == 0 {
-            Self::FIRST
-        } else {
-            Self::REQUEST_SHARES
-        }
-    }
+    pub const LATEST: Self = Self::COLLECTIONS;
 
     /// A version from its number.
     #[must_use]

@@ -57,7 +57,7 @@ impl LeaseMachine {
     ) -> Outcome {
         let slot = self.touch(key, effects);
         match slot.and_then(|slot| self.leases.hold(slot)) {
-            Some(hold) if hold.owner == *owner => self.end_now(key, EndReason::Released, effects),
+            Some(hold) if hold.value.owner() == *owner => self.end_now(key, EndReason::Released, effects),
             _ => Outcome::NotFound,
         }
     }
@@ -116,7 +116,7 @@ impl LeaseMachine {
         self.bound_endings();
         effects.push(Effect::Ended {
             key,
-            owner: hold.owner,
+            owner: hold.value.owner(),
             token: hold.token,
             at: self.now,
             reason,

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use super::LeaseKey;
 use super::index::Index;
+use super::keyspace::Value;
 use super::quotas::{Quota, Quotas, Used};
 use super::slab::{Slab, SlabView, Slot};
-use super::{LeaseKey, ValueKind};
 use crate::limits::DATABASES_MAX;
-use crate::types::{Attachment, Database, FenceToken, Metadata, OwnerId, Timestamp, Ttl};
+use crate::types::{Attachment, Database, FenceToken, Metadata, Timestamp, Ttl};
 
 /// One name that is held, awaited, or both.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,8 +22,7 @@ pub(super) struct Record {
 /// One grant that stands.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Hold {
-    pub(super) kind: ValueKind,
-    pub(super) owner: OwnerId,
+    pub(super) value: Value,
     pub(super) token: FenceToken,
     pub(super) granted_at: Timestamp,
     /// [`Timestamp::NEVER`] without one.
@@ -69,7 +69,7 @@ impl Hold {
             .metadata
             .as_ref()
             .map_or(0, |metadata| metadata.as_bytes().len());
-        self.owner.as_bytes().len().saturating_add(metadata)
+        self.value.bytes().saturating_add(metadata)
     }
 }
 
@@ -113,7 +113,11 @@ impl Leases {
         let mut counted = Quotas::new(quotas);
         if !quotas.is_empty() {
             for (_, record) in self.records.iter() {
-                counted.add(&record.key, Used::Leases, u64::from(record.hold.is_some()));
+                counted.add(
+                    &record.key,
+                    Used::Leases,
+                    record.hold.as_ref().map_or(0, |hold| hold.value.holders()),
+                );
                 counted.add(&record.key, Used::Waiters, u64::from(record.waiters));
             }
         }
@@ -198,7 +202,7 @@ impl Leases {
         if hold.deadline != Timestamp::NEVER {
             self.deadlines.insert((hold.deadline, hold.token), slot);
         }
-        self.quotas.add(&record.key, Used::Leases, 1);
+        self.quotas.add(&record.key, Used::Leases, hold.value.holders());
         record.hold = Some(hold);
     }
 
@@ -209,7 +213,7 @@ impl Leases {
         if let Some(held) = self.held_in.get_mut(usize::from(record.key.database.get())) {
             *held = held.saturating_sub(1);
         }
-        self.quotas.take(&record.key, Used::Leases);
+        self.quotas.take(&record.key, Used::Leases, hold.value.holders());
         self.bytes = self.bytes.saturating_sub(hold.bytes());
         self.held = self.held.saturating_sub(1);
         self.deadlines.remove(&(hold.deadline, hold.token));
@@ -261,10 +265,17 @@ impl Leases {
         }
     }
 
-    /// Notes that what a grant put there is a set.
-    pub(super) fn mark_set(&mut self, slot: Slot) {
-        if let Some(hold) = self.records.get_mut(slot).and_then(|record| record.hold.as_mut()) {
-            hold.kind = ValueKind::Set;
+    /// Replaces the value of a held key, under the same token.
+    pub(super) fn set_value(&mut self, key: &LeaseKey, value: Value) {
+        let record = self.find(key).and_then(|slot| self.records.get_mut(slot));
+        if let Some(hold) = record.and_then(|record| record.hold.as_mut()) {
+            self.bytes = self
+                .bytes
+                .saturating_add(value.bytes())
+                .saturating_sub(hold.value.bytes());
+            self.quotas.add(key, Used::Leases, value.holders());
+            self.quotas.take(key, Used::Leases, hold.value.holders());
+            hold.value = value;
         }
     }
 
@@ -285,7 +296,7 @@ impl Leases {
     pub(super) fn drop_waiter(&mut self, slot: Slot) {
         if let Some(record) = self.records.get_mut(slot) {
             record.waiters = record.waiters.saturating_sub(1);
-            self.quotas.take(&record.key, Used::Waiters);
+            self.quotas.take(&record.key, Used::Waiters, 1);
         }
     }
 

@@ -6,7 +6,7 @@
 //! [`crate::Attachment`] to a client, and for how far timestamps lag real time.
 //!
 //! Invariants, each covered by a test in `tests/`:
-//! - Only a grant draws a token from the global counter. Tokens are strictly increasing across all names.
+//! - Only a grant or a change of a collection draws a token from the global counter. Tokens are strictly increasing across all names.
 //! - Nothing is granted before a token floor is set, or during the hold-off after a restore.
 //! - A lease expires *at* its deadline. Before a command on a name runs, an overdue lease is expired and the first
 //!   waiter is granted. A renewal at or after the deadline is rejected, even if the lease is free.
@@ -22,6 +22,7 @@
 
 mod acquire;
 mod apply;
+pub(crate) mod calls;
 mod check;
 pub mod codec;
 mod command;
@@ -33,6 +34,7 @@ mod index;
 mod key_command;
 mod keyspace;
 mod leases;
+mod operation;
 mod outcome;
 mod queue;
 mod quotas;
@@ -55,6 +57,7 @@ mod waits;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub use apply::Applying;
 pub use check::Broken;
 pub use command::{
     Acquire, Command, Expected, LeaseKey, ReleaseCause, Renewal, RunScript, ScriptAccess, ScriptSource, Set,
@@ -63,6 +66,7 @@ pub use command::{
 pub use config::{Limits, MachineVersion};
 pub use key_command::{KeyCommand, ManyCondition, Sighting, Watched, digest};
 pub use keyspace::ValueKind;
+pub use operation::{EntryBody, Operation, Step};
 pub use outcome::{
     Applied, Effect, EndReason, Found, Holder, LimitKind, Outcome, Refusal, UnsupportedVersion,
 };
@@ -74,7 +78,7 @@ pub use shares::QuotaUsage;
 pub use snapshot::{SnapshotError, View};
 pub use submission::{Once, Repeat, Submission};
 
-use crate::script::StepsLeft;
+use crate::script::{ScriptDigest, StepsLeft};
 use crate::types::Timestamp;
 use endings::Endings;
 use leases::Leases;
@@ -107,8 +111,18 @@ pub struct LeaseMachine {
     held_off_until: Timestamp,
     /// Between entries always [`Serving::AtOnce`].
     serving: Serving,
-    /// What the scripts of the entry that is being applied may still take.
-    script_steps: StepsLeft,
+    entry: EntryState,
+}
+
+/// State that lasts for one entry.
+#[derive(Debug, Clone, Default)]
+struct EntryState {
+    /// The leader's Unix time in milliseconds.
+    wall_ms: Option<i64>,
+    /// What is left of the current slice.
+    steps: StepsLeft,
+    /// Scripts that reached the step limit.
+    runaways: Vec<ScriptDigest>,
 }
 
 impl LeaseMachine {
@@ -137,7 +151,7 @@ impl LeaseMachine {
             rules_known: BTreeMap::new(),
             held_off_until: Timestamp::ZERO,
             serving: Serving::AtOnce,
-            script_steps: StepsLeft::full(),
+            entry: EntryState::default(),
         }
     }
 }

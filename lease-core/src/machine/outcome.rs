@@ -118,7 +118,7 @@ pub enum Found {
     Nothing,
     /// A string.
     String(Holder),
-    /// A set.
+    /// A set or another collection.
     Set(Holder),
 }
 
@@ -252,6 +252,20 @@ pub enum Refusal {
         kind: LimitKind,
         /// Its value.
         max: u64,
+    },
+    /// A hash, set, sorted set or list would exceed its size limit.
+    #[error("limit reached: bytes of one hash, set, sorted set or list (at most {max})")]
+    CollectionFull {
+        /// The limit in bytes.
+        max: u64,
+    },
+    /// The command or script needs a state machine version that is not active.
+    #[error(
+        "this command needs state machine version {needed}, which is activated once every member of the cluster has been upgraded"
+    )]
+    NeedsVersion {
+        /// The required version.
+        needed: MachineVersion,
     },
 }
 

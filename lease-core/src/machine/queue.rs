@@ -2,6 +2,7 @@
 
 use super::acquire::{Grant, request_key};
 use super::command::Wait as WaitRequest;
+use super::keyspace::Value;
 use super::leases::Waited;
 use super::outcome::{Effect, EndReason, Holder, LimitKind, Outcome, Refusal};
 use super::quotas::Used;
@@ -154,7 +155,7 @@ impl LeaseMachine {
     ) -> Outcome {
         let deadline = self.now.after(wait.ttl);
         let grant = Grant {
-            owner: wait.owner,
+            value: Value::String(wait.owner),
             token,
             deadline,
             ttl: Some(wait.ttl),
@@ -311,7 +312,7 @@ impl LeaseMachine {
         let hold = record.hold.as_ref()?;
         Some(Holder {
             token: hold.token,
-            owner: hold.owner.clone(),
+            owner: hold.value.owner(),
             remaining_ms: hold.remaining_ms(self.now),
             held_for_ms: self.now.millis_since(hold.granted_at),
             waiters: u64::from(record.waiters),

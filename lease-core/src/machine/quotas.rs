@@ -10,7 +10,7 @@ use crate::types::SharedBytes;
 pub struct Quota {
     /// The name prefix.
     pub prefix: SharedBytes,
-    /// Maximum number of held leases. With `None`, only the store-wide limit applies.
+    /// Maximum number of held leases, where each member of a collection counts as one. With `None`, only the store-wide limit applies.
     pub leases_max: Option<u64>,
     /// Maximum number of waiters under the prefix. With `None`, only the store-wide limit applies.
     pub waiters_max: Option<u64>,
@@ -80,8 +80,8 @@ impl Quotas {
         self.change(key, used, |before| before.saturating_add(more));
     }
 
-    pub(super) fn take(&mut self, key: &LeaseKey, used: Used) {
-        self.change(key, used, |before| before.saturating_sub(1));
+    pub(super) fn take(&mut self, key: &LeaseKey, used: Used, fewer: u64) {
+        self.change(key, used, |before| before.saturating_sub(fewer));
     }
 
     fn change(&mut self, key: &LeaseKey, used: Used, change: impl Fn(u64) -> u64) {

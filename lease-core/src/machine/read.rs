@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::slab::Slot;
 use super::token::TokenCounter;
-use super::{LeaseKey, LeaseMachine, Limits, MachineVersion, Outcome, Quota, ValueKind};
+use super::{LeaseKey, LeaseMachine, Limits, MachineVersion, Outcome, Quota, Sighting, ValueKind};
 use crate::limits::LIST_RECORDS_MAX;
 use crate::types::{Attachment, Database, FenceToken, LeaseName, Metadata, OwnerId, Timestamp};
 
@@ -18,7 +18,7 @@ pub struct LeaseInfo {
     pub name: LeaseName,
     /// The type of the value in `owner`.
     pub kind: ValueKind,
-    /// The holder's owner id, or the members of a set.
+    /// The holder's owner id, or the first members of a collection.
     pub owner: OwnerId,
     /// The token of the grant.
     pub token: FenceToken,
@@ -118,6 +118,25 @@ impl LeaseMachine {
         self.info(self.leases.find(key)?)
     }
 
+    /// Returns the name that `TYPE` reports for a key, if it exists as of the last entry.
+    #[must_use]
+    pub fn type_name(&self, key: &LeaseKey) -> Option<&'static str> {
+        Some(self.leases.hold(self.leases.find(key)?)?.value.type_name())
+    }
+
+    /// Returns the version of a key, if it exists as of the last entry.
+    #[must_use]
+    pub fn sighting(&self, key: &LeaseKey) -> Option<Sighting> {
+        Some(self.entry(self.leases.find(key))?.sighting())
+    }
+
+    /// Returns the token of a holder as of the last entry. The holder is a string's value or a hash's field.
+    #[must_use]
+    pub fn token_of(&self, key: &LeaseKey, holder: &OwnerId) -> Option<FenceToken> {
+        self.entry(self.leases.find(key))?
+            .token_of(&holder.clone().into())
+    }
+
     /// Lists the leases in a database whose names start with `prefix`, beginning at `cursor` (initially 0). Returns up
     /// to `count` leases, where `count` is raised to at least 1 to ensure progress, and scans at most
     /// [`LIST_RECORDS_MAX`] records.
@@ -208,8 +227,8 @@ impl LeaseMachine {
         let hold = record.hold.as_ref()?;
         Some(LeaseInfo {
             name: record.key.name.clone(),
-            kind: hold.kind,
-            owner: hold.owner.clone(),
+            kind: hold.value.kind(),
+            owner: hold.value.owner(),
             token: hold.token,
             granted_at: hold.granted_at,
             deadline: hold.deadline,

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::outcome::{Effect, Outcome, Refusal};
-use super::{Command, LeaseKey, LeaseMachine, Once, ReleaseCause};
+use super::{LeaseKey, LeaseMachine, Once, ReleaseCause};
 use crate::limits::{FORWARDED_ANSWERS_MAX, FORWARDED_BYTES_MAX, FORWARDED_MEMORY_MS};
 use crate::types::{FenceToken, OwnerId, Timestamp};
 
@@ -46,10 +46,12 @@ impl LeaseMachine {
     /// Applies a numbered command once: a copy of it gets the first answer.
     pub(super) fn apply_once(
         &mut self,
-        once: &Once,
-        command: &Command,
-        effects: &mut Vec<Effect>,
+        once: Option<Once>,
+        apply: impl FnOnce(&mut Self) -> Outcome,
     ) -> Outcome {
+        let Some(once) = &once else {
+            return apply(self);
+        };
         if let Err(refusal) = self.check_life(once.node, once.incarnation) {
             return Outcome::Refused(refusal);
         }
@@ -57,7 +59,7 @@ impl LeaseMachine {
             Known::Answered(outcome) => outcome,
             Known::Refused(refusal) => Outcome::Refused(refusal),
             Known::Nothing => {
-                let outcome = self.apply_one(command, effects);
+                let outcome = apply(self);
                 self.sessions.note(once, outcome.clone(), self.now);
                 outcome
             }

@@ -59,6 +59,11 @@ impl TokenCounter {
         Ok(token)
     }
 
+    /// The token that [`TokenCounter::issue`] would return. If it would refuse, the result must not be used.
+    pub(super) fn peek(mut self) -> FenceToken {
+        self.issue().unwrap_or(FenceToken::MAX)
+    }
+
     /// The last token issued, or the floor; 0 if neither.
     pub(super) const fn last(self) -> u64 {
         match self {

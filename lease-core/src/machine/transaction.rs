@@ -3,12 +3,13 @@
 use std::convert::Infallible;
 
 use super::commands::{Engine, Policy};
-use super::key_command::{KeyCommand, Sighting, Watched};
+use super::key_command::{KeyCommand, Watched};
 use super::keyspace::{Keyspace, Live, NeedsLog, Probe};
 use super::outcome::{Effect, Outcome, Refusal};
 use super::slab::Slot;
-use super::{Command, LeaseMachine};
-use crate::limits::{KEYS_PER_CHANGE_MAX, TRANSACTION_COMMANDS_MAX};
+use super::{Command, LeaseMachine, Operation, Step};
+use crate::limits::{KEYS_PER_CHANGE_MAX, REPLY_VALUES_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
+use crate::redis::{Call, too_many_values};
 use crate::types::Timestamp;
 
 /// When the waiters of a freed key are granted.
@@ -47,8 +48,23 @@ impl LeaseMachine {
     /// Applies a Redis command or transaction; `None` for any other command.
     pub(super) fn apply_redis(&mut self, command: &Command, effects: &mut Vec<Effect>) -> Option<Outcome> {
         let machine = self;
-        let Ok::<_, Infallible>(outcome) = run(Live { machine, effects }, command)?;
+        let Ok::<_, Infallible>(outcome) = run(
+            &mut Engine::new(Live { machine, effects }, Policy::Direct),
+            command,
+        )?;
         Some(outcome)
+    }
+
+    pub(super) fn apply_redis_operation(
+        &mut self,
+        operation: &Operation,
+        effects: &mut Vec<Effect>,
+    ) -> Outcome {
+        let machine = self;
+        let mut engine = Engine::new(Live { machine, effects }, Policy::Direct);
+        let outcome = run_operation(&mut engine, operation);
+        engine.keys.machine.entry.steps.spend_on(engine.walked_bytes);
+        outcome.map_or(Outcome::Done, |Ok::<_, Infallible>(outcome)| outcome)
     }
 
     /// Returns the outcome of a key command that is certain to be a no-op, such as `SET NX` on an existing key or `DEL`
@@ -56,57 +72,114 @@ impl LeaseMachine {
     /// log or is not a key command.
     #[must_use]
     pub fn idle_outcome(&self, at: Timestamp, command: &Command) -> Option<Outcome> {
-        let probed: Result<Outcome, NeedsLog> = run(Probe::new(self, at), command)?;
-        probed
-            .ok()
-            .filter(|outcome| !matches!(outcome, Outcome::Refused(_)))
+        answered(run(
+            &mut Engine::new(Probe::new(self, at), Policy::Direct),
+            command,
+        ))
     }
+
+    /// Like [`LeaseMachine::idle_outcome`], for any operation.
+    #[must_use]
+    pub fn probe(&self, at: Timestamp, operation: &Operation) -> Option<Outcome> {
+        answered(run_operation(
+            &mut Engine::new(Probe::new(self, at), Policy::Direct),
+            operation,
+        ))
+    }
+}
+
+fn answered(probed: Option<Result<Outcome, NeedsLog>>) -> Option<Outcome> {
+    probed?
+        .ok()
+        .filter(|outcome| !matches!(outcome, Outcome::Refused(_)))
+}
+
+fn run_operation<K: Atomic>(
+    engine: &mut Engine<'_, K>,
+    operation: &Operation,
+) -> Option<Result<Outcome, K::Stop>> {
+    match operation {
+        Operation::Command(command) => run(engine, command),
+        Operation::Call(call) => Some(engine.call(call)),
+        Operation::Transaction { watched, steps } => {
+            let parts = steps.iter().map(|step| match step {
+                Step::Key(command) => Part::Key(command),
+                Step::Call(call) => Part::Call(call),
+            });
+            Some(transaction(engine, watched, parts))
+        }
+    }
+}
+
+/// One command of a transaction of either form.
+#[derive(Clone, Copy)]
+enum Part<'a> {
+    Key(&'a KeyCommand),
+    Call(&'a Call),
 }
 
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "the caller applies every other command"
 )]
-fn run<K: Atomic>(keys: K, command: &Command) -> Option<Result<Outcome, K::Stop>> {
-    let engine = &mut Engine::new(keys, Policy::Direct);
+fn run<K: Atomic>(engine: &mut Engine<'_, K>, command: &Command) -> Option<Result<Outcome, K::Stop>> {
     Some(match command {
         Command::Set(set) => engine.set(set),
         Command::SetTtl { key, ttl, condition } => engine.set_ttl(key, *ttl, *condition),
         Command::Key(command) if command.keys() > KEYS_PER_CHANGE_MAX => Ok(too_many_keys()),
         Command::Key(command) => expire_overdue(engine, command)
             .and_then(|()| K::atomically(engine, |engine| engine.execute(command))),
-        Command::Transaction { watched, commands } => transaction(engine, watched, commands),
+        Command::Transaction { watched, commands } => {
+            transaction(engine, watched, commands.iter().map(Part::Key))
+        }
         _ => return None,
     })
 }
 
-fn transaction<K: Atomic>(
+fn transaction<'a, K: Atomic>(
     engine: &mut Engine<'_, K>,
     watched: &[Watched],
-    commands: &[KeyCommand],
+    parts: impl ExactSizeIterator<Item = Part<'a>> + Clone,
 ) -> Result<Outcome, K::Stop> {
-    let keys = commands.iter().map(KeyCommand::keys);
+    let keys = parts.clone().map(|part| match part {
+        Part::Key(command) => command.keys(),
+        Part::Call(call) => call.names().count(),
+    });
     if keys.fold(watched.len(), usize::saturating_add) > KEYS_PER_CHANGE_MAX
-        || commands.len() > TRANSACTION_COMMANDS_MAX
+        || parts.len() > TRANSACTION_COMMANDS_MAX
     {
         return Ok(too_many_keys());
     }
     let mut is_unchanged = true;
     for Watched { key, seen } in watched {
-        let now = engine.keys.get(key)?.map(|entry| Sighting {
-            token: entry.token,
-            deadline: entry.expiry.deadline,
-        });
+        let now = engine.keys.get(key)?.map(|entry| entry.sighting());
         is_unchanged &= now == *seen;
     }
     if !is_unchanged {
         return Ok(Outcome::WatchFailed);
     }
-    for command in commands {
-        expire_overdue(engine, command)?;
+    for part in parts.clone() {
+        match part {
+            Part::Key(command) => expire_overdue(engine, command)?,
+            Part::Call(call) => call
+                .keys()
+                .iter()
+                .try_for_each(|key| engine.keys.get(key).map(drop))?,
+        }
     }
+    let mut reply_bytes = 0_usize;
     K::atomically(engine, |engine| {
-        let outcomes = commands.iter().map(|command| engine.execute(command));
+        let outcomes = parts.map(|part| match part {
+            Part::Key(command) => engine.execute(command),
+            Part::Call(call) if reply_bytes > REPLY_VALUES_BYTES_MAX && !call.spec().writes() => {
+                Ok(Outcome::Replied(too_many_values().into()))
+            }
+            Part::Call(call) => engine.call(call).inspect(|outcome| {
+                if let Outcome::Replied(reply) = outcome {
+                    reply_bytes = reply_bytes.saturating_add(reply.bytes());
+                }
+            }),
+        });
         outcomes.collect::<Result<_, _>>().map(Outcome::Transaction)
     })
 }

@@ -9,8 +9,8 @@ pub struct Context {
     pub database: Database,
     /// Maximum size of a key or value, in bytes.
     pub value_bytes_max: usize,
-    /// The serving node's Unix time in milliseconds. `None` where there is no wall clock, as in scripts; absolute times
-    /// are then rejected.
+    /// Unix time in milliseconds: the serving node's, or in a script the leader's. With `None`, absolute times are
+    /// rejected.
     pub wall_ms: Option<i64>,
 }
 
@@ -60,6 +60,13 @@ impl Context {
         Ok(())
     }
 
+    /// Converts a TTL. As in Redis, its end must be a valid Unix time in milliseconds.
+    pub(super) fn after(&self, millis: i64, command: &str) -> Result<When, ErrorReply> {
+        let end = millis.checked_add(self.wall_ms.unwrap_or(0));
+        end.map(|_| relative(millis))
+            .ok_or_else(|| invalid_expire(command))
+    }
+
     /// A time of the wall clock, in milliseconds since 1970, becomes one from now on: the log knows no wall clock.
     pub(super) fn counted_from_now(&self, at_ms: i64) -> Result<When, ErrorReply> {
         let Some(wall_ms) = self.wall_ms else {
@@ -71,7 +78,7 @@ impl Context {
 }
 
 /// So many milliseconds from now on.
-pub(super) fn relative(millis: i64) -> When {
+fn relative(millis: i64) -> When {
     let millis = u64::try_from(millis).unwrap_or(0);
     Ttl::from_millis(millis).map_or(When::Over, When::In)
 }

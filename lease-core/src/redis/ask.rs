@@ -105,6 +105,7 @@ pub fn ask(verb: KeyVerb, args: &[&[u8]], context: &Context) -> Result<Asked, Er
     match &spec.parser {
         Parser::Write(parse) => parse(call).map(Asked::Change),
         Parser::ReadWith(parse) => parse(call).map(Asked::Look),
+        Parser::Call(..) => Err(wrong_arity(spec.name)),
         Parser::Read(reply) => {
             let (keys, reply) = (context.keys(args)?, reply.clone());
             Ok(Asked::Look(Look { keys, reply }))

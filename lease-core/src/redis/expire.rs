@@ -1,6 +1,6 @@
 //! `EXPIRE` and its kin.
 
-use super::arguments::{When, invalid_expire, read_integer, relative, shown};
+use super::arguments::{When, invalid_expire, read_integer, shown};
 use super::ask::{Call, Change, ChangeReply};
 use super::verb::KeyVerb;
 use crate::machine::{KeyCommand, TtlCondition};
@@ -18,7 +18,7 @@ pub(super) fn expire(call: Call<'_>) -> Result<Change, ErrorReply> {
     let when = if matches!(verb, KeyVerb::Expireat | KeyVerb::Pexpireat) {
         context.counted_from_now(millis)?
     } else {
-        relative(millis)
+        context.after(millis, verb.name())?
     };
     let key = context.key(key)?;
     let command = match when {

@@ -8,6 +8,7 @@
 
 mod arguments;
 mod ask;
+mod call;
 mod condition;
 mod expire;
 mod glob;
@@ -18,9 +19,13 @@ mod verb;
 
 pub use arguments::{Context, read_integer, shown, syntax_error};
 pub use ask::{Asked, Change, Look, ask};
+pub use call::Call;
+pub(crate) use call::read_timeout;
 pub use glob::{matches, read_pattern, searched_bytes};
 pub use reply::too_many_values;
-pub use table::Keys;
+pub(crate) use reply::wrong_type;
+pub(crate) use table::SADD_TAG;
+pub use table::{Keys, Spec};
 pub use verb::{Arity, KeyVerb, wrong_arity};
 
 #[cfg(test)]

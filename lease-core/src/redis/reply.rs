@@ -134,9 +134,9 @@ impl Look {
 }
 
 impl Look {
-    /// The answer to a script, without a time of the wall clock. It is handed values as they are stored: only what is made
+    /// The answer to a script. It is handed values as they are stored: only what is made
     /// of them costs steps.
-    pub(crate) fn answer_script(&self, found: &[Found]) -> Called {
+    pub(crate) fn answer_script(&self, found: &[Found], wall_ms: i64) -> Called {
         if self.is_refused(found) {
             return ScriptReply::from(wrong_type()).into();
         }
@@ -156,7 +156,7 @@ impl Look {
             | LookReply::TtlMillis
             | LookReply::ExpiresAtSeconds
             | LookReply::ExpiresAtMillis
-            | LookReply::Token { .. } => self.reply(found, 0).into(),
+            | LookReply::Token { .. } => self.reply(found, wall_ms).into(),
         };
         let walked_bytes = match (&self.reply, &reply) {
             (LookReply::Digest, _) => bytes_of_strings(found),
@@ -177,7 +177,7 @@ pub fn too_many_values() -> ErrorReply {
 }
 
 /// Redis's text for a key that holds another kind of value than a command is for.
-fn wrong_type() -> ErrorReply {
+pub(crate) fn wrong_type() -> ErrorReply {
     let text = "Operation against a key holding the wrong kind of value";
     ErrorReply::new(ErrorWord::WrongType, text)
 }

@@ -1,6 +1,6 @@
 //! `SET` and its kin.
 
-use super::arguments::{Context, When, invalid_expire, read_integer, relative, syntax_error};
+use super::arguments::{Context, When, invalid_expire, read_integer, syntax_error};
 use super::ask::{Call, Change, ChangeReply};
 use super::condition::{Condition, Resolved};
 use super::verb::{KeyVerb, wrong_arity};
@@ -158,7 +158,7 @@ impl<'a> Expiry<'a> {
             .ok_or_else(|| invalid_expire(command))?;
         let when = match self {
             Self::AtSeconds(_) | Self::AtMillis(_) => context.counted_from_now(millis)?,
-            Self::Keep | Self::Seconds(_) | Self::Millis(_) => relative(millis),
+            Self::Keep | Self::Seconds(_) | Self::Millis(_) => context.after(millis, command)?,
         };
         Ok(match when {
             When::In(ttl) => SetExpiry::In(ttl),

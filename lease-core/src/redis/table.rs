@@ -1,5 +1,6 @@
 //! The table of commands on keys. Dispatch, scripts, transactions, access checks and `COMMAND` all read it.
 
+use self::Access::{Reads, ReadsLittle, Writes};
 use self::Parser::{Read, ReadWith, Write};
 use super::ask::{
     Call, Change, Look, LookReply, add_members, delete, delete_if_equal, publish, read_range, read_token,
@@ -9,6 +10,9 @@ use super::condition::delete_if;
 use super::expire::{expire, persist};
 use super::set::{set, set_expiring, set_if_absent, set_many};
 use super::verb::{Arity, KeyVerb as V};
+use crate::machine::MachineVersion;
+use crate::machine::calls::{Frame, Replied, counters, hashes, keys, lists, sets, sorted_sets};
+use crate::script::ScriptReply;
 use crate::wire::ErrorReply;
 
 /// Which arguments of a command are keys.
@@ -23,6 +27,10 @@ pub enum Keys {
     All,
     /// Every other argument, from the first.
     Pairs,
+    /// Every argument but the last, which is a timeout.
+    AllButLast,
+    /// The first argument, and as many after the second as that says.
+    Counted,
 }
 
 impl Keys {
@@ -31,7 +39,8 @@ impl Keys {
     pub const fn positions(self) -> [i64; 3] {
         match self {
             Self::None => [0, 0, 0],
-            Self::First => [1, 1, 1],
+            Self::First | Self::Counted => [1, 1, 1],
+            Self::AllButLast => [1, -2, 1],
             Self::All => [1, -1, 1],
             Self::Pairs => [1, -1, 2],
         }
@@ -44,40 +53,183 @@ pub(super) enum Parser {
     /// Reads the keys that its arguments name.
     Read(LookReply),
     ReadWith(fn(Call<'_>) -> Result<Look, ErrorReply>),
+    /// Parses the arguments when it is executed.
+    Call(Access, fn(&mut Frame<'_>) -> Replied),
 }
 
-/// One command.
-pub(super) struct Spec {
-    pub(super) verb: V,
+#[derive(Clone, Copy)]
+pub(super) enum Access {
+    Writes,
+    Reads,
+    /// The reply is a number or a word.
+    ReadsLittle,
+}
+
+/// How a client's reply differs from a script's.
+#[derive(Clone, Copy)]
+pub(super) enum Shape {
+    Plain,
+    Set,
+    Score,
+    /// Members, which `WITHSCORES` pairs with their scores.
+    Range,
+    /// An array or a null array, unless the key is the only argument.
+    Popped,
+}
+
+/// One command on keys.
+pub struct Spec {
+    verb: Option<V>,
     pub(super) name: &'static str,
     pub(super) arity: Arity,
     pub(super) keys: Keys,
     pub(super) parser: Parser,
-    /// Its tag in stored scripts, which never changes. Commands that need a wall clock have none, as replicas share none.
-    pub(super) script_tag: Option<u8>,
+    pub(super) shape: Shape,
+    /// Its tag in stored scripts or log entries, which never changes. Commands with absolute times have none.
+    pub(super) tag: Option<u8>,
+    since: MachineVersion,
 }
 
 impl Spec {
     const fn new(verb: V, name: &'static str, arity: Arity, keys: Keys, parser: Parser) -> Self {
         Self {
-            verb,
+            verb: Some(verb),
             name,
             arity,
             keys,
             parser,
-            script_tag: None,
+            shape: Shape::Plain,
+            tag: None,
+            since: MachineVersion::FIRST,
         }
     }
 
     const fn in_scripts(mut self, tag: u8) -> Self {
-        self.script_tag = Some(tag);
+        self.tag = Some(tag);
         self
+    }
+
+    /// A command of version 3 whose first argument is its key.
+    const fn v3(
+        tag: u8,
+        name: &'static str,
+        arity: Arity,
+        access: Access,
+        run: fn(&mut Frame<'_>) -> Replied,
+    ) -> Self {
+        Self {
+            verb: None,
+            name,
+            arity,
+            keys: Keys::First,
+            parser: Parser::Call(access, run),
+            shape: Shape::Plain,
+            tag: Some(tag),
+            since: MachineVersion::COLLECTIONS,
+        }
+    }
+
+    const fn with_keys(mut self, keys: Keys) -> Self {
+        self.keys = keys;
+        self
+    }
+
+    const fn shaped(mut self, shape: Shape) -> Self {
+        self.shape = shape;
+        self
+    }
+
+    /// Returns every row, including those that replace an earlier row of the same name.
+    pub fn all() -> impl Iterator<Item = &'static Self> {
+        TABLE.iter()
+    }
+
+    /// Looks up the earliest row of a command by case-insensitive name.
+    #[must_use]
+    pub fn named(name: &[u8]) -> Option<&'static Self> {
+        Self::all().find(|spec| name.eq_ignore_ascii_case(spec.name.as_bytes()))
+    }
+
+    /// Returns the row that replaces this one under a state machine version, or else this one.
+    #[must_use]
+    pub fn as_of(&'static self, version: MachineVersion) -> &'static Self {
+        let mut later = Self::all().skip(V::COUNT).take(REPLACEMENTS);
+        later
+            .find(|spec| spec.name == self.name && spec.since <= version)
+            .unwrap_or(self)
+    }
+
+    /// Returns the verb for [`ask`](super::ask()), or `None` if the command is a [`Call`](super::Call).
+    #[must_use]
+    pub const fn verb(&self) -> Option<V> {
+        self.verb
+    }
+
+    /// Returns the lowercase name.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        self.name
+    }
+
+    /// Returns the accepted number of arguments.
+    #[must_use]
+    pub const fn arity(&self) -> Arity {
+        self.arity
+    }
+
+    /// Returns which arguments are keys.
+    #[must_use]
+    pub const fn keys(&self) -> Keys {
+        self.keys
+    }
+
+    /// Returns the first state machine version that has the command.
+    #[must_use]
+    pub const fn since(&self) -> MachineVersion {
+        self.since
+    }
+
+    /// Returns whether the command may write, which also decides its permission group.
+    #[must_use]
+    pub const fn writes(&self) -> bool {
+        matches!(self.parser, Write(_) | Parser::Call(Writes, _))
+    }
+
+    /// Returns whether the command only reads, and its reply is small whatever is stored.
+    #[must_use]
+    pub const fn reads_little(&self) -> bool {
+        matches!(self.parser, Parser::Call(ReadsLittle, _))
+    }
+
+    pub(crate) fn run(&self, frame: &mut Frame<'_>) -> Replied {
+        match self.parser {
+            Parser::Call(_, run) => run(frame),
+            Write(_) | Read(_) | ReadWith(_) => Ok(ScriptReply::unknown_command()),
+        }
     }
 }
 
-/// In the order of the variants of [`V`]. Script tag 26 is `SELECT`.
+impl PartialEq for Spec {
+    fn eq(&self, other: &Self) -> bool {
+        (self.name, self.since) == (other.name, other.since)
+    }
+}
+
+impl Eq for Spec {}
+
+impl std::fmt::Debug for Spec {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.name)
+    }
+}
+
+/// The number of rows that replace one of the first version.
+const REPLACEMENTS: usize = 3;
+pub(crate) const SADD_TAG: u8 = 28;
+
+/// First the variants of [`V`] in order, then their replacements, then the rest. Tag 26 is `SELECT`.
 #[rustfmt::skip]
-pub(super) static TABLE: [Spec; V::COUNT] = [
+pub(super) static TABLE: &[Spec] = &[
     Spec::new(V::Del, "del", Arity::at_least(1), Keys::All, Write(delete)).in_scripts(3),
     Spec::new(V::Delex, "delex", Arity::at_least(1), Keys::First, Write(delete_if)).in_scripts(20),
     Spec::new(V::Delifeq, "delifeq", Arity::exactly(2), Keys::First, Write(delete_if_equal)).in_scripts(21),
@@ -108,6 +260,46 @@ pub(super) static TABLE: [Spec; V::COUNT] = [
     Spec::new(V::Type, "type", Arity::exactly(1), Keys::First, Read(LookReply::Type)).in_scripts(23),
     Spec::new(V::Unlink, "unlink", Arity::at_least(1), Keys::All, Write(delete)).in_scripts(4),
     Spec::new(V::LeaseToken, "lease.token", Arity::exactly(2), Keys::First, ReadWith(read_token)).in_scripts(24),
+    Spec::v3(SADD_TAG, "sadd", Arity::at_least(2), Writes, sets::sadd),
+    Spec::v3(29, "type", Arity::exactly(1), ReadsLittle, keys::type_name),
+    Spec::v3(30, "lease.token", Arity::exactly(2), ReadsLittle, keys::token),
+    Spec::v3(31, "incr", Arity::exactly(1), Writes, counters::incr),
+    Spec::v3(32, "decr", Arity::exactly(1), Writes, counters::decr),
+    Spec::v3(33, "incrby", Arity::exactly(2), Writes, counters::incrby),
+    Spec::v3(34, "decrby", Arity::exactly(2), Writes, counters::decrby),
+    Spec::v3(35, "hset", Arity::at_least(3), Writes, hashes::hset),
+    Spec::v3(36, "hmset", Arity::at_least(3), Writes, hashes::hmset),
+    Spec::v3(37, "hsetnx", Arity::exactly(3), Writes, hashes::hsetnx),
+    Spec::v3(38, "hincrby", Arity::exactly(3), Writes, hashes::hincrby),
+    Spec::v3(39, "hdel", Arity::at_least(2), Writes, hashes::hdel),
+    Spec::v3(40, "hget", Arity::exactly(2), Reads, hashes::hget),
+    Spec::v3(41, "hexists", Arity::exactly(2), ReadsLittle, hashes::hexists),
+    Spec::v3(42, "hlen", Arity::exactly(1), ReadsLittle, hashes::hlen),
+    Spec::v3(43, "hkeys", Arity::exactly(1), Reads, hashes::hkeys),
+    Spec::v3(44, "srem", Arity::at_least(2), Writes, sets::srem),
+    Spec::v3(45, "sismember", Arity::exactly(2), ReadsLittle, sets::sismember),
+    Spec::v3(46, "scard", Arity::exactly(1), ReadsLittle, sets::scard),
+    Spec::v3(47, "smembers", Arity::exactly(1), Reads, sets::smembers).shaped(Shape::Set),
+    Spec::v3(48, "lpush", Arity::at_least(2), Writes, lists::lpush),
+    Spec::v3(49, "rpush", Arity::at_least(2), Writes, lists::rpush),
+    Spec::v3(50, "lpop", Arity { min: 1, max: 2 }, Writes, lists::lpop).shaped(Shape::Popped),
+    Spec::v3(51, "blpop", Arity::at_least(2), Writes, lists::blpop).with_keys(Keys::AllButLast).shaped(Shape::Popped),
+    Spec::v3(52, "lrem", Arity::exactly(3), Writes, lists::lrem),
+    Spec::v3(53, "llen", Arity::exactly(1), ReadsLittle, lists::llen),
+    Spec::v3(54, "lindex", Arity::exactly(2), Reads, lists::lindex),
+    Spec::v3(55, "lrange", Arity::exactly(3), Reads, lists::lrange),
+    Spec::v3(56, "zadd", Arity::at_least(3), Writes, sorted_sets::zadd),
+    Spec::v3(57, "zincrby", Arity::exactly(3), Writes, sorted_sets::zincrby).shaped(Shape::Score),
+    Spec::v3(58, "zrem", Arity::at_least(2), Writes, sorted_sets::zrem),
+    Spec::v3(59, "zremrangebyscore", Arity::exactly(3), Writes, sorted_sets::zremrangebyscore),
+    Spec::v3(60, "zinterstore", Arity::at_least(3), Writes, sorted_sets::zinterstore).with_keys(Keys::Counted),
+    Spec::v3(61, "zscore", Arity::exactly(2), ReadsLittle, sorted_sets::zscore).shaped(Shape::Score),
+    Spec::v3(62, "zrank", Arity::exactly(2), ReadsLittle, sorted_sets::zrank),
+    Spec::v3(63, "zcard", Arity::exactly(1), ReadsLittle, sorted_sets::zcard),
+    Spec::v3(64, "zcount", Arity::exactly(3), ReadsLittle, sorted_sets::zcount),
+    Spec::v3(65, "zrange", Arity::at_least(3), Reads, sorted_sets::zrange).shaped(Shape::Range),
+    Spec::v3(66, "zrevrange", Arity::at_least(3), Reads, sorted_sets::zrevrange).shaped(Shape::Range),
+    Spec::v3(67, "zrangebyscore", Arity::at_least(3), Reads, sorted_sets::zrangebyscore).shaped(Shape::Range),
 ];
 
 #[cfg(test)]
@@ -116,8 +308,13 @@ mod tests {
 
     #[test]
     fn every_command_finds_its_own_row() {
-        for spec in &TABLE {
-            assert_eq!(spec.verb.name(), spec.name);
+        for spec in TABLE {
+            assert_eq!(spec.verb.map_or(spec, V::spec), spec);
+            assert_eq!(Spec::named(spec.name.as_bytes()).unwrap().as_of(spec.since), spec);
+            let with_tag = TABLE
+                .iter()
+                .filter(|other| spec.tag.is_some() && other.tag == spec.tag);
+            assert!(with_tag.count() <= 1, "{spec:?}");
         }
     }
 }

@@ -1,7 +1,7 @@
-use super::table::{Keys, Parser, Spec, TABLE};
+use super::table::{Keys, Spec, TABLE};
 use crate::wire::{ErrorReply, ErrorWord};
 
-/// A command on keys.
+/// A command on keys that the first release had. [`Spec`] describes these and all later ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyVerb {
     /// `DEL key [key ..]`
@@ -104,16 +104,13 @@ impl KeyVerb {
 
     /// Returns all commands.
     pub fn all() -> impl Iterator<Item = Self> {
-        TABLE.iter().map(|spec| spec.verb)
+        TABLE.iter().map_while(Spec::verb)
     }
 
     /// Looks up a command by case-insensitive name.
     #[must_use]
     pub fn parse(name: &[u8]) -> Option<Self> {
-        let found = TABLE
-            .iter()
-            .find(|spec| name.eq_ignore_ascii_case(spec.name.as_bytes()));
-        found.map(|spec| spec.verb)
+        Spec::named(name)?.verb()
     }
 
     /// Returns the lowercase name.
@@ -137,18 +134,18 @@ impl KeyVerb {
     /// Returns whether the command is read-only.
     #[must_use]
     pub const fn only_reads(self) -> bool {
-        !matches!(self.spec().parser, Parser::Write(_))
+        !self.spec().writes()
     }
 
     pub(crate) const fn script_tag(self) -> Option<u8> {
-        self.spec().script_tag
+        self.spec().tag
     }
 
     #[expect(
         clippy::indexing_slicing,
-        reason = "the table's type has a row for each variant"
+        reason = "the table begins with a row for each variant"
     )]
-    pub(super) const fn spec(self) -> &'static Spec {
+    pub(crate) const fn spec(self) -> &'static Spec {
         &TABLE[self as usize]
     }
 }

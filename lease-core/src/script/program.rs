@@ -70,6 +70,12 @@ pub(super) enum Act {
         list: Expression,
         block: Block,
     },
+    /// `for k, v in pairs(table) do`, with slots as for `Each`.
+    Pairs {
+        slot: u8,
+        table: Expression,
+        block: Block,
+    },
     Return(Vec<Expression>),
     Break,
 }
@@ -157,6 +163,10 @@ pub(super) enum Callee {
     Command(Verb),
     /// `redis.pcall` of this command.
     ProtectedCommand(Verb),
+    /// `redis.call` of the command that the first argument names: one that is computed, or is no [`Verb`].
+    Named,
+    /// The same for `redis.pcall`.
+    ProtectedNamed,
 }
 
 /// The functions that scripts are given. Numbers stand in the log: they are never reused or moved.
@@ -182,10 +192,11 @@ pub(super) enum Library {
     MathAbs = 17,
     MathMin = 18,
     MathMax = 19,
+    ReplicateCommands = 20,
 }
 
 impl Library {
-    pub(super) const ALL: [(Self, &'static str); 19] = [
+    pub(super) const ALL: [(Self, &'static str); 20] = [
         (Self::ToNumber, "tonumber"),
         (Self::ToText, "tostring"),
         (Self::Type, "type"),
@@ -205,6 +216,7 @@ impl Library {
         (Self::MathAbs, "math.abs"),
         (Self::MathMin, "math.min"),
         (Self::MathMax, "math.max"),
+        (Self::ReplicateCommands, "redis.replicate_commands"),
     ];
 
     /// The function of that name.

@@ -29,6 +29,14 @@ impl ScriptReply {
         Self::Error(SharedBytes::from(text.as_ref()))
     }
 
+    pub(crate) fn wrong_arity() -> Self {
+        Self::error("ERR Wrong number of args calling Redis command from script")
+    }
+
+    pub(crate) fn unknown_command() -> Self {
+        Self::error("ERR Unknown Redis command called from script")
+    }
+
     /// Bytes that it takes in memory, about.
     pub(crate) fn bytes(&self) -> usize {
         let held = match self {

@@ -33,6 +33,11 @@ impl OwnerId {
         Ok(Self(SharedBytes::from(bytes)))
     }
 
+    /// Wraps bytes that are known to be within the limit for values.
+    pub(crate) const fn from_checked(bytes: SharedBytes) -> Self {
+        Self(bytes)
+    }
+
     /// The bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {

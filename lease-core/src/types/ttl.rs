@@ -1,4 +1,5 @@
 use std::fmt;
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,7 @@ use crate::limits::TTL_MS_MAX;
 /// Time to live of a lease: 1 to 2^63 - 1 milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "u64", into = "u64")]
-pub struct Ttl(u64);
+pub struct Ttl(NonZeroU64);
 
 impl Ttl {
     /// A time to live from milliseconds.
@@ -18,7 +19,7 @@ impl Ttl {
     /// [`InvalidValue::Range`] for 0 and above 2^63 - 1.
     pub fn from_millis(millis: u64) -> Result<Self, InvalidValue> {
         check_range("ttl in milliseconds", 1, TTL_MS_MAX, millis)?;
-        Ok(Self(millis))
+        Ok(Self(NonZeroU64::new(millis).unwrap_or(NonZeroU64::MIN)))
     }
 
     /// A time to live from a duration, rounded down to the millisecond.
@@ -32,13 +33,13 @@ impl Ttl {
     /// Returns the TTL in milliseconds.
     #[must_use]
     pub const fn as_millis(self) -> u64 {
-        self.0
+        self.0.get()
     }
 
     /// Returns the TTL as a duration.
     #[must_use]
     pub const fn as_duration(self) -> Duration {
-        Duration::from_millis(self.0)
+        Duration::from_millis(self.0.get())
     }
 }
 
@@ -51,7 +52,7 @@ impl TryFrom<u64> for Ttl {
 
 impl From<Ttl> for u64 {
     fn from(ttl: Ttl) -> Self {
-        ttl.0
+        ttl.0.get()
     }
 }
 

@@ -8,7 +8,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lease_core::limits::KEYS_PER_CHANGE_MAX;
-use lease_core::machine::{Command, KeyCommand, LeaseInfo, LeaseKey, LeaseMachine, Outcome, Stats};
+use lease_core::machine::codec::CodecError;
+use lease_core::machine::{
+    Command, KeyCommand, LeaseInfo, LeaseKey, LeaseMachine, Operation, Outcome, Stats,
+};
 use lease_core::{Attachment, Timestamp};
 use tokio::sync::watch;
 
@@ -100,7 +103,20 @@ impl<R: Rt> Store<R> {
         command: &Command,
         if_undelivered: IfUndelivered,
     ) -> Result<Outcome, StoreError> {
-        let request = request(command, if_undelivered)?;
+        self.commit(request(command, if_undelivered)?).await
+    }
+
+    /// As [`Store::submit`], for an operation whose version is active.
+    pub(crate) async fn submit_operation(
+        &self,
+        operation: &Operation,
+        if_undelivered: IfUndelivered,
+    ) -> Result<Outcome, StoreError> {
+        self.commit(Request::of_operation(operation, if_undelivered).map_err(too_large)?)
+            .await
+    }
+
+    async fn commit(&self, request: Request) -> Result<Outcome, StoreError> {
         let asked_at = R::now();
         let outcome = self.parts.proposer.propose::<R>(request).await?;
         self.parts.metrics.committed(R::now() - asked_at);
@@ -108,24 +124,24 @@ impl<R: Rt> Store<R> {
     }
 
     /// Whether a command would change nothing, as far as this node knows.
-    pub(crate) fn is_idle(&self, command: &Command) -> bool {
-        self.glance(|machine| machine.idle_outcome(machine.now(), command).is_some())
+    pub(crate) fn is_idle(&self, operation: &Operation) -> bool {
+        self.glance(|machine| machine.probe(machine.now(), operation).is_some())
     }
 
     /// As [`Store::submit`], but that a command that changes nothing costs no entry: its outcome is read off the machine, as
     /// of a moment after the call.
     pub(crate) async fn settle(
         &self,
-        command: &Command,
+        operation: &Operation,
         if_undelivered: IfUndelivered,
     ) -> Result<Outcome, StoreError> {
-        if self.is_idle(command) {
+        if self.is_idle(operation) {
             let at = self.proven_time().await?;
-            if let Some(outcome) = self.glance(|machine| machine.idle_outcome(at, command)) {
+            if let Some(outcome) = self.glance(|machine| machine.probe(at, operation)) {
                 return Ok(outcome);
             }
         }
-        self.submit(command, if_undelivered).await
+        self.submit_operation(operation, if_undelivered).await
     }
 
     /// Commits a command that may have to wait, and waits with it. `command` is told the caller's attachment.
@@ -358,8 +374,10 @@ pub(crate) fn of_read(error: StoreError) -> StoreError {
 }
 
 pub(crate) fn request(command: &Command, if_undelivered: IfUndelivered) -> Result<Request, StoreError> {
-    Request::new(command, if_undelivered).map_err(|error| {
-        tracing::debug!(%error, "a command does not fit a log entry");
-        StoreError::TooLarge
-    })
+    Request::new(command, if_undelivered).map_err(too_large)
+}
+
+fn too_large(error: CodecError) -> StoreError {
+    tracing::debug!(%error, "a command does not fit a log entry");
+    StoreError::TooLarge
 }

@@ -165,7 +165,7 @@ impl<R: Rt> Leadership<R> {
             commands.push(Command::SetQuotas(self.quotas.clone()));
         }
         // With other members, the controller activates a version once all of them support it.
-        let version = MachineVersion::needed_for(self.quotas.len());
+        let version = MachineVersion::LATEST;
         if self.node.status().members.len() == 1 && version > self.replica.look(LeaseMachine::version) {
             commands.push(Command::Activate { version });
         }

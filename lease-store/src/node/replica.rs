@@ -5,11 +5,12 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Read, Write};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use lease_core::Timestamp;
-use lease_core::machine::{LeaseMachine, Outcome, View, codec};
+use lease_core::machine::{Applying, LeaseMachine, MachineVersion, Outcome, View, codec};
 use tokio::sync::watch;
 
 use crate::node::events::Events;
@@ -24,6 +25,8 @@ pub(crate) type Node<R> = RaftNode<R, LeaseApplier>;
 #[derive(Debug, Clone)]
 pub(crate) struct Replica {
     machine: Arc<Mutex<LeaseMachine>>,
+    /// A copy of the active version, which every request reads.
+    version: Arc<AtomicU16>,
 }
 
 /// When something is due, as the last entry left it.
@@ -42,12 +45,15 @@ pub(crate) struct LeaseApplier {
     waiters: Arc<Waiters>,
     events: Arc<Events>,
     schedule: watch::Sender<Schedule>,
+    /// The rest of a long entry.
+    deferred: Option<Applying>,
 }
 
 impl Default for Replica {
     fn default() -> Self {
         Self {
             machine: Arc::new(Mutex::new(LeaseMachine::with_secret(secret()))),
+            version: Arc::new(AtomicU16::new(MachineVersion::FIRST.get())),
         }
     }
 }
@@ -61,6 +67,10 @@ impl Replica {
     /// A look at the machine as of the last entry applied here.
     pub(crate) fn look<T>(&self, look: impl FnOnce(&LeaseMachine) -> T) -> T {
         look(&self.lock())
+    }
+
+    pub(crate) fn version(&self) -> MachineVersion {
+        MachineVersion::new(self.version.load(Ordering::Relaxed))
     }
 
     /// A panic in `apply` stops the node before anybody could see a half-applied entry, so a poisoned lock hides
@@ -83,12 +93,16 @@ impl LeaseApplier {
                 waiters,
                 events,
                 schedule,
+                deferred: None,
             },
             due,
         )
     }
 
-    fn publish_schedule(&self, machine: &LeaseMachine) {
+    fn publish(&self, machine: &LeaseMachine) {
+        self.replica
+            .version
+            .store(machine.version().get(), Ordering::Relaxed);
         let schedule = Schedule {
             next_due: machine.next_due(),
             has_leases: machine.stats().leases > 0,
@@ -107,24 +121,40 @@ impl Applier for LeaseApplier {
     type State = LeaseMachine;
 
     fn apply(&mut self, at: Timestamp, body: &Bytes) -> Result<Vec<Outcome>, CannotApply> {
-        let commands = codec::split(body).map_err(|error| CannotApply::Malformed {
-            reason: error.to_string(),
-        })?;
-        let mut machine = self.replica.lock();
-        let applied =
-            machine
-                .apply_entry(at, &commands)
+        loop {
+            if let Some(outcomes) = self.apply_slice(at, body)? {
+                return Ok(outcomes);
+            }
+        }
+    }
+
+    fn apply_slice(&mut self, at: Timestamp, body: &Bytes) -> Result<Option<Vec<Outcome>>, CannotApply> {
+        let (mut machine, mut entry) = if let Some(entry) = self.deferred.take() {
+            (self.replica.lock(), entry)
+        } else {
+            let body = codec::decode_body(body).map_err(|error| CannotApply::Malformed {
+                reason: error.to_string(),
+            })?;
+            let mut machine = self.replica.lock();
+            let entry = machine
+                .begin_entry(at, body)
                 .map_err(|error| CannotApply::UnsupportedVersion {
                     needed: u32::from(error.asked.get()),
                     supported: u32::from(error.known.get()),
                 })?;
-        self.publish_schedule(&machine);
+            (machine, entry)
+        };
+        let Some(applied) = machine.continue_entry(&mut entry) else {
+            self.deferred = Some(entry);
+            return Ok(None);
+        };
+        self.publish(&machine);
         drop(machine);
         #[cfg(any(test, feature = "test-util"))]
         crate::testing::witness(&applied);
         self.events.record(&applied.effects);
         self.waiters.wake(&applied.effects);
-        Ok(applied.outcomes)
+        Ok(Some(applied.outcomes))
     }
 
     fn view(&self) -> View {
@@ -139,7 +169,7 @@ impl Applier for LeaseApplier {
     fn replace(&mut self, state: LeaseMachine) -> LeaseMachine {
         let mut machine = self.replica.lock();
         let before = std::mem::replace(&mut *machine, state);
-        self.publish_schedule(&machine);
+        self.publish(&machine);
         self.events.skip();
         self.waiters.reconcile(|attachment| machine.parked(attachment));
         before

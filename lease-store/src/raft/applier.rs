@@ -22,6 +22,15 @@ pub trait Applier: Send + Sync + 'static {
     /// This build cannot apply the entry: the node stops before it does anything that other nodes would not do.
     fn apply(&mut self, at: Timestamp, body: &Bytes) -> Result<Self::Outcome, CannotApply>;
 
+    /// Applies as much of an entry as takes a few milliseconds. After `None` it is called again with the same entry, once
+    /// other tasks have run.
+    ///
+    /// # Errors
+    /// As for [`Applier::apply`].
+    fn apply_slice(&mut self, at: Timestamp, body: &Bytes) -> Result<Option<Self::Outcome>, CannotApply> {
+        self.apply(at, body).map(Some)
+    }
+
     /// Takes a view. It is called between two entries and holds them up, so it must be cheap.
     fn view(&self) -> Self::View;
 

@@ -92,13 +92,13 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
         }
     }
 
-    fn apply_entry(&mut self, entry: Entry) -> Result<Option<A::Outcome>, NodeFailure> {
+    async fn apply_entry(&mut self, entry: Entry) -> Result<Option<A::Outcome>, NodeFailure> {
         let Entry { log_id, payload } = entry;
         self.note_leadership(log_id.leader_id);
         let bytes = size_of_payload(&payload) as u64;
         let outcome = match payload {
             Payload::Blank => None,
-            Payload::Normal(proposal) => Some(self.apply_proposal(log_id, &proposal)?),
+            Payload::Normal(proposal) => Some(self.apply_proposal(log_id, &proposal).await?),
             Payload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(log_id), membership);
                 None
@@ -113,15 +113,20 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
         Ok(outcome)
     }
 
-    fn apply_proposal(&mut self, id: LogId, proposal: &Proposal) -> Result<A::Outcome, NodeFailure> {
+    async fn apply_proposal(&mut self, id: LogId, proposal: &Proposal) -> Result<A::Outcome, NodeFailure> {
         let index = id.index;
         let applier = &mut self.applier;
         // A panic here would end openraft's task unseen; the node is stopped with its name instead. What the panic
         // left half-done is never looked at again.
-        let applied = catch_unwind(AssertUnwindSafe(|| applier.apply(proposal.at, &proposal.body)));
-        let outcome = match applied {
-            Ok(applied) => applied.map_err(|source| NodeFailure::Apply { index, source })?,
-            Err(_) => return Err(NodeFailure::ApplyPanicked { index }),
+        let outcome = loop {
+            let applied = catch_unwind(AssertUnwindSafe(|| {
+                applier.apply_slice(proposal.at, &proposal.body)
+            }));
+            let applied = applied.map_err(|_| NodeFailure::ApplyPanicked { index })?;
+            match applied.map_err(|source| NodeFailure::Apply { index, source })? {
+                Some(outcome) => break outcome,
+                None => tokio::task::yield_now().await,
+            }
         };
         // Cluster time never falls, whatever a leader stamped.
         let stamp = self
@@ -230,7 +235,7 @@ impl<R: Rt, A: Applier> RaftStateMachine<Types<R, A::Outcome>> for StateMachine<
             slice_bytes = slice_bytes.saturating_add(size_of_payload(&entry.payload));
             let index = entry.index();
             CrashPoint::BeforeApply.pass();
-            let outcome = self.apply_entry(entry).map_err(|failure| {
+            let outcome = self.apply_entry(entry).await.map_err(|failure| {
                 tracing::error!(index, %failure, "an entry cannot be applied");
                 self.fail(failure)
             })?;

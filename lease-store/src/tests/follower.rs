@@ -126,6 +126,7 @@ async fn follower() -> LeaseStore {
     let (told, role) = watch::channel(Role::Following { leader: Some(LEADER) });
     let metrics = Arc::new(Metrics::default());
     let (proposer, propose) = Proposer::<Tokio> {
+        replica: Replica::default(),
         node: node.clone(),
         role: role.clone(),
         forward: Arc::clone(&leader) as Arc<dyn Forward>,

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 
-use super::{Entry, Expiry, Keyspace, Value};
+use super::{Entry, Expiry, Keyspace, Overlay, Value};
 use crate::limits::ISSUED_TOKEN_MAX;
 use crate::machine::quotas::{Quota, Used};
 use crate::machine::{Effect, EndReason, LeaseKey, LeaseMachine, LimitKind, Refusal};
-use crate::types::{FenceToken, OwnerId, SharedBytes, Timestamp};
+use crate::types::{FenceToken, OwnerId, SharedBytes};
 
 /// The state machine while it applies an entry.
 #[derive(Debug)]
@@ -17,6 +17,16 @@ pub(in crate::machine) struct Live<'a> {
 }
 
 impl Live<'_> {
+    /// Makes one change of a collection, whose limits the overlay checks.
+    fn overlaid<T>(
+        &mut self,
+        change: impl FnOnce(&mut Overlay<'_>) -> Result<Result<T, Refusal>, Refusal>,
+    ) -> Result<T, Refusal> {
+        let mut keys = Overlay::new(self.machine, self.effects);
+        let changed = change(&mut keys)??;
+        keys.commit().map(|()| changed)
+    }
+
     /// A superseded key passes straight to the new value, and its waiters keep waiting.
     fn try_grant(&mut self, key: &LeaseKey, value: Value, expiry: Expiry) -> Result<FenceToken, Refusal> {
         let Self { machine, effects } = self;
@@ -42,8 +52,8 @@ impl Live<'_> {
 impl Keyspace for Live<'_> {
     type Stop = Infallible;
 
-    fn now(&self) -> Timestamp {
-        self.machine.now
+    fn machine(&self) -> &LeaseMachine {
+        self.machine
     }
 
     fn get(&mut self, key: &LeaseKey) -> Result<Option<Entry>, Infallible> {
@@ -57,7 +67,19 @@ impl Keyspace for Live<'_> {
         value: Value,
         expiry: Expiry,
     ) -> Result<Result<FenceToken, Refusal>, Infallible> {
-        Ok(self.try_grant(key, value, expiry))
+        Ok(match value {
+            Value::String(_) | Value::PackedSet(_) => self.try_grant(key, value, expiry),
+            Value::Collection(_) => self.overlaid(|keys| keys.grant(key, value, expiry)),
+        })
+    }
+
+    fn update(
+        &mut self,
+        key: &LeaseKey,
+        value: Value,
+        events: Vec<Effect>,
+    ) -> Result<Result<(), Refusal>, Infallible> {
+        Ok(self.overlaid(|keys| keys.update(key, value, events)))
     }
 
     fn admit(&self, pairs: &[(LeaseKey, OwnerId)]) -> Result<Result<(), Refusal>, Infallible> {

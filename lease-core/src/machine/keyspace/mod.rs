@@ -3,22 +3,28 @@
 //! [`Live`] changes the state machine at once. [`Overlay`] holds a script's changes until the script ends. [`Probe`]
 //! stops at the first write, which shows whether a command needs a log entry.
 
+mod collection;
 mod live;
 mod overlay;
 mod probe;
+mod score;
+mod sequence;
 mod value;
 
+pub(super) use collection::{Collection, Field, Members, Scored, SortedSet};
 pub(super) use live::Live;
 pub(super) use overlay::Overlay;
 pub(super) use probe::{NeedsLog, Probe};
+pub(super) use score::Score;
+pub(super) use sequence::Sequence;
 pub use value::ValueKind;
-pub(super) use value::{Members, Value};
+pub(super) use value::{PackedSet, Value};
 
 use super::acquire::Grant;
 use super::leases::DeadlineSetBy;
 use super::outcome::{Effect, EndReason, Found, Holder, Refusal};
 use super::slab::Slot;
-use super::{LeaseKey, LeaseMachine};
+use super::{LeaseKey, LeaseMachine, Sighting};
 use crate::types::{FenceToken, OwnerId, SharedBytes, Timestamp, Ttl};
 
 /// Keys as a command sees them.
@@ -28,8 +34,18 @@ pub(super) trait Keyspace {
     /// Why execution cannot continue.
     type Stop;
 
+    /// The underlying state machine, without changes that are still pending.
+    fn machine(&self) -> &LeaseMachine;
+
     /// The current time, which does not advance during an execution.
-    fn now(&self) -> Timestamp;
+    fn now(&self) -> Timestamp {
+        self.machine().now
+    }
+
+    /// The leader's Unix time in milliseconds, if the entry has it.
+    fn wall_ms(&self) -> Result<Option<i64>, Self::Stop> {
+        Ok(self.machine().entry.wall_ms)
+    }
 
     /// Returns a key's entry. An expired entry is never returned.
     fn get(&mut self, key: &LeaseKey) -> Result<Option<Entry>, Self::Stop>;
@@ -41,6 +57,22 @@ pub(super) trait Keyspace {
         value: Value,
         expiry: Expiry,
     ) -> Result<Result<FenceToken, Refusal>, Self::Stop>;
+
+    /// Changes an existing collection, which keeps its token and expiry. This draws the token that is the new revision.
+    fn update(
+        &mut self,
+        key: &LeaseKey,
+        value: Value,
+        events: Vec<Effect>,
+    ) -> Result<Result<(), Refusal>, Self::Stop>;
+
+    /// The keys whose changes are still pending.
+    fn pending_keys(&self) -> Vec<LeaseKey> {
+        Vec::new()
+    }
+
+    /// Records that the execution gives something back, which entitles a script to headroom above the limits.
+    fn note_release(&mut self) {}
 
     /// Checks that all of these strings can be granted.
     fn admit(&self, pairs: &[(LeaseKey, OwnerId)]) -> Result<Result<(), Refusal>, Self::Stop>;
@@ -94,21 +126,45 @@ impl Entry {
         let kind = self.value.kind();
         let holder = Holder {
             token: self.token,
-            owner: self.value.into_stored(),
+            owner: self.value.owner(),
             remaining_ms: (deadline != Timestamp::NEVER).then(|| deadline.millis_since(now)),
             held_for_ms: now.millis_since(self.granted_at),
             waiters: u64::from(self.waiters),
         };
         Found::of(Some((kind, holder)))
     }
+
+    /// Returns what `WATCH` compares.
+    pub(super) fn sighting(&self) -> Sighting {
+        let token = match &self.value {
+            Value::String(_) | Value::PackedSet(_) => self.token,
+            Value::Collection(collection) => collection.revision,
+        };
+        let deadline = self.expiry.deadline;
+        Sighting { token, deadline }
+    }
+
+    /// Returns the token of a holder: a string's value, or a hash's field.
+    pub(super) fn token_of(&self, holder: &SharedBytes) -> Option<FenceToken> {
+        match &self.value {
+            Value::String(value) => (value.as_bytes() == holder.as_slice()).then_some(self.token),
+            Value::PackedSet(_) => None,
+            Value::Collection(collection) => {
+                let Members::Hash(fields) = &collection.members else {
+                    return None;
+                };
+                fields.find(holder).map(|field| field.token)
+            }
+        }
+    }
 }
 
 impl LeaseMachine {
-    fn entry(&self, slot: Option<Slot>) -> Option<Entry> {
+    pub(super) fn entry(&self, slot: Option<Slot>) -> Option<Entry> {
         let record = self.leases.get(slot?)?;
         let hold = record.hold.as_ref()?;
         Some(Entry {
-            value: Value::from_stored(hold.kind, hold.owner.clone()),
+            value: hold.value.clone(),
             token: hold.token,
             expiry: Expiry {
                 deadline: hold.deadline,
@@ -128,18 +184,14 @@ impl LeaseMachine {
         expiry: Expiry,
         effects: &mut Vec<Effect>,
     ) {
-        let kind = value.kind();
         let grant = Grant {
-            owner: value.into_stored(),
+            value,
             token,
             deadline: expiry.deadline,
             ttl: expiry.ttl,
             metadata: None,
         };
         self.put_grant(slot, grant, effects);
-        if kind == ValueKind::Set {
-            self.leases.mark_set(slot);
-        }
     }
 
     fn put_expiry(&mut self, key: &LeaseKey, expiry: Expiry) {

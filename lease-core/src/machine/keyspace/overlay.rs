@@ -6,13 +6,15 @@
 use std::collections::BTreeMap;
 
 use super::{Entry, Expiry, Keyspace, Value};
+use crate::limits::{RELEASE_HEADROOM_BYTES, RELEASE_HEADROOM_LEASES};
 use crate::machine::quotas::{Quota, Used};
-use crate::machine::{Effect, EndReason, LeaseKey, LeaseMachine, LimitKind, Refusal};
-use crate::types::{FenceToken, OwnerId, SharedBytes, Timestamp};
+use crate::machine::{Effect, EndReason, LeaseKey, LeaseMachine, LimitKind, MachineVersion, Refusal};
+use crate::types::{FenceToken, OwnerId, SharedBytes};
 
 #[derive(Debug)]
 enum Change {
     Grant(Value, FenceToken, Expiry),
+    Update(Value, Vec<Effect>),
     End(EndReason),
     Expiry(Expiry),
 }
@@ -28,6 +30,9 @@ pub(in crate::machine) struct Overlay<'a> {
     /// Leases and bytes that the changes add and remove.
     leases: Tally,
     bytes: Tally,
+    /// The first limit that was exceeded within its headroom. It refuses the changes unless they release something.
+    exceeded: Option<Refusal>,
+    has_released: bool,
 }
 
 #[derive(Debug, Default, Clone, Copy)]
@@ -52,11 +57,16 @@ impl<'a> Overlay<'a> {
             published: Vec::new(),
             leases: Tally { more: 0, fewer: 0 },
             bytes: Tally { more: 0, fewer: 0 },
+            exceeded: None,
+            has_released: false,
         }
     }
 
     /// Makes the changes in order, then serves the queues of the changed keys.
-    pub(in crate::machine) fn commit(self) {
+    pub(in crate::machine) fn commit(self) -> Result<(), Refusal> {
+        if let Some(refusal) = self.exceeded.filter(|_| !self.has_released) {
+            return Err(refusal);
+        }
         let (machine, effects) = (self.machine, self.effects);
         let mut changed: Vec<LeaseKey> = Vec::new();
         for (key, change) in self.changes {
@@ -64,6 +74,10 @@ impl<'a> Overlay<'a> {
                 Change::Grant(value, token, expiry) => {
                     let slot = machine.leases.find_or_make(&key);
                     machine.put_value(slot, (value, token), expiry, effects);
+                }
+                Change::Update(value, events) => {
+                    machine.leases.set_value(&key, value);
+                    effects.extend(events);
                 }
                 Change::End(reason) => {
                     if let Some(slot) = machine.leases.find(&key) {
@@ -80,26 +94,66 @@ impl<'a> Overlay<'a> {
             }
         }
         effects.extend(self.published);
+        Ok(())
     }
 
-    fn check_room(&self, key: &LeaseKey, before: Option<&Entry>, value: usize) -> Result<(), Refusal> {
+    fn admit_value(&mut self, key: &LeaseKey, before: Option<&Entry>, value: &Value) -> Result<(), Refusal> {
+        let Err(refusal) = self.check_room(key, before, value, (0, 0)) else {
+            return Ok(());
+        };
+        let headroom = (RELEASE_HEADROOM_LEASES, RELEASE_HEADROOM_BYTES);
+        if self.machine.version < MachineVersion::COLLECTIONS
+            || self.check_room(key, before, value, headroom).is_err()
+        {
+            return Err(refusal);
+        }
+        self.exceeded.get_or_insert(refusal);
+        Ok(())
+    }
+
+    fn check_room(
+        &self,
+        key: &LeaseKey,
+        before: Option<&Entry>,
+        value: &Value,
+        (spare_leases, spare_bytes): (usize, usize),
+    ) -> Result<(), Refusal> {
         let machine = &self.machine;
+        let check = |kind, used: usize, more, spare| {
+            machine.check_limit(kind, used.saturating_add(more).saturating_sub(spare), 0)
+        };
+        if before.is_none() {
+            check(
+                LimitKind::Leases,
+                self.leases.of(machine.leases.held()),
+                1,
+                spare_leases,
+            )?;
+        }
+        if let more @ 1.. = value
+            .holders()
+            .saturating_sub(before.map_or(0, |before| before.value.holders()))
+        {
+            // The quota counts one itself.
+            let others = signed(more)
+                .saturating_sub(1)
+                .saturating_sub(signed(spare_leases as u64));
+            let beside = |quota: &Quota| self.beside(quota).saturating_add(others);
+            machine.leases.quotas().check(key, Used::Leases, beside)?;
+        }
         let more = match before {
-            Some(before) => value.saturating_sub(before.bytes),
-            None => {
-                let held = self.leases.of(machine.leases.held());
-                machine.check_limit(LimitKind::Leases, held, 1)?;
-                machine
-                    .leases
-                    .quotas()
-                    .check(key, Used::Leases, |quota| self.beside(quota))?;
-                value.saturating_add(self.name_bytes(key))
-            }
+            Some(before) => value.bytes().saturating_sub(before.bytes),
+            None => value.bytes().saturating_add(self.name_bytes(key)),
         };
         if more == 0 {
             return Ok(());
         }
-        machine.check_limit(LimitKind::Bytes, self.bytes.of(machine.bytes()), more)
+        check(
+            LimitKind::Bytes,
+            self.bytes.of(machine.bytes()),
+            more,
+            spare_bytes,
+        )
     }
 
     /// Leases under a quota that the script has made so far, less those that it has ended.
@@ -109,10 +163,14 @@ impl<'a> Overlay<'a> {
             .iter()
             .filter(|(key, _)| quota.is_of(key.name.as_bytes()));
         under.fold(0, |beside: i64, (key, entry)| {
-            let slot = self.machine.leases.find(key);
-            let was = slot.is_some_and(|slot| self.machine.leases.hold(slot).is_some());
-            let change = i64::from(entry.is_some()).saturating_sub(i64::from(was));
-            beside.saturating_add(change)
+            let hold = self
+                .machine
+                .leases
+                .find(key)
+                .and_then(|slot| self.machine.leases.hold(slot));
+            let before = hold.map_or(0, |hold| hold.value.holders());
+            let after = entry.as_ref().map_or(0, |entry| entry.value.holders());
+            beside.saturating_add(signed(after).saturating_sub(signed(before)))
         })
     }
 
@@ -123,12 +181,16 @@ impl<'a> Overlay<'a> {
     }
 }
 
+fn signed(count: u64) -> i64 {
+    i64::try_from(count).unwrap_or(i64::MAX)
+}
+
 impl Keyspace for Overlay<'_> {
     /// A limit refuses the whole script.
     type Stop = Refusal;
 
-    fn now(&self) -> Timestamp {
-        self.machine.now
+    fn machine(&self) -> &LeaseMachine {
+        self.machine
     }
 
     /// An overdue key expires and its first waiter is granted, even if the script is then refused.
@@ -148,7 +210,7 @@ impl Keyspace for Overlay<'_> {
     ) -> Result<Result<FenceToken, Refusal>, Refusal> {
         let before = self.get(key)?;
         let bytes = value.bytes();
-        self.check_room(key, before.as_ref(), bytes)?;
+        self.admit_value(key, before.as_ref(), &value)?;
         let token = self.machine.issue_token()?;
         if before.is_some() {
             self.end(key, EndReason::Superseded)?;
@@ -170,6 +232,41 @@ impl Keyspace for Overlay<'_> {
         Ok(Ok(token))
     }
 
+    fn update(
+        &mut self,
+        key: &LeaseKey,
+        value: Value,
+        events: Vec<Effect>,
+    ) -> Result<Result<(), Refusal>, Refusal> {
+        if let Some(before) = self.get(key)? {
+            self.admit_value(key, Some(&before), &value)?;
+            self.machine.issue_token()?;
+            self.has_released |= value.holders() <= before.value.holders();
+            let bytes = value.bytes();
+            self.bytes.more = self.bytes.more.saturating_add(bytes);
+            self.bytes.fewer = self.bytes.fewer.saturating_add(before.bytes);
+            self.changes
+                .push((key.clone(), Change::Update(value.clone(), events)));
+            self.keys.insert(
+                key.clone(),
+                Some(Entry {
+                    value,
+                    bytes,
+                    ..before
+                }),
+            );
+        }
+        Ok(Ok(()))
+    }
+
+    fn pending_keys(&self) -> Vec<LeaseKey> {
+        self.keys.keys().cloned().collect()
+    }
+
+    fn note_release(&mut self) {
+        self.has_released = true;
+    }
+
     /// Nothing to check in advance: a grant that does not fit discards the earlier ones.
     fn admit(&self, _: &[(LeaseKey, OwnerId)]) -> Result<Result<(), Refusal>, Refusal> {
         Ok(Ok(()))
@@ -185,6 +282,7 @@ impl Keyspace for Overlay<'_> {
 
     fn end(&mut self, key: &LeaseKey, reason: EndReason) -> Result<(), Refusal> {
         if let Some(entry) = self.get(key)? {
+            self.has_released |= reason != EndReason::Superseded;
             self.leases.fewer = self.leases.fewer.saturating_add(1);
             self.bytes.fewer = self.bytes.fewer.saturating_add(entry.bytes);
             self.keys.insert(key.clone(), None);

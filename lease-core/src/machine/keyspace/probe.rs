@@ -3,7 +3,7 @@
 //! The caller must first establish, as for any read, that this replica has applied every acknowledged write.
 
 use super::{Entry, Expiry, Keyspace, Value};
-use crate::machine::{EndReason, LeaseKey, LeaseMachine, Refusal};
+use crate::machine::{Effect, EndReason, LeaseKey, LeaseMachine, MachineVersion, Refusal};
 use crate::types::{FenceToken, OwnerId, SharedBytes, Timestamp};
 
 /// The state machine at a time no earlier than its last entry.
@@ -32,8 +32,24 @@ impl<'a> Probe<'a> {
 impl Keyspace for Probe<'_> {
     type Stop = NeedsLog;
 
+    fn machine(&self) -> &LeaseMachine {
+        self.machine
+    }
+
     fn now(&self) -> Timestamp {
         self.at
+    }
+
+    /// Only entries carry the leader's clock.
+    fn wall_ms(&self) -> Result<Option<i64>, NeedsLog> {
+        if self.machine.version >= MachineVersion::COLLECTIONS {
+            return Err(NeedsLog::Writes);
+        }
+        Ok(None)
+    }
+
+    fn update(&mut self, _: &LeaseKey, _: Value, _: Vec<Effect>) -> Result<Result<(), Refusal>, NeedsLog> {
+        Err(NeedsLog::Writes)
     }
 
     fn get(&mut self, key: &LeaseKey) -> Result<Option<Entry>, NeedsLog> {

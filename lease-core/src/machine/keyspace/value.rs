@@ -1,7 +1,9 @@
-//! Typed values, and the bytes that the state machine stores for them.
+//! Typed values.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use super::{Collection, Members, Sequence};
 use crate::limits::SET_BYTES_MAX;
 use crate::machine::{LimitKind, Refusal};
 use crate::types::{OwnerId, SharedBytes};
@@ -11,7 +13,7 @@ use crate::types::{OwnerId, SharedBytes};
 pub enum ValueKind {
     /// A string, which identifies the key's holder.
     String,
-    /// A set, whose members do not identify a holder.
+    /// A set or another collection. [`LeaseMachine::type_name`](crate::machine::LeaseMachine::type_name) tells which.
     Set,
 }
 
@@ -30,41 +32,70 @@ impl ValueKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::machine) enum Value {
     String(OwnerId),
-    Set(Members),
+    PackedSet(PackedSet),
+    Collection(Arc<Collection>),
 }
 
 impl Value {
-    pub(super) const fn from_stored(kind: ValueKind, bytes: OwnerId) -> Self {
-        match kind {
-            ValueKind::String => Self::String(bytes),
-            ValueKind::Set => Self::Set(Members(bytes)),
+    /// Returns the holder as outcomes, effects and listings show it.
+    pub(in crate::machine) fn owner(&self) -> OwnerId {
+        match self {
+            Self::String(bytes) | Self::PackedSet(PackedSet(bytes)) => bytes.clone(),
+            Self::Collection(collection) => collection.members.summary(),
         }
     }
 
-    /// Returns the bytes that snapshots, outcomes and effects carry.
-    pub(in crate::machine) fn into_stored(self) -> OwnerId {
-        let (Self::String(bytes) | Self::Set(Members(bytes))) = self;
-        bytes
-    }
-
+    /// Bytes that count towards the store's limit.
     pub(in crate::machine) fn bytes(&self) -> usize {
-        let (Self::String(bytes) | Self::Set(Members(bytes))) = self;
-        bytes.as_bytes().len()
+        match self {
+            Self::String(bytes) | Self::PackedSet(PackedSet(bytes)) => bytes.as_bytes().len(),
+            Self::Collection(collection) => collection.members.bytes(),
+        }
     }
 
-    pub(super) const fn kind(&self) -> ValueKind {
+    /// Leases that count towards a quota: one for each member of a collection.
+    pub(in crate::machine) fn holders(&self) -> u64 {
+        match self {
+            Self::String(_) | Self::PackedSet(_) => 1,
+            Self::Collection(collection) => collection.members.len() as u64,
+        }
+    }
+
+    pub(in crate::machine) const fn kind(&self) -> ValueKind {
         match self {
             Self::String(_) => ValueKind::String,
-            Self::Set(_) => ValueKind::Set,
+            Self::PackedSet(_) | Self::Collection(_) => ValueKind::Set,
+        }
+    }
+
+    pub(in crate::machine) fn type_name(&self) -> &'static str {
+        match self {
+            Self::String(_) | Self::PackedSet(_) => self.kind().name(),
+            Self::Collection(collection) => collection.members.type_name(),
+        }
+    }
+
+    /// Returns a copy of a collection's members.
+    pub(in crate::machine) fn members(&self) -> Option<Members> {
+        match self {
+            Self::String(_) => None,
+            Self::PackedSet(packed) => {
+                let mut members = Sequence::default();
+                packed
+                    .iter()
+                    .for_each(|member| drop(members.put(SharedBytes::from(member))));
+                Some(Members::Set(members))
+            }
+            Self::Collection(collection) => Some(collection.members.clone()),
         }
     }
 }
 
-/// The members of a set in order, each after its length in four bytes.
+/// A set as versions 1 and 2 store it: the members in order, each after its length in four bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::machine) struct Members(OwnerId);
+pub(in crate::machine) struct PackedSet(pub(in crate::machine) OwnerId);
 
-impl Members {
+impl PackedSet {
     fn iter(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = self.0.as_bytes();
         std::iter::from_fn(move || {
@@ -108,22 +139,22 @@ mod tests {
 
     #[test]
     fn members_are_kept_once_and_in_order_however_they_came() {
-        let (first, added) = Members::with(None, &texts(&["b", "", "b"])).unwrap();
+        let (first, added) = PackedSet::with(None, &texts(&["b", "", "b"])).unwrap();
         assert_eq!(added, 2);
-        let (second, added) = Members::with(Some(&first), &texts(&["a", "b", "long one"])).unwrap();
+        let (second, added) = PackedSet::with(Some(&first), &texts(&["a", "b", "long one"])).unwrap();
         assert_eq!(added, 2);
         let members: Vec<&[u8]> = second.iter().collect();
         assert_eq!(members, [&b""[..], b"a", b"b", b"long one"]);
-        let at_once = Members::with(None, &texts(&["long one", "b", "a", ""])).unwrap();
+        let at_once = PackedSet::with(None, &texts(&["long one", "b", "a", ""])).unwrap();
         assert_eq!(at_once, (second.clone(), 4));
-        assert_eq!(Members::with(Some(&second), &texts(&["a"])), Ok((second, 0)));
+        assert_eq!(PackedSet::with(Some(&second), &texts(&["a"])), Ok((second, 0)));
     }
 
     #[test]
     fn a_set_is_bounded() {
         let longest = "m".repeat(SET_BYTES_MAX - 4);
-        let (set, _) = Members::with(None, &texts(&[&longest])).unwrap();
-        assert!(Members::with(Some(&set), &texts(&[&longest])).is_ok());
-        assert!(Members::with(Some(&set), &texts(&[""])).is_err());
+        let (set, _) = PackedSet::with(None, &texts(&[&longest])).unwrap();
+        assert!(PackedSet::with(Some(&set), &texts(&[&longest])).is_ok());
+        assert!(PackedSet::with(Some(&set), &texts(&[""])).is_err());
     }
 }

@@ -1,11 +1,15 @@
 //! Executes the commands that a script calls. [`crate::redis`] parses and answers them, as it does for a socket.
 
-use crate::limits::KEYS_PER_CHANGE_MAX;
+use std::collections::BTreeSet;
+
+use crate::limits::{KEYS_PER_CHANGE_MAX, SCRIPT_STEPS_MAX};
 use crate::machine::commands::{Engine, Policy};
 use crate::machine::keyspace::Keyspace;
 use crate::machine::transaction::too_many_keys;
-use crate::machine::{Outcome, RunScript, ScriptAccess};
-use crate::redis::{Asked, Context, KeyVerb, ask, read_integer};
+use crate::machine::{LeaseKey, Outcome, RunScript, ScriptAccess};
+use crate::redis::{
+    Asked, Call, Context, KeyVerb, Spec, ask, matches, read_integer, read_pattern, searched_bytes,
+};
 use crate::script::{Called, Host, ScriptReply, Verb};
 use crate::types::{Database, SharedBytes};
 
@@ -25,13 +29,21 @@ impl<K: Keyspace> Host for ScriptHost<'_, K> {
     type Stop = K::Stop;
 
     fn call(&mut self, verb: Verb, arguments: &[SharedBytes]) -> Result<Called, K::Stop> {
-        if self.script.access == ScriptAccess::ReadOnly && verb.writes() {
-            let text = "ERR Write commands are not allowed from read-only scripts.";
-            return Ok(ScriptReply::error(text).into());
-        }
         match verb {
-            Verb::Key(verb) => self.key_command(verb, arguments),
+            Verb::Key(verb) => self.command(verb.spec().as_of(self.engine.keys.machine().version), arguments),
             Verb::Select => Ok(self.select(arguments).into()),
+        }
+    }
+
+    fn call_named(&mut self, name: &[u8], arguments: &[SharedBytes]) -> Result<Called, K::Stop> {
+        let is = |known: &[u8]| name.eq_ignore_ascii_case(known);
+        let spec = Spec::named(name).map(|spec| spec.as_of(self.engine.keys.machine().version));
+        match (spec, arguments) {
+            (Some(spec), _) if spec.arity().takes(arguments.len()) => self.command(spec, arguments),
+            (None, []) if is(b"time") => self.time().map(Called::from),
+            (None, [pattern]) if is(b"keys") => self.keys(pattern.as_slice()),
+            _ if spec.is_some() || is(b"time") || is(b"keys") => Ok(ScriptReply::wrong_arity().into()),
+            _ => Ok(ScriptReply::unknown_command().into()),
         }
     }
 }
@@ -46,16 +58,56 @@ impl<'a, K: Keyspace> ScriptHost<'a, K> {
         }
     }
 
-    fn key_command(&mut self, verb: KeyVerb, arguments: &[SharedBytes]) -> Result<Called, K::Stop> {
-        let args: Vec<&[u8]> = std::iter::once(verb.name().as_bytes())
-            .chain(arguments.iter().map(SharedBytes::as_slice))
-            .collect();
+    fn command(&mut self, spec: &'static Spec, arguments: &[SharedBytes]) -> Result<Called, K::Stop> {
+        if self.script.access == ScriptAccess::ReadOnly && spec.writes() {
+            let text = "ERR Write commands are not allowed from read-only scripts.";
+            return Ok(ScriptReply::error(text).into());
+        }
+        let wall_ms = match self.engine.keys.wall_ms() {
+            Err(stop) if spec.verb().is_some_and(|verb| verb.script_tag().is_none()) => return Err(stop),
+            // The clock only affects what the other commands store, and a probe stops before that.
+            wall_ms => wall_ms.unwrap_or(Some(0)),
+        };
         let context = Context {
             database: self.database,
             value_bytes_max: self.script.value_bytes_max as usize,
-            wall_ms: None,
+            wall_ms,
         };
-        let asked = ask(verb, &args, &context);
+        if let Some(verb) = spec.verb() {
+            return self.key_command(verb, arguments, &context);
+        }
+        let call = match Call::new(spec, arguments.to_vec(), &context) {
+            Ok(call) => call,
+            Err(refused) => return Ok(ScriptReply::from(refused).into()),
+        };
+        if self
+            .script
+            .reach
+            .as_ref()
+            .is_some_and(|reach| !call.names().all(|name| reach.has_name(name)))
+        {
+            return Ok(ScriptReply::error(BEYOND_REACH).into());
+        }
+        let outcome = self.engine.call(&call)?;
+        let reply = if let Outcome::Replied(reply) = outcome {
+            reply
+        } else {
+            failure(&outcome)
+        };
+        let walked_bytes = std::mem::take(&mut self.engine.walked_bytes);
+        Ok(Called { reply, walked_bytes })
+    }
+
+    fn key_command(
+        &mut self,
+        verb: KeyVerb,
+        arguments: &[SharedBytes],
+        context: &Context,
+    ) -> Result<Called, K::Stop> {
+        let args: Vec<&[u8]> = std::iter::once(verb.name().as_bytes())
+            .chain(arguments.iter().map(SharedBytes::as_slice))
+            .collect();
+        let asked = ask(verb, &args, context);
         if let (Ok(asked), Some(reach)) = (&asked, &self.script.reach)
             && reach.beyond(asked).is_some()
         {
@@ -63,7 +115,9 @@ impl<'a, K: Keyspace> ScriptHost<'a, K> {
         }
         match asked {
             Err(refused) => Ok(ScriptReply::from(refused).into()),
-            Ok(Asked::Look(look)) => Ok(look.answer_script(&self.engine.read(&look.keys)?)),
+            Ok(Asked::Look(look)) => {
+                Ok(look.answer_script(&self.engine.read(&look.keys)?, context.wall_ms.unwrap_or(0)))
+            }
             Ok(Asked::Change(change)) => {
                 let outcome = if change.command.keys() > KEYS_PER_CHANGE_MAX {
                     too_many_keys()
@@ -71,12 +125,11 @@ impl<'a, K: Keyspace> ScriptHost<'a, K> {
                     self.engine.execute(&change.command)?
                 };
                 let walked_bytes = std::mem::take(&mut self.engine.walked_bytes);
-                if let Outcome::Refused(refusal) = &outcome {
-                    return Ok(ScriptReply::error(format!("LIMIT {refusal}")).into());
+                if let Outcome::Refused(_) = outcome {
+                    return Ok(failure(&outcome).into());
                 }
                 let reply = change.reply(&outcome).map(ScriptReply::from);
-                let reply =
-                    reply.unwrap_or_else(|| ScriptReply::error("ERR unexpected outcome of a command"));
+                let reply = reply.unwrap_or_else(|| failure(&outcome));
                 let copied = if let ScriptReply::Bulk(value) = &reply {
                     value.len()
                 } else {
@@ -88,6 +141,73 @@ impl<'a, K: Keyspace> ScriptHost<'a, K> {
                 })
             }
         }
+    }
+
+    /// `TIME`: the leader's clock when it proposed the entry.
+    fn time(&self) -> Result<ScriptReply, K::Stop> {
+        let Some(wall_ms) = self.engine.keys.wall_ms()? else {
+            return Ok(ScriptReply::error(
+                "TRYAGAIN the leader has not put its clock in this log entry",
+            ));
+        };
+        let parts = [wall_ms / 1_000, (wall_ms % 1_000).saturating_mul(1_000)];
+        let parts = parts.map(|part| ScriptReply::Bulk(part.to_string().as_str().into()));
+        Ok(ScriptReply::Array(parts.into()))
+    }
+
+    /// `KEYS pattern`, in order. It costs a step for every key in the store, so it suits small stores only.
+    fn keys(&mut self, pattern: &[u8]) -> Result<Called, K::Stop> {
+        /// What the script's budget counts as one step.
+        const KEY_BYTES: usize = 64;
+        if let Err(refused) = read_pattern(pattern) {
+            return Ok(ScriptReply::from(refused).into());
+        }
+        if self
+            .script
+            .reach
+            .as_ref()
+            .is_some_and(|reach| !reach.has_names_like(pattern))
+        {
+            return Ok(ScriptReply::error(BEYOND_REACH).into());
+        }
+        let (records, pending) = (
+            self.engine.keys.machine().leases.records(),
+            self.engine.keys.pending_keys(),
+        );
+        let all = || records.iter().map(|(_, record)| &record.key).chain(&pending);
+        let cost = |key: &LeaseKey| {
+            let compared = key
+                .name
+                .as_bytes()
+                .len()
+                .saturating_mul(searched_bytes(pattern).max(1));
+            compared.saturating_add(KEY_BYTES)
+        };
+        let budget = SCRIPT_STEPS_MAX.saturating_mul(KEY_BYTES);
+        let within = |sum: usize, key| sum.checked_add(cost(key)).filter(|sum| *sum <= budget);
+        let Some(walked_bytes) = all().try_fold(0, within) else {
+            let reply =
+                ScriptReply::error("LIMIT the store has too many keys for KEYS in a script; use SCAN");
+            return Ok(Called {
+                reply,
+                walked_bytes: budget / 2,
+            });
+        };
+        let is_wanted =
+            |key: &&LeaseKey| key.database == self.database && matches(pattern, key.name.as_bytes());
+        let mut names = Vec::new();
+        for key in all().filter(is_wanted).cloned().collect::<BTreeSet<_>>() {
+            names.extend(
+                self.engine
+                    .keys
+                    .get(&key)?
+                    .map(|_| ScriptReply::Bulk(key.name.as_bytes().into())),
+            );
+        }
+        Ok(Called {
+            reply: ScriptReply::Array(names),
+            walked_bytes,
+        })
     }
 
     fn select(&mut self, arguments: &[SharedBytes]) -> ScriptReply {
@@ -113,4 +233,11 @@ impl<'a, K: Keyspace> ScriptHost<'a, K> {
             None => ScriptReply::error("ERR DB index is out of range"),
         }
     }
+}
+
+fn failure(outcome: &Outcome) -> ScriptReply {
+    let Outcome::Refused(refusal) = outcome else {
+        return ScriptReply::error("ERR unexpected outcome of a command");
+    };
+    ScriptReply::error(format!("LIMIT {refusal}"))
 }

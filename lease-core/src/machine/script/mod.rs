@@ -2,8 +2,8 @@
 //!
 //! A script sees the time of its entry throughout. Its changes are made at once when it has ended, and only then are the
 //! queues of its keys looked at. An error in the middle keeps what was done before it, as Redis does; a bound that is
-//! reached, of the script's own or of the whole store, keeps nothing. The scripts of one entry have a bound together, so that
-//! no entry holds up a replica for long.
+//! reached, of the script's own or of the whole store, keeps nothing. An entry with long scripts is applied in slices,
+//! so that it does not hold up a replica's other work.
 
 mod held;
 mod host;
@@ -15,7 +15,7 @@ pub(super) use held::Scripts;
 use self::host::ScriptHost;
 use super::keyspace::{NeedsLog, Overlay, Probe};
 use super::outcome::{Effect, Outcome};
-use super::{LeaseKey, LeaseMachine, RunScript, ScriptSource};
+use super::{LeaseKey, LeaseMachine, MachineVersion, RunScript, ScriptSource};
 use crate::script::{Ended, Invocation, Program, ScriptBound, ScriptDigest, ScriptReply, StepsLeft, run};
 use crate::types::Timestamp;
 
@@ -94,18 +94,31 @@ impl LeaseMachine {
         let Some(program) = Arc::make_mut(&mut self.scripts).take_up(digest) else {
             return Outcome::NoScript;
         };
-        let mut left = self.script_steps;
+        let budget = if self.version < MachineVersion::COLLECTIONS {
+            self.entry.steps
+        } else if self.entry.runaways.contains(&digest) {
+            // Hundreds of clients with one endless script must not delay everybody's renewals by seconds.
+            StepsLeft::of_a_look()
+        } else {
+            StepsLeft::full()
+        };
+        let mut left = budget;
         let mut host = ScriptHost::new(Overlay::new(self, effects), script);
-        let ended = run(&invocation(&program, script), &mut left, &mut host);
-        let outcome = match ended {
-            Ok(reply) => {
-                host.engine.keys.commit();
-                Outcome::Replied(reply)
+        let outcome = match run(&invocation(&program, script), &mut left, &mut host) {
+            Ok(reply) => host
+                .engine
+                .keys
+                .commit()
+                .map_or_else(Outcome::Refused, |()| Outcome::Replied(reply)),
+            Err(Ended::Bound(bound)) => {
+                self.entry
+                    .runaways
+                    .extend((bound == ScriptBound::Steps).then_some(digest));
+                Outcome::Replied(bound_reply(bound, digest))
             }
-            Err(Ended::Bound(bound)) => Outcome::Replied(bound_reply(bound, digest)),
             Err(Ended::Stopped(refusal)) => Outcome::Refused(refusal),
         };
-        self.script_steps = left;
+        self.entry.steps.spend(budget.minus(left));
         outcome
     }
 }

@@ -18,6 +18,7 @@ use thiserror::Error;
 use super::codec::{self, CodecError};
 use super::command::shared_program;
 use super::endings::Ending;
+use super::keyspace::{Collection, Value};
 use super::leases::{DeadlineSetBy, Record, Waited};
 use super::requests::{Over, Request, RequestKey, RequestState};
 use super::script::Scripts;
@@ -25,7 +26,7 @@ use super::sessions::{Session, Sessions};
 use super::slab::{SlabView, Slot};
 use super::token::TokenCounter;
 use super::waits::{Presence, Wait, WaitId};
-use super::{EndReason, LeaseKey, LeaseMachine, Limits, MachineVersion, Quota, ValueKind};
+use super::{EndReason, LeaseKey, LeaseMachine, Limits, MachineVersion, Quota};
 use crate::script::{Program, ScriptDigest};
 use crate::types::{Attachment, FenceToken, Metadata, OwnerId, RequestId, Timestamp, Ttl};
 
@@ -118,6 +119,12 @@ enum Item {
         token: FenceToken,
         key: LeaseKey,
     },
+    /// This lease holds a collection, in place of the owner in its own item.
+    Collection {
+        token: FenceToken,
+        key: LeaseKey,
+        collection: Box<Collection>,
+    },
 }
 
 impl Item {
@@ -132,7 +139,7 @@ impl Item {
             Self::Script(script) => (5, script.place),
             Self::Waited(waited) => (6, waited.token.get()),
             Self::Quota { place, .. } => (7, *place),
-            Self::Set { token, .. } => (8, token.get()),
+            Self::Set { token, .. } | Self::Collection { token, .. } => (8, token.get()),
             Self::Close { .. } => (u8::MAX, u64::MAX),
         }
     }
@@ -292,7 +299,7 @@ impl View {
             let quota = quota.clone();
             write(Item::Quota { place, quota })?;
         }
-        for item in sorted(self.records.iter().filter_map(|(_, record)| stored_set(record))) {
+        for item in sorted(self.records.iter().filter_map(|(_, record)| stored_value(record))) {
             write(item)?;
         }
         write_item(out, &Item::Close { items })
@@ -302,7 +309,7 @@ impl View {
         let hold = record.hold.as_ref()?;
         let stored = StoredLease {
             key: record.key.clone(),
-            owner: hold.owner.clone(),
+            owner: hold.value.owner(),
             token: hold.token,
             granted_at: hold.granted_at,
             deadline: hold.deadline,
@@ -345,10 +352,19 @@ fn stored_waited(record: &Record) -> Option<(FenceToken, Item)> {
     Some((hold.token, Item::Waited(stored)))
 }
 
-fn stored_set(record: &Record) -> Option<(FenceToken, Item)> {
-    let hold = record.hold.as_ref().filter(|hold| hold.kind == ValueKind::Set)?;
-    let (token, key) = (hold.token, record.key.clone());
-    Some((token, Item::Set { token, key }))
+fn stored_value(record: &Record) -> Option<(FenceToken, Item)> {
+    let hold = record.hold.as_ref()?;
+    let (token, key) = (hold.token, || record.key.clone());
+    let item = match &hold.value {
+        Value::String(_) => return None,
+        Value::PackedSet(_) => Item::Set { token, key: key() },
+        Value::Collection(collection) => Item::Collection {
+            token,
+            key: key(),
+            collection: Box::new(Collection::clone(collection)),
+        },
+    };
+    Some((token, item))
 }
 
 fn stored_request(request: &Request) -> Option<(u64, Item)> {

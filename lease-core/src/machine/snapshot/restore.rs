@@ -5,11 +5,12 @@ use std::io::{self, Read};
 use serde::Deserialize;
 
 use super::super::codec::{self, CodecError};
+use super::super::keyspace::{PackedSet, Value};
 use super::super::leases::Hold;
 use super::super::requests::{Over, RequestKey, RequestState};
 use super::super::slab::Slot;
 use super::super::waits::Wait;
-use super::super::{LeaseMachine, MachineVersion, ValueKind};
+use super::super::{LeaseMachine, MachineVersion};
 use super::{FORMAT, Header, Item, MAGIC, SnapshotError, StoredLease, StoredRequest, StoredWait};
 use crate::limits::ENTRY_BYTES_MAX;
 use crate::types::Timestamp;
@@ -75,9 +76,16 @@ impl LeaseMachine {
                 }
                 Item::Quota { quota, .. } => quotas.push(quota),
                 Item::Set { key, .. } => {
-                    if let Some(slot) = machine.leases.find(&key) {
-                        machine.leases.mark_set(slot);
+                    if let Some(lease) = machine.get(&key) {
+                        machine
+                            .leases
+                            .set_value(&key, Value::PackedSet(PackedSet(lease.owner)));
                     }
+                }
+                Item::Collection { key, collection, .. } => {
+                    machine
+                        .leases
+                        .set_value(&key, Value::Collection(collection.into()));
                 }
                 Item::Close { items: expected } if expected == items => break,
                 Item::Close { items: expected } => {
@@ -143,8 +151,7 @@ impl LeaseMachine {
             self.requests.insert(key, RequestState::Held(stored.token))
         });
         let hold = Hold {
-            kind: ValueKind::String,
-            owner: stored.owner,
+            value: Value::String(stored.owner),
             token: stored.token,
             granted_at: stored.granted_at,
             deadline: stored.deadline,

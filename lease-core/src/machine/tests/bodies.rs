@@ -122,7 +122,7 @@ fn bodies_that_make_no_sense_are_refused() {
     assert!(malformed(&[]));
     let unknown = CodecError::UnknownFormat {
         found: 9,
-        known: BODY_FORMAT,
+        known: BODY_FORMAT + 1,
     };
     assert_eq!(split(&[9, 1, 2, 3]), Err(unknown));
     assert!(malformed(&[BODY_FORMAT, 1, 0]), "a length that is cut off");

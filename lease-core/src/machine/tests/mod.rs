@@ -7,6 +7,7 @@
 
 mod bodies;
 mod cases;
+mod collections;
 mod counting;
 mod departures;
 mod forwarding;

@@ -11,6 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use thiserror::Error;
 
 use super::program::Program;
+use crate::machine::MachineVersion;
 use crate::types::SharedBytes;
 
 /// The format that this build writes and reads.
@@ -33,7 +34,13 @@ impl Program {
     /// Encodes the program.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        write::program(self)
+        write::program(self).0
+    }
+
+    /// Returns the first state machine version that can decode and run the program.
+    #[must_use]
+    pub fn since(&self) -> MachineVersion {
+        write::program(self).1
     }
 
     /// Decodes the output of [`Program::to_bytes`].
@@ -71,6 +78,7 @@ mod act {
     pub(super) const EACH: u8 = 9;
     pub(super) const RETURN: u8 = 10;
     pub(super) const BREAK: u8 = 11;
+    pub(super) const PAIRS: u8 = 12;
 }
 
 /// Tags of what is assigned to, of a table's entries, and of what is called.
@@ -83,6 +91,8 @@ mod part {
     pub(super) const LIBRARY: u8 = 6;
     pub(super) const COMMAND: u8 = 7;
     pub(super) const PROTECTED_COMMAND: u8 = 8;
+    pub(super) const NAMED_COMMAND: u8 = 9;
+    pub(super) const PROTECTED_NAMED_COMMAND: u8 = 10;
 }
 
 /// Tags of expressions.

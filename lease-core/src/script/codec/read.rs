@@ -155,13 +155,17 @@ impl Reader<'_> {
                     block: self.loop_body()?,
                 }
             }
-            act::EACH => {
+            tag @ (act::EACH | act::PAIRS) => {
                 let slot = self.byte()?;
                 self.check_slots(slot, 2)?;
-                Act::Each {
-                    slot,
-                    list: self.expression()?,
-                    block: self.loop_body()?,
+                let (list, block) = (self.expression()?, self.loop_body()?);
+                match tag {
+                    act::EACH => Act::Each { slot, list, block },
+                    _ => Act::Pairs {
+                        slot,
+                        table: list,
+                        block,
+                    },
                 }
             }
             act::RETURN => Act::Return(self.expressions()?),
@@ -221,6 +225,8 @@ impl Reader<'_> {
                 .ok_or(NotAProgram::new("unknown library function"))?,
             part::COMMAND => Callee::Command(self.verb()?),
             part::PROTECTED_COMMAND => Callee::ProtectedCommand(self.verb()?),
+            part::NAMED_COMMAND => Callee::Named,
+            part::PROTECTED_NAMED_COMMAND => Callee::ProtectedNamed,
             _ => return Err(NotAProgram::new("unknown call target")),
         };
         let arguments = self.expressions()?;

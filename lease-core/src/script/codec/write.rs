@@ -3,26 +3,34 @@
 use bytes::BufMut as _;
 
 use super::{PROGRAM_FORMAT, act, operator, part, value};
+use crate::machine::MachineVersion;
 use crate::script::program::{
-    Act, Block, Branch, Call, Callee, Entry, Expression, Place, Program, Statement, Variable,
+    Act, Block, Branch, Call, Callee, Entry, Expression, Library, Place, Program, Statement, Variable,
 };
 
-pub(super) fn program(program: &Program) -> Vec<u8> {
-    let mut out = Writer(vec![PROGRAM_FORMAT]);
+pub(super) fn program(program: &Program) -> (Vec<u8>, MachineVersion) {
+    let mut out = Writer(vec![PROGRAM_FORMAT], MachineVersion::FIRST);
     out.count(program.functions.len());
     for function in &program.functions {
         out.byte(function.parameters);
         out.byte(function.slots);
         out.block(&function.body);
     }
-    out.0
+    (out.0, out.1)
 }
 
-struct Writer(Vec<u8>);
+/// The bytes, and the version that their tags need.
+struct Writer(Vec<u8>, MachineVersion);
 
 impl Writer {
     fn byte(&mut self, byte: u8) {
         self.0.put_u8(byte);
+    }
+
+    /// Writes a tag that version 3 added.
+    fn v3(&mut self, tag: u8) {
+        self.1 = MachineVersion::COLLECTIONS;
+        self.byte(tag);
     }
 
     /// Counts and lines stay far below 2^32: the text that they come from is bounded.
@@ -94,6 +102,12 @@ impl Writer {
                 self.expression(list);
                 self.block(block);
             }
+            Act::Pairs { slot, table, block } => {
+                self.v3(act::PAIRS);
+                self.byte(*slot);
+                self.expression(table);
+                self.block(block);
+            }
             Act::Return(values) => {
                 self.byte(act::RETURN);
                 self.expressions(values);
@@ -133,6 +147,12 @@ impl Writer {
                 self.byte(part::FUNCTION);
                 self.byte(up);
                 self.byte(number);
+            }
+            Callee::Named => self.v3(part::NAMED_COMMAND),
+            Callee::ProtectedNamed => self.v3(part::PROTECTED_NAMED_COMMAND),
+            Callee::Library(Library::ReplicateCommands) => {
+                self.byte(part::LIBRARY);
+                self.v3(Library::ReplicateCommands as u8);
             }
             Callee::Library(library) => {
                 self.byte(part::LIBRARY);

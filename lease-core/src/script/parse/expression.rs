@@ -5,6 +5,7 @@ use super::error::LoadError;
 use super::lexer::Token;
 use super::scope::{Found, Given};
 use crate::limits::SCRIPT_DEPTH_MAX;
+use crate::redis::Spec;
 use crate::script::number::Arithmetic;
 use crate::script::program::{Call, Callee, Entry, Expression, Library, Operator};
 use crate::script::verb::Verb;
@@ -282,12 +283,16 @@ impl Parser {
         let callee = match function {
             Function::Own(callee) => callee,
             Function::Given(Given::Library(library)) => Callee::Library(library),
-            Function::Given(Given::Call) => Callee::Command(take_verb("redis.call", &mut arguments, line)?),
-            Function::Given(Given::ProtectedCall) => {
-                Callee::ProtectedCommand(take_verb("redis.pcall", &mut arguments, line)?)
+            Function::Given(Given::Call) => {
+                take_verb("redis.call", &mut arguments, line)?.map_or(Callee::Named, Callee::Command)
             }
-            Function::Given(Given::EachPair) => {
-                return Err(LoadError::unsupported("ipairs outside of a 'for'", line));
+            Function::Given(Given::ProtectedCall) => take_verb("redis.pcall", &mut arguments, line)?
+                .map_or(Callee::ProtectedNamed, Callee::ProtectedCommand),
+            Function::Given(given @ (Given::EachPair | Given::Pairs)) => {
+                return Err(LoadError::unsupported(
+                    format!("{} outside of a 'for'", given_name(given)),
+                    line,
+                ));
             }
         };
         let call = Call {
@@ -384,6 +389,7 @@ pub(super) fn find_given(name: &str) -> Option<Given> {
         "redis.call" => Some(Given::Call),
         "redis.pcall" => Some(Given::ProtectedCall),
         "ipairs" => Some(Given::EachPair),
+        "pairs" => Some(Given::Pairs),
         name => Library::named(name).map(Given::Library),
     }
 }
@@ -393,21 +399,23 @@ fn given_name(given: Given) -> &'static str {
         Given::Call => "redis.call",
         Given::ProtectedCall => "redis.pcall",
         Given::EachPair => "ipairs",
+        Given::Pairs => "pairs",
         Given::Library(library) => library.short_name(),
     }
 }
 
-/// The command that the first argument names.
-fn take_verb(how: &str, arguments: &mut Vec<Expression>, line: u32) -> Result<Verb, LoadError> {
+/// Takes the first argument if it is the literal name of a [`Verb`]. Other names are looked up when the script runs.
+fn take_verb(how: &str, arguments: &mut Vec<Expression>, line: u32) -> Result<Option<Verb>, LoadError> {
     let Some(Expression::Text(name)) = arguments.first() else {
-        let construct = format!("{how} with a non-literal command name");
-        return Err(LoadError::unsupported(construct, line));
+        return Ok(None);
     };
     let verb = Verb::named(name.as_slice());
-    let Some(verb) = verb else {
+    let is = |known: &[u8]| name.as_slice().eq_ignore_ascii_case(known);
+    if verb.is_some() {
+        arguments.remove(0);
+    } else if Spec::named(name.as_slice()).is_none() && !is(b"time") && !is(b"keys") {
         let shown: String = name.to_string().chars().take(super::NEAR_CHARS_MAX).collect();
         return Err(LoadError::unsupported(format!("{how} of '{shown}'"), line));
-    };
-    arguments.remove(0);
+    }
     Ok(verb)
 }

@@ -22,6 +22,7 @@ pub(super) enum Given {
     Call,
     ProtectedCall,
     EachPair,
+    Pairs,
 }
 
 /// What a name means, seen from where it is used.

@@ -338,8 +338,12 @@ impl Parser {
             self.given()?
         };
         self.refuse_ambiguous_call()?;
-        let something_else = || LoadError::unsupported("a 'for' iterator other than ipairs", line);
-        if given != Given::EachPair || names.len() > 2 || !self.take("(") || self.is(")") {
+        let something_else = || LoadError::unsupported("a 'for' iterator other than ipairs or pairs", line);
+        if !matches!(given, Given::EachPair | Given::Pairs)
+            || names.len() > 2
+            || !self.take("(")
+            || self.is(")")
+        {
             return Err(something_else());
         }
         let list = self.expression()?.expression;
@@ -356,6 +360,13 @@ impl Parser {
             self.scopes.declare(name, Meaning::Slot(slot));
         }
         let block = self.loop_body()?;
+        if given == Given::Pairs {
+            return Ok(Act::Pairs {
+                slot,
+                table: list,
+                block,
+            });
+        }
         Ok(Act::Each { slot, list, block })
     }
 

@@ -55,6 +55,23 @@ impl StepsLeft {
         Self(SCRIPT_STEPS_ALWAYS)
     }
 
+    pub(crate) const fn minus(self, left: Self) -> usize {
+        self.0.saturating_sub(left.0)
+    }
+
+    pub(crate) const fn spend(&mut self, steps: usize) {
+        self.0 = self.0.saturating_sub(steps);
+    }
+
+    /// Spends the steps of scanning this many bytes.
+    pub(crate) const fn spend_on(&mut self, bytes: usize) {
+        self.spend(bytes.wrapping_div(STEP_BYTES));
+    }
+
+    pub(crate) const fn is_spent(self) -> bool {
+        self.0 == 0
+    }
+
     /// What the next script may take.
     fn of_one(self) -> usize {
         self.0.clamp(SCRIPT_STEPS_ALWAYS, SCRIPT_STEPS_MAX)

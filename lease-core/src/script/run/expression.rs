@@ -239,20 +239,17 @@ impl<'a, H: Host> Run<'a, H> {
                 Ok(values)
             }
             Callee::Library(library) => self.library(library, arguments),
-            Callee::Command(verb) => {
-                self.budget.take_steps(command_steps(verb, arguments.len()))?;
-                self.command(verb, &arguments)
-            }
-            Callee::ProtectedCommand(verb) => {
-                self.budget.take_steps(command_steps(verb, arguments.len()))?;
-                self.protected_command(verb, &arguments)
-            }
+            Callee::Command(verb) => self.command(Some(verb), &arguments),
+            Callee::ProtectedCommand(verb) => self.protected_command(Some(verb), &arguments),
+            Callee::Named => self.command(None, &arguments),
+            Callee::ProtectedNamed => self.protected_command(None, &arguments),
         }
     }
 }
 
-fn command_steps(verb: Verb, arguments: usize) -> usize {
-    let each = if verb.writes() {
+/// A command whose name is not known yet counts as a write.
+pub(super) fn command_steps(verb: Option<Verb>, arguments: usize) -> usize {
+    let each = if verb.is_none_or(Verb::writes) {
         CHANGE_ARGUMENT_STEPS
     } else {
         LOOK_ARGUMENT_STEPS

@@ -41,6 +41,8 @@ impl<H: Host> Run<'_, H> {
             Library::MathAbs => Value::Number(self.number(&call, 0)?.abs()),
             Library::MathMin => self.extreme(&call, |next, best| next < best)?,
             Library::MathMax => self.extreme(&call, |next, best| next > best)?,
+            // Redis has replicated effects since version 5, and keeps the function for old scripts.
+            Library::ReplicateCommands => Value::Boolean(true),
             Library::Unpack => Value::Nil,
         };
         Ok(vec![value])

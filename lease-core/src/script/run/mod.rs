@@ -28,6 +28,14 @@ pub trait Host {
     /// # Errors
     /// The host's reason for aborting the script.
     fn call(&mut self, verb: Verb, arguments: &[SharedBytes]) -> Result<Called, Self::Stop>;
+
+    /// Executes a command that is no [`Verb`]. Neither its name nor its arity has been validated.
+    ///
+    /// # Errors
+    /// The host's reason for aborting the script.
+    fn call_named(&mut self, _name: &[u8], _arguments: &[SharedBytes]) -> Result<Called, Self::Stop> {
+        Ok(ScriptReply::unknown_command().into())
+    }
 }
 
 /// The result of a command called by a script.

@@ -1,6 +1,7 @@
 //! What goes to commands and comes from them, and what a script answers.
 
 use super::budget::ScriptBound;
+use super::expression::command_steps;
 use super::value::{TableId, Value};
 use super::{Halt, Halting, Host, Run};
 use crate::limits::{SCRIPT_REPLY_BYTES_MAX, SCRIPT_REPLY_DEPTH_MAX};
@@ -16,7 +17,11 @@ const OTHER_FORMS: [&str; 5] = ["double", "map", "set", "big_number", "verbatim_
 
 impl<H: Host> Run<'_, H> {
     /// `redis.call`: an error ends the script.
-    pub(super) fn command(&mut self, verb: Verb, arguments: &[Value]) -> Halting<Vec<Value>, H::Stop> {
+    pub(super) fn command(
+        &mut self,
+        verb: Option<Verb>,
+        arguments: &[Value],
+    ) -> Halting<Vec<Value>, H::Stop> {
         match self.ask(verb, arguments)? {
             ScriptReply::Error(text) => Err(Halt::Raised(text.as_slice().to_vec())),
             reply => Ok(vec![self.received(&reply)?]),
@@ -26,14 +31,16 @@ impl<H: Host> Run<'_, H> {
     /// `redis.pcall`: an error is a value.
     pub(super) fn protected_command(
         &mut self,
-        verb: Verb,
+        verb: Option<Verb>,
         arguments: &[Value],
     ) -> Halting<Vec<Value>, H::Stop> {
         let reply = self.ask(verb, arguments)?;
         Ok(vec![self.received(&reply)?])
     }
 
-    fn ask(&mut self, verb: Verb, arguments: &[Value]) -> Halting<ScriptReply, H::Stop> {
+    /// Without a verb, the first argument names the command.
+    fn ask(&mut self, verb: Option<Verb>, arguments: &[Value]) -> Halting<ScriptReply, H::Stop> {
+        self.budget.take_steps(command_steps(verb, arguments.len()))?;
         let mut texts = Vec::with_capacity(arguments.len());
         for argument in arguments {
             self.budget.take_steps_to_show(argument)?;
@@ -46,15 +53,26 @@ impl<H: Host> Run<'_, H> {
                 }
             });
         }
-        if !verb.takes(texts.len()) {
-            return Ok(ScriptReply::error(
-                "ERR Wrong number of args calling Redis command from script",
-            ));
+        let (verb, name, texts) = match (verb, texts.as_slice()) {
+            (Some(verb), texts) => (Some(verb), &[][..], texts),
+            (None, [name, texts @ ..]) => (Verb::named(name.as_slice()), name.as_slice(), texts),
+            (None, []) => {
+                return Ok(ScriptReply::error(
+                    "ERR Please specify at least one argument for this redis lib call",
+                ));
+            }
+        };
+        if verb.is_some_and(|verb| !verb.takes(texts.len())) {
+            return Ok(ScriptReply::wrong_arity());
         }
         let bytes = texts.iter().map(SharedBytes::len).fold(0, usize::saturating_add);
         self.budget.take_steps(texts.len())?;
         self.budget.take_steps_for(bytes)?;
-        let called = self.host.call(verb, &texts).map_err(Halt::Stopped)?;
+        let called = match verb {
+            Some(verb) => self.host.call(verb, texts),
+            None => self.host.call_named(name, texts),
+        };
+        let called = called.map_err(Halt::Stopped)?;
         self.budget.take_steps_for(called.walked_bytes)?;
         Ok(called.reply)
     }

@@ -1,6 +1,6 @@
 //! Statements.
 
-use super::value::Value;
+use super::value::{TableId, Value};
 use super::{Halting, Host, Run};
 use crate::script::number::{self, Arithmetic};
 use crate::script::program::{Act, Block, Branch, Expression, Place, Statement};
@@ -49,6 +49,7 @@ impl<'a, H: Host> Run<'a, H> {
                 block,
             } => return self.count(*slot, [from, to, step], block),
             Act::Each { slot, list, block } => return self.each(*slot, list, block),
+            Act::Pairs { slot, table, block } => return self.pairs(*slot, table, block),
             Act::Return(values) => return Ok(Flow::Return(self.values(values)?)),
             Act::Break => return Ok(Flow::Break),
         }
@@ -161,16 +162,42 @@ impl<'a, H: Host> Run<'a, H> {
         }
     }
 
-    fn each(&mut self, slot: u8, list: &'a Expression, block: &'a Block) -> Halting<Flow, H::Stop> {
-        let list = match self.value(list)? {
-            Value::Table(list) => list,
+    fn iterated(&mut self, function: &str, table: &'a Expression) -> Halting<TableId, H::Stop> {
+        match self.value(table)? {
+            Value::Table(table) => Ok(table),
             other => {
                 let found = other.type_name();
-                return self.raise(format_args!(
-                    "bad argument #1 to 'ipairs' (table expected, got {found})"
-                ));
+                self.raise(format_args!(
+                    "bad argument #1 to '{function}' (table expected, got {found})"
+                ))
             }
-        };
+        }
+    }
+
+    /// As in Lua, the loop may change or clear fields. Fields that it adds are not visited.
+    fn pairs(&mut self, slot: u8, table: &'a Expression, block: &'a Block) -> Halting<Flow, H::Stop> {
+        let table = self.iterated("pairs", table)?;
+        let keys = self.tables.keys(table);
+        self.budget.take_steps(keys.len())?;
+        for key in keys {
+            self.budget.take_steps_for(key.len())?;
+            let value = self.tables.get(table, &key);
+            if value.is_nil() {
+                continue;
+            }
+            self.set_slot(0, slot, key);
+            self.set_slot(0, slot.saturating_add(1), value);
+            match self.block(block)? {
+                Flow::Next => {}
+                Flow::Break => break,
+                returned @ Flow::Return(_) => return Ok(returned),
+            }
+        }
+        Ok(Flow::Next)
+    }
+
+    fn each(&mut self, slot: u8, list: &'a Expression, block: &'a Block) -> Halting<Flow, H::Stop> {
+        let list = self.iterated("ipairs", list)?;
         for place in 1.. {
             let value = self.tables.at(list, place);
             if value.is_nil() {

@@ -225,6 +225,21 @@ impl Tables {
             .unwrap_or(Value::Nil)
     }
 
+    /// The keys as `pairs` visits them: the items in order, then the others in sorted order.
+    pub(super) fn keys(&self, id: TableId) -> Vec<Value> {
+        let Some(table) = self.tables.get(id.0) else {
+            return Vec::new();
+        };
+        let places = (1..=table.items.len()).map(|place| Value::Number(number::from_count(place)));
+        let named = table.named.keys().map(|key| match key {
+            Key::Boolean(value) => Value::Boolean(*value),
+            Key::Number(bits) => Value::Number(f64::from_bits(*bits)),
+            Key::Text(text) => Value::Text(text.clone()),
+            Key::Table(table) => Value::Table(*table),
+        });
+        places.chain(named).collect()
+    }
+
     pub(super) fn field(&self, id: TableId, name: &str) -> Value {
         self.get(id, &Value::text(name))
     }

@@ -17,7 +17,8 @@ fn a_construct_outside_the_subset_is_named_with_its_line() {
         ("\nx = 1", "assignment to 'x', which is not a local variable", 2),
         ("return x", "the global 'x'", 1),
         ("return redis", "the global 'redis'", 1),
-        ("for k, v in pairs(KEYS) do end", "the global 'pairs'", 1),
+        ("for k, v in next, KEYS do end", "the global 'next'", 1),
+        ("return pairs(KEYS)", "pairs outside of a 'for'", 1),
         ("for k in KEYS do end", "the global 'KEYS'", 1),
         ("return math.random(1)", "math.random", 1),
         ("return redis.sha1hex('')", "redis.sha1hex", 1),
@@ -30,26 +31,8 @@ fn a_construct_outside_the_subset_is_named_with_its_line() {
         ("local function f() end return f", "a function as a value", 1),
         ("return tonumber", "tonumber as a value", 1),
         ("local function f(...) end", "'...'", 1),
-        (
-            "return redis.call('hset', 'a', 'b', 'c')",
-            "redis.call of 'hset'",
-            1,
-        ),
-        (
-            "return redis.pcall('expireat', 'a', 1)",
-            "redis.pcall of 'expireat'",
-            1,
-        ),
-        (
-            "return redis.call(ARGV[1])",
-            "redis.call with a non-literal command name",
-            1,
-        ),
-        (
-            "return redis.call()",
-            "redis.call with a non-literal command name",
-            1,
-        ),
+        ("return redis.call('xadd', 'a')", "redis.call of 'xadd'", 1),
+        ("return redis.pcall('flushall')", "redis.pcall of 'flushall'", 1),
         ("local t = {} return t()", "an indirect function call", 1),
         ("#!lua\nreturn 1", "a line that starts with '#'", 1),
         (
@@ -74,7 +57,7 @@ fn what_lua_takes_behind_ipairs_and_is_not_served_is_no_mistake() {
         "for i in ipairs() do end",
         "for i in ipairs{1} do end",
     ] {
-        let construct = "a 'for' iterator other than ipairs";
+        let construct = "a 'for' iterator other than ipairs or pairs";
         let expected = format!(
             "unsupported script: {construct} at line 1 (docs/protocol.md lists the supported Lua subset)"
         );

@@ -18,11 +18,10 @@ pub(super) fn read(directory: &Path) -> io::Result<(BackupSummary, LeaseMachine)
     let mut longest_ttl = Duration::ZERO;
     for range in log.ranges() {
         log.replay(range, |entry| {
-            let commands = codec::split(&entry.body).map_err(io::Error::other)?;
-            machine
-                .apply_entry(entry.at, &commands)
-                .map(drop)
-                .map_err(io::Error::other)
+            let body = codec::decode_body(&entry.body).map_err(io::Error::other)?;
+            let mut applying = machine.begin_entry(entry.at, body).map_err(io::Error::other)?;
+            while machine.continue_entry(&mut applying).is_none() {}
+            Ok(())
         })?;
         longest_ttl = longest_ttl.max(Duration::from_millis(machine.longest_ttl_ms()));
     }

@@ -79,6 +79,7 @@ const fn refusal_word(refusal: &Refusal) -> ErrorWord {
     match refusal {
         Refusal::Limit { .. }
         | Refusal::Quota { .. }
+        | Refusal::CollectionFull { .. }
         | Refusal::TooManyRenewals { .. }
         | Refusal::TooManyKeys { .. }
         | Refusal::TokensExhausted => ErrorWord::Limit,

@@ -2,7 +2,7 @@
 
 use lease_core::limits::REPLY_VALUES_BYTES_MAX;
 use lease_core::machine::{
-    Command, Found, Holder, KeyCommand, LeaseKey, Outcome, Repeat, Set, Sighting, TtlCondition, ValueKind,
+    Command, Found, Holder, KeyCommand, LeaseKey, Operation, Outcome, Repeat, Set, TtlCondition, ValueKind,
     Watched,
 };
 use lease_core::redis::{Change, Look, too_many_values};
@@ -75,7 +75,10 @@ impl<R: Rt> Store<R> {
     /// For `SET NX`, see [`Store::set`]. Other commands may or may not be applied if the future is dropped.
     pub async fn change(&self, command: KeyCommand) -> Result<Outcome, CallError> {
         let if_undelivered = if_undelivered(&command);
-        done(self.settle(&command.into(), if_undelivered).await?)
+        done(
+            self.settle(&Operation::Command(command.into()), if_undelivered)
+                .await?,
+        )
     }
 
     /// As [`Store::change`], by the log in any case, and in the order in which such futures are polled first.
@@ -107,8 +110,13 @@ impl<R: Rt> Store<R> {
         watched: Vec<Watched>,
         commands: Vec<KeyCommand>,
     ) -> Result<Option<Vec<Outcome>>, CallError> {
-        let command = Command::Transaction { watched, commands };
-        match self.settle(&command, IfUndelivered::Keep).await? {
+        self.exec(&Command::Transaction { watched, commands }.into())
+            .await
+    }
+
+    /// As [`Store::transaction`], for a transaction of either form.
+    pub(crate) async fn exec(&self, transaction: &Operation) -> Result<Option<Vec<Outcome>>, CallError> {
+        match self.execute_operation(transaction).await? {
             Outcome::Transaction(outcomes) => Ok(Some(outcomes)),
             Outcome::WatchFailed => Ok(None),
             other => Err(unexpected("EXEC", other)),
@@ -123,12 +131,15 @@ impl<R: Rt> Store<R> {
     /// # Cancel safety
     /// Cancel safe: the call is read-only.
     pub async fn sight(&self, keys: Vec<LeaseKey>) -> Result<Vec<Watched>, CallError> {
-        let seen = self.see_all(&keys).await?;
-        Ok(keys
-            .into_iter()
-            .zip(&seen)
-            .map(|(key, seen)| watched(key, seen.as_ref()))
-            .collect())
+        // This expires the overdue ones. A later state is as good a starting point for the caller.
+        self.see_all(&keys).await?;
+        Ok(self.glance(|machine| {
+            let watched = |key| Watched {
+                seen: machine.sighting(&key),
+                key,
+            };
+            keys.into_iter().map(watched).collect()
+        }))
     }
 
     /// Atomically reads the holders of these keys. Linearizable.
@@ -265,14 +276,6 @@ pub(crate) fn looked(asked: &Look, outcome: Outcome, wall_ms: i64, room: &mut Ro
         },
         other => unexpected("a key read", other).to_reply(),
     }
-}
-
-fn watched(key: LeaseKey, seen: Option<&Seen>) -> Watched {
-    let seen = seen.map(|seen| Sighting {
-        token: seen.lease.token,
-        deadline: seen.lease.deadline,
-    });
-    Watched { key, seen }
 }
 
 fn holder(seen: Seen) -> Holder {

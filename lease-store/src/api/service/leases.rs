@@ -2,7 +2,7 @@
 
 use lease_core::limits::{HISTORY_COUNT_MAX, LIST_COUNT_MAX};
 use lease_core::machine::{
-    Acquire, Command, EndReason, Holder, LeaseInfo, LeaseKey, Outcome, ReleaseCause, Renewal, Wait,
+    Acquire, Command, EndReason, Holder, LeaseInfo, LeaseKey, Outcome, ReleaseCause, Renewal, ValueKind, Wait,
 };
 use lease_core::wire::{
     AcquireCommand, AcquireReply, CancelReply, ForceReply, GetReply, HistoryEntry, HistoryEvent,
@@ -14,7 +14,7 @@ use lease_core::{Database, FenceToken, LeaseName, OwnerId, RequestId, SharedByte
 use std::sync::Arc;
 
 use super::CallError;
-use crate::api::store::Store;
+use crate::api::store::{Seen, Store};
 use crate::disk::crash_point::CrashPoint;
 use crate::node::error::StoreError;
 use crate::node::events::{LeaseEvent, LeaseEventKind};
@@ -243,7 +243,7 @@ impl<R: Rt> Store<R> {
         Ok(GetReply { lease })
     }
 
-    /// The token of a lease, if `owner` holds it. Linearizable.
+    /// The token of a lease, if `owner` holds it, or of the field `owner` of a hash. Linearizable.
     ///
     /// # Errors
     /// [`CallError`]; nothing was applied.
@@ -256,10 +256,14 @@ impl<R: Rt> Store<R> {
         name: LeaseName,
         owner: &OwnerId,
     ) -> Result<TokenReply, CallError> {
-        let seen = self.see(&LeaseKey::new(database, name)).await?;
-        let token = seen
-            .filter(|seen| seen.lease.owner == *owner)
-            .map(|seen| seen.lease.token);
+        let key = LeaseKey::new(database, name);
+        let token = self
+            .see(&key)
+            .await?
+            .and_then(|Seen { lease, .. }| match lease.kind {
+                ValueKind::String => (lease.owner == *owner).then_some(lease.token),
+                ValueKind::Set => self.glance(|machine| machine.token_of(&key, owner)),
+            });
         Ok(TokenReply { token })
     }
 

@@ -8,12 +8,14 @@
 )]
 
 mod call_error;
+mod calls;
 mod keys;
 mod keyspace;
 mod leases;
 mod scripts;
 
 pub use call_error::CallError;
+pub(crate) use calls::replied;
 pub(crate) use keys::{Room, changed, looked};
 pub use keys::{Stored, TtlAnswer};
 pub(crate) use leases::loss_reason;

@@ -2,14 +2,16 @@
 //!
 //! A script is first tried on what this node holds. If it would change something there, it is proposed, and what the log
 //! makes of it counts. If not, it is tried once more on what a proof shows to be no older than the call, and its answer
-//! needs no entry. A trial changes nothing, so a wrong guess costs time alone. One that takes long is proposed as well: the
-//! scripts of an entry are bounded together.
+//! needs no entry. A trial changes nothing, so a wrong guess costs time alone. One that takes long is proposed as well.
 
+use std::fmt::Display;
 use std::sync::Arc;
 
 use lease_core::Database;
 use lease_core::SharedBytes;
-use lease_core::machine::{Command, Outcome, Preview, Reach, RunScript, ScriptAccess, ScriptSource};
+use lease_core::machine::{
+    Command, MachineVersion, Outcome, Preview, Reach, RunScript, ScriptAccess, ScriptSource,
+};
 use lease_core::script::{Program, ScriptDigest, ScriptReply};
 use sha1::{Digest as _, Sha1};
 
@@ -18,6 +20,10 @@ use super::leases::unexpected;
 use crate::api::store::Store;
 use crate::node::orphans::IfUndelivered;
 use crate::runtime::Rt;
+
+/// The first refused scripts are all logged, and later ones less often, so that a polling client cannot flood the log.
+const REFUSALS_LOGGED_EACH: u64 = 32;
+const REFUSALS_LOGGED_EVERY: u64 = 1_000;
 
 /// The arguments and context of a script call.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,11 +83,40 @@ fn digest(text: &[u8]) -> ScriptDigest {
     ScriptDigest::new(Sha1::digest(text).into())
 }
 
-fn compile(text: &SharedBytes) -> Result<Arc<Program>, CallError> {
-    Ok(Arc::new(Program::parse(text.as_slice())?))
-}
-
 impl<R: Rt> Store<R> {
+    async fn compile(&self, text: &SharedBytes) -> Result<Arc<Program>, CallError> {
+        let program = Program::parse(text.as_slice())
+            .inspect_err(|error| self.note_refused(digest(text.as_slice()), error))?;
+        if self.version() < MachineVersion::LATEST {
+            self.require(program.since())
+                .await
+                .inspect_err(|error| self.note_refused(digest(text.as_slice()), error))?;
+        }
+        Ok(Arc::new(program))
+    }
+
+    /// Lock libraries often turn an error into "not acquired", so the server must report it.
+    fn note_refused(&self, script: ScriptDigest, cause: &dyn Display) {
+        let total = self.metrics().script_refused();
+        if total <= REFUSALS_LOGGED_EACH
+            || total.is_power_of_two()
+            || total.is_multiple_of(REFUSALS_LOGGED_EVERY)
+        {
+            tracing::warn!(%script, cause = ?cause.to_string(), total, "script refused");
+        }
+    }
+
+    /// Counts the errors that Redis would not have returned.
+    fn checked(&self, script: ScriptDigest, reply: ScriptReply) -> ScriptReply {
+        let ours: [&[u8]; 2] = [b"LIMIT ", b"ERR Unknown Redis command"];
+        if let ScriptReply::Error(text) = &reply
+            && ours.iter().any(|start| text.as_slice().starts_with(start))
+        {
+            self.note_refused(script, text);
+        }
+        reply
+    }
+
     /// Runs a script (`EVAL`, `EVALSHA` or their read-only forms). The reply may be an error raised by the script, in
     /// which case its earlier writes persist.
     ///
@@ -111,7 +146,7 @@ impl<R: Rt> Store<R> {
         }
         let at = self.proven_time().await?;
         match self.glance(|machine| machine.preview(at, &attempt.script)) {
-            Preview::Replied(reply) => Ok(reply),
+            Preview::Replied(reply) => Ok(self.checked(attempt.script.source.digest(), reply)),
             Preview::NotHeld if attempt.text.is_none() => Err(CallError::NoScript),
             Preview::Changes | Preview::Due(_) | Preview::NotHeld => self.propose_script(attempt).await,
         }
@@ -134,7 +169,7 @@ impl<R: Rt> Store<R> {
     pub(crate) async fn propose_script_once(&self, attempt: Attempt) -> Result<ScriptReply, CallError> {
         let Attempt { mut script, text } = attempt;
         if let Some(text) = text {
-            let (digest, program) = (script.source.digest(), compile(&text)?);
+            let (digest, program) = (script.source.digest(), self.compile(&text).await?);
             script.source = ScriptSource::Given { digest, program };
         }
         self.submit_script(&script).await?.ok_or(CallError::NoScript)
@@ -144,7 +179,11 @@ impl<R: Rt> Store<R> {
     async fn submit_script(&self, script: &RunScript) -> Result<Option<ScriptReply>, CallError> {
         let command = Command::RunScript(script.clone());
         match self.submit(&command, IfUndelivered::Keep).await? {
-            Outcome::Replied(reply) => Ok(Some(reply)),
+            Outcome::Replied(reply) => Ok(Some(self.checked(script.source.digest(), reply))),
+            Outcome::Refused(refusal) => {
+                self.note_refused(script.source.digest(), &refusal);
+                Err(refusal.into())
+            }
             Outcome::NoScript => Ok(None),
             other => Err(unexpected("EVAL", other)),
         }
@@ -163,7 +202,7 @@ impl<R: Rt> Store<R> {
         if self.glance(|machine| machine.holds_script(digest)) {
             return Ok(digest);
         }
-        let program = compile(text)?;
+        let program = self.compile(text).await?;
         let command = Command::LoadScript { digest, program };
         match self.submit(&command, IfUndelivered::Keep).await? {
             Outcome::Done => Ok(digest),

@@ -139,6 +139,7 @@ impl<R: Rt> Assembly<R> {
     fn proposer(&self, role: watch::Receiver<Role<R::Instant>>) -> Proposer<R> {
         Proposer {
             node: self.node.clone(),
+            replica: self.shared.replica.clone(),
             role,
             forward: Arc::clone(&self.forward),
             orphans: Arc::clone(&self.shared.orphans),

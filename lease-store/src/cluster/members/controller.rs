@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use lease_core::machine::Command;
 use lease_core::machine::codec::{self, EncodedCommand};
-use lease_core::machine::{Command, MachineVersion};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::decide::{self, Instead, LEFT, Listens, Objection, Seen};
@@ -193,9 +193,8 @@ impl<R: Rt> Controller<R> {
                 knows: active,
             }
         });
-        let needed = MachineVersion::needed_for(self.replica.look(|machine| machine.quotas().count()));
         let rules = decide::newer_rules(active, &status.members, &known_by);
-        let rules = rules.filter(|_| needed > active).map(|version| {
+        let rules = rules.map(|version| {
             tracing::info!(%version, "all members support a newer state machine version; activating it");
             Command::Activate { version }
         });

@@ -2,6 +2,7 @@
 //!
 //! It is a memory for people, local to one node and lost at its restart. What was forgotten is not invented.
 
+mod blocked;
 mod feed;
 
 use std::collections::VecDeque;
@@ -10,6 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use lease_core::machine::{Effect, EndReason, LeaseKey};
 use lease_core::{FenceToken, OwnerId, SharedBytes, Timestamp};
 
+use self::blocked::Blocked;
 use self::feed::Source;
 pub(crate) use self::feed::{Feed, Listened};
 
@@ -93,6 +95,7 @@ impl News {
 pub(crate) struct Events {
     ring: Mutex<Ring>,
     source: Source,
+    pub(crate) blocked: Blocked,
 }
 
 #[derive(Debug, Default)]
@@ -124,11 +127,13 @@ impl Events {
             .for_each(|event| ring.push(event));
         drop(ring);
         self.source.send(effects);
+        self.blocked.wake(effects);
     }
 
     /// Entries were left out here: a snapshot took their place.
     pub(crate) fn skip(&self) {
         self.source.lose();
+        self.blocked.wake_all();
     }
 
     /// The feed of what entries do from now on, while somebody listens; the one before ends.

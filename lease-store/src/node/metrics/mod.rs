@@ -22,6 +22,7 @@ pub struct Metrics {
     request_errors: AtomicU64,
     connections: AtomicU64,
     connections_refused: AtomicU64,
+    scripts_refused: AtomicU64,
     commits: Histogram,
     /// Set at startup if peers use TLS, for the expiry gauge.
     pub(crate) peer_tls: OnceLock<lease_tls::Node>,
@@ -62,6 +63,13 @@ impl Metrics {
     pub(crate) fn requests_served(&self, requests: u64, errors: u64) {
         self.requests.fetch_add(requests, Ordering::Relaxed);
         self.request_errors.fetch_add(errors, Ordering::Relaxed);
+    }
+
+    /// Returns the new total.
+    pub(crate) fn script_refused(&self) -> u64 {
+        self.scripts_refused
+            .fetch_add(1, Ordering::Relaxed)
+            .saturating_add(1)
     }
 
     pub(crate) fn connection_accepted(&self) {
@@ -107,7 +115,7 @@ impl Metrics {
         text
     }
 
-    fn rows(&self) -> [Row; 6] {
+    fn rows(&self) -> [Row; 7] {
         let value = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         [
             (
@@ -139,6 +147,11 @@ impl Metrics {
                 "lease_connections_refused_total",
                 "Client connections refused.",
                 value(&self.connections_refused),
+            ),
+            (
+                "lease_scripts_refused_total",
+                "Scripts refused as unsupported or over a limit.",
+                value(&self.scripts_refused),
             ),
         ]
     }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use lease_core::machine::codec::{CodecError, EncodedCommand};
-use lease_core::machine::{Command, Outcome, Repeat};
+use lease_core::machine::{Command, Operation, Outcome, Repeat};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use super::BYTES_ASKED_MAX;
@@ -37,6 +37,18 @@ impl Request {
         Ok(Self {
             command: EncodedCommand::new(command)?,
             repeat: command.repeat(),
+            if_undelivered,
+        })
+    }
+
+    /// As [`Request::new`], for any operation.
+    pub(crate) fn of_operation(
+        operation: &Operation,
+        if_undelivered: IfUndelivered,
+    ) -> Result<Self, CodecError> {
+        Ok(Self {
+            command: EncodedCommand::of_operation(operation)?,
+            repeat: operation.repeat(),
             if_undelivered,
         })
     }

@@ -28,8 +28,8 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use lease_core::limits::{BATCH_COMMANDS_MAX, ENTRY_BYTES_MAX};
-use lease_core::machine::Repeat;
 use lease_core::machine::codec::{self, EncodedCommand};
+use lease_core::machine::{MachineVersion, Repeat};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use self::batch::{Ask, Batch, Origin, Whose};
@@ -39,11 +39,11 @@ use crate::node::error::StoreError;
 use crate::node::forward::{Forward, Forwarded};
 use crate::node::metrics::Metrics;
 use crate::node::orphans::Orphans;
-use crate::node::replica::Node;
+use crate::node::replica::{Node, Replica};
 use crate::node::role::{Leading, Role};
 use crate::node::waiters::Waiters;
 use crate::raft::error::{ProposeError, Refusal};
-use crate::runtime::Rt;
+use crate::runtime::{Rt, unix_millis};
 
 pub(crate) use self::handle::{ProposerHandle, Request};
 pub(crate) use self::sequence::Life;
@@ -81,6 +81,7 @@ enum Route<I> {
 /// What the proposer works with.
 pub(crate) struct Proposer<R: Rt> {
     pub(crate) node: Node<R>,
+    pub(crate) replica: Replica,
     pub(crate) role: watch::Receiver<Role<R::Instant>>,
     pub(crate) forward: Arc<dyn Forward>,
     pub(crate) orphans: Arc<Orphans>,
@@ -193,7 +194,12 @@ impl<R: Rt> Proposer<R> {
     ) -> OnItsWay<R::Instant> {
         self.metrics.entry_proposed(commands.len());
         let id = leading.id;
-        let in_line = match codec::join(commands) {
+        let body = if self.replica.version() >= MachineVersion::COLLECTIONS {
+            codec::join_timed(unix_millis::<R>(), commands)
+        } else {
+            codec::join(commands)
+        };
+        let in_line = match body {
             Ok(body) => self.node.propose(leading.time(R::now()), body, id).await,
             Err(_) => Err(ProposeError::NotApplied {
                 reason: too_long(commands),

@@ -150,6 +150,7 @@ impl Follower {
             .unwrap();
         let (role, told) = watch::channel(Role::Following { leader: Some(2) });
         let proposer = Proposer::<Tokio> {
+            replica: Replica::default(),
             node: node.clone(),
             role: told,
             forward: Arc::clone(&others) as Arc<dyn Forward>,

@@ -6,10 +6,11 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use lease_core::Timestamp;
-use lease_core::machine::{Command, KeyCommand, LeaseKey, LeaseMachine, Outcome};
-use lease_core::redis::{Asked, Change, Context, Look};
-use lease_core::wire::Reply;
+use lease_core::machine::{KeyCommand, LeaseKey, LeaseMachine, Operation, Outcome};
+use lease_core::redis::{Asked, Call, Change, Context, Look, Spec, ask};
+use lease_core::script::ScriptReply;
+use lease_core::wire::{ErrorReply, Protocol, Reply, Request};
+use lease_core::{SharedBytes, Timestamp};
 
 use super::answer::{Answer, Unclaimed};
 use super::connection::Connection;
@@ -18,7 +19,7 @@ use super::pubsub::Pubsub;
 use crate::api::service::{CallError, Room, changed, looked};
 use crate::api::store::LeaseStore;
 use crate::node::error::StoreError;
-use crate::runtime::{Tokio, unix_time};
+use crate::runtime::{Tokio, unix_millis};
 
 /// Limits for reads that go through the log. Their results travel between nodes and are cached for retries.
 const LOGGED_READ_KEYS_MAX: usize = 8;
@@ -26,6 +27,25 @@ const LOGGED_READ_VALUE_BYTES_MAX: usize = 1_024;
 /// Reads of a key since the pipeline last wrote it. A script or another client may make the value large in the meantime,
 /// and each read would copy it.
 const LOGGED_READS_PER_KEY_MAX: u8 = 4;
+
+/// A command on keys, in the form that the active state machine version takes.
+pub(super) enum Parsed {
+    Asked(Asked),
+    Call(Call),
+}
+
+impl Connection {
+    pub(super) fn parse(&self, spec: &'static Spec, request: &Request) -> Result<Parsed, ErrorReply> {
+        let (spec, context) = (spec.as_of(self.store.version()), context(self));
+        match spec.verb() {
+            Some(verb) => ask(verb, &request.args().collect::<Vec<_>>(), &context).map(Parsed::Asked),
+            None => {
+                let arguments = request.args().skip(1).map(SharedBytes::from).collect();
+                Call::new(spec, arguments, &context).map(Parsed::Call)
+            }
+        }
+    }
+}
 
 /// State shared by the requests that arrived together.
 #[derive(Debug, Default)]
@@ -56,7 +76,14 @@ impl Pipeline {
         in_flight: usize,
     ) -> Plan {
         if in_flight == 0 {
-            match self.probe(store, &asked).await {
+            let (command, writes) = match &asked {
+                Asked::Change(change) => (change.command.clone(), Writes::Maybe),
+                Asked::Look(look) => (look.command(), Writes::No),
+            };
+            match self
+                .probe(store, &Operation::Command(command.into()), writes)
+                .await
+            {
                 Ok(Some(outcome)) => return Plan::Now(reply(pubsub, &asked, outcome)),
                 Ok(None) => {}
                 Err(error) => return Plan::Now(CallError::from(error).to_reply()),
@@ -76,15 +103,52 @@ impl Pipeline {
             }
             Asked::Look(look) if self.admit_to_log(&store, &look) => Plan::Change(Box::pin(async move {
                 let outcome = store.propose_read(&look).await;
-                let reply = |outcome| looked(&look, outcome, wall_ms(), &mut Room::whole());
+                let reply = |outcome| looked(&look, outcome, unix_millis::<Tokio>(), &mut Room::whole());
                 outcome.map_or_else(|error| error.to_reply(), reply).into()
             })),
             Asked::Look(look) => Plan::Read(Box::pin(async move {
                 let found = store.find(&look.keys).await;
                 found
-                    .map_or_else(|error| error.to_reply(), |found| look.reply(&found, wall_ms()))
+                    .map_or_else(
+                        |error| error.to_reply(),
+                        |found| look.reply(&found, unix_millis::<Tokio>()),
+                    )
                     .into()
             })),
+        }
+    }
+
+    /// As [`Pipeline::plan`], for a command on a counter or collection.
+    pub(super) async fn plan_call(
+        &mut self,
+        store: &LeaseStore,
+        call: Call,
+        protocol: Protocol,
+        in_flight: usize,
+    ) -> Plan {
+        let spec = call.spec();
+        let is_active = store.version() >= spec.since();
+        let timeout = call.blocks_for();
+        if in_flight == 0 && is_active && timeout.is_none() {
+            let writes = if spec.writes() { Writes::Maybe } else { Writes::No };
+            match self.probe(store, &Operation::Call(call.clone()), writes).await {
+                Ok(Some(Outcome::Replied(reply))) => return Plan::Now(call.reply_format(protocol)(reply)),
+                Ok(_) => {}
+                Err(error) => return Plan::Now(CallError::from(error).to_reply()),
+            }
+        }
+        let (store, format) = (store.clone(), call.reply_format(protocol));
+        let answer = move |result: Result<ScriptReply, CallError>| {
+            Answer::from(result.map_or_else(|error| error.to_reply(), format))
+        };
+        if let Some(timeout) = timeout {
+            Plan::Wait(Box::pin(async move {
+                answer(store.call_blocking(call, timeout).await)
+            }))
+        } else if is_active && (spec.writes() || spec.reads_little()) {
+            Plan::Change(Box::pin(async move { answer(store.propose_call(call).await) }))
+        } else {
+            Plan::Read(Box::pin(async move { answer(store.call(call).await) }))
         }
     }
 
@@ -100,18 +164,25 @@ impl Pipeline {
     }
 
     /// Returns the outcome of a command that needs no log entry.
-    async fn probe(&mut self, store: &LeaseStore, asked: &Asked) -> Result<Option<Outcome>, StoreError> {
-        let command: Command = match asked {
-            Asked::Change(change) => change.command.clone().into(),
-            Asked::Look(look) => look.command().into(),
-        };
+    async fn probe(
+        &mut self,
+        store: &LeaseStore,
+        operation: &Operation,
+        writes: Writes,
+    ) -> Result<Option<Outcome>, StoreError> {
         let read_index = match &self.read_index {
             Some(read_index) => read_index.clone(),
-            None if matches!(asked, Asked::Change(_)) && !store.is_idle(&command) => return Ok(None),
+            None if writes == Writes::Maybe && !store.is_idle(operation) => return Ok(None),
             None => self.read_index.insert(store.proven_time().await).clone(),
         };
-        read_index.map(|at| store.glance(|machine| machine.idle_outcome(at, &command)))
+        read_index.map(|at| store.glance(|machine| machine.probe(at, operation)))
     }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Writes {
+    No,
+    Maybe,
 }
 
 fn is_small(machine: &LeaseMachine, look: &Look) -> bool {
@@ -123,7 +194,7 @@ fn is_small(machine: &LeaseMachine, look: &Look) -> bool {
 fn reply(pubsub: &Pubsub, asked: &Asked, outcome: Outcome) -> Reply {
     match asked {
         Asked::Change(change) => answered(pubsub, change, outcome),
-        Asked::Look(look) => looked(look, outcome, wall_ms(), &mut Room::whole()),
+        Asked::Look(look) => looked(look, outcome, unix_millis::<Tokio>(), &mut Room::whole()),
     }
 }
 
@@ -132,13 +203,8 @@ pub(super) fn context(connection: &Connection) -> Context {
     Context {
         database: connection.session.database,
         value_bytes_max: connection.max_value,
-        wall_ms: Some(wall_ms()),
+        wall_ms: Some(unix_millis::<Tokio>()),
     }
-}
-
-/// Milliseconds since 1970 by the wall clock of this node, which nothing in the log rests on.
-pub(super) fn wall_ms() -> i64 {
-    i64::try_from(unix_time::<Tokio>().as_millis()).unwrap_or(i64::MAX)
 }
 
 fn answer(pubsub: &Pubsub, asked: &Change, outcome: Result<Outcome, CallError>) -> Answer {

@@ -1,7 +1,7 @@
 //! `KEYS`, `SCAN`, `DBSIZE`, `FLUSHDB`, `FLUSHALL`: for operators and test suites.
 
 use lease_core::Database;
-use lease_core::machine::LeaseInfo;
+use lease_core::machine::LeaseKey;
 use lease_core::redis::{matches, read_integer, read_pattern, syntax_error};
 use lease_core::wire::{ErrorReply, ErrorWord, Reply, Request};
 
@@ -54,7 +54,7 @@ pub(super) fn scan(connection: &Connection, request: &Request) -> Plan {
         let page = store.scan_keys(database, scan.cursor, scan.count).await?;
         let (mut wanted, mut slice) = (Vec::new(), TimeSlice::<Tokio>::begin());
         for lease in &page.leases {
-            if scan.wants(lease) {
+            if scan.wants(&store, &LeaseKey::new(database, lease.name.clone())) {
                 wanted.push(Reply::bulk(lease.name.as_bytes()));
             }
             slice.yield_if_over().await;
@@ -75,10 +75,12 @@ struct Scan {
 }
 
 impl Scan {
-    fn wants(&self, lease: &LeaseInfo) -> bool {
-        let (name, kind) = (lease.name.as_bytes(), lease.kind.name().as_bytes());
-        let fits = |pattern: &[u8]| matches(pattern, name);
-        let is_kind = |wanted: &[u8]| wanted.eq_ignore_ascii_case(kind);
+    fn wants(&self, store: &LeaseStore, key: &LeaseKey) -> bool {
+        let fits = |pattern: &[u8]| matches(pattern, key.name.as_bytes());
+        let is_kind = |wanted: &[u8]| {
+            let kind = store.glance(|machine| machine.type_name(key));
+            kind.is_some_and(|kind| wanted.eq_ignore_ascii_case(kind.as_bytes()))
+        };
         self.pattern.as_deref().is_none_or(fits) && self.kind.as_deref().is_none_or(is_kind)
     }
 }

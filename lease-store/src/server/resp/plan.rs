@@ -8,7 +8,6 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::pin::Pin;
 
 use lease_core::machine::{LeaseKey, Watched};
-use lease_core::redis::ask;
 use lease_core::wire::{Access, AcquireReply, ErrorWord, LeaseCommand, LeaseVerb, Protocol, Reply, Request};
 use lease_core::{Database, LeaseName, SharedBytes};
 
@@ -18,7 +17,7 @@ use super::client_admin;
 use super::connection::Connection;
 use super::hello::{auth, hello};
 use super::info::info;
-use super::keys::{Pipeline, context};
+use super::keys::{Parsed, Pipeline};
 use super::keyspace::Databases;
 use super::rights::dismissed;
 use super::scripts;
@@ -142,17 +141,19 @@ impl Connection {
                 Plan::Now(Reply::Array(vec![Reply::word("pong"), said]))
             }
             Verb::Lease(verb) => self.plan_lease(verb, request),
-            Verb::Key(verb) => {
-                let args: Vec<&[u8]> = request.args().collect();
-                match ask(verb, &args, &context(self)) {
-                    Ok(asked) => {
-                        pipeline
-                            .plan(&self.store, &self.facts.pubsub, asked, in_flight)
-                            .await
-                    }
-                    Err(refused) => Plan::Now(refused.into()),
+            Verb::Key(spec) => match self.parse(spec, request) {
+                Ok(Parsed::Asked(asked)) => {
+                    pipeline
+                        .plan(&self.store, &self.facts.pubsub, asked, in_flight)
+                        .await
                 }
-            }
+                Ok(Parsed::Call(call)) => {
+                    pipeline
+                        .plan_call(&self.store, call, self.session.protocol, in_flight)
+                        .await
+                }
+                Err(refused) => Plan::Now(refused.into()),
+            },
             Verb::Eval(naming, access) => scripts::eval(self, request, naming, access),
             Verb::Script => scripts::script(self, request),
             Verb::Keys => keyspace::keys(self, request),

@@ -2,11 +2,11 @@
 //! for what a script does.
 
 use lease_core::machine::{Beyond, Reach};
-use lease_core::redis::{ask, read_integer};
+use lease_core::redis::read_integer;
 use lease_core::wire::{ErrorWord, LeaseCommand, LeaseVerb, Reply, Request};
 
 use super::connection::Connection;
-use super::keys::context;
+use super::keys::Parsed;
 use super::table::Spec;
 use super::verb::{Question, Verb};
 use crate::server::access::Group;
@@ -60,14 +60,13 @@ impl Connection {
         let owned = |kind: &'static str| move |name: &[u8]| (kind, name.to_vec());
         let (key, keys_like) = (owned("key"), owned("pattern"));
         match verb {
-            Verb::Key(verb) => {
-                let args: Vec<&[u8]> = request.args().collect();
-                let asked = ask(verb, &args, &context(self)).ok()?;
-                reach.beyond(&asked).map(|beyond| match beyond {
+            Verb::Key(spec) => match self.parse(spec, request).ok()? {
+                Parsed::Asked(asked) => reach.beyond(&asked).map(|beyond| match beyond {
                     Beyond::Name(name) => key(name),
                     Beyond::Channel(channel) => owned("channel")(channel),
-                })
-            }
+                }),
+                Parsed::Call(call) => call.names().find(|name| !reach.has_name(name)).map(key),
+            },
             Verb::Lease(LeaseVerb::List) => {
                 let LeaseCommand::List(list) = LeaseCommand::parse(LeaseVerb::List, request).ok()? else {
                     return None;

@@ -1,7 +1,7 @@
 //! The table of all commands, and `COMMAND`, which reports it. Rows for commands on keys come from the core's table.
 
 use lease_core::machine::ScriptAccess::{ReadOnly, ReadWrite};
-use lease_core::redis::{Arity, KeyVerb, Keys};
+use lease_core::redis::{self, Arity, Keys};
 use lease_core::wire::{LeaseVerb, Reply, Request};
 
 use super::scripts::Naming::{Digest, Text};
@@ -77,12 +77,8 @@ const TABLE: [Spec; 35] = [
     row("watch", Verb::Watch, Arity::at_least(1), Some(Group::Read), UNQUEUED),
 ];
 
-fn key_row(verb: KeyVerb) -> Spec {
-    let group = if verb.only_reads() {
-        Group::Read
-    } else {
-        Group::Hold
-    };
+fn key_row(verb: &'static redis::Spec) -> Spec {
+    let group = if verb.writes() { Group::Hold } else { Group::Read };
     row(verb.name(), Verb::Key(verb), verb.arity(), Some(group), QUEUED)
 }
 
@@ -105,13 +101,14 @@ impl Spec {
         let is_it = |spec: &&Self| name.eq_ignore_ascii_case(spec.name.as_bytes());
         LeaseVerb::parse(name)
             .and_then(lease_row)
-            .or_else(|| KeyVerb::parse(name).map(key_row))
+            .or_else(|| redis::Spec::named(name).map(key_row))
             .or_else(|| TABLE.iter().find(is_it).copied())
     }
 
     fn all() -> impl Iterator<Item = Self> {
         let leases = LeaseVerb::ALL.into_iter().filter_map(lease_row);
-        TABLE.into_iter().chain(KeyVerb::all().map(key_row)).chain(leases)
+        let keys = redis::Spec::all().filter(|spec| redis::Spec::named(spec.name().as_bytes()) == Some(spec));
+        TABLE.into_iter().chain(keys.map(key_row)).chain(leases)
     }
 
     pub(super) const fn has(self, flag: u8) -> bool {
@@ -148,7 +145,10 @@ impl Spec {
             ("write", first > 0 && self.group != Some(Group::Read)),
             ("no_auth", self.has(NO_AUTH)),
             ("no_multi", !self.has(QUEUED | UNQUEUED)),
-            ("movablekeys", matches!(self.verb, Verb::Eval(..))),
+            (
+                "movablekeys",
+                matches!(self.verb, Verb::Eval(..)) || self.keys() == Keys::Counted,
+            ),
         ];
         let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
         let flags = flags.map(|(flag, _)| Reply::Simple(lease_core::wire::Line::from_static(flag)));

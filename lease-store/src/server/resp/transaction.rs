@@ -5,19 +5,20 @@
 use std::sync::Arc;
 
 use lease_core::limits::TRANSACTION_COMMANDS_MAX;
-use lease_core::machine::{KeyCommand, Outcome, Watched};
-use lease_core::redis::{Asked, Change, Look, ask};
-use lease_core::wire::{ErrorWord, Line, Reply, Request};
+use lease_core::machine::{self, Operation, Outcome, Watched};
+use lease_core::redis::{Asked, Call, Change, Look};
+use lease_core::wire::{ErrorWord, Line, Protocol, Reply, Request};
 
 use super::answer::Answer;
 use super::connection::Connection;
-use super::keys::{answered, context, wall_ms};
+use super::keys::{Parsed, answered, context};
 use super::plan::Plan;
 use super::pubsub::Pubsub;
 use super::table::{Spec, UNQUEUED};
 use super::verb::Part;
-use crate::api::service::{Room, looked};
+use crate::api::service::{Room, looked, replied};
 use crate::api::store::LeaseStore;
+use crate::runtime::{Tokio, unix_millis};
 
 /// Bytes that one transaction holds until `EXEC`, at the most.
 const QUEUED_BYTES_MAX: usize = 16 * 1_024 * 1_024;
@@ -49,6 +50,7 @@ enum Step {
     Told(Reply),
     Change(Change),
     Look(Look),
+    Call(Call, Protocol),
 }
 
 impl Connection {
@@ -162,7 +164,7 @@ impl Connection {
         if watched.is_empty() && steps.iter().all(|step| matches!(step, Step::Told(_))) {
             let told = steps.into_iter().map(|step| match step {
                 Step::Told(reply) => reply,
-                Step::Change(_) | Step::Look(_) => Reply::Nil,
+                Step::Change(_) | Step::Look(_) | Step::Call(..) => Reply::Nil,
             });
             return Plan::Now(Reply::Array(told.collect()));
         }
@@ -178,25 +180,26 @@ impl Connection {
             Part::Key(verb) => verb,
             Part::Ask(question) => return Step::Told(self.tell(question, request)),
         };
-        let args: Vec<&[u8]> = request.args().collect();
-        match ask(on_keys, &args, &context(self)) {
-            Ok(Asked::Change(change)) => Step::Change(change),
-            Ok(Asked::Look(look)) => Step::Look(look),
+        match self.parse(on_keys, request) {
+            Ok(Parsed::Asked(Asked::Change(change))) => Step::Change(change),
+            Ok(Parsed::Asked(Asked::Look(look))) => Step::Look(look),
+            Ok(Parsed::Call(call)) => Step::Call(call, self.session.protocol),
             Err(refused) => Step::Told(refused.into()),
         }
     }
 }
 
 async fn execute(store: LeaseStore, pubsub: Arc<Pubsub>, watched: Vec<Watched>, steps: Vec<Step>) -> Answer {
-    let commands: Vec<KeyCommand> = steps
+    let commands = steps
         .iter()
         .filter_map(|step| match step {
             Step::Told(_) => None,
-            Step::Change(change) => Some(change.command.clone()),
-            Step::Look(look) => Some(look.command()),
+            Step::Change(change) => Some(machine::Step::Key(change.command.clone())),
+            Step::Look(look) => Some(machine::Step::Key(look.command())),
+            Step::Call(call, _) => Some(machine::Step::Call(call.clone())),
         })
         .collect();
-    let outcomes = match store.transaction(watched, commands).await {
+    let outcomes = match store.exec(&Operation::transaction(watched, commands)).await {
         Ok(Some(outcomes)) => outcomes,
         Ok(None) => return Reply::NilArray.into(),
         Err(error) => return error.to_reply().into(),
@@ -205,9 +208,13 @@ async fn execute(store: LeaseStore, pubsub: Arc<Pubsub>, watched: Vec<Watched>, 
     let replies = steps.into_iter().map(|step| match step {
         Step::Told(reply) => reply,
         Step::Change(change) => answered(&pubsub, &change, outcomes.next().unwrap_or(Outcome::NotFound)),
+        Step::Call(call, protocol) => {
+            let reply = replied(Ok(outcomes.next().unwrap_or(Outcome::NotFound)), call.spec());
+            reply.map_or_else(|error| error.to_reply(), call.reply_format(protocol))
+        }
         Step::Look(look) => {
             let outcome = outcomes.next().unwrap_or(Outcome::NotFound);
-            looked(&look, outcome, wall_ms(), &mut room)
+            looked(&look, outcome, unix_millis::<Tokio>(), &mut room)
         }
     });
     Reply::Array(replies.collect()).into()

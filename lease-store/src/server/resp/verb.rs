@@ -1,7 +1,7 @@
 //! What each command dispatches to, and the errors for requests that name none.
 
 use lease_core::machine::ScriptAccess;
-use lease_core::redis::{self, KeyVerb, shown};
+use lease_core::redis::{self, shown};
 use lease_core::wire::{ErrorReply, ErrorWord, LeaseVerb, Reply, Request};
 
 use super::scripts::Naming;
@@ -14,7 +14,7 @@ const SHOWN_BYTES_MAX: usize = 128;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verb {
     Lease(LeaseVerb),
-    Key(KeyVerb),
+    Key(&'static redis::Spec),
     Ask(Question),
     Dbsize,
     Discard,
@@ -58,7 +58,7 @@ pub(super) enum Question {
 /// What may be part of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Part {
-    Key(KeyVerb),
+    Key(&'static redis::Spec),
     Ask(Question),
 }
 

@@ -1,0 +1,121 @@
+//! Hashes. A field gets a token when it is created or `HSET` changes it. `HINCRBY`, which re-enters a lock, keeps it.
+
+use super::counters::sum;
+use super::{Frame, Replied, bulk_or_nil, count, error, integer};
+use crate::machine::EndReason;
+use crate::machine::keyspace::{Field, Members, Sequence};
+use crate::redis::wrong_arity;
+use crate::script::ScriptReply;
+use crate::types::SharedBytes;
+use crate::wire::ErrorReply;
+
+fn hash(frame: &Frame<'_>) -> Result<Sequence<Field>, ErrorReply> {
+    frame.collection(0, |members| {
+        let Members::Hash(fields) = members else {
+            return None;
+        };
+        Some(fields)
+    })
+}
+
+/// `HSET key field value [field value ..]`
+pub(crate) fn hset(frame: &mut Frame<'_>) -> Replied {
+    set(frame, "hset").map(count)
+}
+
+/// `HMSET key field value [field value ..]`
+pub(crate) fn hmset(frame: &mut Frame<'_>) -> Replied {
+    set(frame, "hmset").map(|_| ScriptReply::Status("OK".into()))
+}
+
+/// `HSETNX key field value`
+pub(crate) fn hsetnx(frame: &mut Frame<'_>) -> Replied {
+    let ([_, name], _) = frame.split()?;
+    if hash(frame)?.find(name).is_some() {
+        return Ok(count(0));
+    }
+    hset(frame)
+}
+
+/// Returns the number of new fields.
+fn set(frame: &mut Frame<'_>, command: &str) -> Result<usize, ErrorReply> {
+    let ([_], rest) = frame.split()?;
+    let (pairs, []) = rest.as_chunks() else {
+        return Err(wrong_arity(command));
+    };
+    let mut fields = hash(frame)?;
+    let before = fields.len();
+    for [name, value] in pairs {
+        if fields.find(name).is_none_or(|field| field.value != *value) {
+            grant(frame, &mut fields, name, value.clone());
+        }
+    }
+    let added = fields.len().saturating_sub(before);
+    frame.update(frame.holders.len(), Members::Hash(fields));
+    Ok(added)
+}
+
+fn grant(frame: &mut Frame<'_>, fields: &mut Sequence<Field>, name: &SharedBytes, value: SharedBytes) {
+    let (name, token) = (name.clone(), frame.token);
+    let field = Field { name, value, token };
+    let replaced = fields.put(field.clone());
+    frame
+        .holders
+        .extend(replaced.map(|field| (field, Some(EndReason::Superseded))));
+    frame.holders.push((field, None));
+}
+
+/// `HINCRBY key field increment`
+pub(crate) fn hincrby(frame: &mut Frame<'_>) -> Replied {
+    let ([_, name, increment], _) = frame.split()?;
+    let (increment, mut fields) = (integer(increment)?, hash(frame)?);
+    let field = fields.find(name).cloned();
+    let before = field.as_ref().map_or(Ok(0), |field| integer(&field.value));
+    let after = sum(
+        before.map_err(|_| error("hash value is not an integer"))?,
+        increment,
+    )?;
+    let value = SharedBytes::from(after.to_string().as_str());
+    match field {
+        Some(field) => drop(fields.put(Field { value, ..field })),
+        None => grant(frame, &mut fields, name, value),
+    }
+    frame.update(1, Members::Hash(fields));
+    Ok(ScriptReply::Integer(after))
+}
+
+/// `HDEL key field [field ..]`
+pub(crate) fn hdel(frame: &mut Frame<'_>) -> Replied {
+    let (([_], names), mut fields) = (frame.split()?, hash(frame)?);
+    let removed = names.iter().filter_map(|name| fields.take(name));
+    frame
+        .holders
+        .extend(removed.map(|field| (field, Some(EndReason::Released))));
+    frame.update(frame.holders.len(), Members::Hash(fields));
+    Ok(count(frame.holders.len()))
+}
+
+/// `HGET key field`
+pub(crate) fn hget(frame: &mut Frame<'_>) -> Replied {
+    let ([_, name], _) = frame.split()?;
+    Ok(bulk_or_nil(
+        hash(frame)?.find(name).map(|field| field.value.clone()),
+    ))
+}
+
+/// `HEXISTS key field`
+pub(crate) fn hexists(frame: &mut Frame<'_>) -> Replied {
+    let ([_, name], _) = frame.split()?;
+    Ok(count(hash(frame)?.find(name).is_some().into()))
+}
+
+/// `HLEN key`
+pub(crate) fn hlen(frame: &mut Frame<'_>) -> Replied {
+    Ok(count(hash(frame)?.len()))
+}
+
+/// `HKEYS key`
+pub(crate) fn hkeys(frame: &mut Frame<'_>) -> Replied {
+    let fields = hash(frame)?;
+    Ok(frame.array(fields.iter().map(|field| &field.name)))
+}

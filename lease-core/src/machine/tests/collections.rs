@@ -1,0 +1,429 @@
+//! Version 3: tokens of hash locks, fence counters, limits, the wall clock and deferred scripts. Replies are compared
+//! with Redis's in the workspace's differential tests.
+
+use super::scripts::{ends, eval, replied};
+use super::words::*;
+use crate::limits::{COLLECTION_BYTES_MAX, FENCE_COUNTER_KEEP_MS, RELEASE_HEADROOM_LEASES};
+use crate::machine::codec::{self, EncodedCommand};
+use crate::machine::{
+    Command, EndReason, KeyCommand, LeaseMachine, LimitKind, Limits, MachineVersion, Operation, Outcome,
+    Preview, Quota, Reach, Refusal, RunScript, ScriptAccess, ScriptSource, Step, Watched,
+};
+use crate::redis::{Call, Context, Spec};
+use crate::script::{Program, ScriptDigest};
+use crate::types::{Database, SharedBytes, Timestamp};
+
+const WALL_MS: i64 = 1_800_000_000_250;
+
+/// Leaves a hash lock once, and remembers the result under another key.
+const UNLOCK: &str = "local left = redis.call('hincrby', KEYS[1], ARGV[1], -1)
+    if left == 0 then redis.call('del', KEYS[1]) end
+    redis.call('set', KEYS[2], left, 'px', 100)
+    return left";
+
+fn lab() -> Lab {
+    let mut lab = Lab::new();
+    let version = MachineVersion::COLLECTIONS;
+    lab.at(0, Command::Activate { version });
+    lab
+}
+
+fn call(line: &str) -> Call {
+    let mut words = line.split(' ');
+    let spec = Spec::named(words.next().unwrap().as_bytes()).unwrap();
+    let context = Context {
+        database: Database::ZERO,
+        value_bytes_max: usize::MAX,
+        wall_ms: None,
+    };
+    Call::new(
+        spec.as_of(MachineVersion::LATEST),
+        words.map(SharedBytes::from).collect(),
+        &context,
+    )
+    .unwrap()
+}
+
+fn body(operations: &[Operation]) -> Vec<u8> {
+    let encoded = operations
+        .iter()
+        .map(|operation| EncodedCommand::of_operation(operation).unwrap());
+    codec::join_timed(WALL_MS, &encoded.collect::<Vec<_>>())
+        .unwrap()
+        .to_vec()
+}
+
+impl Lab {
+    /// Applies an entry through its encoding. Returns the outcomes and the number of slices.
+    fn operations(&mut self, millis: u64, operations: &[Operation]) -> (Vec<Outcome>, usize) {
+        let body = codec::decode_body(&body(operations)).unwrap();
+        let mut entry = self
+            .machine
+            .begin_entry(Timestamp::from_millis(millis), body)
+            .unwrap();
+        let (slices, applied) = (1..)
+            .find_map(|slice| Some((slice, self.machine.continue_entry(&mut entry)?)))
+            .unwrap();
+        assert_eq!(self.machine.check(), Ok(()));
+        self.effects = applied.effects;
+        (applied.outcomes, slices)
+    }
+
+    fn outcome(&mut self, line: &str) -> Outcome {
+        self.operations(0, &[Operation::Call(call(line))]).0.remove(0)
+    }
+
+    fn run(&mut self, line: &str) -> String {
+        replied(&self.outcome(line))
+    }
+
+    fn script(&mut self, script: RunScript) -> Outcome {
+        self.operations(0, &[Command::RunScript(script).into()])
+            .0
+            .remove(0)
+    }
+}
+
+#[test]
+fn each_holder_of_a_hash_has_a_token_that_re_entry_keeps() {
+    let mut lab = lab();
+    lab.run("hincrby L alice 1");
+    lab.run("hset L bob 1");
+    assert_eq!(lab.run("hincrby L alice 1"), "2");
+    lab.at(0, pexpire("L", 100));
+    lab.run("hset L bob 1");
+    lab.machine = reloaded(&lab.machine);
+    assert_eq!(
+        [lab.run("lease.token L alice"), lab.run("lease.token L bob")],
+        ["1", "2"]
+    );
+    assert_eq!(lab.holder("L").unwrap(), "alice, bob");
+    lab.run("hset L bob 7");
+    assert_eq!(
+        [lab.run("lease.token L alice"), lab.run("lease.token L bob")],
+        ["1", "4"]
+    );
+    lab.run("hdel L alice");
+    assert_eq!(ends(&lab), [(key("L"), EndReason::Released)]);
+    assert_eq!(lab.run("lease.token L alice"), "nil");
+    lab.at(100, Command::Tick);
+    assert_eq!(lab.run("lease.token L bob"), "nil");
+    lab.run("hincrby L bob 1");
+    assert_eq!(lab.run("lease.token L bob"), "6");
+}
+
+#[test]
+fn a_script_releases_a_hash_only_if_it_names_a_holder() {
+    for (named, reason) in [("alice", EndReason::Released), ("bob", EndReason::Overridden)] {
+        let mut lab = lab();
+        lab.run("hset L alice 1");
+        lab.script(eval("redis.call('del', KEYS[1])", &["L"], &["0", named]));
+        assert_eq!(ends(&lab), [(key("L"), reason)]);
+    }
+}
+
+#[test]
+fn a_fence_counter_rises_across_deletion_and_restore() {
+    const INCR: &str = "incr redisson_lock_token:{L}";
+    let mut lab = lab();
+    lab.grant(0, ask("other", "o", 10));
+    assert_eq!(lab.run(INCR), "2");
+    assert_eq!(lab.holder("redisson_lock_token:{L}").unwrap(), "2");
+    lab.at(0, delete("redisson_lock_token:{L}"));
+    assert_eq!(lab.run(INCR), "3");
+    assert!(lab.run("decr redisson_lock_token:{L}").contains("use INCR"));
+    assert_eq!(
+        lab.machine.longest_ttl_ms(),
+        10,
+        "its retention is no reason for a hold-off"
+    );
+
+    let remains = lab.machine.remains(50);
+    let mut lab = Lab::before_any_floor();
+    lab.entry(0, &remains);
+    assert_eq!(lab.outcome(INCR), refused(Refusal::HeldOff { remaining_ms: 50 }));
+    lab.at(50, Command::Tick);
+    assert_eq!(lab.run(INCR), "4");
+    lab.script(eval(
+        "redis.call('set', KEYS[1], 1000)",
+        &["redisson_lock_token:{L}"],
+        &[],
+    ));
+    assert!(lab.run(INCR).contains("would be lower"));
+}
+
+#[test]
+fn an_unused_fence_counter_expires_unless_its_lock_is_held() {
+    let mut lab = lab();
+    lab.run("hset held alice 1");
+    lab.run("incr redisson_lock_token:{held}");
+    lab.run("incr redisson_lock_token:{free}");
+    lab.at(FENCE_COUNTER_KEEP_MS, Command::Tick);
+    assert_eq!(
+        ends(&lab),
+        [(key("redisson_lock_token:{free}"), EndReason::Expired)]
+    );
+    lab.run("hdel held alice");
+    lab.at(2 * FENCE_COUNTER_KEEP_MS, Command::Tick);
+    assert_eq!(lab.machine.stats().leases, 0);
+}
+
+#[test]
+fn an_unlock_succeeds_at_each_limit_that_refuses_a_lock() {
+    let quota = Quota {
+        prefix: "".into(),
+        leases_max: Some(1),
+        waiters_max: None,
+    };
+    for full in [
+        Command::SetLimits(Limits {
+            leases_max: 1,
+            ..Limits::default()
+        }),
+        Command::SetLimits(Limits {
+            bytes_max: 1,
+            ..Limits::default()
+        }),
+        Command::SetQuotas(vec![quota]),
+    ] {
+        let mut lab = lab();
+        lab.run("hincrby L alice 2");
+        lab.at(0, full);
+        let lock = lab.script(eval("return redis.call('hincrby', 'M', 'bob', 1)", &[], &[]));
+        assert!(matches!(lock, Outcome::Refused(_)), "{lock:?}");
+        assert!(matches!(lab.outcome("hincrby M bob 1"), Outcome::Refused(_)));
+        assert_eq!(
+            replied(&lab.script(eval(UNLOCK, &["L", "result:1"], &["alice"]))),
+            "1"
+        );
+        assert_eq!(
+            replied(&lab.script(eval(UNLOCK, &["L", "result:2"], &["alice"]))),
+            "0"
+        );
+        assert_eq!((lab.holder("L"), lab.holder("M")), (None, None));
+    }
+}
+
+#[test]
+fn the_headroom_for_unlocks_is_bounded() {
+    let mut lab = lab();
+    lab.run("hincrby L alice 5");
+    lab.at(
+        0,
+        Command::SetLimits(Limits {
+            leases_max: 1,
+            ..Limits::default()
+        }),
+    );
+    let text =
+        "redis.call('hincrby', 'L', 'alice', -1) for i = 1, ARGV[1] do redis.call('set', 'k' .. i, 1) end";
+    let too_many = (RELEASE_HEADROOM_LEASES + 1).to_string();
+    let (kind, max) = (LimitKind::Leases, 1);
+    assert_eq!(
+        lab.script(eval(text, &[], &[&too_many])),
+        refused(Refusal::Limit { kind, max })
+    );
+    assert_eq!(
+        lab.run("hget L alice"),
+        "5",
+        "a refused script leaves the collection as it was"
+    );
+}
+
+#[test]
+fn members_count_towards_quotas_and_the_size_of_their_collection() {
+    let mut lab = lab();
+    let quota = Quota {
+        prefix: "q:".into(),
+        leases_max: Some(3),
+        waiters_max: None,
+    };
+    lab.at(0, Command::SetQuotas(vec![quota]));
+    assert!(matches!(
+        lab.outcome("rpush q:list a b c d"),
+        Outcome::Refused(Refusal::Quota { .. })
+    ));
+    assert_eq!([lab.run("zadd q:z 1 a 2 b"), lab.run("sadd q:s a")], ["2", "1"]);
+    assert!(matches!(
+        lab.outcome("zadd q:z 3 c"),
+        Outcome::Refused(Refusal::Quota { .. })
+    ));
+    assert_eq!([lab.run("srem q:s a"), lab.run("zadd q:z 3 c")], ["1", "1"]);
+
+    let half = format!("rpush big {}", "x".repeat(COLLECTION_BYTES_MAX / 2));
+    assert_eq!(lab.run(&half), "1");
+    let max = COLLECTION_BYTES_MAX as u64;
+    assert_eq!(lab.outcome(&half), refused(Refusal::CollectionFull { max }));
+}
+
+#[test]
+fn watch_sees_a_change_of_a_member_and_a_probe_only_answers_what_changes_nothing() {
+    let mut lab = lab();
+    lab.run("hincrby L alice 1");
+    let watched = vec![Watched {
+        key: key("L"),
+        seen: lab.machine.sighting(&key("L")),
+    }];
+    let exec = [Operation::transaction(
+        watched,
+        vec![Step::Call(call("hincrby L alice 1"))],
+    )];
+    assert!(matches!(
+        lab.operations(0, &exec).0[..],
+        [Outcome::Transaction(_)]
+    ));
+    assert_eq!(lab.operations(0, &exec).0, [Outcome::WatchFailed]);
+    for (line, reply) in [
+        ("hget L alice", Some("2")),
+        ("hdel L bob", Some("0")),
+        ("hdel L alice", None),
+    ] {
+        let probed = lab.machine.probe(Timestamp::ZERO, &Operation::Call(call(line)));
+        assert_eq!(probed.as_ref().map(replied).as_deref(), reply, "{line}");
+    }
+}
+
+#[test]
+fn sets_of_both_forms_take_commands_of_both_forms() {
+    let old = |member: &str| {
+        Command::Key(KeyCommand::AddMembers {
+            key: key("S"),
+            members: vec![member.into()],
+        })
+    };
+    let mut lab = lab();
+    lab.at(0, old("a"));
+    assert_eq!([lab.run("sismember S a"), lab.run("sadd S a b")], ["1", "1"]);
+    assert_eq!(lab.at(0, old("c")), Outcome::Count(1));
+    assert_eq!([lab.run("scard S"), lab.run("type S")], ["3", "set"]);
+}
+
+#[test]
+fn scripts_read_the_clock_of_their_entry() {
+    let mut lab = lab();
+    let text = "local now = redis.call('time') redis.call('set', 'k', 1, 'pxat', now[1] * 1000 + 1000)
+        return now[2] .. ' ' .. redis.call('pttl', 'k') .. ' ' .. redis.call('expiretime', 'k')";
+    assert_eq!(
+        replied(&lab.script(eval(text, &[], &[]))),
+        "250000 750 1800000001"
+    );
+    for text in [
+        "return redis.call('time')",
+        "return redis.call('pexpireat', 'k', 5, 'LT')",
+    ] {
+        assert_eq!(
+            lab.machine.preview(Timestamp::ZERO, &eval(text, &[], &[])),
+            Preview::Changes,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn a_computed_command_obeys_permissions_and_read_only_mode() {
+    let named = |arguments: &[&str]| eval("return redis.call(unpack(ARGV))", &[], arguments);
+    let within = |script| RunScript {
+        reach: Some(Reach {
+            names: vec!["a*".into()],
+            channels: Vec::new(),
+        }),
+        ..script
+    };
+    let read_only = |script| RunScript {
+        access: ScriptAccess::ReadOnly,
+        ..script
+    };
+    for (script, expected) in [
+        (within(named(&["HSET", "a", "f", "1"])), "1"),
+        (within(named(&["hset", "b", "f", "1"])), "NOPERM"),
+        (within(named(&["zinterstore", "a", "2", "a", "b"])), "NOPERM"),
+        (within(named(&["blpop", "a", "b", "0"])), "NOPERM"),
+        (within(named(&["publish", "a", "m"])), "NOPERM"),
+        (within(named(&["keys", "*"])), "NOPERM"),
+        (read_only(named(&["incr", "a"])), "ERR Write commands"),
+        (read_only(named(&["del", "a"])), "ERR Write commands"),
+        (named(&["flushall"]), "ERR Unknown Redis command"),
+        (named(&["hget", "a"]), "ERR Wrong number of args"),
+        (named(&[]), "ERR Please specify"),
+    ] {
+        let reply = replied(&lab().script(script));
+        assert!(reply.starts_with(expected), "{reply}, not {expected}");
+    }
+}
+
+#[test]
+fn pairs_visits_items_and_then_sorted_keys() {
+    let text = "redis.replicate_commands() local t, seen = {'x', 'y', b = 1, a = 2, c = 3}, ''
+        for k, v in pairs(t) do seen = seen .. k .. v t.c = nil end return seen";
+    assert_eq!(replied(&lab().script(eval(text, &[], &[]))), "1x2ya2b1");
+    for (text, since) in [
+        (text, 3),
+        ("redis.call(ARGV[1])", 3),
+        ("redis.call('hlen', 'k')", 3),
+        ("redis.call('sadd', 'k', 1)", 1),
+    ] {
+        assert_eq!(
+            Program::parse(text.as_bytes()).unwrap().since().get(),
+            since,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn busy_scripts_defer_the_rest_of_their_entry_in_order_and_only_runaways_are_refused() {
+    let batch = eval(
+        "for i = 1, 300 do redis.call('hexists', 'L', 'f') end return redis.call('incr', 'n')",
+        &[],
+        &[],
+    );
+    let source = ScriptSource::Given {
+        digest: ScriptDigest::new([9; 20]),
+        program: Program::parse(b"while true do end").unwrap().into(),
+    };
+    let endless = RunScript {
+        source,
+        ..batch.clone()
+    };
+    let pairs = (0..64).flat_map(|_| [endless.clone(), batch.clone()]);
+    let entry: Vec<Operation> = pairs.map(|script| Command::RunScript(script).into()).collect();
+    let (outcomes, slices) = lab().operations(0, &entry);
+    for (number, pair) in (1..).zip(outcomes.chunks(2)) {
+        assert!(replied(&pair[0]).starts_with("LIMIT"));
+        assert_eq!(replied(&pair[1]), format!("{number}"));
+    }
+    assert!(
+        (3..=5).contains(&slices),
+        "{slices} slices; unbounded runaways would take over 20"
+    );
+}
+
+/// These bytes are in users' logs and snapshots. A failure here means that old data would be misread.
+#[test]
+fn the_formats_of_version_3_do_not_change() {
+    let text = "redis.replicate_commands() for k in pairs(KEYS) do redis.pcall('hlen', k) redis.call(k) end";
+    let steps = ["rpush l a b", "sadd s m", "zadd z 1.5 m"].map(|line| Step::Call(call(line)));
+    let operations = [
+        Operation::Call(call("hset h f v")),
+        Operation::transaction(Vec::new(), steps.into()),
+        Command::RunScript(eval(text, &[], &[])).into(),
+    ];
+    let mut lab = lab();
+    lab.operations(0, &operations);
+    let tags = Spec::all().filter(|spec| spec.verb().is_none()).map(|spec| {
+        let call = call(&format!("{}{}", spec.name(), " 1".repeat(spec.arity().min)));
+        format!("{}={}", spec.name(), body(&[Operation::Call(call)])[15])
+    });
+    let (entry, snapshot) = (body(&operations), lab.snapshot());
+    let tags = tags.collect::<Vec<_>>().join(" ");
+    let found = format!("{}\n{}\n{tags}\n", entry.escape_ascii(), snapshot.escape_ascii());
+    assert_eq!(
+        found,
+        include_str!("../../../tests/data/formats/version-3.txt"),
+        "\n{found}"
+    );
+    assert_eq!(
+        snapshot_of(&LeaseMachine::decode(&mut snapshot.as_slice()).unwrap()),
+        snapshot
+    );
+}

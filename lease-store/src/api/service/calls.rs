@@ -1,0 +1,96 @@
+//! Commands on counters and collections, and the state machine version that they need.
+
+use std::time::Duration;
+
+use lease_core::machine::{MachineVersion, Operation, Outcome, Refusal};
+use lease_core::redis::{Call, Spec};
+use lease_core::script::ScriptReply;
+
+use super::CallError;
+use super::leases::unexpected;
+use crate::api::store::{Store, of_read};
+use crate::node::orphans::IfUndelivered;
+use crate::runtime::Rt;
+
+/// How long a command waits for its version. A new cluster activates it moments after the last node has started.
+const ACTIVE_WITHIN: Duration = Duration::from_secs(2);
+const POLL_EVERY: Duration = Duration::from_millis(10);
+/// Longer than any process runs, and short enough to add to an instant.
+const BLOCK_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
+
+impl<R: Rt> Store<R> {
+    /// Runs a command on a counter or collection. The reply may be a Redis error such as `WRONGTYPE`. A command that
+    /// changes nothing writes no log entry, and `BLPOP` does not block.
+    ///
+    /// # Errors
+    /// [`CallError`], which reports whether the command may have been applied.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped, the command may or may not be applied.
+    pub async fn call(&self, call: Call) -> Result<ScriptReply, CallError> {
+        let spec = call.spec();
+        replied(self.execute_operation(&Operation::Call(call)).await, spec)
+    }
+
+    /// As [`Store::call`], always through the log, and in the order in which such futures are first polled. The
+    /// command's version must be active.
+    pub(crate) async fn propose_call(&self, call: Call) -> Result<ScriptReply, CallError> {
+        let spec = call.spec();
+        let outcome = self
+            .submit_operation(&Operation::Call(call), IfUndelivered::Keep)
+            .await;
+        replied(outcome.map_err(CallError::from), spec)
+    }
+
+    /// Repeats a command whenever one of its keys is created, until it returns something or the time is over.
+    pub(crate) async fn call_blocking(
+        &self,
+        call: Call,
+        timeout: Duration,
+    ) -> Result<ScriptReply, CallError> {
+        let deadline = R::now() + timeout.min(BLOCK_MAX);
+        let registration = self.parts().events.blocked.register(call.keys());
+        loop {
+            let reply = self.call(call.clone()).await?;
+            if reply != ScriptReply::Nil || R::timeout_at(deadline, registration.created()).await.is_err() {
+                return Ok(reply);
+            }
+        }
+    }
+
+    pub(crate) async fn execute_operation(&self, operation: &Operation) -> Result<Outcome, CallError> {
+        self.require(operation.since()).await?;
+        Ok(self.settle(operation, IfUndelivered::Keep).await?)
+    }
+
+    /// The active state machine version, as of the last entry applied here.
+    pub(crate) fn version(&self) -> MachineVersion {
+        self.parts().replica.version()
+    }
+
+    /// Waits for a version. Proposing its operations earlier would stop every node that runs an older build.
+    pub(crate) async fn require(&self, needed: MachineVersion) -> Result<(), CallError> {
+        if self.version() >= needed {
+            return Ok(());
+        }
+        let deadline = R::now() + ACTIVE_WITHIN;
+        // Without a leader, that is the error to report.
+        self.proven_time().await?;
+        while self.version() < needed {
+            if R::now() >= deadline {
+                return Err(Refusal::NeedsVersion { needed }.into());
+            }
+            R::sleep(POLL_EVERY).await;
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn replied(outcome: Result<Outcome, CallError>, spec: &Spec) -> Result<ScriptReply, CallError> {
+    match outcome {
+        Ok(Outcome::Replied(reply)) => Ok(reply),
+        Ok(other) => Err(unexpected("a key command", other)),
+        Err(CallError::Store(error)) if !spec.writes() => Err(of_read(error).into()),
+        Err(error) => Err(error),
+    }
+}
