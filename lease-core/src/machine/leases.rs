@@ -73,6 +73,28 @@ impl Hold {
     }
 }
 
+/// The leases of one database that have a deadline: their number, and the sum of the deadlines.
+#[derive(Debug, Clone, Copy, Default)]
+struct Expiring(u64, u128);
+
+impl Expiring {
+    /// Accounts for a changed deadline. A lease that starts or ends changes from or to [`Timestamp::NEVER`].
+    fn change(all: &mut [Self], database: Database, from: Timestamp, to: Timestamp) {
+        let Some(Self(count, sum)) = all.get_mut(usize::from(database.get())) else {
+            return;
+        };
+        if from != Timestamp::NEVER {
+            (*count, *sum) = (
+                count.saturating_sub(1),
+                sum.saturating_sub(from.as_millis().into()),
+            );
+        }
+        if to != Timestamp::NEVER {
+            (*count, *sum) = (count.saturating_add(1), sum.saturating_add(to.as_millis().into()));
+        }
+    }
+}
+
 /// All records.
 #[derive(Debug, Clone)]
 pub(super) struct Leases {
@@ -85,6 +107,7 @@ pub(super) struct Leases {
     held: usize,
     /// Of those, how many in each database.
     held_in: [u64; DATABASES_MAX as usize],
+    expiring_in: Vec<Expiring>,
     bytes: usize,
     quotas: Quotas,
 }
@@ -98,6 +121,7 @@ impl Leases {
             waited_for: BTreeMap::new(),
             held: 0,
             held_in: [0; DATABASES_MAX as usize],
+            expiring_in: vec![Expiring::default(); DATABASES_MAX as usize],
             bytes: 0,
             quotas: Quotas::default(),
         }
@@ -135,6 +159,15 @@ impl Leases {
     pub(super) fn held_in(&self, database: Database) -> u64 {
         let held = self.held_in.get(usize::from(database.get()));
         held.copied().unwrap_or(0)
+    }
+
+    pub(super) fn expiring_in(&self, database: Database) -> (u64, Timestamp) {
+        let expiring = self.expiring_in.get(usize::from(database.get()));
+        let Expiring(count, sum) = expiring.copied().unwrap_or_default();
+        let mean = sum
+            .checked_div(count.into())
+            .and_then(|mean| mean.try_into().ok());
+        (count, mean.map_or(Timestamp::ZERO, Timestamp::from_millis))
     }
 
     pub(super) const fn bytes(&self) -> usize {
@@ -202,6 +235,12 @@ impl Leases {
         if hold.deadline != Timestamp::NEVER {
             self.deadlines.insert((hold.deadline, hold.token), slot);
         }
+        Expiring::change(
+            &mut self.expiring_in,
+            record.key.database,
+            Timestamp::NEVER,
+            hold.deadline,
+        );
         self.quotas.add(&record.key, Used::Leases, hold.value.holders());
         record.hold = Some(hold);
     }
@@ -213,6 +252,12 @@ impl Leases {
         if let Some(held) = self.held_in.get_mut(usize::from(record.key.database.get())) {
             *held = held.saturating_sub(1);
         }
+        Expiring::change(
+            &mut self.expiring_in,
+            record.key.database,
+            hold.deadline,
+            Timestamp::NEVER,
+        );
         self.quotas.take(&record.key, Used::Leases, hold.value.holders());
         self.bytes = self.bytes.saturating_sub(hold.bytes());
         self.held = self.held.saturating_sub(1);
@@ -253,9 +298,15 @@ impl Leases {
         ttl: Option<Ttl>,
         by: DeadlineSetBy,
     ) {
-        let Some(hold) = self.records.get_mut(slot).and_then(|record| record.hold.as_mut()) else {
+        let Some(Record {
+            key,
+            hold: Some(hold),
+            ..
+        }) = self.records.get_mut(slot)
+        else {
             return;
         };
+        Expiring::change(&mut self.expiring_in, key.database, hold.deadline, deadline);
         self.deadlines.remove(&(hold.deadline, hold.token));
         hold.deadline = deadline;
         hold.ttl = ttl;

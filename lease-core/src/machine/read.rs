@@ -169,6 +169,12 @@ impl LeaseMachine {
         self.leases.held_in(database)
     }
 
+    /// Returns the number of leases in a database that have a deadline, and their mean deadline (zero without any).
+    #[must_use]
+    pub fn expiring_in(&self, database: Database) -> (u64, Timestamp) {
+        self.leases.expiring_in(database)
+    }
+
     /// Returns the state of the waiter with this attachment, as of the last entry.
     #[must_use]
     pub fn parked(&self, attachment: Attachment) -> Parked {

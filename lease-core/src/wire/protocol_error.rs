@@ -5,10 +5,10 @@ use thiserror::Error;
 use super::{ErrorReply, ErrorWord, Reply};
 
 /// An unrecoverable error in the request stream. The server sends the error and closes the connection. The malformed
-/// request was not applied.
+/// request was not applied. Only [`ProtocolError::Skipped`] leaves the stream usable.
 ///
 /// Source: the texts of redis-server's `networking.c`, which clients and Redis's own protocol tests match on. Redis
-/// has none for the last four.
+/// has none for the last five.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ProtocolError {
@@ -54,6 +54,13 @@ pub enum ProtocolError {
     /// The total size of the arguments exceeds the limit.
     #[error("Protocol error: too big request")]
     TooBigRequest,
+    /// A request exceeded the size limits and was discarded. The next one can be read. This is returned only by a
+    /// [skipping](super::RequestDecoder::skipping_oversized) decoder.
+    #[error("Protocol error: too big request")]
+    Skipped {
+        /// The length of the longest discarded argument.
+        longest: usize,
+    },
 }
 
 impl ProtocolError {

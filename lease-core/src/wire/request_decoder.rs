@@ -7,7 +7,7 @@
 use std::fmt;
 
 use bytes::buf::Limit;
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
 use super::decimal::parse_i64;
 use super::inline::split_inline;
@@ -19,6 +19,8 @@ use crate::limits::{
 
 /// A read of less than this is not worth a system call, in bytes.
 const SPACE_BYTES_MIN: usize = READ_BYTES / 4;
+/// An argument of this length is not skipped but ends the stream. It is Redis's default limit.
+const SKIPPED_BYTES_LIMIT: usize = 512 * 1_024 * 1_024;
 
 /// Decodes requests from a connection's byte stream.
 ///
@@ -37,6 +39,9 @@ pub struct RequestDecoder {
     buffer: BytesMut,
     limits: RequestLimits,
     access: Access,
+    skips_oversized: bool,
+    /// While a request is being discarded, its longest argument so far.
+    skipped: Option<usize>,
     state: State,
     /// The arguments read so far, as spans of `buffer`.
     spans: Spans,
@@ -60,6 +65,8 @@ enum State {
     Length { missing: usize },
     /// The bytes of an argument; so many are missing, this one included.
     Body { missing: usize, len: usize },
+    /// The rest of an argument that is discarded.
+    Skip { missing: usize, left: usize },
     /// Nothing: the stream broke.
     Failed(ProtocolError),
 }
@@ -67,6 +74,7 @@ enum State {
 /// What one step found.
 enum Step {
     Request(Request),
+    Skipped { longest: usize },
     Onward,
     NeedsBytes,
 }
@@ -79,6 +87,8 @@ impl RequestDecoder {
             buffer: BytesMut::new(),
             limits,
             access,
+            skips_oversized: false,
+            skipped: None,
             state: State::Start,
             spans: Spans::default(),
             parsed: 0,
@@ -87,6 +97,14 @@ impl RequestDecoder {
             #[cfg(test)]
             work: 0,
         }
+    }
+
+    /// Discards an authenticated client's oversized request as it arrives and then returns
+    /// [`ProtocolError::Skipped`], instead of failing the stream.
+    #[must_use]
+    pub const fn skipping_oversized(mut self) -> Self {
+        self.skips_oversized = true;
+        self
     }
 
     /// Sets the access level for subsequent requests. Requests that are already decoded are unaffected, so an
@@ -103,7 +121,7 @@ impl RequestDecoder {
         let spare = self.buffer.capacity().saturating_sub(self.buffer.len());
         let lacking = match self.state {
             State::Body { len, .. } => self.parsed.saturating_add(len).saturating_sub(self.buffer.len()),
-            State::Start | State::Length { .. } | State::Failed(_) => 0,
+            State::Start | State::Length { .. } | State::Skip { .. } | State::Failed(_) => 0,
         };
         let room = lacking.max(READ_BYTES).min(spare);
         (&mut self.buffer).limit(room)
@@ -120,11 +138,12 @@ impl RequestDecoder {
     ///
     /// # Errors
     /// [`ProtocolError`] if the stream is invalid, and on every later call. The malformed request was not applied. The
-    /// connection must be closed.
+    /// connection must be closed, except after [`ProtocolError::Skipped`].
     pub fn next_request(&mut self) -> Result<Option<Request>, ProtocolError> {
         loop {
             match self.step() {
                 Ok(Step::Request(request)) => return Ok(Some(request)),
+                Ok(Step::Skipped { longest }) => return Err(ProtocolError::Skipped { longest }),
                 Ok(Step::Onward) => {}
                 Ok(Step::NeedsBytes) => {
                     self.shrink();
@@ -197,6 +216,7 @@ impl RequestDecoder {
                 Some(got) => Err(ProtocolError::ExpectedBulk { got: *got }),
             },
             State::Body { missing, len } => self.read_body(missing, len),
+            State::Skip { missing, left } => Ok(self.skip(missing, left)),
             State::Failed(error) => Err(error),
         }
     }
@@ -241,18 +261,40 @@ impl RequestDecoder {
             .filter(|_| *next == b'\n')
             .and_then(|len| usize::try_from(len).ok())
             .ok_or(ProtocolError::InvalidBulkLength)?;
-        if len > self.limits.bulk_bytes_max {
+        let may_skip = self.skips_oversized && !self.is_tight() && len < SKIPPED_BYTES_LIMIT;
+        if len > self.limits.bulk_bytes_max && !may_skip {
             return Err(ProtocolError::InvalidBulkLength);
         }
         if self.is_tight() && len > UNAUTHENTICATED_BULK_BYTES_MAX {
             return Err(ProtocolError::UnauthenticatedBulkLength);
         }
         self.begin_after(end);
-        if self.parsed.saturating_add(len) > self.limits.request_bytes_max {
+        let fits = len <= self.limits.bulk_bytes_max
+            && self.parsed.saturating_add(len) <= self.limits.request_bytes_max;
+        if fits && self.skipped.is_none() {
+            self.state = State::Body { missing, len };
+        } else if may_skip {
+            self.skipped = self.skipped.max(Some(len));
+            self.spans = Spans::default();
+            self.drop_parsed();
+            self.state = State::Skip { missing, left: len };
+        } else {
             return Err(ProtocolError::TooBigRequest);
         }
-        self.state = State::Body { missing, len };
         Ok(Step::Onward)
+    }
+
+    fn skip(&mut self, missing: usize, left: usize) -> Step {
+        let there = left.min(self.buffer.len());
+        self.buffer.advance(there);
+        let left = left.saturating_sub(there);
+        if left > 0 {
+            self.state = State::Skip { missing, left };
+            return Step::NeedsBytes;
+        }
+        // The terminator is checked like that of an empty argument.
+        self.state = State::Body { missing, len: 0 };
+        Step::Onward
     }
 
     fn read_body(&mut self, missing: usize, len: usize) -> Result<Step, ProtocolError> {
@@ -272,7 +314,10 @@ impl RequestDecoder {
         }
         let spans = std::mem::take(&mut self.spans);
         let bytes = self.drop_parsed();
-        Ok(Step::Request(Request::new(bytes, spans)))
+        Ok(match self.skipped.take() {
+            Some(longest) => Step::Skipped { longest },
+            None => Step::Request(Request::new(bytes, spans)),
+        })
     }
 
     fn read_inline(&mut self) -> Result<Step, ProtocolError> {

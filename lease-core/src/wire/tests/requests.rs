@@ -154,6 +154,36 @@ fn the_total_of_a_request_is_limited_before_its_bytes_come() {
 }
 
 #[test]
+fn a_skipping_decoder_discards_an_oversized_request_however_it_arrives() {
+    let limits = RequestLimits::default().bulk_bytes_max(20).request_bytes_max(60);
+    let mut stream = BytesMut::new();
+    encode_request(
+        &["SET", "k", &"*1\r\n$4\r\nPING\r\n".repeat(3), "NX"],
+        &mut stream,
+    );
+    encode_request(&["a".repeat(20), "b".repeat(20), "c".repeat(19)], &mut stream);
+    encode_request(&["ECHO", "next"], &mut stream);
+    for size in 1..=stream.len() {
+        let mut decoder = RequestDecoder::new(limits, Access::Authenticated).skipping_oversized();
+        let mut results = Vec::new();
+        for chunk in stream.chunks(size) {
+            decoder.feed(chunk);
+            results.extend(std::iter::from_fn(|| decoder.next_request().transpose()).take(4));
+        }
+        let skipped = |longest| Err(ProtocolError::Skipped { longest });
+        assert_eq!(
+            results,
+            [skipped(42), skipped(19), Ok(request_of(&["ECHO", "next"]))]
+        );
+    }
+    let anonymous = RequestDecoder::new(limits, Access::Unauthenticated).skipping_oversized();
+    assert_eq!(
+        read_requests(anonymous, &[&stream]).1,
+        Some(ProtocolError::InvalidBulkLength)
+    );
+}
+
+#[test]
 fn a_password_opens_the_limits_for_the_next_request() {
     let mut decoder = RequestDecoder::new(RequestLimits::default(), Access::Unauthenticated);
     let mut out = BytesMut::new();
