@@ -1,5 +1,6 @@
 # Three nodes on one machine, to try a cluster: docker compose -f deploy/compose.yaml up
 # In plain text and without a password, since only this machine reaches it. Not for production: one machine is lost as a whole.
+# Sentinel clients are sent to the host's ports. For clients inside the Compose network, remove LEASE_STORE_ADVERTISE.
 x-node: &node
   image: lease-store
   build:
@@ -18,17 +19,17 @@ x-environment: &environment
 services:
   node-1:
     <<: *node
-    environment: {<<: *environment, LEASE_STORE_NODE_ID: "1"}
+    environment: {<<: *environment, LEASE_STORE_NODE_ID: "1", LEASE_STORE_ADVERTISE: "127.0.0.1:7420"}
     ports: ["127.0.0.1:7420:7420", "127.0.0.1:7421:7421"]
     volumes: ["node-1:/data"]
   node-2:
     <<: *node
-    environment: {<<: *environment, LEASE_STORE_NODE_ID: "2"}
+    environment: {<<: *environment, LEASE_STORE_NODE_ID: "2", LEASE_STORE_ADVERTISE: "127.0.0.1:7430"}
     ports: ["127.0.0.1:7430:7420", "127.0.0.1:7431:7421"]
     volumes: ["node-2:/data"]
   node-3:
     <<: *node
-    environment: {<<: *environment, LEASE_STORE_NODE_ID: "3"}
+    environment: {<<: *environment, LEASE_STORE_NODE_ID: "3", LEASE_STORE_ADVERTISE: "127.0.0.1:7440"}
     ports: ["127.0.0.1:7440:7420", "127.0.0.1:7441:7421"]
     volumes: ["node-3:/data"]
 

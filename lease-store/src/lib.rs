@@ -64,6 +64,7 @@ pub use api::start::StartError;
 pub use api::store::{LeaseStore, MemberStatus, NodeStatus, PeerProgress, Standing, Store};
 pub use cluster::formation::FormationError;
 pub use config::limit_overrides::LimitOverrides;
+pub use config::sentinel::{HostPort, SentinelConfig, SentinelConfigError, ServiceName};
 pub use config::timeouts::{RaftTimeouts, RaftTimeoutsError};
 pub use config::token_floor::{FloorError, TokenFloor};
 pub use config::{

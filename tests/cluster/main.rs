@@ -46,6 +46,7 @@ mod rolling;
 mod runbooks;
 mod scale;
 mod scripts;
+mod sentinel;
 mod silent_connections;
 mod stale;
 mod survivor;

@@ -215,6 +215,40 @@ fn a_value_beyond_the_bound_is_refused_and_the_connection_goes_on() {
     client.expect_end();
 }
 
+/// Sends `SET a` with a value of `mib` MiB in full before reading, as most clients do.
+fn send_large_set(client: &mut Client, mib: usize) {
+    let chunk = vec![b'v'; 1 << 20];
+    client.send_raw(format!("*4\r\n$3\r\nSET\r\n$1\r\na\r\n${}\r\n", mib << 20).as_bytes());
+    (0..mib).for_each(|_| client.send_raw(&chunk));
+    client.send_raw(b"\r\n$2\r\nNX\r\n");
+}
+
+#[test]
+fn an_oversized_request_of_any_size_gets_a_readable_error_and_takes_no_memory() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    let before = node.resident_bytes();
+    assert_eq!(client.say("MULTI"), "+OK");
+    send_large_set(&mut client, 128);
+    assert_eq!(
+        client.hear(),
+        "-LIMIT an argument is 134217728 bytes, but --max-value is 1048576"
+    );
+    assert!(client.say("EXEC").starts_with("-EXECABORT"));
+    let mut many = vec![vec![b'v'; 1 << 20]; 13];
+    many[0] = b"MSET".to_vec();
+    let refused = tests::show::show(&client.call_args(&many));
+    assert!(
+        refused.starts_with("-LIMIT the request is too large"),
+        "{refused}"
+    );
+    assert_eq!(client.say("DBSIZE"), ":0");
+    send_large_set(&mut client, 512);
+    assert!(node.resident_bytes() < before + (64 << 20));
+    assert_eq!(client.hear(), "-ERR Protocol error: invalid bulk length");
+    client.expect_end();
+}
+
 #[test]
 fn times_without_end_and_beyond_reason_are_kept() {
     let node = Launch::in_memory().start();

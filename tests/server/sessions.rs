@@ -191,6 +191,46 @@ fn what_stands_behind_a_quit_is_not_done() {
 }
 
 #[test]
+fn a_scrape_by_redis_exporter_finds_keys_and_memory_and_causes_no_error() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    for command in [
+        "SET a 1 EX 1000",
+        "SET b 1 EX 1",
+        "SET c 1 EX 50",
+        "SET d 1 EX 70",
+        "SELECT 3",
+        "SET e 1",
+        "SELECT 0",
+        "SET b 1 EX 3000",
+        "EXPIRE a 5000",
+        "PERSIST c",
+        "DEL d",
+        "CLIENT SETNAME redis_exporter",
+        "CONFIG GET *",
+        "LATENCY LATEST",
+        "LATENCY HISTOGRAM",
+        "SLOWLOG LEN",
+        "SLOWLOG GET 1",
+    ] {
+        assert!(!client.say(command).starts_with('-'), "{command}");
+    }
+    let info = String::from_utf8(client.call_raw(&["INFO", "ALL"])).unwrap();
+    let number = |prefix: &str| -> u64 {
+        let line = info.lines().find_map(|line| line.strip_prefix(prefix));
+        line.unwrap_or_else(|| panic!("no {prefix} in {info}"))
+            .parse()
+            .unwrap()
+    };
+    assert!((3_900_000..=4_000_000).contains(&number("db0:keys=3,expires=2,avg_ttl=")));
+    assert_eq!(number("db3:keys=1,expires=0,avg_ttl="), 0);
+    assert!(!info.contains("db1:"), "{info}");
+    let resident = node.resident_bytes();
+    assert!((resident / 2..resident * 2).contains(&number("used_memory:")));
+    assert_eq!(number("used_memory_dataset:"), number("lease_state_bytes:"));
+}
+
+#[test]
 fn info_has_the_fields_that_clients_read() {
     let node = Launch::in_memory().start();
     let mut client = node.client();

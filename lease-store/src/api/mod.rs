@@ -2,7 +2,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod members;
-mod readiness;
+pub(crate) mod readiness;
 pub(crate) mod service;
 pub(crate) mod start;
 pub(crate) mod store;

@@ -9,6 +9,8 @@ use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use lease_core::Timestamp;
+use lease_core::machine::LeaseMachine;
 use tokio::sync::watch;
 
 use crate::api::store::Store;
@@ -19,7 +21,7 @@ use crate::runtime::Rt;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// Commands time out after the same interval.
-const CONTACT_AGE_MAX: Duration = Duration::from_secs(2);
+pub(crate) const CONTACT_AGE_MAX: Duration = Duration::from_secs(2);
 /// With [`CONTACT_AGE_MAX`], reports a stalled disk within 3 s.
 const DISK_PROBE_INTERVAL: Duration = Duration::from_millis(700);
 
@@ -32,13 +34,22 @@ impl<R: Rt> Store<R> {
 
     /// Returns the time since the last successful probe.
     pub(crate) fn contact_age(&self) -> Duration {
-        self.last_contact().map_or(Duration::ZERO, |at| R::now() - at)
+        self.last_contact()
+            .map_or(Duration::ZERO, |(at, _)| R::now() - at)
+    }
+
+    /// Estimates the cluster time from the last successful probe, for statistics.
+    pub(crate) fn estimated_time(&self) -> Timestamp {
+        self.last_contact().map_or(Timestamp::ZERO, |(at, time)| {
+            time.after_millis(u64::try_from((R::now() - at).as_millis()).unwrap_or(u64::MAX))
+        })
     }
 
     /// Probes until `stop` is set or closed.
     pub(crate) async fn monitor_readiness(self, mut stop: watch::Receiver<()>) {
         // Startup has just committed an entry.
-        *self.last_contact() = Some(R::now());
+        let time = self.glance(LeaseMachine::now);
+        *self.last_contact() = Some((R::now(), time));
         let mut roles = self.role();
         let mut was_stale = false;
         let mut disk = DiskProbe {
@@ -50,8 +61,8 @@ impl<R: Rt> Store<R> {
         loop {
             let role = *roles.borrow_and_update();
             let round = async {
-                if let Ok(Some(())) = R::timeout(CONTACT_AGE_MAX, self.probe(role, &mut disk)).await {
-                    *self.last_contact() = Some(R::now());
+                if let Ok(Some(time)) = R::timeout(CONTACT_AGE_MAX, self.probe(role, &mut disk)).await {
+                    *self.last_contact() = Some((R::now(), time));
                 }
                 R::sleep(PROBE_INTERVAL).await;
             };
@@ -72,18 +83,18 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    async fn probe(&self, role: Role<R::Instant>, disk: &mut DiskProbe<'_, R>) -> Option<()> {
+    async fn probe(&self, role: Role<R::Instant>, disk: &mut DiskProbe<'_, R>) -> Option<Timestamp> {
         let node = &self.parts().node;
         let appended = node.status().last_index?;
         // Bypasses the reader's queue, where a probe in flight would delay client reads by a round trip.
-        try_to_prove::<R>(node, role, &*self.parts().forward).await.ok()?;
+        let time = try_to_prove::<R>(node, role, &*self.parts().forward).await.ok()?;
         // Heartbeats can succeed while a majority of disks is stalled, and a majority can commit without this node's disk.
         node.wait_applied(appended).await;
         node.wait_synced().await.ok()?;
-        disk.check(appended).await.ok()
+        disk.check(appended).await.ok().map(|()| time)
     }
 
-    fn last_contact(&self) -> MutexGuard<'_, Option<R::Instant>> {
+    fn last_contact(&self) -> MutexGuard<'_, Option<(R::Instant, Timestamp)>> {
         self.parts()
             .last_contact
             .lock()

@@ -15,6 +15,7 @@ use lease_core::machine::{
 use lease_core::{Attachment, Timestamp};
 use tokio::sync::watch;
 
+use crate::cluster::directory::Directory;
 use crate::cluster::members::ControllerHandle;
 use crate::node::error::StoreError;
 use crate::node::events::{Events, Feed, LeaseEvent, Listened};
@@ -41,8 +42,8 @@ pub struct Store<R: Rt> {
     parts: Arc<Parts<R>>,
 }
 
-/// The time of the last successful readiness probe; `None` in an embedded store, which does not probe.
-pub(crate) type LastContact<I> = Mutex<Option<I>>;
+/// The local and the cluster time of the last successful readiness probe; `None` in an embedded store, which does not probe.
+pub(crate) type LastContact<I> = Mutex<Option<(I, Timestamp)>>;
 
 /// What a handle reaches.
 #[derive(Debug)]
@@ -58,6 +59,7 @@ pub(crate) struct Parts<R: Rt> {
     pub(crate) supervisor: SupervisorHandle,
     pub(crate) controller: ControllerHandle,
     pub(crate) forward: Arc<dyn Forward>,
+    pub(crate) directory: Arc<Directory>,
     pub(crate) last_contact: LastContact<R::Instant>,
     pub(crate) role: watch::Receiver<Role<R::Instant>>,
 }

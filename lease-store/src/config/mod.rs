@@ -1,6 +1,7 @@
 //! How a store is set up.
 
 pub(crate) mod limit_overrides;
+pub(crate) mod sentinel;
 pub(crate) mod timeouts;
 pub(crate) mod token_floor;
 
@@ -15,6 +16,7 @@ use lease_tls::Identity;
 use thiserror::Error;
 
 use crate::config::limit_overrides::LimitOverrides;
+use crate::config::sentinel::SentinelConfig;
 use crate::config::timeouts::RaftTimeouts;
 use crate::config::token_floor::TokenFloor;
 
@@ -225,6 +227,7 @@ pub struct StoreConfig {
     pub(crate) limit_overrides: Option<LimitOverrides>,
     pub(crate) quotas: Vec<Quota>,
     pub(crate) auth_timeout: Duration,
+    pub(crate) sentinel: Option<SentinelConfig>,
     pub(crate) lead_within: Duration,
     pub(crate) timeouts: RaftTimeouts,
     pub(crate) cluster: Option<ClusterConfig>,
@@ -254,6 +257,7 @@ impl StoreConfig {
             limit_overrides: None,
             quotas: Vec::new(),
             auth_timeout: AUTH_TIMEOUT_DEFAULT,
+            sentinel: None,
             lead_within: LEAD_WITHIN_DEFAULT,
             timeouts: RaftTimeouts::DEFAULT,
             cluster: None,
@@ -301,6 +305,13 @@ impl StoreConfig {
     #[must_use]
     pub const fn auth_timeout(mut self, timeout: Duration) -> Self {
         self.auth_timeout = timeout;
+        self
+    }
+
+    /// Sets how a [`Server`](crate::Server) presents itself to Redis Sentinel clients.
+    #[must_use]
+    pub fn sentinel(mut self, sentinel: SentinelConfig) -> Self {
+        self.sentinel = Some(sentinel);
         self
     }
 

@@ -7,6 +7,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
+use bytes::Bytes;
 use lease_core::Timestamp;
 use lease_core::machine::Outcome;
 use lease_core::machine::codec::EncodedCommand;
@@ -67,6 +68,11 @@ pub(crate) trait Forward: Send + Sync + 'static {
 
     /// Has the leader prove that it leads.
     fn barrier(&self, leader: u64) -> Answer<'_, Result<Barrier, StoreError>>;
+
+    /// Sends this node's client addresses to any peer, and returns the peer's if it answers.
+    fn exchange_addresses(&self, _peer: u64, _own: Bytes) -> Answer<'_, Option<Bytes>> {
+        Box::pin(std::future::ready(None))
+    }
 }
 
 /// What a leader has proven: everything acknowledged before it was asked lies at or below this index.

@@ -109,6 +109,8 @@ pub enum Kind {
     Request = 8,
     /// Whether a cluster is there, or may be formed.
     FormationProbe = 9,
+    /// The addresses at which the caller and the callee serve clients.
+    ClientAddresses = 10,
 }
 
 impl Lane {
@@ -147,7 +149,7 @@ impl Lane {
                     Self::Snapshot,
                     Kind::SnapshotBegin | Kind::SnapshotChunk | Kind::SnapshotEnd
                 )
-                | (Self::Request, Kind::Request)
+                | (Self::Request, Kind::Request | Kind::ClientAddresses)
                 | (Self::Formation, Kind::FormationProbe)
         )
     }
@@ -186,7 +188,7 @@ impl fmt::Display for Lane {
 }
 
 impl Kind {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::Append,
         Self::Vote,
         Self::PreVote,
@@ -196,6 +198,7 @@ impl Kind {
         Self::SnapshotEnd,
         Self::Request,
         Self::FormationProbe,
+        Self::ClientAddresses,
     ];
 
     pub(super) const fn code(self) -> u8 {

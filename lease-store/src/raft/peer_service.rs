@@ -82,7 +82,7 @@ impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {
                 let end = decode(&body).map_err(|error| sense(error.into()))?;
                 sent(&snapshots.end(from, end).await?)
             }
-            Kind::Request | Kind::FormationProbe => Err(Refusal::Unserved),
+            Kind::Request | Kind::FormationProbe | Kind::ClientAddresses => Err(Refusal::Unserved),
         }
     }
 }

@@ -21,6 +21,8 @@ use tokio::sync::{Mutex, Notify, watch};
 
 use crate::api::start::StartError;
 use crate::api::store::LeaseStore;
+use crate::cluster::directory::Addresses;
+use crate::config::sentinel::SentinelConfig;
 use crate::config::{ClusterConfig, StoreConfig};
 use crate::node::error::StoreError;
 use crate::raft::failure::NodeFailure;
@@ -36,6 +38,8 @@ const CONNECTIONS_END_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// How long the listeners may take to end; they hold nothing up.
 const LISTENERS_END_WITHIN: Duration = Duration::from_secs(5);
+/// How long startup waits for the leader's client address, so that the first Sentinel query gets an answer.
+const MASTER_KNOWN_WITHIN: Duration = Duration::from_millis(500);
 
 /// The configuration of a server.
 #[derive(Debug, Clone)]
@@ -100,6 +104,10 @@ impl ServerConfig {
         if self.store.cluster.is_some() { 320 } else { 128 }
     }
 
+    fn sentinel(&self) -> SentinelConfig {
+        self.store.sentinel.clone().unwrap_or_default()
+    }
+
     fn check(&self) -> Result<(), ServerError> {
         if !(1..=VALUE_BYTES_MAX).contains(&self.max_value) {
             return Err(ServerError::MaxValue {
@@ -119,7 +127,10 @@ impl ServerConfig {
 
     /// Off loopback whoever listens in reads nothing, and whoever asks shows a password.
     fn check_exposure(&self) -> Result<(), ServerError> {
-        for address in [self.listen, self.admin] {
+        for address in [self.listen, self.admin]
+            .into_iter()
+            .chain(self.sentinel().listen)
+        {
             if address.ip().is_loopback() {
                 continue;
             }
@@ -292,8 +303,10 @@ impl Server {
             max_value: config.max_value,
             databases: config.databases,
             flushing: config.flushing,
+            sentinel: config.sentinel(),
+            election_timeout: config.store.timeouts.election(),
         };
-        match Self::listen(&config, store.clone(), resp) {
+        match Self::listen(&config, store.clone(), resp).await {
             Ok(mut server) => {
                 let reloading = reloader.run(Arc::clone(&server.glance), server.stop.subscribe());
                 server.tasks.get_mut().spawn("users", reloading);
@@ -307,7 +320,7 @@ impl Server {
         }
     }
 
-    fn listen(config: &ServerConfig, store: LeaseStore, resp: RespConfig) -> Result<Self, ServerError> {
+    async fn listen(config: &ServerConfig, store: LeaseStore, resp: RespConfig) -> Result<Self, ServerError> {
         let cannot = |address| move |source| ServerError::Listen { address, source };
         let (tls, permission) = (resp.tls.clone(), Permission::new(resp.accounts.clone()));
         let encryption = match tls {
@@ -315,8 +328,8 @@ impl Server {
             None => Encryption::Plain,
         };
         let connections_max = resp.connections_max;
-        let (listener, announcer) =
-            Listener::bind(config.listen, store.clone(), resp).map_err(cannot(config.listen))?;
+        let (listener, announcer, monitor) = Listener::bind(config.listen, store.clone(), resp)
+            .map_err(|(address, source)| cannot(address)(source))?;
         let connections = listener.connections();
         let state = AdminState {
             store: store.clone(),
@@ -327,17 +340,24 @@ impl Server {
         };
         let admin = Admin::bind(config.admin, tls, state).map_err(cannot(config.admin))?;
         let ready = Ready {
-            resp: listener.local_addr().map_err(cannot(config.listen))?,
+            resp: listener.local_addr(),
             admin: admin.local_addr().map_err(cannot(config.admin))?,
             encryption,
             node: config.store.node,
         };
         let (stop, stopped) = watch::channel(());
         let mut tasks = Tasks::new(config.store.node);
+        let has_master = monitor.has_master();
+        tasks.spawn(
+            "addresses",
+            advertise(store.clone(), listener.advertised(), stopped.clone()),
+        );
+        tasks.spawn("sentinel", monitor.run(stopped.clone()));
         tasks.spawn("listener", listener.run(stopped.clone()));
         tasks.spawn("announcer", announcer.run(stopped.clone()));
         tasks.spawn("readiness", store.clone().monitor_readiness(stopped.clone()));
         tasks.spawn("admin", admin.run(stopped));
+        let _ = Tokio::timeout(MASTER_KNOWN_WITHIN, has_master).await;
         Ok(Self {
             store,
             ready,
@@ -410,4 +430,12 @@ impl Server {
         }
         self.store.shutdown().await.map_err(ServerError::Shutdown)
     }
+}
+
+async fn advertise(store: LeaseStore, addresses: Addresses, stop: watch::Receiver<()>) {
+    let parts = store.parts();
+    parts
+        .directory
+        .advertise(&parts.node, &*parts.forward, addresses, stop)
+        .await;
 }

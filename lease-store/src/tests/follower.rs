@@ -180,6 +180,7 @@ async fn follower() -> LeaseStore {
         supervisor,
         controller,
         forward: leader,
+        directory: Arc::default(),
         last_contact: Mutex::default(),
         role,
     })

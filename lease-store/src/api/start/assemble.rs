@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::api::store::{LastContact, Parts, Store};
+use crate::cluster::directory::Directory;
 use crate::cluster::members::{Controller, Listens};
 use crate::config::{ClusterConfig, StoreConfig};
 use crate::node::events::Events;
@@ -39,6 +40,7 @@ pub(super) struct Assembly<R: Rt> {
     pub(super) schedule: watch::Receiver<Schedule>,
     pub(super) shared: Shared,
     pub(super) forward: Arc<dyn Forward>,
+    pub(super) directory: Arc<Directory>,
     pub(super) peers: Option<PeerServing<R>>,
 }
 
@@ -99,6 +101,7 @@ impl<R: Rt> Assembly<R> {
             node,
             shared,
             forward,
+            directory,
             peers,
             ..
         } = self;
@@ -131,6 +134,7 @@ impl<R: Rt> Assembly<R> {
             supervisor,
             controller,
             forward,
+            directory,
             last_contact: LastContact::default(),
             role,
         })

@@ -272,6 +272,7 @@ impl<R: Rt, T: PeerTransport> Joined<R, T> {
             schedule,
             shared,
             forward,
+            directory: Arc::clone(&here.introduction.handler.directory),
             peers,
         }
         .complete();

@@ -146,6 +146,7 @@ impl<R: Rt> Store<R> {
             schedule,
             shared,
             forward,
+            directory: Arc::default(),
             peers: None,
         }
         .complete();

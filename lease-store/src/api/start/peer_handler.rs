@@ -1,9 +1,10 @@
 //! Everything that other nodes ask of this one, by kind.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
+use crate::cluster::directory::Directory;
 use crate::cluster::formation::{OwnStanding, Stage};
 use crate::cluster::forward::RequestHandler;
 use crate::node::replica::LeaseApplier;
@@ -19,6 +20,7 @@ pub(super) struct NodeHandler<R: Rt> {
     data_dir: DataDir,
     raft: RaftService<R, LeaseApplier>,
     requests: OnceLock<RequestHandler<R>>,
+    pub(super) directory: Arc<Directory>,
 }
 
 impl<R: Rt> NodeHandler<R> {
@@ -28,6 +30,7 @@ impl<R: Rt> NodeHandler<R> {
             data_dir,
             raft: RaftService::new(),
             requests: OnceLock::new(),
+            directory: Arc::default(),
         }
     }
 
@@ -54,6 +57,7 @@ impl<R: Rt> PeerHandler for NodeHandler<R> {
     async fn handle(&self, from: u64, kind: Kind, body: Bytes) -> Result<Bytes, Refusal> {
         match kind {
             Kind::FormationProbe => Ok(self.probe()),
+            Kind::ClientAddresses => self.directory.answer(from, &body),
             Kind::Request => match self.requests.get() {
                 Some(requests) => requests.handle(body).await.ok_or(Refusal::Malformed),
                 None => Err(Refusal::NotReady),

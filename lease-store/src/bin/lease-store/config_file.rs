@@ -21,11 +21,14 @@ const CLUSTER: &str = "cluster";
 const DURATION: &str = "a quoted duration, such as \"10s\"";
 
 /// All keys: the section, none for the ones that stand first in the file, and the name.
-const KEYS: [(Option<&str>, &str); 32] = [
+const KEYS: [(Option<&str>, &str); 35] = [
     (None, "data-dir"),
     (None, "memory"),
     (None, "listen"),
     (None, "admin"),
+    (None, "advertise"),
+    (None, "sentinel-name"),
+    (None, "sentinel-listen"),
     (None, "password-file"),
     (None, "users-file"),
     (None, "quotas-file"),
@@ -180,6 +183,11 @@ impl Entry<'_> {
             "memory" => settings.memory = Some(self.switch()?),
             "listen" => settings.listen = Some(self.address()?),
             "admin" => settings.admin = Some(self.address()?),
+            "advertise" => settings.advertise = Some(self.parsed("a quoted \"host:port\"")?),
+            "sentinel-name" => {
+                settings.sentinel_name = Some(self.parsed("a quoted ASCII name without spaces")?)
+            }
+            "sentinel-listen" => settings.sentinel_listen = Some(self.address()?),
             "password-file" => settings.password_file = Some(self.parsed("a path")?),
             "users-file" => settings.users_file = Some(self.parsed("a path")?),
             "quotas-file" => settings.quotas_file = Some(self.parsed("a path")?),

@@ -7,8 +7,8 @@ use clap::Args;
 use clap::builder::BoolishValueParser;
 use lease_core::limits::{ISSUED_TOKEN_MAX, VALUE_BYTES_DEFAULT};
 use lease_store::{
-    ClusterConfig, DEFAULT_NODE, Exposure, Flushing, RaftTimeouts, RaftTimeoutsError, ServerConfig,
-    SnapshotCadence, StoreConfig, TokenFloor,
+    ClusterConfig, DEFAULT_NODE, Exposure, Flushing, HostPort, RaftTimeouts, RaftTimeoutsError,
+    SentinelConfig, ServerConfig, ServiceName, SnapshotCadence, StoreConfig, TokenFloor,
 };
 use thiserror::Error;
 
@@ -45,6 +45,15 @@ pub(crate) struct Settings {
     /// Listen address for health checks, metrics, the dashboard and the admin API [default: 127.0.0.1:7421]
     #[arg(long, env = "LEASE_STORE_ADMIN", value_name = "ADDRESS")]
     pub(crate) admin: Option<SocketAddr>,
+    /// Client address to announce to Sentinel clients [default: --listen; for 0.0.0.0, the host of the peer address]
+    #[arg(long, env = "LEASE_STORE_ADVERTISE", value_name = "HOST:PORT")]
+    pub(crate) advertise: Option<HostPort>,
+    /// Service (master) name for Sentinel clients, identical on every node [default: lease-store]
+    #[arg(long, env = "LEASE_STORE_SENTINEL_NAME", value_name = "NAME")]
+    pub(crate) sentinel_name: Option<ServiceName>,
+    /// Additional listen address for clients that require a server in Sentinel mode
+    #[arg(long, env = "LEASE_STORE_SENTINEL_LISTEN", value_name = "ADDRESS")]
+    pub(crate) sentinel_listen: Option<SocketAddr>,
     /// Node id, 1 or greater [default: 1]
     #[arg(long, env = "LEASE_STORE_NODE_ID", value_name = "N")]
     pub(crate) node_id: Option<u64>,
@@ -174,6 +183,9 @@ impl Settings {
             memory,
             listen: self.listen.or(beneath.listen),
             admin: self.admin.or(beneath.admin),
+            advertise: self.advertise.or(beneath.advertise),
+            sentinel_name: self.sentinel_name.or(beneath.sentinel_name),
+            sentinel_listen: self.sentinel_listen.or(beneath.sentinel_listen),
             node_id: self.node_id.or(beneath.node_id),
             cluster: self.cluster.or(beneath.cluster),
             peer_listen: self.peer_listen.or(beneath.peer_listen),
@@ -205,7 +217,7 @@ impl Settings {
     pub(crate) fn resolve(self) -> Result<Resolved, SettingsError> {
         self.check_storage()?;
         let (keeps, store) = self.storage();
-        let store = store.raft_timeouts(self.timeouts()?);
+        let store = store.raft_timeouts(self.timeouts()?).sentinel(self.sentinel());
         let joins = self.join == Some(true);
         let store = match (self.cluster, self.peer_listen) {
             (Some(_), _) if joins => return Err(SettingsError::JoinAndCluster),
@@ -273,6 +285,14 @@ impl Settings {
         }
         let directory = self.data_dir.clone().unwrap_or_else(|| DATA_DIR_DEFAULT.into());
         (Keeps::Everything, StoreConfig::in_directory(directory))
+    }
+
+    fn sentinel(&self) -> SentinelConfig {
+        let mut sentinel = SentinelConfig::default();
+        sentinel.name = self.sentinel_name.clone().unwrap_or_default();
+        sentinel.advertise.clone_from(&self.advertise);
+        sentinel.listen = self.sentinel_listen;
+        sentinel
     }
 
     fn timeouts(&self) -> Result<RaftTimeouts, RaftTimeoutsError> {

@@ -79,6 +79,13 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
             })
         })
     }
+
+    fn exchange_addresses(&self, peer: u64, own: Bytes) -> Answer<'_, Option<Bytes>> {
+        let call = self
+            .peers
+            .call(peer, Lane::Request, Kind::ClientAddresses, own, ANSWER_WITHIN);
+        Box::pin(async move { call.await.ok() })
+    }
 }
 
 fn told(error: &PeerError) -> StoreError {

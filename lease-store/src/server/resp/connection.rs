@@ -1,7 +1,7 @@
 //! Serves one socket: reads all requests there are, asks for them, and writes all answers in one call.
 //!
 //! Owns: the socket and its session. Asks: the store. Asked by: nobody. Stops: when the client leaves, breaks the
-//! protocol or does not read its answers, or the server stops.
+//! protocol or does not read its answers, or the server stops or loses its quorum.
 //!
 //! It reads no further while answers wait to be written, so a client that never reads costs one batch of answers.
 
@@ -9,13 +9,13 @@ use std::collections::VecDeque;
 use std::future::{pending, poll_fn};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
 use std::task::Poll;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use lease_core::limits::BUFFER_KEEP_BYTES;
-use lease_core::wire::{ErrorWord, Reply, Request, RequestDecoder};
+use lease_core::wire::{ErrorWord, ProtocolError, Reply, Request, RequestDecoder};
 use lease_tls::Stream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -24,7 +24,6 @@ use tracing::Instrument as _;
 
 use super::answer::{Answer, Unclaimed};
 use super::buffers::{NoRoom, Share};
-use super::info::ServerFacts;
 use super::keys::Pipeline;
 use super::listener::Flushing;
 use super::plan::{Call, Plan};
@@ -32,10 +31,11 @@ use super::pubsub::{Message, Pubsub, Subscriber};
 use super::rates::Rates;
 use super::registry::{Registration, State};
 use super::rights::dismissed;
+use super::sentinel::{Mode, Sentinel};
 use super::session::{Session, Standing};
 use crate::api::store::LeaseStore;
 use crate::disk::crash_point::CrashPoint;
-use crate::runtime::{AsyncRuntime, Rt, Tokio};
+use crate::runtime::{AsyncRuntime, Tokio};
 use crate::server::access::User;
 use crate::server::access::audit::Denials;
 
@@ -49,6 +49,9 @@ const WRITE_BYTES: usize = 64 * 1_024;
 const WRITE_WITHIN: Duration = Duration::from_secs(30);
 /// Bytes that a client may send ahead while it waits in a queue.
 const READ_AHEAD_BYTES_MAX: usize = 64 * 1_024;
+/// After a protocol error, input is discarded until the client pauses for the first time span, or the second is over.
+const DRAIN_IDLE: Duration = Duration::from_secs(1);
+const DRAIN_WITHIN: Duration = Duration::from_secs(30);
 
 /// One client's connection.
 pub(super) struct Connection {
@@ -72,10 +75,12 @@ pub(super) struct Connection {
 #[derive(Debug, Clone)]
 pub(super) struct Facts {
     pub(super) port: u16,
+    pub(super) mode: Mode,
     pub(super) started_at: <Tokio as AsyncRuntime>::Instant,
     pub(super) connections: Arc<AtomicUsize>,
     pub(super) connections_max: usize,
     pub(super) pubsub: Arc<Pubsub>,
+    pub(super) sentinel: Sentinel,
     pub(super) flushing: Flushing,
     pub(super) denials: Arc<Denials>,
     pub(super) rates: Arc<Rates>,
@@ -88,6 +93,8 @@ enum End {
     Gone,
     /// The server ends it, with what is in `out` as its last words.
     Closing,
+    /// Like `Closing`, after a protocol error. The client may still be sending.
+    Broken,
 }
 
 impl Connection {
@@ -96,7 +103,7 @@ impl Connection {
         let end = loop {
             tokio::select! {
                 biased;
-                // A change or a closed channel: the server stops.
+                // The server has lost its quorum, or stops.
                 _ = stop.changed() => break End::Closing,
                 () = self.registration.evicted() => break End::Gone,
                 read = read(&mut self.socket, &mut self.decoder) => match read {
@@ -120,22 +127,35 @@ impl Connection {
                 }
             }
         };
-        if matches!(end, End::Closing) {
+        if !matches!(end, End::Gone) {
             let _ = self.flush().await;
             let _ = self.socket.shutdown().await;
         }
         for (_, Unclaimed { key, token }) in self.unclaimed.drain(..) {
             self.store.orphans().release(key, token);
         }
+        if matches!(end, End::Broken) {
+            tokio::select! {
+                biased;
+                _ = stop.changed() => {}
+                () = self.registration.evicted() => {}
+                _ = Tokio::timeout(DRAIN_WITHIN, drain(&mut self.socket, &mut self.decoder)) => {}
+            }
+        }
     }
 
-    pub(super) fn facts(&self) -> ServerFacts {
-        ServerFacts {
-            port: self.facts.port,
-            uptime_s: (Tokio::now() - self.facts.started_at).as_secs(),
-            connections: self.facts.connections.load(Ordering::Relaxed) as u64,
-            connections_max: self.facts.connections_max,
+    /// Answers a request that the decoder discarded. A transaction that contains it is aborted.
+    fn refuse_oversized(&mut self, longest: usize) {
+        if let Some(transaction) = &mut self.session.transaction {
+            transaction.spoil();
         }
+        let max = self.max_value;
+        let text = if longest > max {
+            format!("an argument is {longest} bytes, but --max-value is {max}")
+        } else {
+            "the request is too large; split it, or raise --max-value".to_owned()
+        };
+        self.answer(Reply::error(ErrorWord::Limit, text).into());
     }
 
     /// Serves all whole requests that were read.
@@ -147,10 +167,15 @@ impl Connection {
             let request = match self.decoder.next_request() {
                 Ok(Some(request)) => request,
                 Ok(None) => break,
+                Err(ProtocolError::Skipped { longest }) => {
+                    self.finish(&mut changes).await?;
+                    self.refuse_oversized(longest);
+                    continue;
+                }
                 Err(error) => {
                     self.finish(&mut changes).await?;
                     self.answer(error.to_reply().into());
-                    return Err(End::Closing);
+                    return Err(End::Broken);
                 }
             };
             let size = request.args().map(<[u8]>::len).sum();
@@ -269,7 +294,7 @@ impl Connection {
                 answer = &mut call => return Ok(answer),
                 () = self.registration.evicted() => return Err(End::Gone),
                 _ = stop.changed() => {
-                    let text = "the server is stopping: try again with the same request id";
+                    let text = "the server is stopping or has lost its quorum: try again with the same request id";
                     self.answer(Reply::error(ErrorWord::Unknown, text).into());
                     return Err(End::Closing);
                 }
@@ -416,6 +441,12 @@ async fn write_all(socket: &mut Stream<TcpStream>, out: &[u8], written: &mut usi
     }
     // Within TLS the last of it may still be here.
     socket.flush().await
+}
+
+/// Reads into a failed decoder, which keeps nothing. Closing a socket with unread input resets the connection, and the
+/// client would get a broken pipe instead of the error.
+async fn drain(socket: &mut Stream<TcpStream>, decoder: &mut RequestDecoder) {
+    while let Ok(Ok(1..)) = Tokio::timeout(DRAIN_IDLE, read(socket, decoder)).await {}
 }
 
 /// Cancel safe, as the socket's own read.

@@ -3,16 +3,17 @@
 use lease_core::wire::{ErrorReply, ErrorWord, Protocol, Reply, Request};
 
 use super::REDIS_VERSION;
+use super::sentinel::Mode;
 use super::session::Session;
 use super::verb::wrong_arity;
 use lease_core::redis::{shown, syntax_error};
 
 /// Answers `HELLO [protover [AUTH username password] [SETNAME clientname]]`.
-pub(super) fn hello(session: &mut Session, request: &Request) -> Reply {
-    greet(session, request).unwrap_or_else(|refused| refused)
+pub(super) fn hello(session: &mut Session, mode: Mode, request: &Request) -> Reply {
+    greet(session, mode, request).unwrap_or_else(|refused| refused)
 }
 
-fn greet(session: &mut Session, request: &Request) -> Result<Reply, Reply> {
+fn greet(session: &mut Session, mode: Mode, request: &Request) -> Result<Reply, Reply> {
     let mut protocol = session.protocol;
     if let Some(number) = request.arg(1) {
         protocol = read_protocol(number)?;
@@ -54,7 +55,7 @@ fn greet(session: &mut Session, request: &Request) -> Result<Reply, Reply> {
         session.set_name(name)?;
     }
     session.protocol = protocol;
-    Ok(greeting(session))
+    Ok(greeting(session, mode))
 }
 
 fn read_protocol(number: &[u8]) -> Result<Protocol, Reply> {
@@ -72,15 +73,22 @@ fn read_protocol(number: &[u8]) -> Result<Protocol, Reply> {
 }
 
 /// Some clients read `proto`, `version`, `mode` and `role`, and take `id` for a number.
-fn greeting(session: &Session) -> Reply {
+fn greeting(session: &Session, mode: Mode) -> Reply {
     let pair = |name, value| (Reply::word(name), value);
     Reply::Map(vec![
         pair("server", Reply::word("lease-store")),
         pair("version", Reply::word(REDIS_VERSION)),
         pair("proto", Reply::Integer(session.protocol.number())),
         pair("id", Reply::count(session.id)),
-        pair("mode", Reply::word("standalone")),
-        pair("role", Reply::word("master")),
+        pair("mode", Reply::word(mode.name())),
+        pair(
+            "role",
+            Reply::word(if mode == Mode::Sentinel {
+                "sentinel"
+            } else {
+                "master"
+            }),
+        ),
         pair("modules", Reply::Array(Vec::new())),
     ])
 }

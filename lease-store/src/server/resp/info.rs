@@ -1,84 +1,135 @@
-//! `INFO`.
+//! `INFO`. It reports this node's state without contacting the leader.
 
-use std::fmt::Write as _;
+use std::fmt::Display;
+use std::sync::atomic::Ordering;
 
+use lease_core::Database;
+use lease_core::limits::DATABASES_MAX;
 use lease_core::wire::{Reply, Request};
 
 use super::REDIS_VERSION;
-use crate::api::store::LeaseStore;
+use super::connection::Connection;
+use super::sentinel::Mode;
+use crate::runtime::{Rt as _, Tokio};
 
-/// What `INFO` tells about this process.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct ServerFacts {
-    pub(super) port: u16,
-    pub(super) uptime_s: u64,
-    pub(super) connections: u64,
-    pub(super) connections_max: usize,
+type Section = (&'static str, fn(&Connection) -> String);
+
+const STANDALONE: &[Section] = &[
+    ("Server", server),
+    ("Clients", clients),
+    ("Memory", memory),
+    // Some clients refuse a server that is loading.
+    ("Persistence", |_| lines(&[("loading", &0)])),
+    ("Stats", stats),
+    // If it sees replicas, Redisson follows each lock script with a WAIT.
+    ("Replication", |_| {
+        lines(&[("role", &"master"), ("connected_slaves", &0)])
+    }),
+    ("Cluster", |_| lines(&[("cluster_enabled", &0)])),
+    ("Keyspace", keyspace),
+];
+
+const SENTINEL: &[Section] = &[
+    ("Server", server),
+    ("Clients", clients),
+    ("Sentinel", Connection::sentinel_info),
+];
+
+impl Connection {
+    /// `INFO [section ..]`
+    pub(super) fn info(&self, request: &Request) -> Reply {
+        let is_asked = |name: &str| {
+            request
+                .args()
+                .skip(1)
+                .any(|arg| arg.eq_ignore_ascii_case(name.as_bytes()))
+        };
+        let wants_all = request.len() == 1 || ["default", "all", "everything"].into_iter().any(is_asked);
+        let sections = match self.facts.mode {
+            Mode::Standalone => STANDALONE,
+            Mode::Sentinel => SENTINEL,
+        };
+        let wanted = sections.iter().filter(|(title, _)| wants_all || is_asked(title));
+        let text = wanted.map(|(title, section)| format!("# {title}\r\n{}\r\n", section(self)));
+        Reply::Verbatim(text.collect::<String>().into())
+    }
 }
 
-/// Answers `INFO [section ..]`; some clients refuse a server whose `INFO` fails or says that it is loading.
-pub(super) fn info(store: &LeaseStore, facts: ServerFacts, request: &Request) -> Reply {
-    let asked: Vec<&[u8]> = request.args().skip(1).collect();
-    let wants = |section: &str| {
-        let all = ["default", "all", "everything", section];
-        asked.is_empty()
-            || asked.iter().any(|name| {
-                all.iter()
-                    .any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
-            })
-    };
-    let stats = store.stats();
-    let mut text = String::new();
-    let mut section = |name: &str, lines: &[(&str, String)]| {
-        if wants(name) {
-            let title = name.get(..1).unwrap_or_default().to_ascii_uppercase();
-            // Writing to a string cannot fail.
-            let _ = write!(text, "# {title}{}\r\n", name.get(1..).unwrap_or_default());
-            for (key, value) in lines {
-                let _ = write!(text, "{key}:{value}\r\n");
-            }
-            text.push_str("\r\n");
-        }
-    };
-    section(
-        "server",
-        &[
-            ("redis_version", REDIS_VERSION.to_owned()),
-            ("server", "lease-store".to_owned()),
-            ("lease_version", env!("CARGO_PKG_VERSION").to_owned()),
-            ("redis_mode", "standalone".to_owned()),
-            ("arch_bits", usize::BITS.to_string()),
-            ("process_id", std::process::id().to_string()),
-            ("tcp_port", facts.port.to_string()),
-            ("uptime_in_seconds", facts.uptime_s.to_string()),
-        ],
-    );
-    section(
-        "clients",
-        &[
-            ("connected_clients", facts.connections.to_string()),
-            ("maxclients", facts.connections_max.to_string()),
-            ("blocked_clients", store.parked_callers().to_string()),
-        ],
-    );
-    section("memory", &[("lease_state_bytes", stats.bytes.to_string())]);
-    section("persistence", &[("loading", "0".to_owned())]);
-    section(
-        "stats",
-        &[
-            ("lease_last_token", stats.last_token.to_string()),
-            ("lease_waiters", stats.waiters.to_string()),
-            ("number_of_cached_scripts", store.scripts_held().to_string()),
-        ],
-    );
-    section(
-        "replication",
-        &[
-            ("role", "master".to_owned()),
-            ("connected_slaves", "0".to_owned()),
-        ],
-    );
-    section("cluster", &[("cluster_enabled", "0".to_owned())]);
-    section("keyspace", &[("lease_leases", stats.leases.to_string())]);
-    Reply::Verbatim(text.into())
+fn lines(fields: &[(&str, &dyn Display)]) -> String {
+    fields
+        .iter()
+        .map(|(key, value)| format!("{key}:{value}\r\n"))
+        .collect()
+}
+
+fn server(connection: &Connection) -> String {
+    let facts = &connection.facts;
+    lines(&[
+        ("redis_version", &REDIS_VERSION),
+        ("server", &"lease-store"),
+        ("lease_version", &env!("CARGO_PKG_VERSION")),
+        ("redis_mode", &facts.mode.name()),
+        ("arch_bits", &usize::BITS),
+        ("process_id", &std::process::id()),
+        ("tcp_port", &facts.port),
+        ("uptime_in_seconds", &(Tokio::now() - facts.started_at).as_secs()),
+    ])
+}
+
+fn clients(connection: &Connection) -> String {
+    lines(&[
+        (
+            "connected_clients",
+            &connection.facts.connections.load(Ordering::Relaxed),
+        ),
+        ("maxclients", &connection.facts.connections_max),
+        ("blocked_clients", &connection.store.parked_callers()),
+    ])
+}
+
+/// Allocations are not counted, so `used_memory` is the resident size. Without `/proc` those fields are omitted.
+fn memory(connection: &Connection) -> String {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let resident = [
+        ("used_memory", "VmRSS:"),
+        ("used_memory_rss", "VmRSS:"),
+        ("used_memory_peak", "VmHWM:"),
+    ];
+    let resident = resident.into_iter().filter_map(|(key, label)| {
+        let value = status.lines().find_map(|line| line.strip_prefix(label))?;
+        let kib: u64 = value.trim().strip_suffix(" kB")?.parse().ok()?;
+        Some(lines(&[(key, &kib.saturating_mul(1_024))]))
+    });
+    let bytes = connection.store.stats().bytes;
+    let state = lines(&[
+        ("used_memory_dataset", &bytes),
+        ("maxmemory", &0),
+        ("maxmemory_policy", &"noeviction"),
+        ("lease_state_bytes", &bytes),
+    ]);
+    resident.chain([state]).collect()
+}
+
+fn stats(connection: &Connection) -> String {
+    let stats = connection.store.stats();
+    lines(&[
+        ("lease_last_token", &stats.last_token),
+        ("lease_waiters", &stats.waiters),
+        ("number_of_cached_scripts", &connection.store.scripts_held()),
+    ])
+}
+
+fn keyspace(connection: &Connection) -> String {
+    let now = connection.store.estimated_time();
+    connection.store.glance(|machine| {
+        let databases = (0..u64::from(DATABASES_MAX)).filter_map(|number| Database::new(number).ok());
+        let databases = databases.filter_map(|database| {
+            let (keys, (expires, deadline)) = (machine.held_in(database), machine.expiring_in(database));
+            let ttl = deadline.millis_since(now.max(machine.now()));
+            (keys > 0).then(|| format!("db{database}:keys={keys},expires={expires},avg_ttl={ttl}\r\n"))
+        });
+        databases
+            .chain([lines(&[("lease_leases", &machine.stats().leases)])])
+            .collect()
+    })
 }

@@ -3,6 +3,7 @@
 //! Owns: the listening socket. Asks: nobody. Asked by: nobody. Stops: when the server stops; its connections finish
 //! what they have begun.
 
+use std::future::pending;
 use std::io::{self, Read as _, Write as _};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,8 +22,11 @@ use super::connection::{Connection, Facts};
 use super::pubsub::{Announcer, Pubsub};
 use super::rates::Rates;
 use super::registry::Registry;
+use super::sentinel::{Mode, Monitor};
 use super::session::Session;
 use crate::api::store::LeaseStore;
+use crate::cluster::directory::Addresses;
+use crate::config::sentinel::{HostPort, SentinelConfig};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
 use crate::server::access::Accounts;
 
@@ -48,6 +52,10 @@ pub(crate) struct RespConfig {
     pub(crate) databases: u8,
     /// Whether `FLUSHDB` and `FLUSHALL` are served.
     pub(crate) flushing: Flushing,
+    /// The service name, the address to announce and the second listener.
+    pub(crate) sentinel: SentinelConfig,
+    /// Determines how long clients stay connected without a quorum.
+    pub(crate) election_timeout: Duration,
 }
 
 /// Whether `FLUSHDB` and `FLUSHALL` are enabled.
@@ -59,57 +67,104 @@ pub enum Flushing {
     Refused,
 }
 
-/// The listening socket and its clients.
-pub(crate) struct Listener {
+/// One listening socket, and what its connections know.
+struct Port {
     socket: TcpListener,
+    address: SocketAddr,
+    facts: Facts,
+}
+
+/// The listening sockets and their clients, which share all limits.
+pub(crate) struct Listener {
+    client: Port,
+    sentinel: Option<Port>,
     store: LeaseStore,
     config: RespConfig,
-    facts: Facts,
     buffers: Buffers,
     registry: Arc<Registry>,
     next_id: AtomicU64,
 }
 
 impl Listener {
-    /// Takes the address. Its subscribers are told by the announcer, once that runs.
+    /// Binds the sockets, and returns the tasks that serve subscribers. An error names the address that failed.
     pub(crate) fn bind(
         address: SocketAddr,
         store: LeaseStore,
         config: RespConfig,
-    ) -> io::Result<(Self, Announcer)> {
-        let socket = connections::listen(address)?;
-        let port = socket.local_addr()?.port();
+    ) -> Result<(Self, Announcer, Monitor), (SocketAddr, io::Error)> {
         let (feed, listened) = store.feed();
-        let pubsub = Arc::new(Pubsub::new(listened));
-        let facts = Facts {
-            port,
-            started_at: Tokio::now(),
-            connections: Arc::new(AtomicUsize::new(0)),
-            connections_max: config.connections_max,
-            pubsub: Arc::clone(&pubsub),
-            flushing: config.flushing,
-            denials: Arc::default(),
-            rates: Arc::clone(&config.rates),
+        let pubsub = Arc::new(Pubsub::new(Some(listened)));
+        let sentinel_pubsub = Arc::new(Pubsub::new(None));
+        let (name, subscribers) = (
+            config.sentinel.name.clone(),
+            [&pubsub, &sentinel_pubsub].map(Arc::clone),
+        );
+        let (monitor, sentinel) = Monitor::new(store.clone(), name, config.election_timeout, subscribers);
+        let (connections, denials) = (Arc::default(), Arc::default());
+        let open = |wanted, mode, pubsub| -> Result<Port, (SocketAddr, io::Error)> {
+            let socket = connections::listen(wanted).map_err(|error| (wanted, error))?;
+            let address = socket.local_addr().map_err(|error| (wanted, error))?;
+            let facts = Facts {
+                port: address.port(),
+                mode,
+                started_at: Tokio::now(),
+                connections: Arc::clone(&connections),
+                connections_max: config.connections_max,
+                pubsub,
+                sentinel: sentinel.clone(),
+                flushing: config.flushing,
+                denials: Arc::clone(&denials),
+                rates: Arc::clone(&config.rates),
+            };
+            Ok(Port {
+                socket,
+                address,
+                facts,
+            })
         };
+        let client = open(address, Mode::Standalone, Arc::clone(&pubsub))?;
+        let second = config
+            .sentinel
+            .listen
+            .map(|at| open(at, Mode::Sentinel, sentinel_pubsub));
         let listener = Self {
-            socket,
+            client,
+            sentinel: second.transpose()?,
             store,
             config,
-            facts,
             buffers: Buffers::new(),
             registry: Arc::default(),
             next_id: AtomicU64::new(1),
         };
-        Ok((listener, Announcer { feed, pubsub }))
+        if let Some(port) = &listener.sentinel {
+            tracing::info!(address = %port.address, "listening in Sentinel mode");
+        }
+        Ok((listener, Announcer { feed, pubsub }, monitor))
     }
 
-    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.socket.local_addr()
+    pub(crate) const fn local_addr(&self) -> SocketAddr {
+        self.client.address
+    }
+
+    /// The addresses to announce. The second listener shares the host of `--advertise`.
+    pub(crate) fn advertised(&self) -> Addresses {
+        let advertise = self.config.sentinel.advertise.as_ref();
+        let sentinel = self.sentinel.as_ref().map(|second| match advertise {
+            Some(HostPort { host, .. }) => HostPort {
+                host: host.clone(),
+                port: second.address.port(),
+            },
+            None => second.address.into(),
+        });
+        Addresses {
+            client: advertise.cloned().unwrap_or_else(|| self.client.address.into()),
+            sentinel,
+        }
     }
 
     /// How many clients are connected; goes on counting after the listener has stopped.
     pub(crate) fn connections(&self) -> Arc<AtomicUsize> {
-        Arc::clone(&self.facts.connections)
+        Arc::clone(&self.client.facts.connections)
     }
 
     /// Accepts until `stop` is closed or set. Connections end by themselves then.
@@ -119,10 +174,11 @@ impl Listener {
                 biased;
                 // A change or a closed channel: the server stops.
                 _ = stop.changed() => break,
-                accepted = self.socket.accept() => accepted,
+                accepted = accept(self.sentinel.as_ref()) => accepted,
+                accepted = accept(Some(&self.client)) => accepted,
             };
             match accepted {
-                Ok((socket, peer)) => self.admit(socket, peer, stop.clone()).await,
+                Ok((socket, peer, facts)) => self.admit(socket, peer, facts).await,
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
                     Tokio::sleep(PAUSE_AFTER_FAILURE).await;
@@ -132,10 +188,10 @@ impl Listener {
     }
 
     fn is_full(&self) -> bool {
-        self.facts.connections.load(Ordering::Relaxed) >= self.config.connections_max
+        self.client.facts.connections.load(Ordering::Relaxed) >= self.config.connections_max
     }
 
-    async fn admit(&self, socket: TcpStream, peer: SocketAddr, stop: watch::Receiver<()>) {
+    async fn admit(&self, socket: TcpStream, peer: SocketAddr, facts: &Facts) {
         if self.is_full() {
             // Connections whose clients have already left get a chance to end.
             tokio::task::yield_now().await;
@@ -145,13 +201,14 @@ impl Listener {
             return refuse(socket);
         }
         let Ok(local) = socket.local_addr() else { return };
-        self.facts.connections.fetch_add(1, Ordering::Relaxed);
-        let open = Open(Arc::clone(&self.facts.connections));
+        facts.connections.fetch_add(1, Ordering::Relaxed);
+        let open = Open(Arc::clone(&facts.connections));
         self.store.metrics().connection_accepted();
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         tracing::debug!(client = id, %peer, "connected");
         connections::configure(&socket);
-        let connection = self.connection(id, socket, peer, local);
+        let connection = self.connection(id, socket, (peer, local), facts.clone());
+        let stop = facts.sentinel.disconnect();
         let tls = self.config.tls.clone();
         let served = async move {
             if let Some(connection) = connection.encrypted(tls, peer).await {
@@ -163,24 +220,26 @@ impl Listener {
         drop(Tokio::spawn_on(0, panics::contained(served)));
     }
 
-    fn connection(&self, id: u64, socket: TcpStream, peer: SocketAddr, local: SocketAddr) -> Connection {
-        let RespConfig {
-            accounts,
-            max_value,
-            databases,
-            ..
-        } = self.config.clone();
-        let session = Session::new(id, databases, accounts);
+    fn connection(
+        &self,
+        id: u64,
+        socket: TcpStream,
+        (peer, local): (SocketAddr, SocketAddr),
+        facts: Facts,
+    ) -> Connection {
+        let max_value = self.config.max_value;
+        let session = Session::new(id, self.config.databases, self.config.accounts.clone());
         Connection {
             store: self.store.clone(),
             max_value,
             socket: Stream::Plain(socket),
-            decoder: RequestDecoder::new(RequestLimits::for_values(max_value), session.access),
+            decoder: RequestDecoder::new(RequestLimits::for_values(max_value), session.access)
+                .skipping_oversized(),
             registration: self
                 .registry
                 .register(&session, peer, local, self.config.auth_timeout),
             session,
-            facts: self.facts.clone(),
+            facts,
             out: BytesMut::new(),
             share: self.buffers.share(),
             unclaimed: Vec::new(),
@@ -188,6 +247,13 @@ impl Listener {
             failed: 0,
         }
     }
+}
+
+/// Accepts a connection; never completes without a port. Cancel safe.
+async fn accept(port: Option<&Port>) -> io::Result<(TcpStream, SocketAddr, &Facts)> {
+    let Some(port) = port else { return pending().await };
+    let (socket, peer) = port.socket.accept().await?;
+    Ok((socket, peer, &port.facts))
 }
 
 /// Counts a connection as long as it is open.

@@ -22,6 +22,7 @@ mod rates;
 mod registry;
 mod rights;
 mod scripts;
+mod sentinel;
 mod session;
 mod table;
 mod transaction;

@@ -16,7 +16,6 @@ use super::client::client;
 use super::client_admin;
 use super::connection::Connection;
 use super::hello::{auth, hello};
-use super::info::info;
 use super::keys::{Parsed, Pipeline};
 use super::keyspace::Databases;
 use super::rights::dismissed;
@@ -172,13 +171,17 @@ impl Connection {
     pub(super) fn tell(&mut self, question: Question, request: &Request) -> Reply {
         match question {
             Question::Auth => auth(&mut self.session, request),
-            Question::Hello => hello(&mut self.session, request),
+            Question::Hello => hello(&mut self.session, self.facts.mode, request),
             Question::Client => client(&mut self.registration, &mut self.session, request),
             Question::Cluster => questions::cluster(),
             Question::Command => command(request),
             Question::Config => questions::config(self.session.databases, request),
             Question::Function => questions::function(request),
-            Question::Info => info(&self.store, self.facts(), request),
+            Question::Info => self.info(request),
+            Question::Latency => questions::latency(request),
+            Question::Slowlog => questions::slowlog(request),
+            Question::Role => self.role(),
+            Question::Sentinel => self.sentinel(request),
             Question::Echo => Reply::bulk(request.arg(1).unwrap_or_default()),
             Question::Ping => request.arg(1).map_or(PONG, Reply::bulk),
             Question::Pubsub => self.pubsub(request),

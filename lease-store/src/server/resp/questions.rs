@@ -1,4 +1,4 @@
-//! `CONFIG`, `CLUSTER`, `FUNCTION`, `TIME` and `WAIT`: what clients ask on their way, or by habit.
+//! `CONFIG`, `CLUSTER`, `FUNCTION`, `LATENCY`, `SLOWLOG`, `TIME` and `WAIT`: what clients ask on their way, or by habit.
 
 use lease_core::redis::{matches, read_integer};
 use lease_core::wire::{ErrorWord, Reply, Request};
@@ -51,6 +51,28 @@ pub(super) fn function(request: &Request) -> Reply {
         Reply::Array(Vec::new())
     } else {
         unknown_subcommand("function", subcommand)
+    }
+}
+
+/// Answers `LATENCY ..` as Redis does with its latency monitor and tracking disabled.
+pub(super) fn latency(request: &Request) -> Reply {
+    let subcommand = request.arg(1).unwrap_or_default();
+    match subcommand.to_ascii_uppercase().as_slice() {
+        b"LATEST" | b"HISTORY" => Reply::Array(Vec::new()),
+        b"HISTOGRAM" => Reply::Map(Vec::new()),
+        b"RESET" => Reply::Integer(0),
+        _ => unknown_subcommand("latency", subcommand),
+    }
+}
+
+/// Answers `SLOWLOG ..` as Redis does with its slow log disabled.
+pub(super) fn slowlog(request: &Request) -> Reply {
+    let subcommand = request.arg(1).unwrap_or_default();
+    match subcommand.to_ascii_uppercase().as_slice() {
+        b"GET" => Reply::Array(Vec::new()),
+        b"LEN" => Reply::Integer(0),
+        b"RESET" => Reply::OK,
+        _ => unknown_subcommand("slowlog", subcommand),
     }
 }
 

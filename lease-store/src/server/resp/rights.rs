@@ -7,6 +7,7 @@ use lease_core::wire::{ErrorWord, LeaseCommand, LeaseVerb, Reply, Request};
 
 use super::connection::Connection;
 use super::keys::Parsed;
+use super::sentinel::{Mode, is_reserved, matches_only_reserved, refuse_publish};
 use super::table::Spec;
 use super::verb::{Question, Verb};
 use crate::server::access::Group;
@@ -23,7 +24,10 @@ pub(super) fn dismissed() -> Reply {
 impl Connection {
     /// The reply that refuses a command for whom or how often it is sent. A transaction that it stands in is not done.
     pub(super) fn refused(&mut self, spec: Spec, request: &Request) -> Option<Reply> {
-        let denied = self.denied(spec, request);
+        let denied = self
+            .refuse_in_sentinel_mode(spec.verb)
+            .or_else(|| refuse_publish(request))
+            .or_else(|| self.denied(spec, request));
         let refused = denied.or_else(|| self.facts.rates.refuse(spec.verb, request))?;
         if let Some(transaction) = &mut self.session.transaction {
             transaction.spoil();
@@ -34,7 +38,7 @@ impl Connection {
     /// The reply that refuses a command to this connection's user; `None` if it is allowed, or wrong in itself.
     fn denied(&self, spec: Spec, request: &Request) -> Option<Reply> {
         let user = self.session.user()?;
-        if user.is_unlimited() {
+        if user.is_unlimited() || self.hears_only_sentinel_events(spec.verb, request) {
             return None;
         }
         if group(spec, request).is_some_and(|group| !user.may(group)) {
@@ -52,6 +56,15 @@ impl Connection {
             shown(&name)
         );
         Some(Reply::error(ErrorWord::NoPerm, text))
+    }
+
+    /// Whether this is a subscription that every user may make.
+    fn hears_only_sentinel_events(&self, verb: Verb, request: &Request) -> bool {
+        let is_open = |is_event: fn(&[u8]) -> bool| {
+            self.facts.mode == Mode::Sentinel || request.args().skip(1).all(is_event)
+        };
+        (verb == Verb::Subscribe && is_open(is_reserved))
+            || (verb == Verb::Psubscribe && is_open(matches_only_reserved))
     }
 
     /// The first of what a command names that is out of reach, and what it is.
@@ -88,10 +101,10 @@ impl Connection {
                 declared.find(|name| !reach.has_name(name)).map(key)
             }
             Verb::Subscribe => arguments()
-                .find(|name| !reach.has_channel(name))
+                .find(|name| !reach.has_channel(name) && !is_reserved(name))
                 .map(owned("channel")),
             Verb::Psubscribe => arguments()
-                .find(|pattern| !reach.has_channels_like(pattern))
+                .find(|pattern| !reach.has_channels_like(pattern) && !matches_only_reserved(pattern))
                 .map(owned("channel")),
             Verb::Ask(Question::Pubsub) => (!reach.has_channels_like(b"*")).then(|| owned("channel")(b"*")),
             Verb::Keys => arguments()

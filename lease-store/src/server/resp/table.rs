@@ -39,7 +39,7 @@ const fn row(name: &'static str, verb: Verb, arity: Arity, group: Option<Group>,
 }
 
 #[rustfmt::skip]
-const TABLE: [Spec; 35] = [
+const TABLE: [Spec; 39] = [
     row("auth", Verb::Ask(Q::Auth), Arity::at_least(1), None, NO_AUTH),
     row("client", Verb::Ask(Q::Client), Arity::at_least(1), None, QUEUED),
     row("cluster", Verb::Ask(Q::Cluster), Arity::at_least(1), None, QUEUED),
@@ -59,6 +59,7 @@ const TABLE: [Spec; 35] = [
     row("hello", Verb::Ask(Q::Hello), Arity::at_least(0), None, NO_AUTH),
     row("info", Verb::Ask(Q::Info), Arity::at_least(0), None, QUEUED),
     row("keys", Verb::Keys, Arity::exactly(1), Some(Group::Read), 0),
+    row("latency", Verb::Ask(Q::Latency), Arity::at_least(1), None, QUEUED),
     row("multi", Verb::Multi, Arity::exactly(0), None, UNQUEUED),
     row("ping", Verb::Ask(Q::Ping), Arity { min: 0, max: 1 }, None, QUEUED | SUBSCRIBED),
     row("psubscribe", Verb::Psubscribe, Arity::at_least(1), Some(Group::Read), SUBSCRIBED),
@@ -66,9 +67,12 @@ const TABLE: [Spec; 35] = [
     row("punsubscribe", Verb::Punsubscribe, Arity::at_least(0), None, SUBSCRIBED),
     row("quit", Verb::Quit, Arity::at_least(0), None, NO_AUTH | UNQUEUED | SUBSCRIBED),
     row("reset", Verb::Reset, Arity::exactly(0), None, NO_AUTH | UNQUEUED | SUBSCRIBED),
+    row("role", Verb::Ask(Q::Role), Arity::exactly(0), None, QUEUED),
     row("scan", Verb::Scan, Arity::at_least(1), Some(Group::Read), 0),
     row("script", Verb::Script, Arity::at_least(1), Some(Group::Hold), 0),
     row("select", Verb::Ask(Q::Select), Arity::exactly(1), None, QUEUED),
+    row("sentinel", Verb::Ask(Q::Sentinel), Arity::at_least(1), None, QUEUED),
+    row("slowlog", Verb::Ask(Q::Slowlog), Arity::at_least(1), None, QUEUED),
     row("subscribe", Verb::Subscribe, Arity::at_least(1), Some(Group::Read), SUBSCRIBED),
     row("time", Verb::Ask(Q::Time), Arity::exactly(0), None, QUEUED),
     row("unsubscribe", Verb::Unsubscribe, Arity::at_least(0), None, SUBSCRIBED),

@@ -13,6 +13,7 @@ use super::topics::Pubsub;
 use crate::api::service::loss_reason;
 use crate::node::events::{Feed, LeaseEvent, LeaseEventKind, News};
 use crate::runtime::{TimeSlice, Tokio};
+use crate::server::resp::sentinel::is_reserved;
 
 /// What stands before a lease's name in the name of its channel.
 const LEASE_CHANNEL: &[u8] = b"lease:";
@@ -61,6 +62,8 @@ impl Announcer {
 
     fn tell(&self, news: &News) {
         match news {
+            // Filtered here and not in the state machine, which must replay old logs unchanged.
+            News::Said { channel, .. } if is_reserved(channel.as_slice()) => {}
             News::Said { channel, message } => self.pubsub.tell(channel, message),
             News::Lease(event) => self.pubsub.tell(&channel_of(event), &payload_of(event)),
         }

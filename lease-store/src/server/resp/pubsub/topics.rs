@@ -8,6 +8,7 @@ use lease_core::redis::{matches, searched_bytes};
 
 use super::outlet::{Message, Outlet, Subscriber};
 use crate::node::events::Listened;
+use crate::server::resp::sentinel::{is_reserved, matches_only_reserved};
 
 /// Subscriptions of all connections at the most: at some 200 bytes each.
 const SUBSCRIPTIONS_MAX: usize = 200_000;
@@ -28,6 +29,16 @@ pub(super) enum Topic {
     Pattern,
 }
 
+impl Topic {
+    /// Sentinel events do not come from the log, so their subscribers add no cost to applying it.
+    fn needs_feed(self, name: &SharedBytes) -> bool {
+        !match self {
+            Self::Channel => is_reserved(name.as_slice()),
+            Self::Pattern => matches_only_reserved(name.as_slice()),
+        }
+    }
+}
+
 /// A bound that a subscription would break.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct TooMany;
@@ -38,7 +49,8 @@ type Listeners = BTreeMap<SharedBytes, BTreeMap<u64, Arc<Outlet>>>;
 #[derive(Debug)]
 pub(in crate::server::resp) struct Pubsub {
     topics: Mutex<Topics>,
-    listened: Listened,
+    /// `None` on the Sentinel listener, which delivers nothing from the log.
+    listened: Option<Listened>,
 }
 
 #[derive(Debug, Default)]
@@ -46,6 +58,8 @@ struct Topics {
     channels: Listeners,
     patterns: Listeners,
     subscriptions: usize,
+    /// The subscriptions that need the feed.
+    fed: usize,
     bytes: usize,
     searched: usize,
 }
@@ -71,7 +85,7 @@ impl Topics {
 }
 
 impl Pubsub {
-    pub(in crate::server::resp) fn new(listened: Listened) -> Self {
+    pub(in crate::server::resp) fn new(listened: Option<Listened>) -> Self {
         Self {
             topics: Mutex::new(Topics::default()),
             listened,
@@ -101,7 +115,10 @@ impl Pubsub {
         }
         let listeners = topics.of(topic).entry(name.clone()).or_default();
         listeners.insert(id, Arc::clone(outlet));
-        self.listened.begin();
+        if let Some(listened) = self.listened.as_ref().filter(|_| topic.needs_feed(name)) {
+            topics.fed = topics.fed.saturating_add(1);
+            listened.begin();
+        }
         Ok(())
     }
 
@@ -119,13 +136,16 @@ impl Pubsub {
         if topic == Topic::Pattern && !topics.patterns.contains_key(name) {
             topics.searched = topics.searched.saturating_sub(searched_bytes(name.as_slice()));
         }
-        if topics.subscriptions == 0 {
-            self.listened.end();
+        if let Some(listened) = self.listened.as_ref().filter(|_| topic.needs_feed(name)) {
+            topics.fed = topics.fed.saturating_sub(1);
+            if topics.fed == 0 {
+                listened.end();
+            }
         }
     }
 
     /// Tells everybody who listens, and waits for nobody.
-    pub(super) fn tell(&self, channel: &SharedBytes, payload: &SharedBytes) {
+    pub(in crate::server::resp) fn tell(&self, channel: &SharedBytes, payload: &SharedBytes) {
         let topics = self.lock();
         let message = |pattern: Option<&SharedBytes>| Message {
             pattern: pattern.cloned(),

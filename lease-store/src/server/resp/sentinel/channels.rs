@@ -1,0 +1,45 @@
+//! The channels that Sentinel clients trust. Several clients connect to whatever address a message names, so no message
+//! from a client is delivered on them. In return, every user may subscribe.
+
+use lease_core::wire::{ErrorWord, Reply, Request};
+
+pub(super) const SWITCH_MASTER: &str = "+switch-master";
+pub(super) const DOWN: &str = "+sdown";
+pub(super) const UP: &str = "-sdown";
+
+/// The server sends only the first three. Clients subscribe to the others in the same command.
+const RESERVED: [&str; 11] = [
+    SWITCH_MASTER,
+    DOWN,
+    UP,
+    "+odown",
+    "-odown",
+    "+reboot",
+    "+replica-reconf-done",
+    "+sentinel",
+    "+slave",
+    "+slave-reconf-done",
+    // node-redis omits the sign.
+    "switch-master",
+];
+
+pub(in crate::server::resp) fn is_reserved(channel: &[u8]) -> bool {
+    RESERVED.iter().any(|name| name.as_bytes() == channel)
+}
+
+/// Recognizes the reserved names themselves, and the two patterns that node-redis uses.
+pub(in crate::server::resp) fn matches_only_reserved(pattern: &[u8]) -> bool {
+    is_reserved(pattern) || pattern == b"[-+]sdown" || pattern == b"[-+]odown"
+}
+
+/// Returns the error for a `PUBLISH` on a reserved channel. What scripts publish there is dropped on delivery.
+pub(in crate::server::resp) fn refuse_publish(request: &Request) -> Option<Reply> {
+    let channel = request
+        .arg(1)
+        .filter(|_| request.command().eq_ignore_ascii_case(b"PUBLISH"))?;
+    is_reserved(channel).then(|| {
+        let channel = channel.escape_ascii();
+        let text = format!("the '{channel}' channel is reserved for Sentinel events; use another channel");
+        Reply::error(ErrorWord::NoPerm, text)
+    })
+}
