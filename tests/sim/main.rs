@@ -97,6 +97,8 @@ fn seeds_with_every_kind_of_fault_break_no_rule_and_get_going_again() {
         "times judged",
         "long fault",
         "list shown",
+        "updates read",
+        "hash lock re-entered",
         "claim stale",
         "outside effect",
     ] {

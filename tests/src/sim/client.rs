@@ -59,7 +59,7 @@ impl Client {
     pub(super) async fn run(mut self) {
         while self.stage.phase() == Phase::Safety {
             self.stage.notes().count(STEPS);
-            match self.random.below(140) {
+            match self.random.below(165) {
                 0..62 => self.acquire_and_work().await,
                 62..72 => self.set_and_work().await,
                 72..86 => self.read().await,
@@ -67,6 +67,8 @@ impl Client {
                 91..97 => self.come_too_late().await,
                 97..122 => self.use_list().await,
                 122..136 => self.use_keys().await,
+                136..151 => self.use_collection().await,
+                151..161 => self.use_hash_lock().await,
                 _ => self.provoke().await,
             }
             let pause = self.random.below(150);

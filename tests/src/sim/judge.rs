@@ -5,6 +5,7 @@ use super::branches::FORBIDDEN;
 use super::client::TTL_MS_MAX;
 use super::lists::anomalies;
 use super::note::Noted;
+use super::updates::miscounts;
 use crate::books;
 use crate::history::{Micros, Op, Outcome, Promise, Record, check, check_times};
 
@@ -29,6 +30,7 @@ pub(super) fn judge(noted: &mut Noted, remembered: Micros) -> Vec<String> {
     noted.coverage.add("times judged", judged.told);
     wrong.extend(overlaps(&noted.beliefs));
     wrong.extend(anomalies(&noted.lists));
+    wrong.extend(miscounts(&noted.accesses));
     noted.books.issued = books::issued(&noted.records);
     wrong.extend(books::check(&noted.books).iter().map(ToString::to_string));
     if noted.coverage.count(FORBIDDEN) > 0 {

@@ -11,6 +11,7 @@ use lease_store::simulation::{NodeRt, true_time};
 use super::belief::Belief;
 use super::coverage::Coverage;
 use super::lists::{ListAnswer, ListCall};
+use super::updates::Access;
 use crate::books::Books;
 use crate::history::{Micros, Outage, Record};
 
@@ -30,6 +31,7 @@ struct Inside {
     records: Vec<Record>,
     beliefs: Vec<Belief>,
     lists: Vec<ListCall>,
+    accesses: Vec<Access>,
     losses: Vec<Micros>,
     books: Books,
     trace: Vec<String>,
@@ -51,6 +53,7 @@ pub(super) struct Noted {
     pub(super) records: Vec<Record>,
     pub(super) beliefs: Vec<Belief>,
     pub(super) lists: Vec<ListCall>,
+    pub(super) accesses: Vec<Access>,
     /// When a whole cluster was lost, to be restored from a backup.
     pub(super) losses: Vec<Micros>,
     pub(super) books: Books,
@@ -94,6 +97,11 @@ impl Notes {
             self.count("list shown");
         }
         self.lock().lists.push(call);
+    }
+
+    pub(super) fn access(&self, access: Access) {
+        self.say(&format!("{access:?}"));
+        self.lock().accesses.push(access);
     }
 
     /// Writes into the books of the ledger; `write` notes nothing else.
@@ -214,6 +222,7 @@ impl Notes {
             records: inside.records,
             beliefs: inside.beliefs,
             lists: inside.lists,
+            accesses: inside.accesses,
             losses: inside.losses,
             books: inside.books,
             trace: inside.trace,

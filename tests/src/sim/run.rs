@@ -128,7 +128,7 @@ fn simulate(seed: u64, lasting: Lasting, mut simulation: NodeRt, what: impl Futu
         coverage: noted.coverage,
         trace: noted.trace,
         hash: hasher.finish(),
-        attempts: noted.records.len() + noted.lists.len() + noted.books.attempts.len(),
+        attempts: noted.records.len() + noted.lists.len() + noted.accesses.len() + noted.books.attempts.len(),
     }
 }
 

@@ -67,7 +67,8 @@ impl Client {
 }
 
 async fn serve(store: &SimStore, way: Way, list: &str, element: &str) -> Result<ListAnswer, CallError> {
-    let run = |text| eval(store, text, keys_database(), list.as_bytes(), element.as_bytes());
+    let arguments = [element.as_bytes()];
+    let run = |text| eval(store, text, keys_database(), list.as_bytes(), &arguments);
     let reply = match way {
         Way::Read => run(READ).await?,
         Way::Script => run(APPEND).await?,
@@ -114,7 +115,7 @@ pub(super) async fn delete_own(
         DELETE_OWN,
         Database::ZERO,
         name.as_bytes(),
-        value.as_bytes(),
+        &[value.as_bytes()],
     )
     .await?;
     let ScriptReply::Integer(deleted) = reply else {
@@ -130,19 +131,19 @@ pub(super) async fn delete_own(
     })
 }
 
-async fn eval(
+pub(super) async fn eval(
     store: &SimStore,
     text: &str,
     database: Database,
     key: &[u8],
-    argument: &[u8],
+    arguments: &[&[u8]],
 ) -> Result<ScriptReply, CallError> {
     let call = ScriptCall {
         database,
         databases: 2,
         value_bytes_max: 1 << 20,
         keys: vec![key.into()],
-        arguments: vec![argument.into()],
+        arguments: arguments.iter().copied().map(Into::into).collect(),
         reach: None,
     };
     let script = NamedScript::Text(text.as_bytes().into());
