@@ -27,6 +27,10 @@ pub const MEMBER_OVERHEAD_BYTES: usize = 128;
 pub const RELEASE_HEADROOM_LEASES: usize = 1_024;
 /// How many bytes such a script may add beyond the store's limit.
 pub const RELEASE_HEADROOM_BYTES: usize = 1_024 * 1_024;
+/// The keys that such a script adds or grows must expire within this many milliseconds.
+pub const RELEASE_HEADROOM_TTL_MS: u64 = 5 * 60 * 1_000;
+/// Maximum number of a hash's fields for which one change reports events.
+pub const FIELD_EVENTS_MAX: usize = 16;
 /// How long an unused fence counter is kept, in milliseconds. Its next token does not depend on it.
 pub const FENCE_COUNTER_KEEP_MS: u64 = 24 * 60 * 60 * 1_000;
 

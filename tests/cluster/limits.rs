@@ -15,7 +15,7 @@ fn replicas_with_different_settings_enforce_the_leaders_request_id_share() {
     });
     let metric = |id, name| http::metric(trio.node(id).admin(), name);
     wait_until("shares are in force", || {
-        (metric(1, "lease_state_machine_version")? == 2.0).then_some(())
+        (metric(1, "lease_state_machine_version")? >= 2.0).then_some(())
     });
     let share = u32::try_from(trio.leader()).unwrap() * 5;
     let acquire = |id, name: &str| {

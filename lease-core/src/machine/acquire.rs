@@ -137,11 +137,14 @@ impl LeaseMachine {
         let Some(record) = self.leases.get(slot) else {
             return;
         };
-        effects.push(Effect::Granted {
-            key: record.key.clone(),
-            owner: grant.value.owner(),
-            token: grant.token,
-            at: self.now,
+        grant.value.each_holder(grant.token, |owner, token| {
+            let (key, at) = (record.key.clone(), self.now);
+            effects.push(Effect::Granted {
+                key,
+                owner,
+                token,
+                at,
+            });
         });
         let hold = Hold {
             value: grant.value,

@@ -1,5 +1,6 @@
 //! A lease that stands: renewed, released, ended.
 
+use super::keyspace::Value;
 use super::leases::{DeadlineSetBy, Hold};
 use super::outcome::{Effect, EndReason, Outcome};
 use super::slab::Slot;
@@ -114,12 +115,15 @@ impl LeaseMachine {
         self.endings
             .record(key.clone(), hold.token, reason.clone(), self.now);
         self.bound_endings();
-        effects.push(Effect::Ended {
-            key,
-            owner: hold.value.owner(),
-            token: hold.token,
-            at: self.now,
-            reason,
+        hold.value.each_holder(hold.token, |owner, token| {
+            let (key, at, reason) = (key.clone(), self.now, reason.clone());
+            effects.push(Effect::Ended {
+                key,
+                owner,
+                token,
+                at,
+                reason,
+            });
         });
         Some(hold.token)
     }
@@ -133,7 +137,8 @@ impl LeaseMachine {
     ) -> Option<(Slot, &Hold)> {
         let slot = self.touch(key, effects)?;
         let hold = self.leases.hold(slot)?;
-        (hold.token == token).then_some((slot, hold))
+        // A collection's token may be that of a holder who has left it to others.
+        (hold.token == token && !matches!(hold.value, Value::Collection(_))).then_some((slot, hold))
     }
 
     fn lost(&self, key: &LeaseKey, token: FenceToken) -> Outcome {

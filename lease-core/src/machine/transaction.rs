@@ -10,7 +10,11 @@ use super::slab::Slot;
 use super::{Command, LeaseMachine, Operation, Step};
 use crate::limits::{KEYS_PER_CHANGE_MAX, REPLY_VALUES_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
 use crate::redis::{Call, too_many_values};
+use crate::script::ScriptReply;
 use crate::types::Timestamp;
+
+/// The work after which a transaction runs no more commands on collections: as much as a script may do.
+const TRANSACTION_WALKED_BYTES_MAX: usize = 64 * crate::limits::SCRIPT_STEPS_MAX;
 
 /// When the waiters of a freed key are granted.
 #[derive(Debug, Clone)]
@@ -171,8 +175,12 @@ fn transaction<'a, K: Atomic>(
     K::atomically(engine, |engine| {
         let outcomes = parts.map(|part| match part {
             Part::Key(command) => engine.execute(command),
-            Part::Call(call) if reply_bytes > REPLY_VALUES_BYTES_MAX && !call.spec().writes() => {
+            Part::Call(_) if reply_bytes > REPLY_VALUES_BYTES_MAX => {
                 Ok(Outcome::Replied(too_many_values().into()))
+            }
+            Part::Call(_) if engine.walked_bytes > TRANSACTION_WALKED_BYTES_MAX => {
+                let text = "LIMIT earlier commands of this transaction visited too many members; send this one separately";
+                Ok(Outcome::Replied(ScriptReply::error(text)))
             }
             Part::Call(call) => engine.call(call).inspect(|outcome| {
                 if let Outcome::Replied(reply) = outcome {

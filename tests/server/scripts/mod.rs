@@ -323,13 +323,13 @@ fn what_is_not_served_is_named_with_its_line_when_it_is_loaded() {
     let said = client.call_args(&[
         "SCRIPT",
         "LOAD",
-        "local t = {}\nreturn redis.call('HSET', 'a', 'b', 'c')",
+        "local t = {}\nreturn redis.call('XADD', 'a', 'b', 'c')",
     ]);
     let Reply::Error(error) = said else {
         panic!("{said:?}")
     };
     assert_eq!(
         error.to_string(),
-        "ERR unsupported script: redis.call of 'HSET' at line 2 (docs/protocol.md lists the supported Lua subset)"
+        "ERR unsupported script: redis.call of 'XADD' at line 2 (docs/protocol.md lists the supported Lua subset)"
     );
 }

@@ -1,15 +1,13 @@
 //! Counters, and the fence counters whose `INCR` returns a store-wide token.
 
-use super::{Frame, Replied, Write, error, integer};
+use super::{Frame, Replied, Write, error, integer, wrong_type};
 use crate::limits::FENCE_COUNTER_KEEP_MS;
 use crate::machine::keyspace::Value;
 use crate::machine::leases::DeadlineSetBy;
 use crate::machine::slab::Slot;
 use crate::machine::{LeaseKey, LeaseMachine, MachineVersion};
-use crate::redis::{read_integer, wrong_type};
 use crate::script::ScriptReply;
 use crate::types::LeaseName;
-use crate::wire::ErrorReply;
 
 /// Where Redisson's `RFencedLock` counts. A plain counter would repeat its numbers after a restore or a `DEL`.
 const FENCE_PREFIX: &[u8] = b"redisson_lock_token:";
@@ -62,15 +60,15 @@ fn add(frame: &mut Frame<'_>, increment: i64) -> Replied {
     Ok(ScriptReply::Integer(after))
 }
 
-pub(super) fn sum(count: i64, increment: i64) -> Result<i64, ErrorReply> {
+pub(super) fn sum(count: i64, increment: i64) -> Result<i64, ScriptReply> {
     let sum = count.checked_add(increment);
     sum.ok_or_else(|| error("increment or decrement would overflow"))
 }
 
-fn stored(frame: &Frame<'_>) -> Result<Option<i64>, ErrorReply> {
+fn stored(frame: &Frame<'_>) -> Result<Option<i64>, ScriptReply> {
     match frame.value(0) {
         None => Ok(None),
-        Some(Value::String(text)) => read_integer(text.as_bytes()).map(Some),
+        Some(Value::String(text)) => integer(&text.clone().into()).map(Some),
         Some(Value::PackedSet(_) | Value::Collection(_)) => Err(wrong_type()),
     }
 }

@@ -7,9 +7,8 @@ use crate::machine::keyspace::{Field, Members, Sequence};
 use crate::redis::wrong_arity;
 use crate::script::ScriptReply;
 use crate::types::SharedBytes;
-use crate::wire::ErrorReply;
 
-fn hash(frame: &Frame<'_>) -> Result<Sequence<Field>, ErrorReply> {
+fn hash(frame: &Frame<'_>) -> Result<Sequence<Field>, ScriptReply> {
     frame.collection(0, |members| {
         let Members::Hash(fields) = members else {
             return None;
@@ -38,10 +37,10 @@ pub(crate) fn hsetnx(frame: &mut Frame<'_>) -> Replied {
 }
 
 /// Returns the number of new fields.
-fn set(frame: &mut Frame<'_>, command: &str) -> Result<usize, ErrorReply> {
+fn set(frame: &mut Frame<'_>, command: &str) -> Result<usize, ScriptReply> {
     let ([_], rest) = frame.split()?;
     let (pairs, []) = rest.as_chunks() else {
-        return Err(wrong_arity(command));
+        return Err(wrong_arity(command).into());
     };
     let mut fields = hash(frame)?;
     let before = fields.len();

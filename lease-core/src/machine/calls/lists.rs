@@ -5,9 +5,8 @@ use crate::machine::keyspace::{Members, Sequence};
 use crate::redis::read_timeout;
 use crate::script::ScriptReply;
 use crate::types::SharedBytes;
-use crate::wire::ErrorReply;
 
-fn list(frame: &Frame<'_>, key: usize) -> Result<Sequence<SharedBytes>, ErrorReply> {
+fn list(frame: &Frame<'_>, key: usize) -> Result<Sequence<SharedBytes>, ScriptReply> {
     frame.collection(key, |members| {
         let Members::List(items) = members else {
             return None;

@@ -18,17 +18,13 @@ use super::commands::Engine;
 use super::keyspace::{Collection, Entry, Expiry, Field, Keyspace, Members, Value};
 use super::transaction::too_many_keys;
 use super::{Effect, EndReason, LeaseKey, Outcome, Refusal, SetExpiry};
-use crate::limits::{COLLECTION_BYTES_MAX, FENCE_COUNTER_KEEP_MS, KEYS_PER_CHANGE_MAX};
-use crate::redis::{Call, read_integer, syntax_error, wrong_type};
+use crate::limits::{FENCE_COUNTER_KEEP_MS, FIELD_EVENTS_MAX, KEYS_PER_CHANGE_MAX};
+use crate::redis::{self, Call};
 use crate::script::ScriptReply;
 use crate::types::{FenceToken, OwnerId, SharedBytes};
-use crate::wire::{ErrorReply, ErrorWord};
-
-/// Changes of holders that one command reports as events.
-const EVENTS_MAX: usize = 16;
 
 /// A command's reply. After an error, nothing is written.
-pub(crate) type Replied = Result<ScriptReply, ErrorReply>;
+pub(crate) type Replied = Result<ScriptReply, ScriptReply>;
 
 /// The input and output of one command.
 #[derive(Debug)]
@@ -61,7 +57,7 @@ enum Write {
 
 impl<'a> Frame<'a> {
     /// Returns the first arguments, and the rest.
-    fn split<const N: usize>(&self) -> Result<(&'a [SharedBytes; N], &'a [SharedBytes]), ErrorReply> {
+    fn split<const N: usize>(&self) -> Result<(&'a [SharedBytes; N], &'a [SharedBytes]), ScriptReply> {
         self.arguments.split_first_chunk().ok_or_else(syntax_error)
     }
 
@@ -70,7 +66,7 @@ impl<'a> Frame<'a> {
     }
 
     /// Returns a key's collection, which is empty if the key does not exist. `pick` accepts the expected type.
-    fn collection<T: Default>(&self, key: usize, pick: fn(Members) -> Option<T>) -> Result<T, ErrorReply> {
+    fn collection<T: Default>(&self, key: usize, pick: fn(Members) -> Option<T>) -> Result<T, ScriptReply> {
         let Some(value) = self.value(key) else {
             return Ok(T::default());
         };
@@ -134,7 +130,7 @@ impl<K: Keyspace> Engine<'_, K> {
         {
             return Ok(Outcome::Refused(refusal));
         }
-        Ok(Outcome::Replied(replied.unwrap_or_else(ScriptReply::from)))
+        Ok(Outcome::Replied(replied.unwrap_or_else(|error| error)))
     }
 
     fn write(
@@ -153,12 +149,8 @@ impl<K: Keyspace> Engine<'_, K> {
                 let end = |_| self.keys.end(key, EndReason::Released);
                 return entry.map_or(Ok(()), end).map(Ok);
             }
-            Write::Update(members) | Write::Replace(members) if members.bytes() > COLLECTION_BYTES_MAX => {
-                let max = COLLECTION_BYTES_MAX as u64;
-                return Ok(Err(Refusal::CollectionFull { max }));
-            }
             Write::Update(members) if entry.is_some() => {
-                let events = frame.holders.iter().take(EVENTS_MAX);
+                let events = frame.holders.iter().take(FIELD_EVENTS_MAX);
                 let events = events.map(|(field, ended)| event(key, field, ended.clone(), now));
                 return self.keys.update(key, collection(members), events.collect());
             }
@@ -202,12 +194,20 @@ fn event(key: &LeaseKey, field: &Field, ended: Option<EndReason>, at: crate::Tim
     }
 }
 
-fn error(text: &str) -> ErrorReply {
-    ErrorReply::new(ErrorWord::Err, text)
+fn error(text: &str) -> ScriptReply {
+    ScriptReply::error(format!("ERR {text}"))
 }
 
-fn integer(text: &SharedBytes) -> Result<i64, ErrorReply> {
-    read_integer(text.as_slice())
+fn syntax_error() -> ScriptReply {
+    redis::syntax_error().into()
+}
+
+fn wrong_type() -> ScriptReply {
+    redis::wrong_type().into()
+}
+
+fn integer(text: &SharedBytes) -> Result<i64, ScriptReply> {
+    Ok(redis::read_integer(text.as_slice())?)
 }
 
 fn is(option: &SharedBytes, name: &str) -> bool {

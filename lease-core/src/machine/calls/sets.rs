@@ -7,9 +7,8 @@ use crate::machine::{LeaseKey, Outcome};
 use crate::redis::Call;
 use crate::script::ScriptReply;
 use crate::types::SharedBytes;
-use crate::wire::ErrorReply;
 
-fn set(frame: &Frame<'_>) -> Result<Sequence<SharedBytes>, ErrorReply> {
+fn set(frame: &Frame<'_>) -> Result<Sequence<SharedBytes>, ScriptReply> {
     frame.collection(0, |members| {
         let Members::Set(members) = members else {
             return None;

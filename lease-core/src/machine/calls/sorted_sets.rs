@@ -2,14 +2,12 @@
 
 use std::ops::Range;
 
-use super::{Frame, Replied, Write, count, error, integer, is, positions};
+use super::{Frame, Replied, Write, count, error, integer, is, positions, syntax_error};
 use crate::machine::keyspace::{Members, Score, Scored, SortedSet};
-use crate::redis::syntax_error;
 use crate::script::ScriptReply;
 use crate::types::SharedBytes;
-use crate::wire::ErrorReply;
 
-fn sorted_set(frame: &Frame<'_>, key: usize) -> Result<SortedSet, ErrorReply> {
+fn sorted_set(frame: &Frame<'_>, key: usize) -> Result<SortedSet, ScriptReply> {
     frame.collection(key, |members| {
         let Members::Sorted(set) = members else {
             return None;
@@ -18,7 +16,7 @@ fn sorted_set(frame: &Frame<'_>, key: usize) -> Result<SortedSet, ErrorReply> {
     })
 }
 
-fn score(text: &SharedBytes) -> Result<Score, ErrorReply> {
+fn score(text: &SharedBytes) -> Result<Score, ScriptReply> {
     Score::parse(text.as_slice()).ok_or_else(|| error("value is not a valid float"))
 }
 
@@ -155,7 +153,7 @@ struct RangeOptions {
 }
 
 impl RangeOptions {
-    fn parse(frame: &Frame<'_>) -> Result<Self, ErrorReply> {
+    fn parse(frame: &Frame<'_>) -> Result<Self, ScriptReply> {
         let (([_, _, _], mut rest), mut options) = (frame.split()?, Self::default());
         loop {
             rest = match rest {
@@ -184,7 +182,7 @@ impl RangeOptions {
     }
 }
 
-fn between_ranks(frame: &Frame<'_>) -> Result<(SortedSet, Range<usize>, RangeOptions), ErrorReply> {
+fn between_ranks(frame: &Frame<'_>) -> Result<(SortedSet, Range<usize>, RangeOptions), ScriptReply> {
     let (([_, start, stop], _), options) = (frame.split()?, RangeOptions::parse(frame)?);
     if options.limit.is_some_and(|(_, most)| most != -1) {
         let text = "syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX";
@@ -196,7 +194,7 @@ fn between_ranks(frame: &Frame<'_>) -> Result<(SortedSet, Range<usize>, RangeOpt
 }
 
 /// The positions between the bounds that follow the key. `(` excludes a bound.
-fn between_scores(frame: &Frame<'_>) -> Result<(SortedSet, Range<usize>), ErrorReply> {
+fn between_scores(frame: &Frame<'_>) -> Result<(SortedSet, Range<usize>), ScriptReply> {
     let bound = |text: &SharedBytes| {
         let open = text.as_slice().strip_prefix(b"(");
         let score = Score::parse(open.unwrap_or(text.as_slice()));

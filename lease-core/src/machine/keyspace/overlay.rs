@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 
 use super::{Entry, Expiry, Keyspace, Value};
-use crate::limits::{RELEASE_HEADROOM_BYTES, RELEASE_HEADROOM_LEASES};
+use crate::limits::{
+    COLLECTION_BYTES_MAX, RELEASE_HEADROOM_BYTES, RELEASE_HEADROOM_LEASES, RELEASE_HEADROOM_TTL_MS,
+};
 use crate::machine::quotas::{Quota, Used};
 use crate::machine::{Effect, EndReason, LeaseKey, LeaseMachine, LimitKind, MachineVersion, Refusal};
 use crate::types::{FenceToken, OwnerId, SharedBytes};
@@ -30,7 +32,7 @@ pub(in crate::machine) struct Overlay<'a> {
     /// Leases and bytes that the changes add and remove.
     leases: Tally,
     bytes: Tally,
-    /// The first limit that was exceeded within its headroom. It refuses the changes unless they release something.
+    /// The first limit that was exceeded within its headroom. It refuses the changes unless they are an unlock.
     exceeded: Option<Refusal>,
     has_released: bool,
 }
@@ -64,8 +66,8 @@ impl<'a> Overlay<'a> {
 
     /// Makes the changes in order, then serves the queues of the changed keys.
     pub(in crate::machine) fn commit(self) -> Result<(), Refusal> {
-        if let Some(refusal) = self.exceeded.filter(|_| !self.has_released) {
-            return Err(refusal);
+        if let Some(refusal) = self.exceeded.as_ref().filter(|_| !self.is_unlock()) {
+            return Err(refusal.clone());
         }
         let (machine, effects) = (self.machine, self.effects);
         let mut changed: Vec<LeaseKey> = Vec::new();
@@ -97,7 +99,33 @@ impl<'a> Overlay<'a> {
         Ok(())
     }
 
+    /// Whether the changes release something, and add only what expires soon.
+    fn is_unlock(&self) -> bool {
+        let soon = self.machine.now.after_millis(RELEASE_HEADROOM_TTL_MS);
+        let is_lasting = |entry: &Entry| entry.expiry.deadline > soon;
+        let mut lasting = self
+            .keys
+            .iter()
+            .filter(|(_, entry)| entry.as_ref().is_some_and(is_lasting));
+        self.has_released && lasting.all(|(key, entry)| self.growth(key, entry.as_ref()) <= 0)
+    }
+
+    /// The number of leases that the changes add under a key.
+    fn growth(&self, key: &LeaseKey, entry: Option<&Entry>) -> i64 {
+        let hold = self
+            .machine
+            .leases
+            .find(key)
+            .and_then(|slot| self.machine.leases.hold(slot));
+        let before = hold.map_or(0, |hold| hold.value.holders());
+        signed(entry.map_or(0, |entry| entry.value.holders())).saturating_sub(signed(before))
+    }
+
     fn admit_value(&mut self, key: &LeaseKey, before: Option<&Entry>, value: &Value) -> Result<(), Refusal> {
+        if matches!(value, Value::Collection(_)) && value.bytes() > COLLECTION_BYTES_MAX {
+            let max = COLLECTION_BYTES_MAX as u64;
+            return Err(Refusal::CollectionFull { max });
+        }
         let Err(refusal) = self.check_room(key, before, value, (0, 0)) else {
             return Ok(());
         };
@@ -162,16 +190,9 @@ impl<'a> Overlay<'a> {
             .keys
             .iter()
             .filter(|(key, _)| quota.is_of(key.name.as_bytes()));
-        under.fold(0, |beside: i64, (key, entry)| {
-            let hold = self
-                .machine
-                .leases
-                .find(key)
-                .and_then(|slot| self.machine.leases.hold(slot));
-            let before = hold.map_or(0, |hold| hold.value.holders());
-            let after = entry.as_ref().map_or(0, |entry| entry.value.holders());
-            beside.saturating_add(signed(after).saturating_sub(signed(before)))
-        })
+        under
+            .map(|(key, entry)| self.growth(key, entry.as_ref()))
+            .fold(0, i64::saturating_add)
     }
 
     /// Bytes of a name that has no record, in the machine or here.

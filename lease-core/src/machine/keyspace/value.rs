@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Collection, Members, Sequence};
-use crate::limits::SET_BYTES_MAX;
+use crate::limits::{FIELD_EVENTS_MAX, SET_BYTES_MAX};
 use crate::machine::{LimitKind, Refusal};
-use crate::types::{OwnerId, SharedBytes};
+use crate::types::{FenceToken, OwnerId, SharedBytes};
 
 /// The type of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +42,23 @@ impl Value {
         match self {
             Self::String(bytes) | Self::PackedSet(PackedSet(bytes)) => bytes.clone(),
             Self::Collection(collection) => collection.members.summary(),
+        }
+    }
+
+    /// Visits the holders that events name: a hash's first fields, or else the owner of the key's token.
+    pub(in crate::machine) fn each_holder(
+        &self,
+        token: FenceToken,
+        mut visit: impl FnMut(OwnerId, FenceToken),
+    ) {
+        if let Self::Collection(collection) = self
+            && let Members::Hash(fields) = &collection.members
+        {
+            for field in fields.range(0..FIELD_EVENTS_MAX) {
+                visit(OwnerId::from_checked(field.name.clone()), field.token);
+            }
+        } else {
+            visit(self.owner(), token);
         }
     }
 

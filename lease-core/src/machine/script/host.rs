@@ -206,7 +206,8 @@ impl<'a, K: Keyspace> ScriptHost<'a, K> {
         }
         Ok(Called {
             reply: ScriptReply::Array(names),
-            walked_bytes,
+            // The scan also passes free slots, whose number differs between replicas and so cannot be charged.
+            walked_bytes: walked_bytes.max(budget / 4),
         })
     }
 

@@ -19,6 +19,9 @@ use super::{LeaseKey, LeaseMachine, MachineVersion, RunScript, ScriptSource};
 use crate::script::{Ended, Invocation, Program, ScriptBound, ScriptDigest, ScriptReply, StepsLeft, run};
 use crate::types::Timestamp;
 
+/// Runs of one script in one entry that may reach the step limit before its other runs are cut short.
+const RUNAWAYS_MAX: usize = 8;
+
 /// The result of a script dry run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Preview {
@@ -96,7 +99,14 @@ impl LeaseMachine {
         };
         let budget = if self.version < MachineVersion::COLLECTIONS {
             self.entry.steps
-        } else if self.entry.runaways.contains(&digest) {
+        } else if self
+            .entry
+            .runaways
+            .iter()
+            .filter(|runaway| **runaway == digest)
+            .count()
+            >= RUNAWAYS_MAX
+        {
             // Hundreds of clients with one endless script must not delay everybody's renewals by seconds.
             StepsLeft::of_a_look()
         } else {

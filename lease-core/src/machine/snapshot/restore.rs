@@ -29,18 +29,7 @@ impl LeaseMachine {
     /// # Errors
     /// [`SnapshotError`]. Partially decoded state is discarded.
     pub fn decode_with_secret(input: &mut impl Read, secret: u64) -> Result<Self, SnapshotError> {
-        let mut start = [0; MAGIC.len() + 1];
-        input.read_exact(&mut start).map_err(SnapshotError::Read)?;
-        let [magic @ .., format] = start;
-        if magic != MAGIC {
-            return Err(SnapshotError::NotASnapshot);
-        }
-        if format != FORMAT {
-            return Err(SnapshotError::Item(CodecError::UnknownFormat {
-                found: format,
-                known: FORMAT,
-            }));
-        }
+        read_format(input)?;
         let mut frame = Vec::new();
         let header: Header = read_item(input, &mut frame)?;
         if header.version > MachineVersion::LATEST {
@@ -201,6 +190,22 @@ impl LeaseMachine {
         }
         Ok(())
     }
+}
+
+fn read_format(input: &mut impl Read) -> Result<(), SnapshotError> {
+    let mut start = [0; MAGIC.len() + 1];
+    input.read_exact(&mut start).map_err(SnapshotError::Read)?;
+    let [magic @ .., found] = start;
+    if magic != MAGIC {
+        return Err(SnapshotError::NotASnapshot);
+    }
+    if found != FORMAT {
+        return Err(SnapshotError::Item(CodecError::UnknownFormat {
+            found,
+            known: FORMAT,
+        }));
+    }
+    Ok(())
 }
 
 /// Reads no more than is there: a length that lies costs nothing.

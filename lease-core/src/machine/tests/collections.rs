@@ -1,4 +1,4 @@
-//! Version 3: tokens of hash locks, fence counters, limits, the wall clock and deferred scripts. Replies are compared
+//! Version 3: tokens of hash locks, fence counters, limits and formats. Replies are compared
 //! with Redis's in the workspace's differential tests.
 
 use super::scripts::{ends, eval, replied};
@@ -6,11 +6,10 @@ use super::words::*;
 use crate::limits::{COLLECTION_BYTES_MAX, FENCE_COUNTER_KEEP_MS, RELEASE_HEADROOM_LEASES};
 use crate::machine::codec::{self, EncodedCommand};
 use crate::machine::{
-    Command, EndReason, KeyCommand, LeaseMachine, LimitKind, Limits, MachineVersion, Operation, Outcome,
-    Preview, Quota, Reach, Refusal, RunScript, ScriptAccess, ScriptSource, Step, Watched,
+    Command, Effect, EndReason, KeyCommand, LeaseMachine, LimitKind, Limits, MachineVersion, Operation,
+    Outcome, Quota, Refusal, RunScript, Step, Watched,
 };
 use crate::redis::{Call, Context, Spec};
-use crate::script::{Program, ScriptDigest};
 use crate::types::{Database, SharedBytes, Timestamp};
 
 const WALL_MS: i64 = 1_800_000_000_250;
@@ -21,7 +20,7 @@ const UNLOCK: &str = "local left = redis.call('hincrby', KEYS[1], ARGV[1], -1)
     redis.call('set', KEYS[2], left, 'px', 100)
     return left";
 
-fn lab() -> Lab {
+pub(super) fn lab() -> Lab {
     let mut lab = Lab::new();
     let version = MachineVersion::COLLECTIONS;
     lab.at(0, Command::Activate { version });
@@ -55,7 +54,7 @@ fn body(operations: &[Operation]) -> Vec<u8> {
 
 impl Lab {
     /// Applies an entry through its encoding. Returns the outcomes and the number of slices.
-    fn operations(&mut self, millis: u64, operations: &[Operation]) -> (Vec<Outcome>, usize) {
+    pub(super) fn operations(&mut self, millis: u64, operations: &[Operation]) -> (Vec<Outcome>, usize) {
         let body = codec::decode_body(&body(operations)).unwrap();
         let mut entry = self
             .machine
@@ -77,7 +76,7 @@ impl Lab {
         replied(&self.outcome(line))
     }
 
-    fn script(&mut self, script: RunScript) -> Outcome {
+    pub(super) fn script(&mut self, script: RunScript) -> Outcome {
         self.operations(0, &[Command::RunScript(script).into()])
             .0
             .remove(0)
@@ -106,7 +105,13 @@ fn each_holder_of_a_hash_has_a_token_that_re_entry_keeps() {
     lab.run("hdel L alice");
     assert_eq!(ends(&lab), [(key("L"), EndReason::Released)]);
     assert_eq!(lab.run("lease.token L alice"), "nil");
+    assert_eq!(lab.at(0, release("L", token(1))), lost(EndReason::Unknown));
     lab.at(100, Command::Tick);
+    assert!(
+        matches!(lab.effects[..], [Effect::Ended { token, .. }] if token.get() == 4),
+        "{:?}",
+        lab.effects
+    );
     assert_eq!(lab.run("lease.token L bob"), "nil");
     lab.run("hincrby L bob 1");
     assert_eq!(lab.run("lease.token L bob"), "6");
@@ -215,13 +220,17 @@ fn the_headroom_for_unlocks_is_bounded() {
             ..Limits::default()
         }),
     );
-    let text =
-        "redis.call('hincrby', 'L', 'alice', -1) for i = 1, ARGV[1] do redis.call('set', 'k' .. i, 1) end";
+    let text = "redis.call('hincrby', 'L', 'alice', -1) for i = 1, ARGV[1] do redis.call('set', 'k' .. i, 1, unpack(ARGV, 2)) end";
     let too_many = (RELEASE_HEADROOM_LEASES + 1).to_string();
     let (kind, max) = (LimitKind::Leases, 1);
     assert_eq!(
-        lab.script(eval(text, &[], &[&too_many])),
+        lab.script(eval(text, &[], &[&too_many, "px", "100"])),
         refused(Refusal::Limit { kind, max })
+    );
+    assert_eq!(
+        lab.script(eval(text, &[], &["1"])),
+        refused(Refusal::Limit { kind, max }),
+        "a lasting key"
     );
     assert_eq!(
         lab.run("hget L alice"),
@@ -254,6 +263,17 @@ fn members_count_towards_quotas_and_the_size_of_their_collection() {
     assert_eq!(lab.run(&half), "1");
     let max = COLLECTION_BYTES_MAX as u64;
     assert_eq!(lab.outcome(&half), refused(Refusal::CollectionFull { max }));
+    lab.run(&format!(
+        "rpush big {}",
+        "x".repeat(COLLECTION_BYTES_MAX / 2 - 300)
+    ));
+    let script = eval(
+        "redis.call('incr', 'n') redis.pcall('rpush', 'big', 'x')",
+        &[],
+        &[],
+    );
+    assert_eq!(lab.script(script), refused(Refusal::CollectionFull { max }));
+    assert_eq!(lab.holder("n"), None);
 }
 
 #[test]
@@ -284,6 +304,24 @@ fn watch_sees_a_change_of_a_member_and_a_probe_only_answers_what_changes_nothing
 }
 
 #[test]
+fn scans_are_bounded_in_a_transaction_and_in_a_script() {
+    let mut lab = lab();
+    lab.run(&format!("rpush list{}", " x".repeat(1_000)));
+    let exec = [Operation::transaction(
+        Vec::new(),
+        vec![Step::Call(call("lrem list 0 y")); 200],
+    )];
+    let Outcome::Transaction(outcomes) = lab.operations(0, &exec).0.remove(0) else {
+        panic!()
+    };
+    assert_eq!(replied(&outcomes[90]), "0");
+    assert!(replied(&outcomes[110]).starts_with("LIMIT"));
+    let keys = |times| eval("for i = 1, ARGV[1] do redis.call('keys', '*') end", &[], &[times]);
+    assert_eq!(replied(&lab.script(keys("3"))), "nil");
+    assert!(replied(&lab.script(keys("4"))).starts_with("LIMIT"));
+}
+
+#[test]
 fn sets_of_both_forms_take_commands_of_both_forms() {
     let old = |member: &str| {
         Command::Key(KeyCommand::AddMembers {
@@ -296,106 +334,6 @@ fn sets_of_both_forms_take_commands_of_both_forms() {
     assert_eq!([lab.run("sismember S a"), lab.run("sadd S a b")], ["1", "1"]);
     assert_eq!(lab.at(0, old("c")), Outcome::Count(1));
     assert_eq!([lab.run("scard S"), lab.run("type S")], ["3", "set"]);
-}
-
-#[test]
-fn scripts_read_the_clock_of_their_entry() {
-    let mut lab = lab();
-    let text = "local now = redis.call('time') redis.call('set', 'k', 1, 'pxat', now[1] * 1000 + 1000)
-        return now[2] .. ' ' .. redis.call('pttl', 'k') .. ' ' .. redis.call('expiretime', 'k')";
-    assert_eq!(
-        replied(&lab.script(eval(text, &[], &[]))),
-        "250000 750 1800000001"
-    );
-    for text in [
-        "return redis.call('time')",
-        "return redis.call('pexpireat', 'k', 5, 'LT')",
-    ] {
-        assert_eq!(
-            lab.machine.preview(Timestamp::ZERO, &eval(text, &[], &[])),
-            Preview::Changes,
-            "{text}"
-        );
-    }
-}
-
-#[test]
-fn a_computed_command_obeys_permissions_and_read_only_mode() {
-    let named = |arguments: &[&str]| eval("return redis.call(unpack(ARGV))", &[], arguments);
-    let within = |script| RunScript {
-        reach: Some(Reach {
-            names: vec!["a*".into()],
-            channels: Vec::new(),
-        }),
-        ..script
-    };
-    let read_only = |script| RunScript {
-        access: ScriptAccess::ReadOnly,
-        ..script
-    };
-    for (script, expected) in [
-        (within(named(&["HSET", "a", "f", "1"])), "1"),
-        (within(named(&["hset", "b", "f", "1"])), "NOPERM"),
-        (within(named(&["zinterstore", "a", "2", "a", "b"])), "NOPERM"),
-        (within(named(&["blpop", "a", "b", "0"])), "NOPERM"),
-        (within(named(&["publish", "a", "m"])), "NOPERM"),
-        (within(named(&["keys", "*"])), "NOPERM"),
-        (read_only(named(&["incr", "a"])), "ERR Write commands"),
-        (read_only(named(&["del", "a"])), "ERR Write commands"),
-        (named(&["flushall"]), "ERR Unknown Redis command"),
-        (named(&["hget", "a"]), "ERR Wrong number of args"),
-        (named(&[]), "ERR Please specify"),
-    ] {
-        let reply = replied(&lab().script(script));
-        assert!(reply.starts_with(expected), "{reply}, not {expected}");
-    }
-}
-
-#[test]
-fn pairs_visits_items_and_then_sorted_keys() {
-    let text = "redis.replicate_commands() local t, seen = {'x', 'y', b = 1, a = 2, c = 3}, ''
-        for k, v in pairs(t) do seen = seen .. k .. v t.c = nil end return seen";
-    assert_eq!(replied(&lab().script(eval(text, &[], &[]))), "1x2ya2b1");
-    for (text, since) in [
-        (text, 3),
-        ("redis.call(ARGV[1])", 3),
-        ("redis.call('hlen', 'k')", 3),
-        ("redis.call('sadd', 'k', 1)", 1),
-    ] {
-        assert_eq!(
-            Program::parse(text.as_bytes()).unwrap().since().get(),
-            since,
-            "{text}"
-        );
-    }
-}
-
-#[test]
-fn busy_scripts_defer_the_rest_of_their_entry_in_order_and_only_runaways_are_refused() {
-    let batch = eval(
-        "for i = 1, 300 do redis.call('hexists', 'L', 'f') end return redis.call('incr', 'n')",
-        &[],
-        &[],
-    );
-    let source = ScriptSource::Given {
-        digest: ScriptDigest::new([9; 20]),
-        program: Program::parse(b"while true do end").unwrap().into(),
-    };
-    let endless = RunScript {
-        source,
-        ..batch.clone()
-    };
-    let pairs = (0..64).flat_map(|_| [endless.clone(), batch.clone()]);
-    let entry: Vec<Operation> = pairs.map(|script| Command::RunScript(script).into()).collect();
-    let (outcomes, slices) = lab().operations(0, &entry);
-    for (number, pair) in (1..).zip(outcomes.chunks(2)) {
-        assert!(replied(&pair[0]).starts_with("LIMIT"));
-        assert_eq!(replied(&pair[1]), format!("{number}"));
-    }
-    assert!(
-        (3..=5).contains(&slices),
-        "{slices} slices; unbounded runaways would take over 20"
-    );
 }
 
 /// These bytes are in users' logs and snapshots. A failure here means that old data would be misread.

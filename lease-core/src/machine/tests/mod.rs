@@ -21,6 +21,7 @@ mod quotas;
 mod redis;
 mod remains;
 mod requesting;
+mod script_additions;
 mod script_commands;
 mod script_values;
 mod scripts;

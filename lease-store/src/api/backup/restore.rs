@@ -153,7 +153,10 @@ pub async fn restore(backup: &Path, config: RestoreConfig) -> Result<Restored, R
 
 pub(super) async fn write_all<R: Rt>(store: &Store<R>, commands: &[Command]) -> Result<(), RestoreError> {
     for command in commands {
-        if let Outcome::Refused(refusal) = store.submit(command, IfUndelivered::Keep).await? {
+        // The new store has activated its latest version, which may be above the backup's.
+        if let Outcome::Refused(refusal) = store.submit(command, IfUndelivered::Keep).await?
+            && !matches!(refusal, Refusal::VersionBelowActive { .. })
+        {
             return Err(refusal.into());
         }
     }
