@@ -5,6 +5,8 @@ pub mod connections;
 #[cfg(unix)]
 pub mod descriptors;
 pub mod dns;
+#[cfg(feature = "metrics")]
+pub mod metrics;
 #[cfg(unix)]
 pub mod output;
 #[cfg(unix)]

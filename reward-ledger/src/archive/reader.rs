@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::checksum::Sums;
 use super::order::{AttemptOrder, Order};
 use super::{FORMAT, FORMAT_WITHOUT_CHECKSUMS, ImportError};
-use crate::json::{BadField, Fields, read_archived, read_line};
+use crate::json::{BadField, Count, Fields, Millis, read_archived, read_line};
 use crate::store::Archived;
 use crate::types::UnixMillis;
 
@@ -66,16 +66,16 @@ impl<R: BufRead> Reader<R> {
 
     fn header(&mut self, line: Value) -> Result<UnixMillis, BadField> {
         let mut fields = Fields::of(line.clone())?;
-        if fields.maybe_text("row")?.as_deref() != Some("begin") {
+        if fields.get::<Option<String>>("row")?.as_deref() != Some("begin") {
             let problem = "expected \"begin\"; this is not the first line of an export";
             return Err(BadField::new("row", problem));
         }
-        match fields.unsigned("format")? {
+        match fields.get::<Count>("format")?.0 {
             FORMAT_WITHOUT_CHECKSUMS => self.order = Order::any_of(AttemptOrder::ALL),
             FORMAT => {
                 Sums::default().unseal(&line)?;
                 fields.take("checksum");
-                let name = fields.text("attempt_order")?;
+                let name: String = fields.get("attempt_order")?;
                 let order = AttemptOrder::ALL.into_iter().find(|order| order.name() == name);
                 self.order = Order::any_of(order);
                 self.sums = Some(Sums::default());
@@ -87,7 +87,7 @@ impl<R: BufRead> Reader<R> {
                 return Err(BadField::new("format", problem));
             }
         }
-        let at = fields.millis("at_ms")?;
+        let Millis(at) = fields.get("at_ms")?;
         fields.end()?;
         Ok(at)
     }
@@ -122,8 +122,8 @@ impl<R: BufRead> Reader<R> {
     }
 
     fn end(&mut self, line: Value) -> Result<(), ImportError> {
-        let counted = Fields::of(line.clone()).and_then(|mut fields| fields.unsigned("lines"));
-        let counted = counted.map_err(|bad| self.bad(bad))?;
+        let counted = Fields::of(line.clone()).and_then(|mut fields| fields.get("lines"));
+        let Count(counted) = counted.map_err(|bad| self.bad(bad))?;
         if counted != self.rows + 1 || self.text()?.is_some() {
             return Err(ImportError::CutOff { lines: self.line });
         }

@@ -1,7 +1,7 @@
 //! Any row comes back from its line, and no change to an export goes unnoticed.
 
 use proptest::prelude::*;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Exporter, ImportError, import};
 use crate::json::{self, Fields, read_archived, write_archived};
@@ -160,7 +160,7 @@ proptest! {
     #[test]
     fn any_row_comes_back_from_its_line(row in archived()) {
         if let Archived::Claim(claim) = &row {
-            let told = Fields::of(json::receipt(&claim.receipt)).and_then(Fields::receipt);
+            let told = Fields::of(json!(json::Receipt::from(&claim.receipt))).and_then(json::Receipt::read);
             prop_assert_eq!(told, Ok(claim.receipt.clone()));
         }
         let (line, mut expected) = (write_archived(&row), row);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use lease_core::text::{Lines, TextError};
-use serde_json::Value;
+use serde_json::json;
 
 use super::output::{Format, progress_every, say_progress};
 use super::{Common, Ended, Failure, of_file, with_ledger_read_only};
@@ -116,7 +116,7 @@ impl Findings {
             Format::Words => say_progress(&format!("{}: {violation}", violation.check())),
             Format::Json if self.written.is_ok() => {
                 let before = if self.said == 0 { LIST } else { "," };
-                let violation = json::violation(violation);
+                let violation = json!(json::Violation::from(violation));
                 self.written = write!(io::stdout().lock(), "{before}{violation}");
             }
             Format::Json => {}
@@ -136,7 +136,7 @@ impl Findings {
             }
             Format::Json => {
                 let before = if self.said == 0 { LIST } else { "" };
-                let counts = Value::Object(json::audit_counts(report)).to_string();
+                let counts = json!(json::AuditReport::counts(report)).to_string();
                 writeln!(out, "{before}],{}", counts.trim_start_matches('{'))
             }
         }

@@ -130,7 +130,7 @@ pub(super) async fn get(args: GetArgs) -> Result<Ended, Failure> {
         if let Some(reversal) = &record.reversal {
             words.push_str(&format!("; reversed: {}", reversal.reason));
         }
-        format.say(&words, &json::claim_record(&record))?;
+        format.say(&words, &json!(json::ClaimRecord::from(&record)))?;
         Ok(Ended::Done)
     })
     .await

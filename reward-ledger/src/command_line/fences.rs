@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use lease_core::{FenceToken, LeaseName};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Common, Ended, Failure, with_ledger, with_ledger_read_only};
 use crate::json;
@@ -46,7 +46,7 @@ pub(super) async fn fence(command: FenceCommand) -> Result<Ended, Failure> {
             with_ledger_read_only(&args.common, async |ledger| {
                 match ledger.fence(&resource).await? {
                     Some(state) => {
-                        format.say(&in_words(&state), &json::fence_state(&resource, &state))?;
+                        format.say(&in_words(&state), &json!(json::Fence::new(&resource, &state)))?;
                         Ok(Ended::Done)
                     }
                     None => {
@@ -63,7 +63,7 @@ pub(super) async fn fence(command: FenceCommand) -> Result<Ended, Failure> {
             let format = args.common.format();
             with_ledger(&args.common, async |ledger| {
                 let state = ledger.reset_fence(&resource, to, &args.reason).await?;
-                format.say(&in_words(&state), &json::fence_state(&resource, &state))?;
+                format.say(&in_words(&state), &json!(json::Fence::new(&resource, &state)))?;
                 Ok(Ended::Done)
             })
             .await

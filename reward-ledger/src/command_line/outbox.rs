@@ -1,7 +1,7 @@
 //! `outbox list|retry|discard`.
 
 use clap::{Args, Subcommand};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::output::{Format, say_progress};
 use super::{Common, Ended, Failure, with_ledger, with_ledger_read_only};
@@ -154,7 +154,7 @@ async fn list(args: ListArgs) -> Result<Ended, Failure> {
     };
     let format = args.common.format();
     with_ledger_read_only(&args.common, async |ledger| {
-        let say = async |row: Delivery| Ok(format.say(&in_words(&row), &json::delivery(&row))?);
+        let say = async |row: Delivery| Ok(format.say(&in_words(&row), &json!(json::Delivery::from(&row)))?);
         args.filter.for_each(ledger, query, say).await?;
         Ok(Ended::Done)
     })
@@ -206,12 +206,12 @@ async fn retry_all(
 
 fn answer(format: Format, amended: &Amended) -> Result<Ended, Failure> {
     let (words, json, ended) = match (amended, amended.rejection()) {
-        (Amended::Done(row), _) => (in_words(row), json::delivery(row), Ended::Done),
+        (Amended::Done(row), _) => (in_words(row), json!(json::Delivery::from(row)), Ended::Done),
         (_, Some((_, why, row))) => {
             let why = why.replace("give a reason", "give --reason");
             (
                 format!("{why}: {}", in_words(row)),
-                json::delivery(row),
+                json!(json::Delivery::from(row)),
                 Ended::Refused,
             )
         }

@@ -5,20 +5,21 @@ use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 
-use axum::Json as Answer;
 use axum::body::Body;
 use axum::extract::{FromRequest as _, Request, State as Shared};
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use serde::Deserialize;
 use serde_json::{Value, json};
+use utoipa::ToSchema;
 
 use super::State;
 use super::problem::Problem;
-use super::request::{Json, read_body};
+use super::request::{self, Json, read_body};
 use super::whole::JSON_LINES;
 use crate::audit::{AuditReport, Violation};
 use crate::error::StoreError;
-use crate::json::{self, Books, Fields};
+use crate::json::{self, Books, Fields, Raw};
 use crate::ledger::Ledger;
 
 /// Bytes of the books that an audit is sent at the most: some 50,000 receipts. The command line takes files of any size.
@@ -26,11 +27,31 @@ pub(super) const BOOKS_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Rows between two lines of progress: several a second, so that no proxy takes the answer for dead.
 const PROGRESS_ROWS: u64 = 10_000;
 
+const REPORT: &str = "The report; clean is true if there are no violations. With Accept: application/jsonl, \
+    violations and progress are streamed, and the last line is the report or a problem";
+
+/// Audit the ledger
+#[utoipa::path(get, path = "/v1/audit", responses(
+    (status = 200, description = REPORT, content((json::AuditReport = "application/json"), ("application/jsonl"))),
+))]
 pub(super) async fn audit(Shared(state): Shared<State>, headers: HeaderMap) -> Result<Response, Problem> {
     answer(state, &headers, Books::default()).await
 }
 
-/// As [`audit`], also held against what others have written down.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct AuditRequest {
+    /// One object per downstream effect, gateway charge, receipt or expected reward. If present, `amount`, `item`,
+    /// `player_id` and `reward_event_id` of an effect, and `amount`, `currency` and `order_id` of a charge, are compared
+    /// with the ledger. An empty list is a violation
+    #[schema(value_type = Vec<Object>)]
+    books: Vec<Raw>,
+}
+
+/// Audit the ledger against external records
+#[utoipa::path(post, path = "/v1/audit", operation_id = "auditAgainst", request_body = AuditRequest, responses(
+    (status = 200, description = REPORT, content((json::AuditReport = "application/json"), ("application/jsonl"))),
+))]
 pub(super) async fn audit_against(
     Shared(state): Shared<State>,
     headers: HeaderMap,
@@ -40,11 +61,11 @@ pub(super) async fn audit_against(
     let body = read_body(body, BOOKS_BYTES_MAX).await?;
     let Json(mut fields) = Json::from_request(Request::from_parts(parts, body.into()), &state).await?;
     let mut books = Books::default();
-    let lines = fields.list("books")?;
+    let AuditRequest { books: lines } = fields.part()?;
     if lines.is_empty() {
         books.unusable("books is empty; use GET /v1/audit to check the ledger alone".to_owned());
     }
-    for (index, book) in lines.into_iter().enumerate() {
+    for (index, Raw(book)) in lines.into_iter().enumerate() {
         let place = format!("books[{index}]");
         let taken = Fields::of(book).and_then(|fields| books.take(fields, &place));
         taken.map_err(|bad| bad.within(&place))?;
@@ -60,7 +81,7 @@ async fn answer(state: State, headers: &HeaderMap, books: Books) -> Result<Respo
         return Ok(([(header::CONTENT_TYPE, JSON_LINES)], streamed(state, books)).into_response());
     }
     let report = run(&state.ledger, books, |_| {}, |_| {}).await?;
-    Ok(Answer(json::audit_report(&report)).into_response())
+    Ok(request::answer(StatusCode::OK, json::AuditReport::from(&report)))
 }
 
 async fn run(
@@ -97,14 +118,15 @@ fn streamed(state: State, books: Books) -> Body {
     let mut running = Some(Box::pin(async move {
         // It is worked on although its head was answered.
         let _room = state.metrics.room.acquire().await;
-        let found = |violation: &Violation| lines.push(&json!({ "violation": json::violation(violation) }));
+        let found =
+            |violation: &Violation| lines.push(&json!({ "violation": json::Violation::from(violation) }));
         let progress = |rows: u64| {
             if rows.is_multiple_of(PROGRESS_ROWS) {
                 lines.push(&json!({ "progress": { "rows": rows.to_string() } }));
             }
         };
         let last = match run(&state.ledger, books, found, progress).await {
-            Ok(report) => json!({ "report": json::audit_counts(&report) }),
+            Ok(report) => json!({ "report": json::AuditReport::counts(&report) }),
             Err(error) => json!({ "problem": Problem::from(error).into_json() }),
         };
         lines.push(&last);

@@ -1,37 +1,84 @@
 //! Claims, batches, reversals, queries.
+#![expect(
+    unused_qualifications,
+    reason = "in the code that utoipa generates for params"
+)]
 
-use axum::Json as Answer;
 use axum::extract::State as Shared;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use lease_core::Fence;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use utoipa::{IntoParams, ToSchema};
 
 use super::State;
 use super::problem::Problem;
-use super::request::{Json, Params, Path};
+use super::request::{Json, Params, Path, answer};
 use crate::core::{BatchOutcome, ClaimOutcome, ReversalOutcome};
 use crate::event_id::RewardEventId;
-use crate::json::{self, BadField, Fields};
-use crate::limits::QUERY_ROWS_MAX;
-use crate::store::{Cursor, Query};
-use crate::types::{Claim, PlayerId, UnixMillis};
+use crate::json::{self, BadField, Fields, Raw};
+use crate::store::Query;
+use crate::types::{Claim, InvalidClaim, UnixMillis};
 
-/// Rows of an answer unless said.
-const ROWS: usize = 100;
+// Without the fence, which `Fields::fence` reads and `openapi::fenced` describes.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = Claim)]
+struct ClaimRequest {
+    player_id: json::Player,
+    reward_event_id: json::Event,
+    /// Accept an event id that looks random; every retry must use the same id
+    allow_random_event_id: Option<bool>,
+    amount: json::Amount,
+    item: Option<json::Item>,
+    attempt_id: json::Attempt,
+    unfenced: Option<bool>,
+}
 
-pub(super) async fn claim(Shared(state): Shared<State>, Json(fields): Json) -> Result<Response, Problem> {
-    let outcome = state.ledger.claim(fields.claim()?).await?;
+fn read_claim(mut fields: Fields) -> Result<Claim, BadField> {
+    let request: ClaimRequest = fields.part()?;
+    let (player, event, amount) = (request.player_id.0, request.reward_event_id.0, request.amount.0);
+    let event = match request.allow_random_event_id {
+        Some(true) => event,
+        Some(false) | None => RewardEventId::parse(event.as_str())
+            .map_err(|error| BadField::new("reward_event_id", error.to_string()))?,
+    };
+    let builder = match request.unfenced {
+        Some(true) => Claim::unfenced_builder(player, event, amount),
+        Some(false) | None => Claim::builder(fields.fence()?, player, event, amount),
+    };
+    fields.end()?;
+    let builder = builder.item(request.item.unwrap_or_default().0.as_str());
+    builder
+        .attempt(request.attempt_id.0.as_str())
+        .build()
+        .map_err(|error| {
+            let field = match &error {
+                InvalidClaim::OtherPlayer { .. } => "player_id",
+                InvalidClaim::Field(_) => "resource",
+                InvalidClaim::NoRandomness => "attempt_id",
+            };
+            BadField::new(field, error.to_string())
+        })
+}
+
+/// Grant a reward at most once
+#[utoipa::path(post, path = "/v1/claims", request_body = ClaimRequest, responses(
+    (status = 201, description = "Granted", body = json::Receipt),
+    (status = 200, description = "Already granted; the original receipt", body = json::Receipt),
+    (status = 403), (status = 409), (status = 422),
+))]
+pub(super) async fn claim(Shared(state): Shared<State>, Json(body): Json) -> Result<Response, Problem> {
+    let outcome = state.ledger.claim(read_claim(body)?).await?;
     state.metrics.note(&outcome);
-    Ok(match &outcome {
-        ClaimOutcome::Applied(receipt) => {
-            (StatusCode::CREATED, Answer(json::receipt(receipt))).into_response()
-        }
-        ClaimOutcome::Replayed(receipt) => (StatusCode::OK, Answer(json::receipt(receipt))).into_response(),
+    match &outcome {
+        ClaimOutcome::Applied(receipt) => Ok(answer(StatusCode::CREATED, json::Receipt::from(receipt))),
+        ClaimOutcome::Replayed(receipt) => Ok(answer(StatusCode::OK, json::Receipt::from(receipt))),
         ClaimOutcome::Stale { .. }
         | ClaimOutcome::Conflict { .. }
-        | ClaimOutcome::SpellingConflict { .. } => refusal(&outcome).into_response(),
-    })
+        | ClaimOutcome::SpellingConflict { .. } => Err(refusal(&outcome)),
+    }
 }
 
 fn refusal(outcome: &ClaimOutcome) -> Problem {
@@ -62,51 +109,74 @@ fn refusal(outcome: &ClaimOutcome) -> Problem {
     Problem::new(status, kind, detail).with(json::refused_outcome(outcome))
 }
 
-pub(super) async fn batch(Shared(state): Shared<State>, Json(mut fields): Json) -> Result<Response, Problem> {
-    let mode = fields.text("mode")?;
-    let claims = fields.list("claims")?;
-    fields.end()?;
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct BatchRequest {
+    #[schema(inline)]
+    mode: Mode,
+    #[schema(value_type = Vec<ClaimRequest>, max_items = 256)]
+    claims: Vec<Raw>,
+}
+
+// The attribute above accepts only a literal.
+const _: () = assert!(crate::limits::BATCH_CLAIMS_MAX == 256);
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum Mode {
+    Each,
+    All,
+}
+
+#[derive(Serialize, ToSchema)]
+struct BatchResults {
+    #[schema(value_type = Vec<Object>)]
+    results: Vec<Value>,
+}
+
+/// Process several claims in one commit, independently or all-or-nothing
+#[utoipa::path(post, path = "/v1/claims/batch", operation_id = "claimBatch", request_body = BatchRequest, responses(
+    (status = 200, description = "One result per claim, in order", body = BatchResults),
+    (status = 403), (status = 422),
+))]
+pub(super) async fn batch(Shared(state): Shared<State>, Json(body): Json) -> Result<Response, Problem> {
+    let BatchRequest { mode, claims } = body.read()?;
     let claims = claims
         .into_iter()
         .enumerate()
-        .map(|(index, value)| {
-            let claim = Fields::of(value).and_then(Fields::claim);
+        .map(|(index, Raw(value))| {
+            let claim = Fields::of(value).and_then(read_claim);
             claim.map_err(|bad| bad.within(&format!("claims[{index}]")))
         })
         .collect::<Result<Vec<Claim>, BadField>>()?;
-    match mode.as_str() {
-        "each" => {
-            let outcomes = state.ledger.claim_each(claims).await?;
+    let outcome = match mode {
+        Mode::Each => BatchOutcome::Accepted(state.ledger.claim_each(claims).await?),
+        Mode::All => state.ledger.claim_all(claims).await?,
+    };
+    match outcome {
+        BatchOutcome::Accepted(outcomes) => {
             outcomes.iter().for_each(|outcome| state.metrics.note(outcome));
-            let results: Vec<_> = outcomes.iter().map(result).collect();
-            Ok(Answer(json!({ "results": results })).into_response())
+            let results = outcomes.iter().map(result).collect();
+            Ok(answer(StatusCode::OK, BatchResults { results }))
         }
-        "all" => match state.ledger.claim_all(claims).await? {
-            BatchOutcome::Accepted(outcomes) => {
-                outcomes.iter().for_each(|outcome| state.metrics.note(outcome));
-                let results: Vec<_> = outcomes.iter().map(result).collect();
-                Ok(Answer(json!({ "results": results })).into_response())
-            }
-            BatchOutcome::Refused(refused) => {
-                let refused: Vec<_> = refused
-                    .iter()
-                    .map(|refused| {
-                        let mut entry = result(&refused.outcome);
-                        if let Value::Object(fields) = &mut entry {
-                            fields.insert("index".to_owned(), refused.index.into());
-                        }
-                        entry
-                    })
-                    .collect();
-                Err(Problem::new(
-                    StatusCode::UNPROCESSABLE_ENTITY,
-                    "batch-refused",
-                    format!("{} claims would be refused; nothing was applied", refused.len()),
-                )
-                .with(json!({ "refused": refused })))
-            }
-        },
-        _ => Err(BadField::new("mode", "must be each or all").into()),
+        BatchOutcome::Refused(refused) => {
+            let refused: Vec<_> = refused
+                .iter()
+                .map(|refused| {
+                    let mut entry = result(&refused.outcome);
+                    if let Value::Object(fields) = &mut entry {
+                        fields.insert("index".to_owned(), refused.index.into());
+                    }
+                    entry
+                })
+                .collect();
+            Err(Problem::new(
+                StatusCode::UNPROCESSABLE_ENTITY,
+                "batch-refused",
+                format!("{} claims would be refused; nothing was applied", refused.len()),
+            )
+            .with(json!({ "refused": refused })))
+        }
     }
 }
 
@@ -121,96 +191,122 @@ fn result(outcome: &ClaimOutcome) -> Value {
     json!({ "outcome": kind, what: json::refused_outcome(outcome) })
 }
 
-/// Player and event of a path. An event that was stored may look random.
-fn read_key((player, event): (String, String)) -> Result<(PlayerId, RewardEventId), BadField> {
-    let player = PlayerId::new(json::read_signed("player_id", &player)?);
-    let event = RewardEventId::parse_allowing_random_look(event)
-        .map_err(|error| BadField::new("reward_event_id", error.to_string()))?;
-    Ok((player, event))
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Path)]
+struct ClaimPath {
+    player_id: json::Player,
+    reward_event_id: json::Event,
 }
 
-pub(super) async fn record(
-    Shared(state): Shared<State>,
-    Path(path): Path<(String, String)>,
-) -> Result<Answer<Value>, Problem> {
-    let (player, event) = read_key(path)?;
-    match state.ledger.record(player, &event).await? {
-        Some(record) => Ok(Answer(json::claim_record(&record))),
+/// Get a claim with its delivery and reversal
+#[utoipa::path(
+    get, path = "/v1/claims/{player_id}/{reward_event_id}", operation_id = "getClaim", params(ClaimPath),
+    responses((status = 200, description = "The claim", body = json::ClaimRecord), (status = 404)),
+)]
+pub(super) async fn record(Shared(state): Shared<State>, Path(path): Path) -> Result<Response, Problem> {
+    let key: ClaimPath = path.read()?;
+    match state
+        .ledger
+        .record(key.player_id.0, &key.reward_event_id.0)
+        .await?
+    {
+        Some(record) => Ok(answer(StatusCode::OK, json::ClaimRecord::from(&record))),
         None => Err(Problem::not_found("claim")),
     }
 }
 
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = Reason)]
+pub(super) struct ReasonRequest {
+    pub(super) reason: json::Reason,
+}
+
+/// Reverse a grant at most once
+#[utoipa::path(
+    post, path = "/v1/claims/{player_id}/{reward_event_id}/reversal", operation_id = "reverseClaim",
+    params(ClaimPath), request_body = ReasonRequest,
+    responses(
+        (status = 201, description = "Reversed", body = json::Reversal),
+        (status = 200, description = "Already reversed; the original reversal", body = json::Reversal),
+        (status = 404),
+    ),
+)]
 pub(super) async fn reverse(
     Shared(state): Shared<State>,
-    Path(path): Path<(String, String)>,
-    Json(mut fields): Json,
+    Path(path): Path,
+    Json(body): Json,
 ) -> Result<Response, Problem> {
-    let (player, event) = read_key(path)?;
-    let reason = fields.reason()?;
-    fields.end()?;
-    match state.ledger.reverse(player, &event, reason).await? {
-        ReversalOutcome::Reversed(reversal) => {
-            Ok((StatusCode::CREATED, Answer(json::reversal(&reversal))).into_response())
-        }
-        ReversalOutcome::Replayed(reversal) => Ok(Answer(json::reversal(&reversal)).into_response()),
-        ReversalOutcome::NotFound => Err(Problem::not_found("claim")),
-    }
+    let key: ClaimPath = path.read()?;
+    let ReasonRequest { reason } = body.read()?;
+    let (player, event) = (key.player_id.0, key.reward_event_id.0);
+    let (status, reversal) = match state.ledger.reverse(player, &event, reason.0).await? {
+        ReversalOutcome::Reversed(reversal) => (StatusCode::CREATED, reversal),
+        ReversalOutcome::Replayed(reversal) => (StatusCode::OK, reversal),
+        ReversalOutcome::NotFound => return Err(Problem::not_found("claim")),
+    };
+    Ok(answer(status, json::Reversal::from(&reversal)))
 }
 
-pub(super) async fn find(
-    Shared(state): Shared<State>,
-    Params(mut params): Params,
-) -> Result<Answer<Value>, Problem> {
-    let after = match params.maybe_text("after")? {
-        Some(hex) => Some(Cursor::from_bytes(json::read_hex("after", &hex)?)),
-        None => None,
-    };
-    let rows_max = read_limit(&mut params)?;
-    let query = read_query(&mut params)?;
-    params.end()?;
-    let found = state.ledger.find(query, after, rows_max).await?;
-    let records: Vec<_> = found.records.iter().map(json::claim_record).collect();
-    let next = found.next.map(|cursor| json::hex(cursor.as_bytes()));
-    Ok(Answer(json!({ "claims": records, "next": next })))
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct ClaimQuery {
+    /// Player id
+    player_id: Option<json::Player>,
+    /// Event id, in its stored spelling
+    reward_event_id: Option<json::Event>,
+    /// Fenced resource
+    resource: Option<json::Resource>,
+    /// Fencing token; requires resource
+    fence_token: Option<json::Token>,
+    /// Earliest time, inclusive, in Unix milliseconds
+    from_ms: Option<json::Millis>,
+    /// Latest time, inclusive, in Unix milliseconds
+    to_ms: Option<json::Millis>,
+    /// The next value of the previous page
+    #[param(inline)]
+    after: Option<json::Cursor>,
+    /// Page size, 1 to 500; default 100
+    #[param(inline)]
+    limit: Option<json::Limit>,
+    /// Fenced resource whose name is not UTF-8
+    resource_hex: Option<json::ResourceHex>,
 }
 
-pub(super) fn read_limit(params: &mut Fields) -> Result<usize, BadField> {
-    let limit = params.maybe_unsigned("limit")?;
-    let Some(limit) = limit else {
-        return Ok(ROWS);
-    };
-    usize::try_from(limit)
-        .ok()
-        .filter(|limit| (1..=QUERY_ROWS_MAX).contains(limit))
-        .ok_or_else(|| BadField::new("limit", format!("must be 1 to {QUERY_ROWS_MAX}")))
+#[derive(Serialize, ToSchema)]
+struct ClaimPage {
+    claims: Vec<json::ClaimRecord>,
+    #[schema(required, value_type = Option<String>)]
+    next: Option<json::Cursor>,
+}
+
+/// Search claims by player, event, resource, token or time
+#[utoipa::path(get, path = "/v1/claims", operation_id = "findClaims", params(ClaimQuery), responses(
+    (status = 200, description = "A page of claims; pass next as after for the next page", body = ClaimPage),
+))]
+pub(super) async fn find(Shared(state): Shared<State>, Params(params): Params) -> Result<Response, Problem> {
+    let mut params: ClaimQuery = params.read()?;
+    let after = params.after.take().map(|after| after.0);
+    let rows_max = params.limit.take().unwrap_or_default().0;
+    let found = state.ledger.find(filter(params)?, after, rows_max).await?;
+    let claims = found.records.iter().map(Into::into).collect();
+    let next = found.next.map(json::Cursor);
+    Ok(answer(StatusCode::OK, ClaimPage { claims, next }))
 }
 
 /// One thing to look for: a player, an event, a resource with or without a token, or a time.
-fn read_query(params: &mut Fields) -> Result<Query, BadField> {
-    let player = params.maybe_text("player_id")?;
-    let event = params.maybe_text("reward_event_id")?;
-    let resource = params.maybe_resource()?;
-    let token = params.maybe_token("fence_token")?;
-    let from = params.maybe_unsigned("from_ms")?;
-    let to = params.maybe_unsigned("to_ms")?;
-    let of_time = (from.is_some() || to.is_some()).then(|| Query::Time {
-        from: UnixMillis::new(from.unwrap_or(0)),
-        to: UnixMillis::new(to.unwrap_or(u64::MAX)),
+fn filter(params: ClaimQuery) -> Result<Query, BadField> {
+    let of_time = (params.from_ms.is_some() || params.to_ms.is_some()).then(|| Query::Time {
+        from: params.from_ms.map_or(UnixMillis::new(0), |from| from.0),
+        to: params.to_ms.map_or(UnixMillis::new(u64::MAX), |to| to.0),
     });
-    let of_player = player
-        .map(|player| json::read_signed("player_id", &player))
-        .transpose()?
-        .map(|player| Query::Player(PlayerId::new(player)));
-    let of_event = event
-        .map(RewardEventId::parse_allowing_random_look)
-        .transpose()
-        .map_err(|error| BadField::new("reward_event_id", error.to_string()))?
-        .map(Query::Event);
-    let of_resource = match (resource, token) {
-        (Some(resource), Some(token)) => Some(Query::Token(Fence::new(resource, token))),
-        (Some(resource), None) => Some(Query::Resource(resource)),
-        (None, Some(_)) => return Err(BadField::new("resource", "is required with fence_token")),
-        (None, None) => None,
+    let of_player = params.player_id.map(|player| Query::Player(player.0));
+    let of_event = params.reward_event_id.map(|event| Query::Event(event.0));
+    let of_resource = match (params.resource, params.resource_hex, params.fence_token) {
+        (None, None, None) => None,
+        (None, None, Some(_)) => return Err(BadField::new("resource", "is required with fence_token")),
+        (text, hex, None) => Some(Query::Resource(json::lease_name(text, hex)?)),
+        (text, hex, Some(token)) => Some(Query::Token(Fence::new(json::lease_name(text, hex)?, token.0))),
     };
     let mut asked = [of_player, of_event, of_resource, of_time].into_iter().flatten();
     match (asked.next(), asked.next()) {

@@ -1,34 +1,50 @@
 //! Fences: what is known of a resource's tokens, and an operator's reset.
 
-use axum::Json as Answer;
 use axum::extract::State as Shared;
-use serde_json::Value;
+use axum::http::StatusCode;
+use axum::response::Response;
+use serde::Deserialize;
+use utoipa::ToSchema;
 
 use super::State;
 use super::problem::Problem;
-use super::request::{Json, Path};
+use super::request::{Json, Path, answer};
 use crate::json;
 
-pub(super) async fn get(
-    Shared(state): Shared<State>,
-    Path(resource): Path<String>,
-) -> Result<Answer<Value>, Problem> {
-    let resource = json::read_resource(&resource)?;
+/// Get a resource's highest token
+#[utoipa::path(
+    get, path = "/v1/fences/{resource}", operation_id = "getFence", params(("resource" = json::Resource, Path)),
+    responses((status = 200, description = "The fence", body = json::Fence), (status = 404)),
+)]
+pub(super) async fn get(Shared(state): Shared<State>, Path(mut path): Path) -> Result<Response, Problem> {
+    let json::Resource(resource) = path.get("resource")?;
     match state.ledger.fence(&resource).await? {
-        Some(fence) => Ok(Answer(json::fence_state(&resource, &fence))),
+        Some(fence) => Ok(answer(StatusCode::OK, json::Fence::new(&resource, &fence))),
         None => Err(Problem::not_found("resource")),
     }
 }
 
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ResetRequest {
+    fence_token: Option<json::Token>,
+    reason: json::Reason,
+}
+
+/// Reset a resource's highest token
+#[utoipa::path(
+    post, path = "/v1/fences/{resource}/reset", operation_id = "resetFence",
+    params(("resource" = json::Resource, Path)), request_body = ResetRequest,
+    responses((status = 200, description = "The fence", body = json::Fence)),
+)]
 pub(super) async fn reset(
     Shared(state): Shared<State>,
-    Path(resource): Path<String>,
-    Json(mut fields): Json,
-) -> Result<Answer<Value>, Problem> {
-    let resource = json::read_resource(&resource)?;
-    let to = fields.maybe_token("fence_token")?;
-    let reason = fields.reason()?;
-    fields.end()?;
-    let fence = state.ledger.reset_fence(&resource, to, reason.as_str()).await?;
-    Ok(Answer(json::fence_state(&resource, &fence)))
+    Path(mut path): Path,
+    Json(body): Json,
+) -> Result<Response, Problem> {
+    let json::Resource(resource) = path.get("resource")?;
+    let ResetRequest { fence_token, reason } = body.read()?;
+    let to = fence_token.map(|token| token.0);
+    let fence = state.ledger.reset_fence(&resource, to, reason.0.as_str()).await?;
+    Ok(answer(StatusCode::OK, json::Fence::new(&resource, &fence)))
 }

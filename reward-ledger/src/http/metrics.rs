@@ -1,20 +1,5 @@
-//! Health and figures, in Prometheus's text format.
-//!
-//! | name | kind | what |
-//! |---|---|---|
-//! | `reward_ledger_claims_total{outcome}` | counter | claims answered, by outcome |
-//! | `reward_ledger_http_responses_total{class}` | counter | answers, by the first digit of their status |
-//! | `reward_ledger_http_connections` | gauge | connections that are open |
-//! | `reward_ledger_http_connections_max` | gauge | effective connection limit |
-//! | `reward_ledger_log_lines_dropped_total` | counter | log lines lost because standard error was blocked or failed |
-//! | `reward_ledger_http_connections_refused_total` | counter | connections beyond the bound, closed unanswered |
-//! | `reward_ledger_store_answers` | gauge | 1, or 0 while the store cannot read or write; the following are missing while it cannot read |
-//! | `reward_ledger_last_number` | gauge | number of the last claim or reversal |
-//! | `reward_ledger_outbox_open` | gauge | rows that publishers still have work with |
-//! | `reward_ledger_outbox_dead` | gauge | rows that a person should look at |
-//! | `reward_ledger_payments_contradicted` | gauge | payment attempts with an unsettled contradiction |
+//! The health check, and the Prometheus metrics that `docs/monitoring.md` documents.
 
-use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -22,6 +7,7 @@ use axum::extract::{Request, State as Shared};
 use axum::http::{StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use lease_process::metrics::{CONTENT_TYPE, Exposition, Kind};
 use tokio::sync::Semaphore;
 
 use super::State;
@@ -30,7 +16,6 @@ use crate::store::{Health, Standing};
 
 /// How long the store is asked how far it has come: scrapers wait some seconds.
 const STANDING_WITHIN: Duration = Duration::from_secs(1);
-const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 #[derive(Debug)]
 pub(super) struct Metrics {
@@ -74,6 +59,39 @@ impl Metrics {
         };
         counter.fetch_add(1, Ordering::Relaxed);
     }
+
+    fn expose(&self, out: &mut Exposition) {
+        let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        let claims = [
+            ("applied", &self.applied),
+            ("replayed", &self.replayed),
+            ("stale", &self.stale),
+            ("conflict", &self.conflict),
+        ];
+        let claims = claims.map(|(outcome, count)| ([("outcome", outcome.to_owned())], read(count)));
+        out.labeled(
+            Kind::Counter,
+            "reward_ledger_claims_total",
+            "Claims answered.",
+            claims,
+        );
+        let classes = self.responses.iter().enumerate().skip(2);
+        let classes = classes.map(|(class, count)| ([("class", format!("{class}xx"))], read(count)));
+        let help = "Responses by status class.";
+        out.labeled(Kind::Counter, "reward_ledger_http_responses_total", help, classes);
+        let (help, count) = (
+            "Connections refused at the limit.",
+            read(&self.connections_refused),
+        );
+        out.counter("reward_ledger_http_connections_refused_total", help, count);
+        let help = "Log lines lost because standard error was blocked or failed.";
+        let count = lease_process::output::dropped_lines();
+        out.counter("reward_ledger_log_lines_dropped_total", help, count);
+        let open = self.connections.load(Ordering::Relaxed) as u64;
+        out.gauge("reward_ledger_http_connections", "Connections open.", open);
+        let max = self.connections_max.load(Ordering::Relaxed) as u64;
+        out.gauge("reward_ledger_http_connections_max", "Connection limit.", max);
+    }
 }
 
 pub(super) async fn count(Shared(state): Shared<State>, request: Request, next: Next) -> Response {
@@ -85,7 +103,13 @@ pub(super) async fn count(Shared(state): Shared<State>, request: Request, next: 
     response
 }
 
+/// Health check
+///
 /// 200 while the store can serve requests. A stalled store gets a moment to recover.
+#[utoipa::path(get, path = "/healthz", operation_id = "health", responses(
+    (status = 200, description = "Health check", body = String),
+    (status = 503, description = "The store is unavailable", body = String),
+))]
 pub(super) async fn healthz(Shared(state): Shared<State>) -> Response {
     let (status, text) = match state.ledger.health() {
         Health::Serving => (StatusCode::OK, "ok\n".to_owned()),
@@ -115,66 +139,32 @@ async fn standing(state: &State) -> Option<Standing> {
     asked.ok().and_then(Result::ok)
 }
 
-/// The figures; while the store does not answer, all but its own.
+/// Metrics in the Prometheus text format
+///
+/// The store's own metrics are omitted while it cannot be read.
+#[utoipa::path(get, path = "/metrics", responses(
+    (status = 200, description = "Metrics in the Prometheus text format", body = String),
+))]
 pub(super) async fn metrics(Shared(state): Shared<State>) -> Response {
     let standing = standing(&state).await;
-    let metrics = &state.metrics;
-    let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-    let mut text = String::from("# TYPE reward_ledger_claims_total counter\n");
-    for (outcome, counter) in [
-        ("applied", &metrics.applied),
-        ("replayed", &metrics.replayed),
-        ("stale", &metrics.stale),
-        ("conflict", &metrics.conflict),
-    ] {
-        // Writing to a string cannot fail.
-        let _ = writeln!(
-            text,
-            "reward_ledger_claims_total{{outcome=\"{outcome}\"}} {}",
-            read(counter)
-        );
-    }
-    text.push_str("# TYPE reward_ledger_http_responses_total counter\n");
-    for (class, counter) in metrics.responses.iter().enumerate().skip(2) {
-        let _ = writeln!(
-            text,
-            "reward_ledger_http_responses_total{{class=\"{class}xx\"}} {}",
-            read(counter)
-        );
-    }
-    for (name, value) in [
-        (
-            "http_connections_refused_total",
-            read(&metrics.connections_refused),
-        ),
-        ("log_lines_dropped_total", lease_process::output::dropped_lines()),
-    ] {
-        let _ = writeln!(
-            text,
-            "# TYPE reward_ledger_{name} counter\nreward_ledger_{name} {value}"
-        );
-    }
-    let connections_max = metrics.connections_max.load(Ordering::Relaxed);
-    let connections = metrics.connections.load(Ordering::Relaxed);
-    let is_serving = matches!(state.ledger.health(), Health::Serving);
-    let mut gauges = vec![
-        ("http_connections", u64::try_from(connections).unwrap_or(u64::MAX)),
-        ("http_connections_max", connections_max as u64),
-        ("store_answers", u64::from(is_serving && standing.is_some())),
-    ];
+    let mut out = Exposition::default();
+    state.metrics.expose(&mut out);
+    let is_serving = matches!(state.ledger.health(), Health::Serving) && standing.is_some();
+    let help = "1 if the store can be read and written.";
+    out.gauge("reward_ledger_store_answers", help, is_serving.into());
     if let Some(standing) = standing {
-        gauges.push(("last_number", standing.last.get()));
-        gauges.push(("outbox_open", standing.outbox_open));
-        gauges.push(("outbox_dead", standing.outbox_dead));
-        gauges.push(("payments_contradicted", standing.payments_contradicted));
-    }
-    for (name, value) in gauges {
-        let _ = writeln!(
-            text,
-            "# TYPE reward_ledger_{name} gauge\nreward_ledger_{name} {value}"
+        let help = "Number of the last claim or reversal.";
+        out.gauge("reward_ledger_last_number", help, standing.last.get());
+        let help = "Outbox rows that are pending or leased.";
+        out.gauge("reward_ledger_outbox_open", help, standing.outbox_open);
+        out.gauge("reward_ledger_outbox_dead", "Dead letters.", standing.outbox_dead);
+        let (help, count) = (
+            "Unsettled payment contradictions.",
+            standing.payments_contradicted,
         );
+        out.gauge("reward_ledger_payments_contradicted", help, count);
     }
     let expiry = state.tls.as_ref().and_then(lease_tls::Server::expires_at);
-    text.push_str(&lease_tls::expiry_metric(expiry, None));
-    ([(header::CONTENT_TYPE, PROMETHEUS_TEXT)], text).into_response()
+    let text = out.into_text() + &lease_tls::expiry_metric(expiry, None);
+    ([(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response()
 }

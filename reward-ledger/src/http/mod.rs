@@ -12,7 +12,10 @@ mod connections;
 #[cfg(test)]
 mod connections_tests;
 mod fences;
+#[cfg(test)]
+mod golden_tests;
 mod metrics;
+mod openapi;
 mod outbox;
 #[cfg(test)]
 mod outbox_tests;
@@ -28,16 +31,17 @@ mod whole_tests;
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::middleware::{from_fn, from_fn_with_state, map_request};
-use axum::routing::{get, post};
 use thiserror::Error;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 pub use self::access::{Access, BearerTokens};
 use self::connections::{Door, Patience};
@@ -157,44 +161,60 @@ impl Service {
     }
 }
 
+/// The routes, grouped by their middleware, and the OpenAPI description generated from them.
+struct Api {
+    quick: Router<State>,
+    slow: Router<State>,
+    public: Router<State>,
+    description: String,
+}
+
+static API: LazyLock<Api> = LazyLock::new(|| {
+    let (quick, guarded) = OpenApiRouter::default()
+        .routes(routes!(claims::claim, claims::find))
+        .routes(routes!(claims::batch))
+        .routes(routes!(claims::record))
+        .routes(routes!(claims::reverse))
+        .routes(routes!(fences::get))
+        .routes(routes!(fences::reset))
+        .routes(routes!(outbox::list))
+        .routes(routes!(outbox::retry))
+        .routes(routes!(outbox::discard))
+        .routes(routes!(payments::start))
+        .routes(routes!(payments::list))
+        .routes(routes!(payments::report))
+        .routes(routes!(payments::judge))
+        .split_for_parts();
+    let (slow, guarded) = OpenApiRouter::with_openapi(guarded)
+        .routes(routes!(audits::audit, audits::audit_against))
+        .routes(routes!(whole::export))
+        .split_for_parts();
+    let (public, unguarded) = OpenApiRouter::default()
+        .routes(routes!(metrics::healthz))
+        .routes(routes!(metrics::metrics))
+        .routes(routes!(openapi::description))
+        .split_for_parts();
+    Api {
+        quick,
+        slow,
+        public,
+        description: openapi::document(guarded, &unguarded),
+    }
+});
+
 fn routes(state: State) -> Router {
-    let quick = Router::new()
-        .route("/v1/claims", post(claims::claim).get(claims::find))
-        .route("/v1/claims/batch", post(claims::batch))
-        .route("/v1/claims/{player_id}/{reward_event_id}", get(claims::record))
-        .route(
-            "/v1/claims/{player_id}/{reward_event_id}/reversal",
-            post(claims::reverse),
-        )
-        .route("/v1/fences/{resource}", get(fences::get))
-        .route("/v1/fences/{resource}/reset", post(fences::reset))
-        .route("/v1/outbox", get(outbox::list))
-        .route("/v1/outbox/{delivery_id}/retry", post(outbox::retry))
-        .route("/v1/outbox/{delivery_id}/discard", post(outbox::discard))
-        .route("/v1/payments", post(payments::start))
-        .route("/v1/payments/{order_id}", get(payments::list))
-        .route(
-            "/v1/payments/{order_id}/{attempt_id}/report",
-            post(payments::report),
-        )
-        .route(
-            "/v1/payments/{order_id}/{attempt_id}/judgement",
-            post(payments::judge),
-        )
-        .layer(from_fn(request::in_time));
-    let slow = Router::new()
-        .route("/v1/audit", get(audits::audit).post(audits::audit_against))
-        .route("/v1/export", get(whole::export))
+    let quick = API.quick.clone().layer(from_fn(request::in_time));
+    let slow = API
+        .slow
+        .clone()
         .layer(DefaultBodyLimit::max(audits::BOOKS_BYTES_MAX));
     let guarded = quick
         .merge(slow)
         .layer(from_fn_with_state(state.clone(), request::admit))
         .layer(map_request(connections::protect))
         .layer(from_fn_with_state(state.clone(), access::check));
-    Router::new()
-        .route("/healthz", get(metrics::healthz))
-        .route("/metrics", get(metrics::metrics))
-        .route("/openapi.json", get(whole::openapi))
+    API.public
+        .clone()
         .merge(guarded)
         .fallback(request::no_such_route)
         .method_not_allowed_fallback(request::no_such_method)

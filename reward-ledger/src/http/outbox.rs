@@ -1,78 +1,124 @@
 //! The outbox: what is still to be delivered, and what a person does about dead letters.
+#![expect(
+    unused_qualifications,
+    reason = "in the code that utoipa generates for params"
+)]
 
-use axum::Json as Answer;
 use axum::extract::State as Shared;
 use axum::http::StatusCode;
-use serde_json::{Value, json};
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use utoipa::openapi::ObjectBuilder;
+use utoipa::{IntoParams, ToSchema};
 
 use super::State;
-use super::claims::read_limit;
+use super::claims::ReasonRequest;
 use super::problem::Problem;
-use super::request::{Json, MaybeJson, Params, Path};
-use crate::error::StoreError;
+use super::request::{Json, MaybeJson, Params, Path, answer};
 use crate::json::{self, BadField};
 use crate::store::{Amended, OutboxQuery};
-use crate::types::{ClaimId, PlayerId};
 
-pub(super) async fn list(
-    Shared(state): Shared<State>,
-    Params(mut params): Params,
-) -> Result<Answer<Value>, Problem> {
-    let after = params.maybe_unsigned("after")?.map(ClaimId::new);
-    let rows_max = read_limit(&mut params)?;
-    let query = match (
-        params.maybe_text("state")?.as_deref(),
-        params.maybe_text("player_id")?,
-    ) {
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct OutboxParams {
+    #[param(schema_with = states)]
+    state: Option<String>,
+    /// List this player's open rows
+    player_id: Option<json::Player>,
+    /// The next value of the previous page
+    after: Option<json::Id>,
+    /// Page size, 1 to 500; default 100
+    #[param(inline)]
+    limit: Option<json::Limit>,
+}
+
+fn states() -> ObjectBuilder {
+    json::one_of(["dead", "all", "open"]).description(Some("Default: dead, or open if player_id is given"))
+}
+
+#[derive(Serialize, ToSchema)]
+struct DeliveryPage {
+    deliveries: Vec<json::Delivery>,
+    #[schema(required)]
+    next: Option<json::Id>,
+}
+
+/// List dead letters or other outbox rows
+#[utoipa::path(get, path = "/v1/outbox", operation_id = "listOutbox", params(OutboxParams), responses(
+    (status = 200, description = "A page of rows; pass next as after for the next page", body = DeliveryPage),
+))]
+pub(super) async fn list(Shared(state): Shared<State>, Params(params): Params) -> Result<Response, Problem> {
+    let params: OutboxParams = params.read()?;
+    let query = match (params.state.as_deref(), params.player_id) {
         (None | Some("dead"), None) => OutboxQuery::Dead,
         (Some("all"), None) => OutboxQuery::All,
-        (None | Some("open"), Some(player)) => {
-            OutboxQuery::OpenOf(PlayerId::new(json::read_signed("player_id", &player)?))
-        }
+        (None | Some("open"), Some(player)) => OutboxQuery::OpenOf(player.0),
         _ => {
             return Err(
                 BadField::new("state", "must be dead or all, or open together with player_id").into(),
             );
         }
     };
-    params.end()?;
+    let (after, rows_max) = (params.after.map(|id| id.0), params.limit.unwrap_or_default().0);
     let found = state.ledger.deliveries(query, after, rows_max).await?;
-    let rows: Vec<_> = found.deliveries.iter().map(json::delivery).collect();
-    let next = found.next.map(|id| id.to_string());
-    Ok(Answer(json!({ "deliveries": rows, "next": next })))
+    let deliveries = found.deliveries.iter().map(Into::into).collect();
+    let next = found.next.map(json::Id);
+    Ok(answer(StatusCode::OK, DeliveryPage { deliveries, next }))
 }
 
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct RetryRequest {
+    reason: Option<json::Reason>,
+}
+
+/// Requeue a dead letter; a reason also resends one that was discarded or may have been delivered
+#[utoipa::path(
+    post, path = "/v1/outbox/{delivery_id}/retry", operation_id = "retryDelivery",
+    params(("delivery_id" = json::Id, Path)), request_body = Option<RetryRequest>,
+    responses(
+        (status = 200, description = "The outbox row", body = json::Delivery),
+        (status = 404),
+        (status = 409, description = "The row is not a dead letter (delivery-state), was discarded and no reason is \
+            given (delivery-discarded), is a grant that was reversed (delivery-taken-back), or reverses an \
+            undelivered grant (delivery-held)"),
+    ),
+)]
 pub(super) async fn retry(
     Shared(state): Shared<State>,
-    Path(id): Path<String>,
-    MaybeJson(mut fields): MaybeJson,
-) -> Result<Answer<Value>, Problem> {
-    let id = ClaimId::new(json::read_unsigned("delivery_id", &id)?);
-    let reason = fields.maybe_reason("reason")?;
-    fields.end()?;
-    answer(match reason {
-        None => state.ledger.retry_delivery(id).await,
-        Some(reason) => state.ledger.resend_delivery(id, reason).await,
+    Path(mut path): Path,
+    MaybeJson(body): MaybeJson,
+) -> Result<Response, Problem> {
+    let json::Id(id) = path.get("delivery_id")?;
+    let RetryRequest { reason } = body.read()?;
+    amendment(&match reason {
+        None => state.ledger.retry_delivery(id).await?,
+        Some(reason) => state.ledger.resend_delivery(id, reason.0).await?,
     })
 }
 
+/// Discard a dead letter
+#[utoipa::path(
+    post, path = "/v1/outbox/{delivery_id}/discard", operation_id = "discardDelivery",
+    params(("delivery_id" = json::Id, Path)), request_body = ReasonRequest,
+    responses((status = 200, description = "The outbox row", body = json::Delivery), (status = 404), (status = 409)),
+)]
 pub(super) async fn discard(
     Shared(state): Shared<State>,
-    Path(id): Path<String>,
-    Json(mut fields): Json,
-) -> Result<Answer<Value>, Problem> {
-    let id = ClaimId::new(json::read_unsigned("delivery_id", &id)?);
-    let reason = fields.reason()?;
-    fields.end()?;
-    answer(state.ledger.discard_delivery(id, reason).await)
+    Path(mut path): Path,
+    Json(body): Json,
+) -> Result<Response, Problem> {
+    let json::Id(id) = path.get("delivery_id")?;
+    let ReasonRequest { reason } = body.read()?;
+    amendment(&state.ledger.discard_delivery(id, reason.0).await?)
 }
 
-fn answer(amended: Result<Amended, StoreError>) -> Result<Answer<Value>, Problem> {
-    let amended = amended?;
-    match (&amended, amended.rejection()) {
-        (Amended::Done(delivery), _) => Ok(Answer(json::delivery(delivery))),
+fn amendment(amended: &Amended) -> Result<Response, Problem> {
+    match (amended, amended.rejection()) {
+        (Amended::Done(delivery), _) => Ok(answer(StatusCode::OK, json::Delivery::from(delivery))),
         (_, Some((kind, why, delivery))) => {
-            Err(Problem::new(StatusCode::CONFLICT, kind, why).with(json::delivery(delivery)))
+            Err(Problem::new(StatusCode::CONFLICT, kind, why).with(json!(json::Delivery::from(delivery))))
         }
         (_, None) => Err(Problem::not_found("delivery")),
     }

@@ -1,31 +1,50 @@
 //! Payment attempts. The gateway is called by the worker, with the attempt's id as its idempotency key.
+#![expect(
+    unused_qualifications,
+    reason = "in the code that utoipa generates for params"
+)]
 
-use axum::Json as Answer;
 use axum::extract::State as Shared;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
-use serde_json::{Value, json};
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use utoipa::{IntoParams, ToSchema};
 
 use super::State;
 use super::problem::Problem;
-use super::request::{Json, Path};
+use super::request::{Json, Path, answer};
 use crate::core::{Judgement, PaymentOutcome, PaymentReport, ReportOutcome};
-use crate::json::{self, BadField};
-use crate::types::{AttemptId, Note, OrderId, PaymentAttempt, PaymentResult, PaymentStart};
+use crate::json;
+use crate::types::{Note, OrderId, PaymentAttempt, PaymentResult, PaymentStart};
 
-pub(super) async fn start(Shared(state): Shared<State>, Json(mut fields): Json) -> Result<Response, Problem> {
-    let order = fields.order()?;
-    let attempt = fields.attempt()?;
-    let fence = fields.fence()?;
-    let currency = fields.item("currency")?;
-    let amount = fields.amount()?;
-    fields.end()?;
-    let start = PaymentStart::new(order, attempt, fence, currency, amount);
+// Without the fence, which `Fields::fence` reads and `openapi::fenced` describes.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct PaymentRequest {
+    order_id: json::Order,
+    attempt_id: json::Attempt,
+    currency: Option<json::Item>,
+    amount: json::Amount,
+}
+
+/// Start a payment attempt, unless another attempt of the order is active or contradicted
+#[utoipa::path(post, path = "/v1/payments", operation_id = "startPayment", request_body = PaymentRequest, responses(
+    (status = 201, description = "Started; call the gateway", body = json::PaymentAttempt),
+    (status = 200, description = "Already started; query the gateway's status first", body = json::PaymentAttempt),
+    (status = 409), (status = 422),
+))]
+pub(super) async fn start(Shared(state): Shared<State>, Json(mut body): Json) -> Result<Response, Problem> {
+    let (request, fence): (PaymentRequest, _) = (body.part()?, body.fence()?);
+    body.end()?;
+    let (order, attempt) = (request.order_id.0, request.attempt_id.0);
+    let currency = request.currency.unwrap_or_default().0;
+    let start = PaymentStart::new(order, attempt, fence, currency, request.amount.0);
     match state.ledger.start_payment(start).await? {
         PaymentOutcome::Started(attempt) => {
-            Ok((StatusCode::CREATED, Answer(json::payment_attempt(&attempt))).into_response())
+            Ok(answer(StatusCode::CREATED, json::PaymentAttempt::from(&attempt)))
         }
-        PaymentOutcome::Existing(attempt) => Ok(Answer(json::payment_attempt(&attempt)).into_response()),
+        PaymentOutcome::Existing(attempt) => Ok(answer(StatusCode::OK, json::PaymentAttempt::from(&attempt))),
         PaymentOutcome::Blocked(attempt) => Err(refused(
             StatusCode::CONFLICT,
             "order-has-active-attempt",
@@ -71,75 +90,109 @@ fn stale(presented: u64, seen: u64, attempt: Option<&PaymentAttempt>) -> Problem
     .with(json!({
         "fence_token": presented.to_string(),
         "highest_fence_token": seen.to_string(),
-        "attempt": attempt.map(json::payment_attempt),
+        "attempt": attempt.map(json::PaymentAttempt::from),
     }))
 }
 
-pub(super) async fn list(
-    Shared(state): Shared<State>,
-    Path(order): Path<String>,
-) -> Result<Answer<Value>, Problem> {
-    let order = read_order(&order)?;
-    let attempts = state.ledger.payments(&order).await?;
-    let attempts: Vec<_> = attempts.iter().map(json::payment_attempt).collect();
-    Ok(Answer(json!({ "attempts": attempts })))
+#[derive(Serialize, ToSchema)]
+struct PaymentAttempts {
+    attempts: Vec<json::PaymentAttempt>,
 }
 
+/// List an order's attempts, oldest first
+#[utoipa::path(
+    get, path = "/v1/payments/{order_id}", operation_id = "listPayments", params(("order_id" = json::Order, Path)),
+    responses((status = 200, description = "The attempts", body = PaymentAttempts)),
+)]
+pub(super) async fn list(Shared(state): Shared<State>, Path(mut path): Path) -> Result<Response, Problem> {
+    let json::Order(order) = path.get("order_id")?;
+    let attempts = state.ledger.payments(&order).await?;
+    let attempts = attempts.iter().map(Into::into).collect();
+    Ok(answer(StatusCode::OK, PaymentAttempts { attempts }))
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Path)]
+struct AttemptPath {
+    order_id: json::Order,
+    attempt_id: json::Attempt,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ReportRequest {
+    #[schema(inline)]
+    result: Reported,
+    fence_token: json::Token,
+    /// The gateway's reference or message, truncated to 256 bytes
+    note: Option<String>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum Reported {
+    Approved,
+    Failed,
+    Unknown,
+}
+
+/// Report the gateway's result
+#[utoipa::path(
+    post, path = "/v1/payments/{order_id}/{attempt_id}/report", operation_id = "reportPayment",
+    params(AttemptPath), request_body = ReportRequest,
+    responses((status = 200, description = "The attempt", body = json::PaymentAttempt), (status = 404), (status = 409)),
+)]
 pub(super) async fn report(
     Shared(state): Shared<State>,
-    Path((order, attempt)): Path<(String, String)>,
-    Json(mut fields): Json,
-) -> Result<Answer<Value>, Problem> {
-    let (order, attempt) = (read_order(&order)?, read_attempt(&attempt)?);
-    let result = match fields.text("result")?.as_str() {
-        "approved" => PaymentResult::Approved,
-        "failed" => PaymentResult::Failed,
-        "unknown" => PaymentResult::Unknown,
-        _ => return Err(BadField::new("result", "must be approved, failed or unknown").into()),
+    Path(path): Path,
+    Json(body): Json,
+) -> Result<Response, Problem> {
+    let (path, request): (AttemptPath, ReportRequest) = (path.read()?, body.read()?);
+    let result = match request.result {
+        Reported::Approved => PaymentResult::Approved,
+        Reported::Failed => PaymentResult::Failed,
+        Reported::Unknown => PaymentResult::Unknown,
     };
-    let token = fields.token("fence_token")?;
-    let note = Note::new(fields.maybe_text("note")?.unwrap_or_default());
-    fields.end()?;
-    note_result(
-        &state,
-        &order,
-        PaymentReport::of_worker(attempt, result, token, note),
-    )
-    .await
+    let note = Note::new(request.note.unwrap_or_default());
+    let report = PaymentReport::of_worker(path.attempt_id.0, result, request.fence_token.0, note);
+    note_result(&state, &path.order_id.0, report).await
 }
 
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct JudgementRequest {
+    #[schema(inline)]
+    result: json::FinalResult,
+    reason: json::Reason,
+}
+
+/// Resolve an unknown attempt or settle a contradiction
+#[utoipa::path(
+    post, path = "/v1/payments/{order_id}/{attempt_id}/judgement", operation_id = "judgePayment",
+    params(AttemptPath), request_body = JudgementRequest,
+    responses((status = 200, description = "The attempt", body = json::PaymentAttempt), (status = 404), (status = 409)),
+)]
 pub(super) async fn judge(
     Shared(state): Shared<State>,
-    Path((order, attempt)): Path<(String, String)>,
-    Json(mut fields): Json,
-) -> Result<Answer<Value>, Problem> {
-    let (order, attempt) = (read_order(&order)?, read_attempt(&attempt)?);
-    let judgement = match fields.text("result")?.as_str() {
-        "approved" => Judgement::Approved,
-        "failed" => Judgement::Failed,
-        _ => return Err(BadField::new("result", "must be approved or failed").into()),
+    Path(path): Path,
+    Json(body): Json,
+) -> Result<Response, Problem> {
+    let (path, request): (AttemptPath, JudgementRequest) = (path.read()?, body.read()?);
+    let judgement = match request.result {
+        json::FinalResult::Approved => Judgement::Approved,
+        json::FinalResult::Failed => Judgement::Failed,
     };
-    let reason = fields.reason()?;
-    fields.end()?;
-    note_result(
-        &state,
-        &order,
-        PaymentReport::of_person(attempt, judgement, reason),
-    )
-    .await
+    let report = PaymentReport::of_person(path.attempt_id.0, judgement, request.reason.0);
+    note_result(&state, &path.order_id.0, report).await
 }
 
-async fn note_result(
-    state: &State,
-    order: &OrderId,
-    report: PaymentReport,
-) -> Result<Answer<Value>, Problem> {
+async fn note_result(state: &State, order: &OrderId, report: PaymentReport) -> Result<Response, Problem> {
     let attempts = state.ledger.payments(order).await?;
     if !attempts.iter().any(|attempt| attempt.attempt == report.attempt) {
         return Err(Problem::not_found("payment attempt of this order"));
     }
     match state.ledger.report_payment(report).await? {
-        ReportOutcome::Recorded(attempt) => Ok(Answer(json::payment_attempt(&attempt))),
+        ReportOutcome::Recorded(attempt) => Ok(answer(StatusCode::OK, json::PaymentAttempt::from(&attempt))),
         ReportOutcome::NotFound => Err(Problem::not_found("payment attempt")),
         ReportOutcome::Stale {
             presented,
@@ -175,13 +228,5 @@ fn refused(
     detail: &str,
     attempt: Option<&PaymentAttempt>,
 ) -> Problem {
-    Problem::new(status, kind, detail).with(json!({ "attempt": attempt.map(json::payment_attempt) }))
-}
-
-fn read_order(text: &str) -> Result<OrderId, BadField> {
-    OrderId::new(text).map_err(|error| BadField::new("order_id", error.to_string()))
-}
-
-fn read_attempt(text: &str) -> Result<AttemptId, BadField> {
-    AttemptId::new(text).map_err(|error| BadField::new("attempt_id", error.to_string()))
+    Problem::new(status, kind, detail).with(json!({ "attempt": attempt.map(json::PaymentAttempt::from) }))
 }

@@ -5,7 +5,7 @@ use axum::extract::{FromRequest, Request, State as Shared};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 
 use super::problem::Problem;
 use super::{BODY_BYTES_MAX, REQUEST_TIMEOUT, State};
@@ -138,16 +138,20 @@ impl<S: Send + Sync> axum::extract::FromRequestParts<S> for Params {
     }
 }
 
-/// The parts of the path, decoded.
-pub(super) struct Path<T>(pub(super) T);
+/// The parameters in the path, as fields.
+pub(super) struct Path(pub(super) Fields);
 
-impl<S: Send + Sync, T: serde::de::DeserializeOwned + Send> axum::extract::FromRequestParts<S> for Path<T> {
+impl<S: Send + Sync> axum::extract::FromRequestParts<S> for Path {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut axum::http::request::Parts, state: &S) -> Result<Self, Problem> {
-        match axum::extract::Path::<T>::from_request_parts(parts, state).await {
-            Ok(axum::extract::Path(path)) => Ok(Self(path)),
-            Err(error) => Err(BadField::new("path", error.body_text()).into()),
-        }
+        let pairs = axum::extract::Path::from_request_parts(parts, state).await;
+        let axum::extract::Path(pairs) = pairs.map_err(|error| BadField::new("path", error.body_text()))?;
+        Ok(Self(Fields::of_pairs(pairs)?))
     }
+}
+
+/// A JSON response with sorted keys.
+pub(super) fn answer(status: StatusCode, body: impl serde::Serialize) -> Response {
+    (status, axum::Json(serde_json::json!(body))).into_response()
 }

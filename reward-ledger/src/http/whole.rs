@@ -1,4 +1,4 @@
-//! The whole ledger as an export; and the description of the service.
+//! The whole ledger as an export.
 
 use std::error::Error;
 
@@ -15,17 +15,15 @@ use crate::error::StoreError;
 /// The media type of what is sent line by line.
 pub(super) const JSON_LINES: &str = "application/jsonl";
 
-/// The description of the service, as it is handed out.
-const OPENAPI: &str = include_str!("openapi.json");
-
-pub(super) async fn openapi() -> Response {
-    ([(header::CONTENT_TYPE, "application/json")], OPENAPI).into_response()
-}
-
 /// Pages that are read before the status is sent, so that a small export fails with a status and a cause.
 const PAGES_AHEAD: usize = 12;
 
-/// Streams the export no faster than the client takes it. A later failure aborts the response before its `end` line.
+/// Export the ledger as JSON lines
+///
+/// The export is streamed no faster than the client reads it. A late failure aborts the response before its `end` line.
+#[utoipa::path(get, path = "/v1/export", responses(
+    (status = 200, description = "The export; the last line has the line count", content(("application/jsonl"))),
+))]
 pub(super) async fn export(Shared(state): Shared<State>) -> Result<Response, Problem> {
     let mut exporter = Exporter::new(state.ledger);
     let mut first = String::new();

@@ -41,8 +41,8 @@ impl Books {
     /// Takes a line of any kind. `place` says where in the input it is.
     pub(crate) fn take(&mut self, mut fields: Fields, place: impl Display) -> Result<BookKind, BadField> {
         match (
-            fields.maybe_text("idempotency_key")?,
-            fields.maybe_text("payment_attempt_id")?,
+            fields.get::<Option<String>>("idempotency_key")?,
+            fields.get::<Option<String>>("payment_attempt_id")?,
         ) {
             (Some(_), Some(_)) => Err(BadField::new(
                 "idempotency_key",
@@ -62,7 +62,7 @@ impl Books {
                 Ok(BookKind::Outside)
             }
             (None, None) if fields.has("claim_id") => {
-                self.receipts.push(fields.receipt()?);
+                self.receipts.push(super::Receipt::read(fields)?);
                 Ok(BookKind::Receipt)
             }
             (None, None) => {
@@ -101,7 +101,10 @@ impl Books {
     }
 
     fn expect(&mut self, mut fields: Fields) -> Result<(), BadField> {
-        let subject = (fields.maybe_text("kind")?, fields.maybe_text("reward_event_id")?);
+        let subject = (
+            fields.get::<Option<String>>("kind")?,
+            fields.get::<Option<String>>("reward_event_id")?,
+        );
         let amount = integer(&mut fields, "amount")?;
         let amount = || {
             let amount = amount.ok_or_else(|| BadField::new("amount", "this field is missing"))?;

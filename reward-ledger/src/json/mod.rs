@@ -1,18 +1,23 @@
-//! The JSON of the ledger: what the service, the command line and exports write and read. Numbers of 64 bits are text,
-//! since most languages' numbers are not exact there.
+//! The JSON of the service, the command line and exports. The OpenAPI description is derived from the same types.
+//!
+//! 64-bit integers are strings, because most languages' numbers are not exact in that range. Output passes through
+//! `serde_json::Value`, which sorts keys, so the order of a struct's fields does not affect its bytes.
 
 mod archive;
 mod books;
+mod deserializer;
 mod fields;
 mod line;
+mod report;
+mod scalars;
 mod shapes;
 mod unique;
 
 pub(crate) use archive::{read_archived, write_archived};
 pub(crate) use books::{BookKind, Books};
-pub(crate) use fields::{BadField, Fields, read_hex, read_resource, read_signed, read_unsigned};
+pub(crate) use fields::{BadField, Fields, lease_name};
 pub(crate) use line::read_line;
-pub(crate) use shapes::{
-    audit_counts, audit_report, claim_record, delivery, fence_state, hex, payment_attempt, receipt,
-    refused_outcome, reversal, violation,
-};
+pub(crate) use report::{AuditReport, Violation};
+pub(crate) use scalars::*;
+pub(crate) use shapes::*;
+pub(crate) use unique::Raw;

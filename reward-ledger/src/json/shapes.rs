@@ -1,78 +1,121 @@
-//! What is written.
+//! The objects in responses and exports. Their doc comments are published in the OpenAPI description.
 
-use std::fmt::Write as _;
+use lease_core::LeaseName;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use utoipa::ToSchema;
+use utoipa::openapi::{ObjectBuilder, Type};
 
-use lease_core::{FenceToken, LeaseName};
-use serde_json::{Map, Value, json};
-
-use crate::audit::{AuditReport, Violation};
-use crate::core::{ClaimOutcome, ConflictSubject};
-use crate::store::ClaimRecord;
-use crate::types::{
-    Authority, Delivery, DeliveryProgress, DeliveryState, FenceState, Finding, FoundBy, PaymentAttempt,
-    Receipt, Reversal, UnixMillis,
+use super::fields::{BadField, Fields, UNKNOWN};
+use super::scalars::{
+    Amount, Attempt, Count, Id, Item, Millis, Order, Player, Reason, Resource, ResourceHex, StoredEvent,
+    Token,
 };
+use crate::core::{ClaimOutcome, ConflictSubject};
+use crate::store;
+use crate::types::{self, Authority, DeliveryState, FoundBy, Grant};
 
-/// A receipt: the same text for the same receipt, for ever.
-pub(crate) fn receipt(receipt: &Receipt) -> Value {
-    let mut fields = Map::new();
-    let mut put = |field: &str, text: String| fields.insert(field.to_owned(), Value::String(text));
-    put("claim_id", receipt.claim_id().to_string());
-    put("player_id", receipt.player().to_string());
-    put("reward_event_id", receipt.event().as_str().to_owned());
-    put("item", receipt.item().as_str().to_owned());
-    put("amount", receipt.amount().to_string());
-    put("attempt_id", receipt.attempt().as_str().to_owned());
-    put("recorded_at_ms", receipt.recorded_at().get().to_string());
-    match receipt.authority() {
-        Authority::Fenced(fence) => {
-            put_resource(&mut fields, &fence.resource);
-            fields.insert("fence_token".to_owned(), token(Some(fence.token)));
-        }
-        Authority::Unfenced => {
-            fields.insert("unfenced".to_owned(), Value::Bool(true));
+/// The values of `resource` and `resource_hex`. The second is used if the name is not UTF-8.
+fn resource(name: &LeaseName) -> (Option<Resource>, Option<ResourceHex>) {
+    match std::str::from_utf8(name.as_bytes()) {
+        Ok(_) => (Some(Resource(name.clone())), None),
+        Err(_) => (None, Some(ResourceHex(name.clone()))),
+    }
+}
+
+pub(crate) fn one_of<const N: usize>(names: [&str; N]) -> ObjectBuilder {
+    ObjectBuilder::new()
+        .schema_type(Type::String)
+        .enum_values(Some(names))
+}
+
+/// The record of a grant. Its bytes never change
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(crate) struct Receipt {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    unfenced: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    resource: Option<Resource>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    resource_hex: Option<ResourceHex>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    fence_token: Option<Token>,
+    reward_event_id: StoredEvent,
+    claim_id: Id,
+    recorded_at_ms: Millis,
+    player_id: Player,
+    #[schema(required, nullable = false)]
+    item: Option<Item>,
+    amount: Amount,
+    attempt_id: Attempt,
+}
+
+impl From<&types::Receipt> for Receipt {
+    fn from(receipt: &types::Receipt) -> Self {
+        let ((resource, resource_hex), fence_token) = match receipt.authority() {
+            Authority::Fenced(fence) => (resource(&fence.resource), Some(Token(fence.token))),
+            Authority::Unfenced => ((None, None), None),
+        };
+        Self {
+            unfenced: fence_token.is_none().then_some(true),
+            resource,
+            resource_hex,
+            fence_token,
+            reward_event_id: StoredEvent(receipt.event().clone()),
+            claim_id: Id(receipt.claim_id()),
+            recorded_at_ms: Millis(receipt.recorded_at()),
+            player_id: Player(receipt.player()),
+            item: Some(Item(receipt.item().clone())),
+            amount: Amount(receipt.amount()),
+            attempt_id: Attempt(receipt.attempt().clone()),
         }
     }
-    Value::Object(fields)
 }
 
-fn put_resource(fields: &mut Map<String, Value>, resource: &LeaseName) {
-    let (field, text) = match std::str::from_utf8(resource.as_bytes()) {
-        Ok(text) => ("resource", text.to_owned()),
-        Err(_) => ("resource_hex", hex(resource.as_bytes())),
-    };
-    fields.insert(field.to_owned(), Value::String(text));
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len().saturating_mul(2));
-    for byte in bytes {
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{byte:02x}");
+impl Receipt {
+    /// Reads a receipt that a caller has kept.
+    pub(crate) fn read(mut fields: Fields) -> Result<types::Receipt, BadField> {
+        if let Some(field) = fields.first_null() {
+            return Err(BadField::new(field, "must not be null in a receipt"));
+        }
+        let authority = match fields.get("unfenced")? {
+            Some(true) => Authority::Unfenced,
+            Some(false) | None => Authority::Fenced(fields.fence()?),
+        };
+        let mut of_fence = ["fence_token", "resource", "resource_hex"].into_iter();
+        if let Some(excess) = of_fence.find(|field| fields.has(field)) {
+            return Err(BadField::new(excess, UNKNOWN));
+        }
+        let receipt: Self = fields.read()?;
+        Ok(types::Receipt::seal(Grant {
+            authority,
+            claim_id: receipt.claim_id.0,
+            recorded_at: receipt.recorded_at_ms.0,
+            player: receipt.player_id.0,
+            event: receipt.reward_event_id.0,
+            item: receipt.item.unwrap_or_default().0,
+            amount: receipt.amount.0,
+            attempt: receipt.attempt_id.0,
+        }))
     }
-    text
 }
 
-fn token(token: Option<FenceToken>) -> Value {
-    token.map_or(Value::Null, |token| Value::String(token.get().to_string()))
-}
-
-fn millis(at: UnixMillis) -> Value {
-    Value::String(at.get().to_string())
-}
-
-/// An outcome that is no grant: what to switch on, and what there is to know.
+/// The receipt of a granted claim, or the details of its refusal.
 pub(crate) fn refused_outcome(outcome: &ClaimOutcome) -> Value {
     match outcome {
-        ClaimOutcome::Applied(granted) | ClaimOutcome::Replayed(granted) => receipt(granted),
+        ClaimOutcome::Applied(granted) | ClaimOutcome::Replayed(granted) => json!(Receipt::from(granted)),
         ClaimOutcome::Stale {
             presented,
             seen,
             applied,
         } => json!({
-            "fence_token": token(Some(*presented)),
-            "highest_fence_token": token(Some(*seen)),
-            "applied": applied.as_ref().map(receipt),
+            "fence_token": Token(*presented),
+            "highest_fence_token": Token(*seen),
+            "applied": applied.as_ref().map(Receipt::from),
         }),
         ClaimOutcome::Conflict { subject, fields } => json!({
             "subject": match subject {
@@ -89,154 +132,273 @@ pub(crate) fn refused_outcome(outcome: &ClaimOutcome) -> Value {
     }
 }
 
-/// A claim with what became of it.
-pub(crate) fn claim_record(record: &ClaimRecord) -> Value {
-    json!({
-        "receipt": receipt(&record.receipt),
-        "delivery": progress(&record.progress),
-        "reversal": record.reversal.as_ref().map(reversal),
-    })
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ClaimRecord {
+    receipt: Receipt,
+    delivery: Progress,
+    #[schema(required)]
+    reversal: Option<Reversal>,
 }
 
-pub(crate) fn reversal(reversal: &Reversal) -> Value {
-    json!({
-        "reversal_id": reversal.id.to_string(),
-        "claim_id": reversal.claim_id.to_string(),
-        "player_id": reversal.player.to_string(),
-        "reward_event_id": reversal.event.as_str(),
-        "recorded_at_ms": millis(reversal.recorded_at),
-        "reason": reversal.reason.as_str(),
-    })
-}
-
-/// An outbox row with what it is about.
-pub(crate) fn delivery(delivery: &Delivery) -> Value {
-    json!({
-        "delivery_id": delivery.id.to_string(),
-        "idempotency_key": delivery.idempotency_key(),
-        "receipt": receipt(&delivery.receipt),
-        "reversal": delivery.reversal.as_ref().map(reversal),
-        "delivery": progress(&delivery.progress),
-    })
-}
-
-/// How far a delivery has come.
-pub(super) fn progress(progress: &DeliveryProgress) -> Value {
-    let mut fields = Map::new();
-    fields.insert("state".to_owned(), progress.state().name().into());
-    match progress.state() {
-        DeliveryState::Pending { due } => {
-            fields.insert("due_ms".to_owned(), millis(*due));
-        }
-        DeliveryState::Leased { owner, since, until } => {
-            fields.insert("owner".to_owned(), owner.as_str().into());
-            fields.insert("since_ms".to_owned(), millis(*since));
-            fields.insert("until_ms".to_owned(), millis(*until));
-        }
-        DeliveryState::Delivered { at } | DeliveryState::Dead { at } | DeliveryState::Discarded { at } => {
-            fields.insert("at_ms".to_owned(), millis(*at));
+impl From<&store::ClaimRecord> for ClaimRecord {
+    fn from(record: &store::ClaimRecord) -> Self {
+        Self {
+            receipt: (&record.receipt).into(),
+            delivery: (&record.progress).into(),
+            reversal: record.reversal.as_ref().map(Into::into),
         }
     }
-    fields.insert("epoch".to_owned(), progress.epoch().to_string().into());
-    fields.insert("tries".to_owned(), progress.tries().into());
-    let first = progress.first_sent().map_or(Value::Null, millis);
-    fields.insert("first_sent_ms".to_owned(), first);
-    fields.insert("outcome".to_owned(), progress.outcome().into());
-    fields.insert("note".to_owned(), progress.note().as_str().into());
-    let reason = progress.resend_reason().map(|reason| reason.as_str());
-    fields.insert("resend_reason".to_owned(), reason.into());
-    Value::Object(fields)
 }
 
-pub(crate) fn fence_state(resource: &LeaseName, state: &FenceState) -> Value {
-    let mut fields = Map::new();
-    put_resource(&mut fields, resource);
-    fields.insert("highest_fence_token".to_owned(), token(state.seen));
-    let last_reset = state.last_reset.as_ref().map(|reset| {
-        json!({
-            "from_fence_token": token(reset.from),
-            "at_ms": millis(reset.at),
-            "reason": &*reset.reason,
-        })
-    });
-    fields.insert("last_reset".to_owned(), last_reset.unwrap_or(Value::Null));
-    Value::Object(fields)
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(crate) struct Reversal {
+    pub(super) reversal_id: Id,
+    pub(super) claim_id: Id,
+    pub(super) player_id: Player,
+    pub(super) reward_event_id: StoredEvent,
+    pub(super) recorded_at_ms: Millis,
+    pub(super) reason: Reason,
 }
 
-pub(crate) fn payment_attempt(attempt: &PaymentAttempt) -> Value {
-    let mut fields = Map::new();
-    let mut put = |field: &str, text: &str| fields.insert(field.to_owned(), text.into());
-    put("order_id", attempt.order.as_str());
-    put("attempt_id", attempt.attempt.as_str());
-    put("currency", attempt.currency.as_str());
-    put("amount", &attempt.amount.to_string());
-    put("started_at_ms", &attempt.started_at.get().to_string());
-    put("status", attempt.status.name());
-    put_resource(&mut fields, &attempt.fence.resource);
-    fields.insert("fence_token".to_owned(), token(Some(attempt.fence.token)));
-    fields.insert("finding".to_owned(), attempt.status.finding().map(finding).into());
-    let contradiction = attempt.contradiction.as_ref().map(|contradiction| {
-        let settled = contradiction.settled.as_ref();
-        json!({
-            "result": if attempt.is_active() { "failed" } else { "approved" },
-            "finding": finding(&contradiction.report),
-            "settled": settled.map(|(at, reason)| json!({ "at_ms": millis(*at), "reason": reason.as_str() })),
-        })
-    });
-    fields.insert("contradiction".to_owned(), contradiction.into());
-    Value::Object(fields)
-}
-
-fn finding(finding: &Finding) -> Value {
-    let (found_by, reason) = match &finding.by {
-        FoundBy::Worker(number) => (token(Some(*number)), Value::Null),
-        FoundBy::Person(reason) => (Value::Null, reason.as_str().into()),
-    };
-    json!({
-        "at_ms": millis(finding.at),
-        "fence_token": found_by,
-        "reason": reason,
-        "note": finding.note.as_str(),
-    })
-}
-
-/// What an audit has counted.
-pub(crate) fn audit_counts(report: &AuditReport) -> Map<String, Value> {
-    let counts = [
-        ("claims", report.claims),
-        ("unfenced", report.unfenced),
-        ("players", report.players),
-        ("reversals", report.reversals),
-        ("outbox_rows", report.outbox_rows),
-        ("outbox_open", report.outbox_open),
-        ("delivered", report.delivered),
-        ("outbox_dead", report.outbox_dead),
-        ("discarded", report.discarded),
-        ("payments", report.payments),
-        ("attempts", report.attempts),
-        ("receipts", report.receipts),
-        ("violations_found", report.violations_found),
-    ];
-    let mut fields = Map::new();
-    for (name, count) in counts {
-        fields.insert(name.to_owned(), count.to_string().into());
+impl From<&types::Reversal> for Reversal {
+    fn from(reversal: &types::Reversal) -> Self {
+        Self {
+            reversal_id: Id(reversal.id),
+            claim_id: Id(reversal.claim_id),
+            player_id: Player(reversal.player),
+            reward_event_id: StoredEvent(reversal.event.clone()),
+            recorded_at_ms: Millis(reversal.recorded_at),
+            reason: Reason(reversal.reason.clone()),
+        }
     }
-    fields.insert("granted".to_owned(), report.granted.to_string().into());
-    fields.insert("warnings".to_owned(), report.warnings.clone().into());
-    fields.insert("clean".to_owned(), report.is_clean().into());
-    fields
 }
 
-/// A report as it is kept: it names the first violations, and counts those that are left out.
-pub(crate) fn audit_report(report: &AuditReport) -> Value {
-    let mut fields = audit_counts(report);
-    let named: Vec<_> = report.violations.iter().map(violation).collect();
-    let left_out = report.violations_found.saturating_sub(named.len() as u64);
-    fields.insert("violations".to_owned(), named.into());
-    fields.insert("violations_left_out".to_owned(), left_out.to_string().into());
-    Value::Object(fields)
+/// An outbox row with the grant or reversal that it delivers
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Delivery {
+    delivery_id: Id,
+    idempotency_key: String,
+    receipt: Receipt,
+    #[schema(required)]
+    reversal: Option<Reversal>,
+    delivery: Progress,
 }
 
-pub(crate) fn violation(violation: &Violation) -> Value {
-    json!({ "check": violation.check(), "detail": violation.to_string() })
+impl From<&types::Delivery> for Delivery {
+    fn from(delivery: &types::Delivery) -> Self {
+        Self {
+            delivery_id: Id(delivery.id),
+            idempotency_key: delivery.idempotency_key(),
+            receipt: (&delivery.receipt).into(),
+            reversal: delivery.reversal.as_ref().map(Into::into),
+            delivery: (&delivery.progress).into(),
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(crate) struct Progress {
+    #[schema(schema_with = delivery_states)]
+    pub(super) state: String,
+    pub(super) epoch: Count,
+    #[schema(value_type = u64)]
+    pub(super) tries: u32,
+    pub(super) first_sent_ms: Option<Millis>,
+    #[schema(schema_with = delivery_outcomes)]
+    pub(super) outcome: String,
+    #[schema(required, nullable = false)]
+    pub(super) note: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) due_ms: Option<Millis>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) owner: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) since_ms: Option<Millis>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) until_ms: Option<Millis>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) at_ms: Option<Millis>,
+    /// The operator's reason for resending a row that may have been delivered
+    pub(super) resend_reason: Option<Reason>,
+}
+
+fn delivery_states() -> ObjectBuilder {
+    one_of(["pending", "leased", "delivered", "dead", "discarded"])
+}
+
+fn delivery_outcomes() -> ObjectBuilder {
+    one_of(["done", "not-done", "unknown"])
+}
+
+impl From<&types::DeliveryProgress> for Progress {
+    fn from(progress: &types::DeliveryProgress) -> Self {
+        let (due, lease, at) = match progress.state() {
+            DeliveryState::Pending { due } => (Some(*due), None, None),
+            DeliveryState::Leased { owner, since, until } => (None, Some((owner, *since, *until)), None),
+            DeliveryState::Delivered { at }
+            | DeliveryState::Dead { at }
+            | DeliveryState::Discarded { at } => (None, None, Some(*at)),
+        };
+        Self {
+            state: progress.state().name().to_owned(),
+            epoch: Count(progress.epoch()),
+            tries: progress.tries(),
+            first_sent_ms: progress.first_sent().map(Millis),
+            outcome: progress.outcome().to_owned(),
+            note: Some(progress.note().to_string()),
+            due_ms: due.map(Millis),
+            owner: lease.map(|(owner, ..)| owner.to_string()),
+            since_ms: lease.map(|(_, since, _)| Millis(since)),
+            until_ms: lease.map(|(.., until)| Millis(until)),
+            at_ms: at.map(Millis),
+            resend_reason: progress.resend_reason().cloned().map(Reason),
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(crate) struct Fence {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) resource: Option<Resource>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) resource_hex: Option<ResourceHex>,
+    #[schema(required)]
+    pub(super) highest_fence_token: Option<Token>,
+    #[schema(required)]
+    pub(super) last_reset: Option<FenceReset>,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(super) struct FenceReset {
+    pub(super) from_fence_token: Option<Token>,
+    pub(super) at_ms: Millis,
+    pub(super) reason: String,
+}
+
+impl Fence {
+    pub(crate) fn new(name: &LeaseName, state: &types::FenceState) -> Self {
+        let (resource, resource_hex) = resource(name);
+        Self {
+            resource,
+            resource_hex,
+            highest_fence_token: state.seen.map(Token),
+            last_reset: state.last_reset.as_ref().map(|reset| FenceReset {
+                from_fence_token: reset.from.map(Token),
+                at_ms: Millis(reset.at),
+                reason: reset.reason.to_string(),
+            }),
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(crate) struct PaymentAttempt {
+    pub(super) order_id: Order,
+    pub(super) attempt_id: Attempt,
+    #[schema(required, nullable = false)]
+    pub(super) currency: Option<Item>,
+    pub(super) amount: Amount,
+    pub(super) started_at_ms: Millis,
+    #[schema(schema_with = payment_statuses)]
+    pub(super) status: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) resource: Option<Resource>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) resource_hex: Option<ResourceHex>,
+    pub(super) fence_token: Token,
+    #[schema(required)]
+    pub(super) finding: Option<Finding>,
+    pub(super) contradiction: Option<Contradiction>,
+}
+
+fn payment_statuses() -> ObjectBuilder {
+    one_of(["ready", "unknown", "approved", "failed"])
+}
+
+/// A worker's report, with its token, or an operator's judgement, with its reason
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(super) struct Finding {
+    pub(super) at_ms: Millis,
+    pub(super) fence_token: Option<Token>,
+    pub(super) reason: Option<Reason>,
+    #[schema(required, nullable = false)]
+    pub(super) note: Option<String>,
+}
+
+/// The latest report that disagreed with the final status
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(super) struct Contradiction {
+    #[schema(inline)]
+    pub(super) result: FinalResult,
+    pub(super) finding: Finding,
+    /// Null until a judgement settles it; the order accepts no new attempt until then
+    #[schema(required)]
+    pub(super) settled: Option<Settlement>,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum FinalResult {
+    Approved,
+    Failed,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(super) struct Settlement {
+    pub(super) at_ms: Millis,
+    pub(super) reason: Reason,
+}
+
+impl From<&types::PaymentAttempt> for PaymentAttempt {
+    fn from(attempt: &types::PaymentAttempt) -> Self {
+        let (resource, resource_hex) = resource(&attempt.fence.resource);
+        Self {
+            order_id: Order(attempt.order.clone()),
+            attempt_id: Attempt(attempt.attempt.clone()),
+            currency: Some(Item(attempt.currency.clone())),
+            amount: Amount(attempt.amount),
+            started_at_ms: Millis(attempt.started_at),
+            status: attempt.status.name().to_owned(),
+            resource,
+            resource_hex,
+            fence_token: Token(attempt.fence.token),
+            finding: attempt.status.finding().map(Into::into),
+            contradiction: attempt.contradiction.as_ref().map(|contradiction| Contradiction {
+                result: if attempt.is_active() {
+                    FinalResult::Failed
+                } else {
+                    FinalResult::Approved
+                },
+                finding: (&contradiction.report).into(),
+                settled: contradiction.settled.clone().map(|(at, reason)| Settlement {
+                    at_ms: Millis(at),
+                    reason: Reason(reason),
+                }),
+            }),
+        }
+    }
+}
+
+impl From<&types::Finding> for Finding {
+    fn from(finding: &types::Finding) -> Self {
+        let (fence_token, reason) = match &finding.by {
+            FoundBy::Worker(token) => (Some(Token(*token)), None),
+            FoundBy::Person(reason) => (None, Some(Reason(reason.clone()))),
+        };
+        Self {
+            at_ms: Millis(finding.at),
+            fence_token,
+            reason,
+            note: Some(finding.note.to_string()),
+        }
+    }
 }

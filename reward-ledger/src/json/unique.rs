@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
 use super::BadField;
@@ -19,6 +19,16 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Value, BadField> {
             Some(path) => BadField::new(path.strip_prefix('.').unwrap_or(&path), REPEATED),
             None => BadField::new("body", error.to_string()),
         })
+}
+
+/// A value to be read later. `Value` itself would parse the string under one reserved key as nested JSON.
+#[derive(serde::Serialize)]
+pub(crate) struct Raw(pub(crate) Value);
+
+impl<'de> Deserialize<'de> for Raw {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Unique(&mut None).deserialize(deserializer).map(Self)
+    }
 }
 
 /// Builds a value. On a repeated key it fails, and each enclosing level prepends its part of the key's path.

@@ -1,0 +1,196 @@
+//! Completes the generated OpenAPI description with what the routes share and what a derive cannot express.
+#![expect(
+    clippy::indexing_slicing,
+    reason = "indexing a JSON object inserts a missing key"
+)]
+
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use serde_json::{Value, json};
+use utoipa::openapi::OpenApi;
+
+/// The problem responses, with the descriptions that they get unless a route has its own.
+const PROBLEMS: [(&str, &str); 10] = [
+    ("400", "Invalid or repeated field, named in field"),
+    ("401", "Missing or invalid bearer token"),
+    ("403", "Unfenced claims are not allowed"),
+    ("404", "Not found"),
+    ("408", "The request body timed out"),
+    ("409", "Refused in the current state; see the problem type"),
+    ("413", "The request body is too large"),
+    ("415", "Content-Type must be application/json"),
+    ("422", "Conflicts with an earlier request"),
+    (
+        "503",
+        "The store is unavailable; see may_have_applied and resend the same request",
+    ),
+];
+
+/// Get this API description
+#[utoipa::path(get, path = "/openapi.json", responses(
+    (status = 200, description = "The OpenAPI document", body = Object),
+))]
+pub(super) async fn description() -> Response {
+    let text = super::API.description.as_str();
+    ([(header::CONTENT_TYPE, "application/json")], text).into_response()
+}
+
+/// The document for the routes that require authentication and those that do not.
+pub(super) fn document(guarded: OpenApi, public: &OpenApi) -> String {
+    let mut api = json!(guarded.merge_from(public.clone()));
+    api["info"] = json!({
+        "title": "reward-ledger",
+        "version": "1",
+        "description": "A reward ledger that refuses stale fencing tokens. 64-bit integers are JSON strings in both \
+            directions. Errors are RFC 9457 problem details.",
+    });
+    api["security"] = json!([{}, { "bearer": [] }]);
+    api["components"]["securitySchemes"] = json!({ "bearer": { "type": "http", "scheme": "bearer" } });
+    for (path, item) in entries(&mut api["paths"]) {
+        for (_, operation) in entries(item) {
+            match public.paths.paths.contains_key(path) {
+                true => operation["security"] = json!([]),
+                false => complete(operation),
+            }
+        }
+    }
+    let schemas = &mut api["components"]["schemas"];
+    schemas["Problem"] = problem();
+    schemas["Claim"] = claim(&schemas["Claim"]);
+    schemas["PaymentRequest"] = json!({ "oneOf": fenced(&schemas["PaymentRequest"]) });
+    schemas["AuditRequest"]["properties"]["books"]["items"] = book();
+    format!("{api:#}\n")
+}
+
+fn entries(object: &mut Value) -> impl Iterator<Item = (&String, &mut Value)> {
+    object.as_object_mut().into_iter().flatten()
+}
+
+fn schema(name: &str) -> Value {
+    json!({ "$ref": format!("#/components/schemas/{name}") })
+}
+
+/// Adds the responses of the middleware and extractors, the body of each problem, and links.
+fn complete(operation: &mut Value) {
+    let implied: &[&str] = match (operation.get("requestBody"), operation.get("parameters")) {
+        (Some(_), _) => &["400", "401", "408", "413", "415", "503"],
+        (None, Some(_)) => &["400", "401", "503"],
+        (None, None) => &["401", "503"],
+    };
+    // An `Option` body may be omitted, but may not be null.
+    if let Some(body) = operation.pointer_mut("/requestBody/content/application~1json/schema")
+        && let Some(object) = body.pointer_mut("/oneOf/0").map(Value::take)
+    {
+        *body = object;
+    }
+    let links = links(&operation["operationId"]);
+    let responses = &mut operation["responses"];
+    if let Some(links) = links {
+        responses["200"]["links"] = links.clone();
+        responses["201"]["links"] = links;
+    }
+    for (status, description) in PROBLEMS {
+        if implied.contains(&status) || responses.get(status).is_some() {
+            let own = responses[status]["description"].as_str();
+            responses[status] = json!({
+                "description": own.filter(|own| !own.is_empty()).unwrap_or(description),
+                "content": { "application/problem+json": { "schema": schema("Problem") } },
+            });
+        }
+    }
+}
+
+/// The operations whose parameters come from the response of `operation`.
+fn links(operation: &Value) -> Option<Value> {
+    let link = |target: &str, parameters: &Value| json!({ "operationId": target, "parameters": parameters });
+    let field = |name: &str| format!("$response.body#/{name}");
+    let claim = json!({ "player_id": field("player_id"), "reward_event_id": field("reward_event_id") });
+    let delivery = json!({ "delivery_id": field("claim_id") });
+    let attempt = json!({ "order_id": field("order_id"), "attempt_id": field("attempt_id") });
+    match operation.as_str()? {
+        "claim" => Some(json!({
+            "record": link("getClaim", &claim),
+            "reversal": link("reverseClaim", &claim),
+            "retry": link("retryDelivery", &delivery),
+            "discard": link("discardDelivery", &delivery),
+        })),
+        "startPayment" => Some(json!({
+            "attempts": link("listPayments", &json!({ "order_id": field("order_id") })),
+            "report": link("reportPayment", &attempt),
+            "judgement": link("judgePayment", &attempt),
+        })),
+        _ => None,
+    }
+}
+
+/// `object` with more required properties.
+fn variant<const N: usize>(object: &Value, description: &str, more: [(&str, Value); N]) -> Value {
+    let mut variant = object.clone();
+    variant["description"] = description.into();
+    for (name, schema) in more {
+        variant["properties"][name] = schema;
+        if let Some(required) = variant["required"].as_array_mut() {
+            required.push(name.into());
+        }
+    }
+    variant
+}
+
+/// `object` with each of the two forms of a fence.
+fn fenced(object: &Value) -> [Value; 2] {
+    let fence = |field, name| [(field, schema(name)), ("fence_token", schema("Positive"))];
+    let not_text = "Fenced by a lease whose name is not UTF-8";
+    [
+        variant(object, "Fenced by a lease", fence("resource", "Resource")),
+        variant(object, not_text, fence("resource_hex", "ResourceHex")),
+    ]
+}
+
+fn claim(object: &Value) -> Value {
+    let mut object = object.clone();
+    object["properties"]["unfenced"] =
+        json!({ "enum": [false, null], "description": "Must be false or omitted in a fenced claim" });
+    let [text, hex] = fenced(&object);
+    let flag =
+        json!({ "const": true, "description": "Marks the claim as unfenced; the service must allow this" });
+    json!({ "oneOf": [text, hex, variant(&object, "Unfenced", [("unfenced", flag)])] })
+}
+
+/// The members that most problems have. Each problem type may add its own.
+fn problem() -> Value {
+    json!({
+        "type": "object",
+        "required": ["type", "title", "status", "detail"],
+        "properties": {
+            "type": { "type": "string" },
+            "title": { "type": "string" },
+            "status": { "type": "integer" },
+            "detail": { "type": "string" },
+            "field": { "type": "string", "description": "The invalid field" },
+            "may_have_applied": { "type": "boolean" },
+            "earlier_reward_event_id": { "type": "string", "description": "The spelling under which the event was granted" },
+        },
+    })
+}
+
+/// One record of an audit's input, as `json::Books` reads it.
+fn book() -> Value {
+    let string = json!({ "type": "string" });
+    let amount = json!({ "anyOf": [schema("Positive"), { "type": "integer", "minimum": 1 }] });
+    let external = |key: &str| json!({ "type": "object", "required": [key], "properties": { key: string } });
+    let expected = |key: &str, schema: &Value| {
+        json!({
+            "type": "object",
+            "required": [key, "amount"],
+            "additionalProperties": false,
+            "properties": { key: schema, "amount": amount },
+        })
+    };
+    json!({ "anyOf": [
+        external("idempotency_key"),
+        external("payment_attempt_id"),
+        schema("Receipt"),
+        expected("kind", &string),
+        expected("reward_event_id", &schema("EventId")),
+    ] })
+}

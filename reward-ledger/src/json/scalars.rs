@@ -1,0 +1,206 @@
+//! Values that are JSON strings: how each is parsed, written and described.
+
+use std::borrow::Cow;
+use std::error::Error;
+use std::fmt::Write as _;
+use std::str::FromStr;
+
+use lease_core::{FenceToken, LeaseName};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
+use utoipa::{PartialSchema, ToSchema};
+
+use crate::event_id::RewardEventId;
+use crate::limits::{
+    ATTEMPT_ID_BYTES_MAX, EVENT_ID_BYTES_MAX, ITEM_BYTES_MAX, ORDER_ID_BYTES_MAX, QUERY_ROWS_MAX,
+    REASON_BYTES_MAX, RESOURCE_BYTES_MAX,
+};
+use crate::{store, types};
+
+type Parsed<T> = Result<T, Box<dyn Error>>;
+
+/// Defines a wrapper for each `Wrapper(Inner) as Format, parse, write;`.
+macro_rules! scalars {
+    ($($name:ident($inner:ty) as $format:ident, $parse:expr, $write:expr;)*) => {$(
+        pub(crate) struct $name(pub(crate) $inner);
+
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let parse: fn(&str) -> Parsed<$inner> = $parse;
+                parse(&String::deserialize(deserializer)?).map(Self).map_err(de::Error::custom)
+            }
+        }
+
+        impl Serialize for $name {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                let write: fn(&$inner) -> String = $write;
+                serializer.serialize_str(&write(&self.0))
+            }
+        }
+
+        impl PartialSchema for $name {
+            fn schema() -> RefOr<Schema> {
+                Format::$format.schema().into()
+            }
+        }
+
+        impl ToSchema for $name {
+            fn name() -> Cow<'static, str> {
+                stringify!($format).into()
+            }
+        }
+    )*};
+}
+
+scalars! {
+    Player(types::PlayerId) as Signed, |text| integer(text).map(types::PlayerId::new), ToString::to_string;
+    Count(u64) as Unsigned, integer, ToString::to_string;
+    Id(types::ClaimId) as Unsigned, |text| integer(text).map(types::ClaimId::new), ToString::to_string;
+    Millis(types::UnixMillis) as Unsigned, |text| integer(text).map(types::UnixMillis::new), |at| at.get().to_string();
+    Amount(types::Amount) as Positive, |text| Ok(types::Amount::new(integer(text)?)?), ToString::to_string;
+    Token(FenceToken) as Positive, |text| Ok(FenceToken::new(integer(text)?)?), |token| token.get().to_string();
+    Event(RewardEventId) as EventId, |text| Ok(RewardEventId::parse_allowing_random_look(text)?), |id| id.as_str().into();
+    // An id that was granted stays readable even if today's rules would refuse it.
+    StoredEvent(RewardEventId) as EventId, |text| Ok(RewardEventId::stored(text)?), |id| id.as_str().into();
+    Attempt(types::AttemptId) as Name, |text| Ok(types::AttemptId::new(text)?), ToString::to_string;
+    Order(types::OrderId) as Name, |text| Ok(types::OrderId::new(text)?), ToString::to_string;
+    Item(types::Item) as Item, |text| Ok(types::Item::new(text)?), ToString::to_string;
+    Reason(types::Reason) as ReasonText, |text| Ok(types::Reason::new(text)?), ToString::to_string;
+    Resource(LeaseName) as Resource, |text| Ok(LeaseName::new(text)?), |name| String::from_utf8_lossy(name.as_bytes()).into();
+    ResourceHex(LeaseName) as ResourceHex, |text| Ok(LeaseName::new(unhex(text)?)?), |name| hex(name.as_bytes());
+    ReceiptHex(types::Receipt) as Hex, |text| Ok(types::Receipt::from_bytes(unhex(text)?)?), |it| hex(it.as_bytes());
+    Cursor(store::Cursor) as Hex, |text| unhex(text).map(store::Cursor::from_bytes), |it| hex(it.as_bytes());
+    Limit(usize) as Limit, limit, ToString::to_string;
+}
+
+impl Default for Item {
+    fn default() -> Self {
+        Self(types::Item::none())
+    }
+}
+
+impl Default for Limit {
+    fn default() -> Self {
+        Self(100)
+    }
+}
+
+/// Accepts one spelling of each number: `+7` and `007` would be second names of a key.
+fn integer<N: FromStr + ToString>(text: &str) -> Parsed<N> {
+    let number = text.parse().ok().filter(|number: &N| number.to_string() == text);
+    Ok(number.ok_or("must be a 64-bit decimal integer in range, without a plus sign or leading zeros")?)
+}
+
+fn limit(text: &str) -> Parsed<usize> {
+    let limit = Some(integer(text)?).filter(|limit| (1..=QUERY_ROWS_MAX).contains(limit));
+    Ok(limit.ok_or_else(|| format!("must be 1 to {QUERY_ROWS_MAX}"))?)
+}
+
+fn hex(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(bytes.len().saturating_mul(2));
+    for byte in bytes {
+        // Writing to a string cannot fail.
+        let _ = write!(text, "{byte:02x}");
+    }
+    text
+}
+
+fn unhex(text: &str) -> Parsed<Vec<u8>> {
+    // Parsing alone would take `+f` for a pair.
+    let is_hex = text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let pair = |at| u8::from_str_radix(text.get(at..at + 2).filter(|_| is_hex)?, 16).ok();
+    let bytes: Option<_> = (0..text.len()).step_by(2).map(pair).collect();
+    Ok(bytes.ok_or("must be pairs of hexadecimal digits")?)
+}
+
+/// The string schemas of the OpenAPI description, by their names there.
+enum Format {
+    Signed,
+    Unsigned,
+    Positive,
+    EventId,
+    Name,
+    Item,
+    ReasonText,
+    Resource,
+    ResourceHex,
+    Hex,
+    Limit,
+}
+
+const _: () = assert!(
+    ATTEMPT_ID_BYTES_MAX == ORDER_ID_BYTES_MAX,
+    "they share the schema Name"
+);
+
+impl Format {
+    fn schema(self) -> ObjectBuilder {
+        let string = || ObjectBuilder::new().schema_type(Type::String);
+        let matching = |pattern: &str| string().pattern(Some(format!("^({pattern})$")));
+        let text = |subject: &str, min, max| {
+            let description = format!("{subject}{min} to {max} bytes without control characters");
+            let string = string().pattern(Some(r"^[^\u0000-\u001f\u007f-\u009f]*$"));
+            string
+                .min_length(Some(min))
+                .max_length(Some(max))
+                .description(Some(description))
+        };
+        let positive = one_to(i64::MAX.unsigned_abs());
+        match self {
+            Self::Signed => matching(&format!("0|-?({positive})|{}", i64::MIN))
+                .description(Some("A signed 64-bit integer as a decimal string")),
+            Self::Unsigned => matching(&format!("0|{}", one_to(u64::MAX)))
+                .description(Some("An unsigned 64-bit integer as a decimal string")),
+            Self::Positive => matching(&positive).description(Some("1 to 2^63 - 1 as a decimal string")),
+            Self::EventId => string()
+                .pattern(Some(r"^[^\x00-\x20\x7f-\xa0]*$"))
+                .min_length(Some(1))
+                .max_length(Some(EVENT_ID_BYTES_MAX))
+                .description(Some(format!(
+                    "Identifies the reward, such as season-2026-week-34:player-42:rank-3. 1 to {EVENT_ID_BYTES_MAX} bytes \
+                     of UTF-8 without whitespace, control or invisible characters. A claim is refused if its id names \
+                     another player, looks random or is another spelling of a granted id"
+                ))),
+            Self::Name => text("", 1, ATTEMPT_ID_BYTES_MAX),
+            Self::Item => text("", 0, ITEM_BYTES_MAX),
+            Self::ReasonText => text("The operator's reason: ", 1, REASON_BYTES_MAX),
+            Self::Resource => string()
+                .min_length(Some(1))
+                .max_length(Some(RESOURCE_BYTES_MAX))
+                .description(Some(format!("The exact lease name, 1 to {RESOURCE_BYTES_MAX} bytes"))),
+            Self::ResourceHex => string()
+                .pattern(Some("^([0-9a-fA-F]{2})*$"))
+                .min_length(Some(2))
+                .max_length(Some(2 * RESOURCE_BYTES_MAX))
+                .description(Some("A lease name that is not UTF-8, in hexadecimal; replaces resource")),
+            Self::Hex => string().pattern(Some("^([0-9a-f]{2})*$")),
+            Self::Limit => matching(&one_to(QUERY_ROWS_MAX as u64)),
+        }
+    }
+}
+
+/// Regular expression alternatives that match the decimal numbers from 1 to `max`, which has at least two digits.
+fn one_to(max: u64) -> String {
+    let max = max.to_string();
+    let mut pattern = format!("[1-9][0-9]{{0,{}}}|", max.len() - 2);
+    for (at, digit) in max.bytes().map(|digit| digit - b'0').enumerate() {
+        let lowest = u8::from(at == 0);
+        if digit > lowest {
+            let (prefix, rest) = (max.split_at(at).0, max.len() - at - 1);
+            pattern += &format!("{prefix}[{lowest}-{}][0-9]{{{rest}}}|", digit - 1);
+        }
+    }
+    pattern + &max
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_range_pattern_covers_shorter_numbers_and_each_lower_digit() {
+        assert_eq!(super::one_to(500), "[1-9][0-9]{0,1}|[1-4][0-9]{2}|500");
+        assert_eq!(
+            super::one_to(1024),
+            "[1-9][0-9]{0,2}|10[0-1][0-9]{1}|102[0-3][0-9]{0}|1024"
+        );
+    }
+}
