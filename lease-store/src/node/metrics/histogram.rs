@@ -1,9 +1,9 @@
 //! Times that something took, counted by how long.
 
-use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use lease_process::metrics::Exposition;
 use serde::Serialize;
 
 /// Upper bounds in microseconds: from a store in memory to the time after which an outcome is given up.
@@ -55,20 +55,11 @@ impl Histogram {
         within.collect()
     }
 
-    /// As Prometheus reads it.
-    pub(super) fn render(&self, text: &mut String, name: &str, help: &str) {
-        // Writing to a string cannot fail.
-        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} histogram");
-        let read = self.read();
-        for Within { within_ms, count } in &read {
-            let _ = match within_ms {
-                Some(millis) => writeln!(text, "{name}_bucket{{le=\"{}\"}} {count}", millis / 1_000.0),
-                None => writeln!(text, "{name}_bucket{{le=\"+Inf\"}} {count}"),
-            };
-        }
-        let seconds = Duration::from_micros(self.micros.load(Ordering::Relaxed)).as_secs_f64();
-        let count = read.last().map_or(0, |all| all.count);
-        let _ = writeln!(text, "{name}_sum {seconds}\n{name}_count {count}");
+    pub(super) fn expose(&self, out: &mut Exposition, name: &str, help: &str) {
+        let bucket = |it: Within| (it.within_ms.unwrap_or(f64::INFINITY) / 1_000.0, it.count);
+        let buckets: Vec<_> = self.read().into_iter().map(bucket).collect();
+        let sum = Duration::from_micros(self.micros.load(Ordering::Relaxed));
+        out.histogram(name, help, &buckets, sum.as_secs_f64());
     }
 }
 
@@ -84,8 +75,9 @@ mod tests {
         }
         let counts: Vec<u64> = histogram.read().iter().map(|within| within.count).collect();
         assert_eq!(counts, [2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5]);
-        let mut text = String::new();
-        histogram.render(&mut text, "took_seconds", "How long it took.");
+        let mut out = Exposition::default();
+        histogram.expose(&mut out, "took_seconds", "How long it took.");
+        let text = out.into_text();
         assert!(text.starts_with("# HELP took_seconds How long it took.\n# TYPE took_seconds histogram\n"));
         assert!(text.contains("took_seconds_bucket{le=\"0.0001\"} 3\n"), "{text}");
         assert!(

@@ -2,12 +2,12 @@
 
 mod histogram;
 
-use std::fmt::Write as _;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use lease_core::machine::Stats;
+use lease_process::metrics::Exposition;
 use serde::Serialize;
 
 use self::histogram::Histogram;
@@ -103,112 +103,47 @@ impl Metrics {
     /// Renders the metrics in the Prometheus text format.
     #[must_use]
     pub fn render(&self, gauges: &Gauges) -> String {
-        let mut text = String::new();
-        for (name, help, value) in self.rows() {
-            line(&mut text, name, help, "counter", value);
-        }
+        let mut out = Exposition::default();
+        let mut counter =
+            |name, help, count: &AtomicU64| out.counter(name, help, count.load(Ordering::Relaxed));
+        let help = "Log entries proposed by this node.";
+        counter("lease_entries_proposed_total", help, &self.entries);
+        let help = "Commands proposed by this node.";
+        counter("lease_commands_proposed_total", help, &self.commands);
+        counter("lease_requests_total", "Requests answered.", &self.requests);
+        let help = "Requests answered with an error.";
+        counter("lease_request_errors_total", help, &self.request_errors);
+        let help = "Client connections accepted.";
+        counter("lease_connections_accepted_total", help, &self.connections);
+        let help = "Client connections refused.";
+        counter("lease_connections_refused_total", help, &self.connections_refused);
+        let help = "Scripts refused as unsupported or over a limit.";
+        counter("lease_scripts_refused_total", help, &self.scripts_refused);
         let help = "Commit latency, from arrival at this node to the result.";
-        self.commits.render(&mut text, "lease_commit_seconds", help);
-        for (name, help, value) in gauges.rows() {
-            line(&mut text, name, help, "gauge", value);
-        }
-        text
-    }
-
-    fn rows(&self) -> [Row; 7] {
-        let value = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        [
-            (
-                "lease_entries_proposed_total",
-                "Log entries proposed by this node.",
-                value(&self.entries),
-            ),
-            (
-                "lease_commands_proposed_total",
-                "Commands proposed by this node.",
-                value(&self.commands),
-            ),
-            (
-                "lease_requests_total",
-                "Requests answered.",
-                value(&self.requests),
-            ),
-            (
-                "lease_request_errors_total",
-                "Requests answered with an error.",
-                value(&self.request_errors),
-            ),
-            (
-                "lease_connections_accepted_total",
-                "Client connections accepted.",
-                value(&self.connections),
-            ),
-            (
-                "lease_connections_refused_total",
-                "Client connections refused.",
-                value(&self.connections_refused),
-            ),
-            (
-                "lease_scripts_refused_total",
-                "Scripts refused as unsupported or over a limit.",
-                value(&self.scripts_refused),
-            ),
-        ]
+        self.commits.expose(&mut out, "lease_commit_seconds", help);
+        gauges.expose(&mut out);
+        out.into_text()
     }
 }
 
 impl Gauges {
-    fn rows(&self) -> [Row; 10] {
-        let Self {
-            stats,
-            parked,
-            connections,
-            applied_index,
-            term,
-            leading,
-        } = *self;
-        [
-            ("lease_leases_held", "Leases held.", stats.leases),
-            ("lease_waiters", "Waiters in all queues.", stats.waiters),
-            (
-                "lease_requests_remembered",
-                "Request ids retained.",
-                stats.requests,
-            ),
-            (
-                "lease_state_bytes",
-                "Bytes of names, owners and metadata.",
-                stats.bytes,
-            ),
-            (
-                "lease_last_token",
-                "The last fencing token issued, or its floor.",
-                stats.last_token,
-            ),
-            ("lease_parked_callers", "Waiters connected to this node.", parked),
-            ("lease_connections", "Client connections open.", connections),
-            (
-                "lease_raft_applied_index",
-                "Index of the last log entry applied on this node.",
-                applied_index,
-            ),
-            ("lease_raft_term", "Raft term.", term),
-            (
-                "lease_raft_leading",
-                "1 if this node is the leader and is ready.",
-                leading,
-            ),
-        ]
+    fn expose(&self, out: &mut Exposition) {
+        let stats = self.stats;
+        out.gauge("lease_leases_held", "Leases held.", stats.leases);
+        out.gauge("lease_waiters", "Waiters in all queues.", stats.waiters);
+        let help = "Request ids retained.";
+        out.gauge("lease_requests_remembered", help, stats.requests);
+        let help = "Bytes of names, owners and metadata.";
+        out.gauge("lease_state_bytes", help, stats.bytes);
+        let help = "The last fencing token issued, or its floor.";
+        out.gauge("lease_last_token", help, stats.last_token);
+        let help = "Waiters connected to this node.";
+        out.gauge("lease_parked_callers", help, self.parked);
+        out.gauge("lease_connections", "Client connections open.", self.connections);
+        let help = "Index of the last log entry applied on this node.";
+        out.gauge("lease_raft_applied_index", help, self.applied_index);
+        out.gauge("lease_raft_term", "Raft term.", self.term);
+        let help = "1 if this node is the leader and is ready.";
+        out.gauge("lease_raft_leading", help, self.leading);
     }
-}
-
-/// Name, help, value.
-type Row = (&'static str, &'static str, u64);
-
-pub(crate) fn line(text: &mut String, name: &str, help: &str, kind: &str, value: impl std::fmt::Display) {
-    // Writing to a string cannot fail.
-    let _ = write!(
-        text,
-        "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n"
-    );
 }

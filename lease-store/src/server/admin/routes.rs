@@ -15,7 +15,6 @@ use crate::node::metrics::Gauges;
 use crate::server::admin::health;
 
 /// The content type of Prometheus's text format.
-const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 const NOT_READY: &str = "no leader: this node has no contact with a quorum, or its disk is stalled\n";
 
 pub(super) fn routes(state: AdminState) -> Router {
@@ -63,7 +62,7 @@ async fn metrics(State(state): State<AdminState>) -> Response {
         leading: u64::from(store.confirmed_leader() == Some(status.node)),
     };
     (
-        [(header::CONTENT_TYPE, PROMETHEUS_TEXT)],
+        [(header::CONTENT_TYPE, lease_process::metrics::CONTENT_TYPE)],
         store.metrics().render(&gauges) + &health::render(store, state.connections_max) + &expiry,
     )
         .into_response()
