@@ -27,11 +27,12 @@ const ARROWS: [(&str, &str, Option<&str>); 12] = [
 const BY_DEFAULT: [(&str, &str); 1] = [("reward-ledger", "lease-guard")];
 
 /// Everything below lease-core, build-time crates included: each was looked at and does no I/O.
-const BELOW_THE_CORE: [&str; 15] = [
+const BELOW_THE_CORE: [&str; 16] = [
     "bincode",
     "bytes",
     "foldhash",
     "hashbrown",
+    "hex",
     "proc-macro2",
     "quote",
     "serde",
