@@ -82,6 +82,24 @@ async fn whom_the_authority_vouches_for_is_believed_under_its_name_alone() {
 }
 
 #[tokio::test]
+async fn a_blocking_client_exchanges_data() {
+    let desk = Desk::new();
+    let (server, client) = (Server::open(&desk.identity("store")).unwrap(), desk.client());
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let socket = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    let received = tokio::task::spawn_blocking(move || {
+        let mut stream = client.connect_blocking("store", socket)?;
+        std::io::Write::write_all(&mut stream, b"?")?;
+        std::io::read_to_string(stream)
+    });
+    let mut stream = server.accept(listener.accept().await.unwrap().0).await.unwrap();
+    assert_eq!(stream.read_u8().await.unwrap(), b'?');
+    stream.write_all(b"ok").await.unwrap();
+    stream.shutdown().await.unwrap();
+    assert_eq!(received.await.unwrap().unwrap(), "ok");
+}
+
+#[tokio::test]
 async fn an_expired_certificate_is_refused_as_such() {
     let desk = Desk::new();
     let long_ago = Times::beginning(SystemTime::UNIX_EPOCH + 365 * DAY, DAY);

@@ -12,6 +12,7 @@
 mod access;
 mod acl;
 mod admin;
+mod admin_client;
 mod cases;
 mod connections;
 mod damage;

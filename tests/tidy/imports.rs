@@ -54,6 +54,7 @@ const HTTP_SERVER: Confined = Confined {
     crates: &["axum", "hyper", "hyper_util", "tower", "tower_http"],
     homes: &[
         "lease-store/src/server/admin/",
+        "lease-store/src/bin/lease-store/admin_client.rs",
         "reward-ledger/src/http/",
         "examples/",
     ],

@@ -37,6 +37,9 @@ const IMPURE: [&[&str]; 18] = [
 /// The files that time and tasks enter lease-store through.
 const THE_SEAM: [&str; 2] = ["lease-store/src/runtime.rs", "lease-store/src/testing/"];
 
+/// The admin commands' client, which is not part of a node and is never simulated.
+const ADMIN_CLIENT: &str = "lease-store/src/bin/lease-store/admin_client.rs";
+
 /// What tokio gives only to the seam.
 const SEAM_ONLY: [&[&str]; 3] = [&["tokio", "time"], &["tokio", "spawn"], &["tokio", "task"]];
 
@@ -59,6 +62,7 @@ fn around_the_seam(files: &[RustFile]) -> Vec<Finding> {
     let actors = files.iter().filter(|file| {
         file.path.starts_with("lease-store/src/") && !file.is_in(&THE_SEAM) && !file.is_test_file()
     });
+    let actors = actors.filter(|file| file.path != ADMIN_CLIENT);
     find_paths(actors, |_, path| {
         let starts_or_waits =
             SEAM_ONLY.iter().any(|name| path.starts_with(name)) || path.ends_with(&["JoinSet"]);

@@ -1,24 +1,33 @@
-//! Asks a running node over its admin address: one request a connection, HTTP/1.0, so that the answer ends with it.
+//! The client of the admin API. Each request uses its own connection.
 
 use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
+use std::io::{self, Read as _};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bytes::Bytes;
 use clap::Args;
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use hyper::client::conn::http1;
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
+use hyper::{Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
 use lease_core::text;
-use lease_tls::{Blocking, Client, Roots};
+use lease_tls::{Client, Roots, Stream};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 /// How long one address may take to be connected to.
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 /// How long a node may say nothing. It answers within a dozen seconds, unless it was told to wait.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// Bytes of an answer's head at the most.
-const HEAD_BYTES_MAX: u64 = 64 * 1_024;
+const PASSWORD_FILE_BYTES_MAX: u64 = 64 * 1_024;
 
 /// Admin API connection options.
 #[derive(Debug, Clone, Args)]
@@ -33,11 +42,6 @@ pub(crate) struct AdminArgs {
     #[arg(long, env = "LEASE_STORE_TLS_CA", value_name = "FILE")]
     pub(crate) tls_ca: Option<PathBuf>,
 }
-
-/// A connection, encrypted or not.
-pub(crate) trait Socket: Read + Write + Send {}
-
-impl<S: Read + Write + Send> Socket for S {}
 
 /// Why a node did not do what it was asked.
 #[derive(Debug, Error)]
@@ -79,11 +83,12 @@ pub(crate) enum AskError {
     Strange { at: String },
 }
 
-/// An answer whose head was read.
+/// A response whose body is still to be read.
 pub(crate) struct Answer {
     at: String,
-    status: u16,
-    pub(crate) body: BufReader<Box<dyn Socket>>,
+    response: Response<Incoming>,
+    patience: Duration,
+    _connection: JoinSet<hyper::Result<()>>,
 }
 
 /// What every refusal has, beside what else it says.
@@ -93,67 +98,76 @@ struct Problem {
 }
 
 impl AdminArgs {
-    /// Asks for `path`, with `body` as JSON if there is one, and reads the answer. The node was told to wait for `wait`.
-    pub(crate) fn ask<T: DeserializeOwned>(
+    /// Requests `path`, with `body` as JSON if there is one, and parses the response. The node may take `wait` longer than usual.
+    pub(crate) async fn ask<T: DeserializeOwned>(
         &self,
         path: &str,
         body: Option<&str>,
         wait: Duration,
     ) -> Result<T, AskError> {
-        let mut answer = self.request(path, body, SILENCE_MAX.saturating_add(wait))?;
-        let mut text = String::new();
-        answer.body.read_to_string(&mut text).map_err(AskError::CutOff)?;
-        serde_json::from_str(&text).map_err(|_| AskError::Strange { at: answer.at })
+        let patience = SILENCE_MAX.saturating_add(wait);
+        self.request(path, body, patience).await?.json().await
     }
 
-    /// Asks for `path`, and leaves the answer's body to be read. The node may be silent for as long as `patience`.
-    pub(crate) fn request(
+    /// Requests `path` without reading the body of a successful response. `patience` limits each wait for the node.
+    pub(crate) async fn request(
         &self,
         path: &str,
         body: Option<&str>,
         patience: Duration,
     ) -> Result<Answer, AskError> {
         let mut passwords = self.passwords()?.into_iter();
-        let mut answer = self.send(path, body, patience, passwords.next())?;
-        if answer.status == 401
+        let mut answer = self.send(path, body, patience, passwords.next()).await?;
+        if answer.response.status() == StatusCode::UNAUTHORIZED
             && let Some(literal) = passwords.next()
         {
-            answer = self.send(path, body, patience, Some(literal))?;
+            answer = self.send(path, body, patience, Some(literal)).await?;
         }
-        answer.or_refusal()
+        if answer.response.status().is_success() {
+            return Ok(answer);
+        }
+        let Problem { detail } = answer.json().await?;
+        Err(AskError::Refused { detail })
     }
 
-    fn send(
+    async fn send(
         &self,
         path: &str,
         body: Option<&str>,
         patience: Duration,
-        password: Option<Vec<u8>>,
+        authorization: Option<HeaderValue>,
     ) -> Result<Answer, AskError> {
-        let (at, mut socket, host) = self.connect(patience)?;
-        let method = if body.is_some() { "POST" } else { "GET" };
-        let mut head = format!("{method} {path} HTTP/1.0\r\nhost: {host}\r\naccept: application/json\r\n");
-        if let Some(body) = body {
-            head.push_str(&format!(
-                "content-type: application/json\r\ncontent-length: {}\r\n",
-                body.len()
-            ));
+        let (at, socket, address) = self.connect(patience).await?;
+        let mut request = match body {
+            Some(_) => Request::post(path).header(CONTENT_TYPE, "application/json"),
+            None => Request::get(path),
+        };
+        if let Some(authorization) = authorization {
+            request = request.header(AUTHORIZATION, authorization);
         }
-        let mut request = head.into_bytes();
-        if let Some(password) = password {
-            request.extend_from_slice(b"authorization: Bearer ");
-            request.extend_from_slice(&password);
-            request.extend_from_slice(b"\r\n");
+        // A node without a password refuses host names.
+        let request = request
+            .header(HOST, address.to_string())
+            .header(ACCEPT, "application/json")
+            .body(body.unwrap_or_default().to_owned())
+            .map_err(|_| self.invalid_url())?;
+        let (mut sender, driver) = http1::handshake(TokioIo::new(socket)).await.map_err(cut_off)?;
+        let mut connection = JoinSet::new();
+        connection.spawn(driver);
+        let response = timeout(patience, sender.send_request(request)).await;
+        match response.map_err(io::Error::from).map_err(AskError::CutOff)? {
+            Ok(response) => Ok(Answer {
+                at,
+                response,
+                patience,
+                _connection: connection,
+            }),
+            Err(error) if error.is_parse() || error.is_incomplete_message() => Err(AskError::Strange { at }),
+            Err(error) => Err(cut_off(error)),
         }
-        request.extend_from_slice(b"\r\n");
-        request.extend_from_slice(body.unwrap_or_default().as_bytes());
-        let sent = socket.write_all(&request).and_then(|()| socket.flush());
-        sent.map_err(AskError::CutOff)?;
-        Answer::read(at, socket)
     }
 
-    /// By the address, not by the name: a node without a password answers to no other.
-    fn connect(&self, patience: Duration) -> Result<(String, Box<dyn Socket>, SocketAddr), AskError> {
+    async fn connect(&self, patience: Duration) -> Result<(String, Stream<TcpStream>, SocketAddr), AskError> {
         if self.admin.contains(['@', '?']) {
             return Err(AskError::Credentials);
         }
@@ -161,11 +175,8 @@ impl AdminArgs {
         let plain = || self.admin.strip_prefix("http://").unwrap_or(&self.admin);
         let place = encrypted.unwrap_or_else(plain);
         let place = place.trim_end_matches('/');
-        let wrong = || AskError::Url {
-            given: self.admin.clone(),
-        };
         if place.contains('/') || !place.contains(':') {
-            return Err(wrong());
+            return Err(self.invalid_url());
         }
         let unreachable = |source| AskError::Unreachable {
             at: place.to_owned(),
@@ -175,13 +186,13 @@ impl AdminArgs {
             io::ErrorKind::NotFound,
             "the host name did not resolve to an address",
         );
-        for address in place.to_socket_addrs().map_err(unreachable)? {
-            match TcpStream::connect_timeout(&address, CONNECT_WITHIN) {
+        for address in lookup_host(place).await.map_err(unreachable)? {
+            let connected = timeout(CONNECT_WITHIN, TcpStream::connect(address)).await;
+            match connected.map_err(io::Error::from).flatten() {
                 Ok(socket) => {
-                    socket.set_read_timeout(Some(patience)).map_err(unreachable)?;
-                    let socket: Box<dyn Socket> = match encrypted {
-                        Some(_) => Box::new(self.encrypt(place, socket)?),
-                        None => Box::new(socket),
+                    let socket = match encrypted {
+                        Some(_) => self.encrypt(place, socket, patience).await?,
+                        None => Stream::Plain(socket),
                     };
                     return Ok((place.to_owned(), socket, address));
                 }
@@ -191,12 +202,25 @@ impl AdminArgs {
         Err(unreachable(last))
     }
 
-    fn encrypt(&self, place: &str, socket: TcpStream) -> Result<Blocking, AskError> {
+    fn invalid_url(&self) -> AskError {
+        let given = self.admin.clone();
+        AskError::Url { given }
+    }
+
+    async fn encrypt(
+        &self,
+        place: &str,
+        socket: TcpStream,
+        patience: Duration,
+    ) -> Result<Stream<TcpStream>, AskError> {
         let roots = self.tls_ca.clone().map_or(Roots::System, Roots::File);
         let host = place.rsplit_once(':').map_or(place, |(host, _)| host);
         let host = host.trim_start_matches('[').trim_end_matches(']');
-        Client::open(&roots)?
-            .connect_blocking(host, socket)
+        let client = Client::open(&roots)?;
+        let connected = timeout(patience, client.connect(host, socket)).await;
+        connected
+            .map_err(io::Error::from)
+            .flatten()
             .map_err(|source| AskError::Handshake {
                 at: place.to_owned(),
                 source,
@@ -204,7 +228,7 @@ impl AdminArgs {
     }
 
     /// The file's line of text, then its literal content if that differs: a server may count padding as part of the password.
-    fn passwords(&self) -> Result<Vec<Vec<u8>>, AskError> {
+    fn passwords(&self) -> Result<Vec<HeaderValue>, AskError> {
         let Some(path) = &self.password_file else {
             return Ok(Vec::new());
         };
@@ -214,16 +238,14 @@ impl AdminArgs {
         };
         let mut bytes = Vec::new();
         File::open(path)
-            .and_then(|file| file.take(HEAD_BYTES_MAX).read_to_end(&mut bytes))
+            .and_then(|file| file.take(PASSWORD_FILE_BYTES_MAX).read_to_end(&mut bytes))
             .map_err(unreadable)?;
-        let text = text::secret(&bytes).map(String::into_bytes);
-        let mut forms: Vec<_> = text
-            .iter()
-            .cloned()
-            .chain([bytes.trim_ascii_end().to_vec()])
+        let text = text::secret(&bytes);
+        let forms = text.iter().map(String::as_bytes).chain([bytes.trim_ascii_end()]);
+        let mut forms: Vec<_> = forms
+            .filter_map(|form| HeaderValue::from_bytes(&[b"Bearer ", form].concat()).ok())
             .collect();
         forms.dedup();
-        forms.retain(|form| form.iter().all(|byte| *byte == b'\t' || !byte.is_ascii_control()));
         if forms.is_empty() {
             let control = || io::Error::other("the password has control characters, which HTTP cannot carry");
             return Err(unreadable(text.err().map_or_else(control, Into::into)));
@@ -233,36 +255,25 @@ impl AdminArgs {
 }
 
 impl Answer {
-    fn read(at: String, socket: Box<dyn Socket>) -> Result<Self, AskError> {
-        let mut body = BufReader::new(socket);
-        let mut status = None;
-        let mut head = (&mut body).take(HEAD_BYTES_MAX);
-        loop {
-            let mut line = String::new();
-            let read = head.read_line(&mut line).map_err(AskError::CutOff)?;
-            let line = line.trim_end();
-            if status.is_none() {
-                status = line
-                    .strip_prefix("HTTP/1.")
-                    .and_then(|rest| rest.get(2..5)?.parse().ok());
-            }
-            match (read, status) {
-                (0, _) | (_, None) => return Err(AskError::Strange { at }),
-                (_, Some(status)) if line.is_empty() => return Ok(Self { at, status, body }),
-                _ => {}
-            }
-        }
+    /// Returns the next piece of the body, or `None` at its end.
+    pub(crate) async fn next_piece(&mut self) -> io::Result<Option<Bytes>> {
+        let frame = timeout(self.patience, self.response.body_mut().frame()).await;
+        let frame = frame
+            .map_err(io::Error::from)?
+            .transpose()
+            .map_err(io::Error::other)?;
+        Ok(frame.and_then(|frame| frame.into_data().ok()))
     }
 
-    fn or_refusal(mut self) -> Result<Self, AskError> {
-        if (200..300).contains(&self.status) {
-            return Ok(self);
+    async fn json<T: DeserializeOwned>(mut self) -> Result<T, AskError> {
+        let mut body = Vec::new();
+        while let Some(piece) = self.next_piece().await.map_err(AskError::CutOff)? {
+            body.extend_from_slice(&piece);
         }
-        let mut text = String::new();
-        self.body.read_to_string(&mut text).map_err(AskError::CutOff)?;
-        match serde_json::from_str(&text) {
-            Ok(Problem { detail }) => Err(AskError::Refused { detail }),
-            Err(_) => Err(AskError::Strange { at: self.at }),
-        }
+        serde_json::from_slice(&body).map_err(|_| AskError::Strange { at: self.at })
     }
+}
+
+fn cut_off(error: hyper::Error) -> AskError {
+    AskError::CutOff(io::Error::other(error))
 }

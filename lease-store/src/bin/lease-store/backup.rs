@@ -1,7 +1,7 @@
 //! `lease-store backup`, `verify` and `restore`.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,9 +14,9 @@ use lease_store::{
 };
 use thiserror::Error;
 
-use crate::admin_client::{AdminArgs, AskError};
+use crate::admin_client::{AdminArgs, Answer, AskError};
 use crate::cluster::Shown;
-use crate::span::Span;
+use crate::duration;
 
 /// How long a node may take for the next piece.
 const PIECE_WITHIN: Duration = Duration::from_secs(30);
@@ -50,8 +50,8 @@ pub(crate) struct RestoreArgs {
     node_id: u64,
     /// How long to refuse grants after the first start, so that earlier leases expire [default: the longest TTL in the
     /// source, at most 5m]
-    #[arg(long, value_name = "TIME")]
-    hold_off: Option<Span>,
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    hold_off: Option<Duration>,
     /// Issue fencing tokens above N and above the source's last token [default: derived from the wall clock]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..ISSUED_TOKEN_MAX))]
     token_floor: Option<u64>,
@@ -62,6 +62,8 @@ pub(crate) struct RestoreArgs {
 pub(crate) enum BackupCommandError {
     #[error(transparent)]
     Ask(#[from] AskError),
+    #[error("the download of the backup was cut off and nothing was saved (check the node, and try again)")]
+    Download(#[source] io::Error),
     #[error("cannot write the backup {}", path.display())]
     Write {
         path: PathBuf,
@@ -75,7 +77,7 @@ pub(crate) enum BackupCommandError {
 }
 
 /// Has a node send its state, checks what has come, and only then gives it its name.
-pub(crate) fn back_up(args: &BackupArgs) -> Result<Shown, BackupCommandError> {
+pub(crate) async fn back_up(args: &BackupArgs) -> Result<Shown, BackupCommandError> {
     let mut unfinished = args.file.clone().into_os_string();
     unfinished.push(".unfinished");
     let unfinished = PathBuf::from(unfinished);
@@ -83,19 +85,11 @@ pub(crate) fn back_up(args: &BackupArgs) -> Result<Shown, BackupCommandError> {
         path: args.file.clone(),
         source,
     };
-    let mut answer = args.admin.request("/v1/backup", Some("{}"), PIECE_WITHIN)?;
+    let answer = args.admin.request("/v1/backup", Some("{}"), PIECE_WITHIN).await?;
     // A file left by an interrupted backup would keep its permissions.
     let _ = fs::remove_file(&unfinished);
-    let taken = File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&unfinished)
-        .and_then(|mut file| {
-            io::copy(&mut answer.body, &mut file)?;
-            file.sync_all()
-        })
-        .map_err(write)
+    let taken = download(answer, &unfinished, write)
+        .await
         .and_then(|()| Ok(verify(&unfinished)?));
     let summary = taken.inspect_err(|_| {
         // The reason that is returned says more than a second failure.
@@ -105,6 +99,23 @@ pub(crate) fn back_up(args: &BackupArgs) -> Result<Shown, BackupCommandError> {
         .and_then(|()| sync_folder_of(&args.file))
         .map_err(write)?;
     Ok(shown(&args.file, &summary))
+}
+
+async fn download(
+    mut answer: Answer,
+    path: &Path,
+    write: impl Fn(io::Error) -> BackupCommandError,
+) -> Result<(), BackupCommandError> {
+    let created = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path);
+    let mut file = created.map_err(&write)?;
+    while let Some(piece) = answer.next_piece().await.map_err(BackupCommandError::Download)? {
+        file.write_all(&piece).map_err(&write)?;
+    }
+    file.sync_all().map_err(write)
 }
 
 /// Reads a backup to its end.
@@ -118,9 +129,7 @@ pub(crate) async fn start_anew(args: RestoreArgs) -> Result<Shown, BackupCommand
     let config = RestoreConfig {
         directory: directory.clone(),
         node: args.node_id,
-        hold_off: args
-            .hold_off
-            .map_or(HoldOff::ByBackup, |time| HoldOff::For(time.0)),
+        hold_off: args.hold_off.map_or(HoldOff::ByBackup, HoldOff::For),
         floor: args.token_floor.map_or(TokenFloor::WallClock, TokenFloor::At),
     };
     let restored = restore(&args.file, config).await?;

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::admin_client::{AdminArgs, AskError};
-use crate::span::Span;
+use crate::duration;
 
 #[derive(Debug, Args)]
 pub(crate) struct ClusterArgs {
@@ -27,8 +27,8 @@ enum Action {
         #[arg(value_name = "ID=HOST:PORT")]
         node: NewNode,
         /// How long to wait for promotion to voter, at most 90s
-        #[arg(long, value_name = "TIME", default_value = "60s")]
-        wait: Span,
+        #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration::parse)]
+        wait: Duration,
         #[command(flatten)]
         asked: Asked,
     },
@@ -115,11 +115,11 @@ pub(crate) struct Shown {
 ///
 /// # Errors
 /// [`AskError`] says why not, mostly in the words of the node that was asked.
-pub(crate) fn run(args: ClusterArgs) -> Result<Shown, AskError> {
+pub(crate) async fn run(args: ClusterArgs) -> Result<Shown, AskError> {
     let (asked, path, body) = match &args.action {
         Action::Status(asked) => (asked, "/v1/cluster", None),
         Action::Add { node, wait, asked } => {
-            let wait_ms = u64::try_from(wait.0.as_millis()).unwrap_or(u64::MAX);
+            let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
             let body = json!({"node": node.id, "address": node.address, "wait_ms": wait_ms});
             (asked, "/v1/cluster/add", Some(body))
         }
@@ -131,13 +131,13 @@ pub(crate) fn run(args: ClusterArgs) -> Result<Shown, AskError> {
         Action::Transfer { to, asked } => (asked, "/v1/cluster/transfer", Some(json!({"to": to}))),
     };
     let wait = match &args.action {
-        Action::Add { wait, .. } => wait.0,
+        Action::Add { wait, .. } => *wait,
         Action::Status(_) | Action::Update { .. } | Action::Remove { .. } | Action::Transfer { .. } => {
             Duration::ZERO
         }
     };
     let body = body.map(|body| body.to_string());
-    let answer: Value = asked.admin.ask(path, body.as_deref(), wait)?;
+    let answer: Value = asked.admin.ask(path, body.as_deref(), wait).await?;
     let strange = |_| AskError::Strange {
         at: asked.admin.admin.clone(),
     };

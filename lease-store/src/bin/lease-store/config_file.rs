@@ -8,17 +8,18 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::time::Duration;
 
 use lease_store::{ClusterConfig, ClusterConfigError};
 use thiserror::Error;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use crate::duration;
 use crate::settings::Settings;
 
 /// The section of a node of a cluster.
 const CLUSTER: &str = "cluster";
-const DURATION: &str = "a quoted duration, such as \"10s\"";
 
 /// All keys: the section, none for the ones that stand first in the file, and the name.
 const KEYS: [(Option<&str>, &str); 35] = [
@@ -201,7 +202,7 @@ impl Entry<'_> {
             "allow-flush" => settings.allow_flush = Some(self.switch()?),
             "token-floor" => settings.token_floor = Some(self.number()?),
             "max-connections" => settings.max_connections = Some(self.number()?),
-            "auth-timeout" => settings.auth_timeout = Some(self.parsed(DURATION)?),
+            "auth-timeout" => settings.auth_timeout = Some(self.duration()?),
             "max-leases" => settings.limits.max_leases = Some(self.positive()?),
             "max-state-bytes" => settings.limits.max_state_bytes = Some(self.positive()?),
             "max-waiters" => settings.limits.max_waiters = Some(self.positive()?),
@@ -213,8 +214,8 @@ impl Entry<'_> {
             "node-id" => settings.node_id = Some(self.number()?),
             "peer-listen" => settings.peer_listen = Some(self.address()?),
             "join" => settings.join = Some(self.switch()?),
-            "heartbeat-interval" => settings.heartbeat_interval = Some(self.parsed(DURATION)?),
-            "election-timeout" => settings.election_timeout = Some(self.parsed(DURATION)?),
+            "heartbeat-interval" => settings.heartbeat_interval = Some(self.duration()?),
+            "election-timeout" => settings.election_timeout = Some(self.duration()?),
             "members" => settings.cluster = Some(self.members()?),
             other => unreachable!("{other} is in KEYS and has no place"),
         }
@@ -229,6 +230,12 @@ impl Entry<'_> {
 
     fn address(&self) -> Result<SocketAddr, Located> {
         self.parsed("an address in quotes, as \"127.0.0.1:7420\"")
+    }
+
+    fn duration(&self) -> Result<Duration, Located> {
+        let text = self.value.get_ref().as_str();
+        text.and_then(|text| duration::parse(text).ok())
+            .ok_or_else(|| self.must_be("a quoted duration, such as \"10s\""))
     }
 
     fn positive(&self) -> Result<NonZeroU64, Located> {

@@ -5,10 +5,10 @@ mod backup;
 mod certs;
 mod cluster;
 mod config_file;
+mod duration;
 mod limits;
 mod logging;
 mod settings;
-mod span;
 mod tls_settings;
 
 use std::io::{self, Write as _};
@@ -95,10 +95,10 @@ fn main() -> ExitCode {
     logging::begin();
     let args = match cli.command {
         Some(Command::Serve(args)) => *args,
-        Some(Command::Cluster(args)) => return show(cluster::run(args)),
-        Some(Command::Backup(args)) => return show(backup::back_up(&args)),
+        Some(Command::Cluster(args)) => return run(cluster::run(args)),
+        Some(Command::Backup(args)) => return run(backup::back_up(&args)),
         Some(Command::Verify(args)) => return show(backup::check(&args)),
-        Some(Command::Restore(args)) => return restore(args),
+        Some(Command::Restore(args)) => return run(backup::start_anew(args)),
         Some(Command::Certs(args)) => return show(certs::make(&args)),
         None => cli.serve,
     };
@@ -123,9 +123,9 @@ fn main() -> ExitCode {
     }
 }
 
-fn restore(args: RestoreArgs) -> ExitCode {
+fn run<E: std::error::Error>(command: impl Future<Output = Result<Shown, E>>) -> ExitCode {
     match runtime(1) {
-        Ok(runtime) => show(runtime.block_on(backup::start_anew(args))),
+        Ok(runtime) => show(runtime.block_on(command)),
         Err(error) => show(Err(SetupError::Runtime(error))),
     }
 }

@@ -2,6 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
@@ -12,8 +13,8 @@ use lease_store::{
 };
 use thiserror::Error;
 
+use crate::duration;
 use crate::limits::LimitSettings;
-use crate::span::Span;
 use crate::tls_settings::{TlsSettings, TlsSettingsError};
 
 const DATA_DIR_DEFAULT: &str = "./lease-data";
@@ -68,12 +69,12 @@ pub(crate) struct Settings {
           value_name = "BOOL", value_parser = BoolishValueParser::new())]
     pub(crate) join: Option<bool>,
     /// Time between Raft heartbeats, from 10ms to 500ms [default: 100ms]
-    #[arg(long, env = "LEASE_STORE_HEARTBEAT_INTERVAL", value_name = "DURATION")]
-    pub(crate) heartbeat_interval: Option<Span>,
+    #[arg(long, env = "LEASE_STORE_HEARTBEAT_INTERVAL", value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) heartbeat_interval: Option<Duration>,
     /// Raft election timeout, from 5 heartbeat intervals to 10s; keep it above 3 round trips between nodes. Failover
     /// takes 1.5 to 2 times as long [default: 750ms]
-    #[arg(long, env = "LEASE_STORE_ELECTION_TIMEOUT", value_name = "DURATION")]
-    pub(crate) election_timeout: Option<Span>,
+    #[arg(long, env = "LEASE_STORE_ELECTION_TIMEOUT", value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) election_timeout: Option<Duration>,
     /// File that contains the password for AUTH; reloaded when it changes
     #[arg(long, env = "LEASE_STORE_PASSWORD_FILE", value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
@@ -96,8 +97,8 @@ pub(crate) struct Settings {
     #[arg(long, env = "LEASE_STORE_MAX_CONNECTIONS", value_name = "N")]
     pub(crate) max_connections: Option<usize>,
     /// Close client connections that do not authenticate within this time; 0s disables the timeout [default: 10s]
-    #[arg(long, env = "LEASE_STORE_AUTH_TIMEOUT", value_name = "DURATION")]
-    pub(crate) auth_timeout: Option<Span>,
+    #[arg(long, env = "LEASE_STORE_AUTH_TIMEOUT", value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) auth_timeout: Option<Duration>,
     /// Maximum size of a SET key or value [default: 1048576]
     #[arg(long, env = "LEASE_STORE_MAX_VALUE", value_name = "BYTES")]
     pub(crate) max_value: Option<usize>,
@@ -250,7 +251,7 @@ impl Settings {
             entries_kept: self.entries_kept,
         };
         let mut store = store.limit_overrides(self.limits.resolve());
-        if let Some(Span(timeout)) = self.auth_timeout {
+        if let Some(timeout) = self.auth_timeout {
             store = store.auth_timeout(timeout);
         }
         let mut config = ServerConfig::new(
@@ -298,8 +299,8 @@ impl Settings {
     fn timeouts(&self) -> Result<RaftTimeouts, RaftTimeoutsError> {
         let default = RaftTimeouts::DEFAULT;
         RaftTimeouts::new(
-            self.heartbeat_interval.map_or(default.heartbeat(), |span| span.0),
-            self.election_timeout.map_or(default.election(), |span| span.0),
+            self.heartbeat_interval.unwrap_or(default.heartbeat()),
+            self.election_timeout.unwrap_or(default.election()),
         )
     }
 

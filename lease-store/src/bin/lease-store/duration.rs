@@ -1,0 +1,32 @@
+//! Durations in flags and in the settings file.
+
+use std::time::Duration;
+
+/// Parses humantime's syntax, such as `500ms` or `1m 30s`.
+pub(crate) fn parse(text: &str) -> Result<Duration, humantime::DurationError> {
+    // Release 0.1.0 accepts any 64-bit count of milliseconds, and humantime only 584 years of them.
+    match text.strip_suffix("ms").map(str::parse) {
+        Some(Ok(millis)) => Ok(Duration::from_millis(millis)),
+        _ => humantime::parse_duration(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_spellings_of_the_first_release_keep_their_meaning() {
+        for (unit, millis) in [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)] {
+            for count in [0, 1, 1_000, u64::MAX / millis] {
+                let expected = Ok(Duration::from_millis(count * millis));
+                assert_eq!(parse(&format!("{count}{unit}")), expected);
+                assert_eq!(parse(&format!("00{count}{unit}")), expected);
+            }
+        }
+        assert_eq!(parse("1m 30s 500ms"), Ok(Duration::from_millis(90_500)));
+        for wrong in ["", "5", "s", "-1s", "99999999999999999999ms", "9999999999999999h"] {
+            assert!(parse(wrong).is_err(), "{wrong:?}");
+        }
+    }
+}

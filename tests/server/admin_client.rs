@@ -1,0 +1,53 @@
+//! The admin commands against servers that answer wrongly.
+
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::net::{Shutdown, TcpListener};
+use std::{fs, thread};
+
+use tests::{Exit, run_command};
+
+/// Runs a command against a server that sends `response` and closes the connection.
+fn run_against(response: &'static str, arguments: &[&str]) -> Exit {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let admin = listener.local_addr().unwrap().to_string();
+    thread::spawn(move || {
+        let (mut socket, _) = listener.accept().unwrap();
+        BufReader::new(&socket).read_line(&mut String::new()).unwrap();
+        socket.write_all(response.as_bytes()).unwrap();
+        socket.shutdown(Shutdown::Write).unwrap();
+        // Closing with unread input would reset the connection.
+        io::copy(&mut socket, &mut io::sink())
+    });
+    run_command(arguments.iter().copied().chain(["--admin", &admin]))
+}
+
+#[test]
+fn a_foreign_or_incomplete_response_is_explained() {
+    for (response, expected) in [
+        ("", "unexpected response"),
+        ("-ERR unknown command\r\n", "unexpected response"),
+        ("HTTP/1.1 200 OK\r\n\r\n<html>", "unexpected response"),
+        ("HTTP/1.1 502 Bad Gateway\r\n\r\n", "unexpected response"),
+        (
+            "HTTP/1.1 409 Conflict\r\n\r\n{\"detail\": \"not a member\"}",
+            "not a member",
+        ),
+        (
+            "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{",
+            "may have been applied",
+        ),
+    ] {
+        run_against(response, &["cluster", "remove", "2"]).expect_failure(&[expected]);
+    }
+}
+
+#[test]
+fn an_interrupted_download_keeps_the_previous_backup() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("backup");
+    fs::write(&file, "previous").unwrap();
+    let response = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n2\r\nab\r\n";
+    run_against(response, &["backup", file.to_str().unwrap()]).expect_failure(&["nothing was saved"]);
+    assert_eq!(fs::read_to_string(&file).unwrap(), "previous");
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+}
