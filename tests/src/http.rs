@@ -1,8 +1,11 @@
-//! One request over HTTP/1.1, without a library: what an admin address or an outside server is asked.
+//! Blocking HTTP requests to a test's servers.
 
-use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::io::{self, BufRead as _, BufReader};
+use std::net::SocketAddr;
 use std::time::Duration;
+
+use ureq::http::{self, HeaderMap, Response};
+use ureq::{Agent, Body, BodyReader};
 
 use crate::clock::SOON;
 
@@ -11,18 +14,16 @@ use crate::clock::SOON;
 pub struct Answer {
     /// The status code.
     pub status: u16,
-    /// The lines of the head, names in small letters.
-    pub headers: Vec<(String, String)>,
+    headers: HeaderMap,
     /// The body.
     pub body: String,
 }
 
 impl Answer {
-    /// A header by its name in small letters.
+    /// A header by its name.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
-        let found = self.headers.iter().find(|(known, _)| known == name);
-        found.map(|(_, value)| value.as_str())
+        self.headers.get(name)?.to_str().ok()
     }
 }
 
@@ -70,31 +71,43 @@ impl<'a> Request<'a> {
     /// Sends it, and waits for the answer.
     ///
     /// # Errors
-    /// There was no answer, or none that is HTTP. What was asked for may have been done.
+    /// There was no complete HTTP response. What was asked for may have been done.
     pub fn send(&self, address: SocketAddr) -> io::Result<Answer> {
-        let mut socket = TcpStream::connect_timeout(&address, SOON)?;
-        socket.set_read_timeout(Some(self.patience))?;
-        let (method, path, length) = (self.method, self.path, self.body.len());
-        // The server closes after the answer, so its end needs no counting.
-        let mut text = format!("{method} {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n");
+        let (head, body) = self.start(address)?.into_parts();
+        Ok(Answer {
+            status: head.status.as_u16(),
+            headers: head.headers,
+            body: io::read_to_string(body.into_reader())?,
+        })
+    }
+
+    fn start(&self, address: SocketAddr) -> io::Result<Response<Body>> {
+        let agent: Agent = Agent::config_builder()
+            .proxy(None)
+            .max_redirects(0)
+            .http_status_as_error(false)
+            .timeout_connect(Some(SOON))
+            .timeout_per_read(Some(self.patience))
+            .build()
+            .into();
+        let mut request = http::Request::builder()
+            .method(self.method)
+            .uri(format!("http://{address}{}", self.path))
+            .header("connection", "close");
         for (name, value) in &self.headers {
-            text.push_str(&format!("{name}: {value}\r\n"));
+            request = request.header(*name, value);
         }
-        if length > 0 {
-            text.push_str(&format!("content-length: {length}\r\n"));
-        }
-        text.push_str("\r\n");
-        text.push_str(&self.body);
-        socket.write_all(text.as_bytes())?;
-        let mut answer = String::new();
-        socket.read_to_string(&mut answer)?;
-        parse(&answer).ok_or_else(|| io::Error::other(format!("no HTTP answer: {answer:?}")))
+        let sent = match self.method {
+            "GET" => request.body(()).map(|request| agent.run(request)),
+            _ => request.body(&self.body).map(|request| agent.run(request)),
+        };
+        sent.map_err(io::Error::other)?.map_err(ureq::Error::into_io)
     }
 }
 
 /// Server-sent events, one after the other.
-#[derive(Debug)]
-pub struct Events(BufReader<TcpStream>);
+#[expect(missing_debug_implementations, reason = "ureq's reader has none")]
+pub struct Events(BufReader<BodyReader<'static>>);
 
 impl Events {
     /// Asks for them, with the content type that the admin address wants to see.
@@ -102,20 +115,11 @@ impl Events {
     /// # Errors
     /// There was no connection, or the answer is no 200: it is the error's text.
     pub fn listen(address: SocketAddr, path: &str) -> io::Result<Self> {
-        let mut socket = TcpStream::connect_timeout(&address, SOON)?;
-        socket.set_read_timeout(Some(SOON))?;
-        // In HTTP/1.0 nothing stands between the events.
-        write!(
-            socket,
-            "GET {path} HTTP/1.0\r\nhost: {address}\r\ncontent-type: application/json\r\n\r\n"
-        )?;
-        let mut events = Self(BufReader::new(socket));
-        let head = events.paragraph()?;
-        if head.contains(" 200 ") {
-            Ok(events)
-        } else {
-            Err(io::Error::other(head))
+        let response = Request::new("GET", path).json("").start(address)?;
+        if response.status() != 200 {
+            return Err(io::Error::other(format!("{response:?}")));
         }
+        Ok(Self(BufReader::new(response.into_body().into_reader())))
     }
 
     /// The data of the next one.
@@ -159,38 +163,10 @@ pub fn request(address: SocketAddr, method: &str, path: &str) -> Answer {
     sent.unwrap_or_else(|error| panic!("no HTTP answer: {error}"))
 }
 
-fn parse(text: &str) -> Option<Answer> {
-    let (head, body) = text.split_once("\r\n\r\n")?;
-    let mut lines = head.split("\r\n");
-    let status = lines.next()?.strip_prefix("HTTP/1.1 ")?.get(..3)?.parse().ok()?;
-    let headers = lines.filter_map(|line| {
-        let (name, value) = line.split_once(':')?;
-        Some((name.to_ascii_lowercase(), value.trim().to_owned()))
-    });
-    Some(Answer {
-        status,
-        headers: headers.collect(),
-        body: body.to_owned(),
-    })
-}
-
 /// Returns the value of a series in `/metrics`, or `None` if the server or the series is not there.
 #[must_use]
 pub fn metric(address: SocketAddr, series: &str) -> Option<f64> {
     let body = Request::new("GET", "/metrics").send(address).ok()?.body;
     body.lines()
         .find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_answer_is_taken_apart() {
-        let answer = parse("HTTP/1.1 404 Not Found\r\nContent-Length: 2\r\n\r\nno").unwrap();
-        assert_eq!((answer.status, answer.body.as_str()), (404, "no"));
-        assert_eq!(answer.header("content-length"), Some("2"));
-        assert!(parse("HTTP/1.1 200 OK\r\n").is_none());
-    }
 }

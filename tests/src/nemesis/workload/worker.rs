@@ -219,8 +219,5 @@ fn send(service: SocketAddr, path: &str, body: &str) -> io::Result<(u16, String)
         .json(body)
         .patience(PATIENCE)
         .send(service)?;
-    if answer.header("content-length") != Some(&answer.body.len().to_string()) {
-        return Err(io::ErrorKind::UnexpectedEof.into());
-    }
     Ok((answer.status, answer.body))
 }
