@@ -8,25 +8,22 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use benches::comparison::options::{Asked, Options, help};
+use benches::comparison::options::Options;
 use benches::comparison::promises::verdicts;
 use benches::comparison::{chart, report, run};
 use benches::progress::say;
 use benches::{Error, host};
+use clap::Parser as _;
 
 /// As in the server, for the embedded store.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> Result<ExitCode, Error> {
-    let options = match Options::read(std::env::args().skip(1))? {
-        Asked::Run(options) => options,
-        Asked::Help => {
-            println!("{}", help());
-            return Ok(ExitCode::SUCCESS);
-        }
-        Asked::NotABenchmark => return Ok(ExitCode::SUCCESS),
-    };
+    let options = Options::parse();
+    if !options.bench {
+        return Ok(ExitCode::SUCCESS);
+    }
     let machine = host::describe();
     let files = PathBuf::from(env!("CARGO_TARGET_TMPDIR"));
     let results = run::run(&options, options.dir.as_deref().unwrap_or(&files))?;

@@ -17,13 +17,14 @@ use benches::database::Database;
 use benches::deliveries;
 use benches::embedded::{Embedded, Flavour};
 use benches::hand_written::{HandWritten, Style};
-use benches::options::{Asked, Effort, Options};
+use benches::options::{Effort, Options};
 use benches::population::{BATCH, LEASES};
 use benches::progress::say;
 use benches::samples::{median, micros, millis};
 use benches::scratch::Scratch;
 use benches::stalls::{self, Stall};
 use benches::{decoding, host, machine_times};
+use clap::Parser as _;
 
 /// As in the server.
 #[global_allocator]
@@ -45,10 +46,10 @@ fn main() -> Result<ExitCode, Error> {
     if audits::audit_if_asked()? {
         return Ok(ExitCode::SUCCESS);
     }
-    let options = match Options::read(std::env::args().skip(1))? {
-        Asked::Run(options) => options,
-        Asked::NotABenchmark => return Ok(ExitCode::SUCCESS),
-    };
+    let options = Options::parse();
+    if !options.bench {
+        return Ok(ExitCode::SUCCESS);
+    }
     let below = options
         .dir
         .clone()

@@ -7,12 +7,13 @@ use std::path::PathBuf;
 
 use benches::Error;
 use benches::embedded::{Embedded, Flavour};
-use benches::options::{Asked, Options};
+use benches::options::Options;
 use benches::population::LEASES;
 use benches::samples::millis;
 use benches::scratch::Scratch;
 use benches::stalls::{Stall, expiry, snapshot};
 use benches::{host, progress};
+use clap::Parser as _;
 
 /// As in the server.
 #[global_allocator]
@@ -26,9 +27,10 @@ const EVENTS: [Event; 2] = [
 ];
 
 fn main() -> Result<(), Error> {
-    let Asked::Run(options) = Options::read(std::env::args().skip(1))? else {
+    let options = Options::parse();
+    if !options.bench {
         return Ok(());
-    };
+    }
     let below = options
         .dir
         .unwrap_or_else(|| PathBuf::from(env!("CARGO_TARGET_TMPDIR")));

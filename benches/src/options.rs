@@ -2,17 +2,37 @@
 
 use std::path::PathBuf;
 
-use crate::Error;
+use clap::builder::{BoolValueParser, TypedValueParser as _};
+use clap::{ArgAction, Parser};
 
-/// How a run was asked for.
-#[derive(Debug, Clone, PartialEq, Eq)]
+const SECTIONS: [&str; 8] = [
+    "memory",
+    "machine",
+    "store",
+    "ledger",
+    "postgres",
+    "publisher",
+    "audit",
+    "stalls",
+];
+
+/// Runs a benchmark and prints its figures as Markdown.
+#[derive(Debug, Clone, Parser)]
+#[command(args_override_self = true)]
 pub struct Options {
-    /// How long it may take.
+    /// Run fewer and shorter rounds
+    #[arg(long = "quick", action = ArgAction::SetTrue)]
+    #[arg(value_parser = BoolValueParser::new().map(|quick| if quick { Effort::Quick } else { Effort::Full }))]
     pub effort: Effort,
-    /// Sections to run; all, if there are none.
-    pub only: Vec<String>,
-    /// Where files are made.
+    /// Section of `ratios` to run; repeatable (default: all)
+    #[arg(long, value_name = "SECTION", value_parser = SECTIONS)]
+    only: Vec<String>,
+    /// Directory for data files
+    #[arg(long)]
     pub dir: Option<PathBuf>,
+    /// Set by `cargo bench`. `cargo test --benches` omits it, and nothing is measured
+    #[arg(long, hide = true)]
+    pub bench: bool,
 }
 
 /// How long a run may take.
@@ -24,53 +44,7 @@ pub enum Effort {
     Quick,
 }
 
-/// What to do with the arguments.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Asked {
-    /// Measure.
-    Run(Options),
-    /// Nothing: `cargo test --benches` starts benches too, and a test run measures nothing.
-    NotABenchmark,
-}
-
 impl Options {
-    /// Reads arguments as `cargo bench -- ARGUMENTS` hands them over.
-    ///
-    /// # Errors
-    /// An argument is not known.
-    pub fn read(arguments: impl IntoIterator<Item = String>) -> Result<Asked, Error> {
-        let mut options = Self {
-            effort: Effort::Full,
-            only: Vec::new(),
-            dir: None,
-        };
-        let mut is_bench = false;
-        let mut arguments = arguments.into_iter();
-        while let Some(argument) = arguments.next() {
-            let mut value = || {
-                arguments
-                    .next()
-                    .ok_or_else(|| format!("{argument} needs a value"))
-            };
-            match argument.as_str() {
-                "--bench" => is_bench = true,
-                "--quick" => options.effort = Effort::Quick,
-                "--only" => options.only.push(value()?),
-                "--dir" => options.dir = Some(value()?.into()),
-                _ => {
-                    return Err(
-                        format!("unknown argument {argument}: --quick, --only SECTION, --dir DIR").into(),
-                    );
-                }
-            }
-        }
-        Ok(if is_bench {
-            Asked::Run(options)
-        } else {
-            Asked::NotABenchmark
-        })
-    }
-
     /// Whether `section` is to run.
     #[must_use]
     pub fn wants(&self, section: &str) -> bool {
@@ -93,27 +67,23 @@ impl Effort {
 mod tests {
     use super::*;
 
-    fn read(arguments: &[&str]) -> Result<Asked, Error> {
-        Options::read(arguments.iter().map(ToString::to_string))
+    fn parse(arguments: &str) -> Result<Options, clap::Error> {
+        Options::try_parse_from(["ratios"].into_iter().chain(arguments.split_whitespace()))
     }
 
     #[test]
     fn a_test_run_measures_nothing() {
-        assert_eq!(read(&[]).unwrap(), Asked::NotABenchmark);
+        assert!(!parse("").unwrap().bench);
     }
 
     #[test]
     fn sections_are_picked_by_name() {
-        let Asked::Run(options) = read(&["--bench", "--quick", "--only", "ledger"]).unwrap() else {
-            panic!("it was asked to run");
-        };
-        assert!(options.wants("ledger") && !options.wants("store"));
+        let options = parse("--quick --only ledger --only audit --bench").unwrap();
+        assert!(options.wants("ledger") && options.wants("audit") && !options.wants("store"));
         assert_eq!(options.effort, Effort::Quick);
-    }
-
-    #[test]
-    fn an_unknown_argument_is_refused() {
-        assert!(read(&["--bench", "--fast"]).is_err());
-        assert!(read(&["--bench", "--only"]).is_err());
+        let options = parse("--bench").unwrap();
+        assert!(options.bench && options.wants("store"));
+        assert_eq!(options.effort, Effort::Full);
+        assert!(parse("--only legder --bench").is_err());
     }
 }

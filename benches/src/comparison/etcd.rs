@@ -5,8 +5,15 @@
 
 use std::net::SocketAddr;
 
-use super::grpc::{Channel, Stream};
-use super::protobuf::{Fields, Message};
+use futures_util::stream::poll_fn;
+use tokio::sync::mpsc;
+use tonic::Streaming;
+
+use super::etcd_messages::{
+    Compare, Key, Lease, LeaseGrantRequest, LeaseResponse, LockRequest, LockResponse, PutRequest,
+    RangeResponse, RequestOp, StatusResponse, TxnRequest, TxnResponse,
+};
+use super::grpc::Channel;
 use super::work::{Caller, Held, TTL_MS};
 use crate::Error;
 
@@ -19,16 +26,15 @@ const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 const LOCK: &str = "/v3lockpb.Lock/Lock";
 const UNLOCK: &str = "/v3lockpb.Lock/Unlock";
 
-/// `Compare.CREATE`, `Compare.EQUAL`.
-const CREATE: i64 = 1;
-const EQUAL: i64 = 0;
+/// `Compare.CREATE`.
+const CREATE: i32 = 1;
 
 /// One caller.
 #[derive(Debug)]
 pub struct EtcdCaller {
     channel: Channel,
     owner: String,
-    keeping: Option<Stream>,
+    keep_alive: Option<(mpsc::Sender<Lease>, Streaming<LeaseResponse>)>,
 }
 
 /// The member at this address leads.
@@ -36,12 +42,8 @@ pub struct EtcdCaller {
 /// # Errors
 /// Nobody is there, or it refuses.
 pub async fn leads(address: SocketAddr) -> Result<bool, Error> {
-    let status = Channel::open(address)
-        .await?
-        .call(STATUS, &Message::default())
-        .await?;
-    let member = Fields::read(status.bytes(1))?.number(2);
-    Ok(member != 0 && status.number(4) == member)
+    let status: StatusResponse = Channel::open(address).await?.call(STATUS, ()).await?;
+    Ok(status.leader != 0 && status.header.member_id == status.leader)
 }
 
 impl EtcdCaller {
@@ -53,41 +55,30 @@ impl EtcdCaller {
         Ok(Self {
             channel: Channel::open(address).await?,
             owner: format!("owner:{number:08}"),
-            keeping: None,
+            keep_alive: None,
         })
     }
-
-    async fn grant(&mut self) -> Result<i64, Error> {
-        let seconds = i64::try_from(TTL_MS / 1_000)?;
-        let granted = self
-            .channel
-            .call(GRANT, &Message::default().number(1, seconds))
-            .await?;
-        match granted.number(2) {
-            0 => Err("a lease without an id".into()),
-            id => Ok(id),
-        }
-    }
 }
 
-fn lease_of(held: &Held) -> i64 {
-    i64::from_ne_bytes(held.number.to_ne_bytes())
+fn lease_of(held: &Held) -> Lease {
+    let id = held.number.cast_signed();
+    Lease { id }
 }
 
-/// Put `name` with a lease if nobody has created it.
-fn put_if_absent(name: &str, owner: &str, lease: i64) -> Message {
-    let absent = Message::default()
-        .number(1, EQUAL)
-        .number(2, CREATE)
-        .bytes(3, name.as_bytes())
-        .number(5, 0);
-    let put = Message::default()
-        .bytes(1, name.as_bytes())
-        .bytes(2, owner.as_bytes())
-        .number(3, lease);
-    Message::default()
-        .message(1, &absent)
-        .message(2, &Message::default().message(2, &put))
+/// Puts `name` with a lease if the key does not exist.
+fn put_if_absent(name: &str, owner: &str, lease: i64) -> TxnRequest {
+    let compare = Compare {
+        target: CREATE,
+        key: name.into(),
+        create_revision: Some(0),
+    };
+    let request_put = PutRequest {
+        key: name.into(),
+        value: owner.into(),
+        lease,
+    };
+    let success = RequestOp { request_put };
+    TxnRequest { compare, success }
 }
 
 impl Caller for EtcdCaller {
@@ -96,62 +87,60 @@ impl Caller for EtcdCaller {
     }
 
     async fn acquire(&mut self, name: String) -> Result<Held, Error> {
-        let lease = self.grant().await?;
-        let put = put_if_absent(&name, &self.owner, lease);
-        if self.channel.call(TXN, &put).await?.number(2) != 1 {
+        let ttl = i64::try_from(TTL_MS / 1_000)?;
+        let lease: LeaseResponse = self.channel.call(GRANT, LeaseGrantRequest { ttl }).await?;
+        if lease.id == 0 {
+            return Err("a lease without an id".into());
+        }
+        let put = put_if_absent(&name, &self.owner, lease.id);
+        let response: TxnResponse = self.channel.call(TXN, put).await?;
+        if !response.succeeded {
             return Err(format!("{name} already exists").into());
         }
-        let number = u64::from_ne_bytes(lease.to_ne_bytes());
+        let number = lease.id.cast_unsigned();
         Ok(Held { name, number })
     }
 
     async fn release(&mut self, held: Held) -> Result<(), Error> {
         // The key goes with its lease.
-        let lease = Message::default().number(1, lease_of(&held));
-        self.channel.call(REVOKE, &lease).await?;
-        Ok(())
+        self.channel.call(REVOKE, lease_of(&held)).await
     }
 
     async fn renew(&mut self, held: &Held) -> Result<(), Error> {
-        let lease = Message::default().number(1, lease_of(held));
-        match &mut self.keeping {
-            Some(stream) => stream.send(&lease)?,
-            None => self.keeping = Some(self.channel.stream(KEEP_ALIVE, &lease).await?),
-        }
-        let Some(stream) = &mut self.keeping else {
-            return Err("no stream".into());
-        };
-        let kept = stream.receive().await?;
-        if kept.number(2) == lease_of(held) && kept.number(3) > 0 {
-            Ok(())
+        let lease = lease_of(held);
+        let renewed = if let Some((requests, responses)) = &mut self.keep_alive {
+            requests.send(lease).await?;
+            responses.message().await?
         } else {
-            Err(format!("not renewed: {kept:?}").into())
+            let (requests, mut queue) = mpsc::channel(1);
+            // etcd sends the response headers only after the first request.
+            requests.send(lease).await?;
+            let queue = poll_fn(move |context| queue.poll_recv(context));
+            let responses = self.channel.stream(KEEP_ALIVE, queue).await?;
+            self.keep_alive.insert((requests, responses)).1.message().await?
+        };
+        match renewed {
+            Some(renewed) if renewed.id == lease.id && renewed.ttl > 0 => Ok(()),
+            other => Err(format!("not renewed: {other:?}").into()),
         }
     }
 
     async fn look(&mut self, held: &Held) -> Result<(), Error> {
-        let range = Message::default().bytes(1, held.name.as_bytes());
-        let found = self.channel.call(RANGE, &range).await?;
-        let owner = Fields::read(found.bytes(2))?.bytes(5);
-        if owner == self.owner.as_bytes() {
-            Ok(())
-        } else {
-            Err(format!("held by {owner:?}").into())
+        let key = held.name.clone();
+        let found: RangeResponse = self.channel.call(RANGE, Key { key }).await?;
+        match found.kvs.as_slice() {
+            [pair] if pair.value == self.owner => Ok(()),
+            other => Err(format!("held by {other:?}").into()),
         }
     }
 
     async fn acquire_in_turn(&mut self, name: String, own: &Held) -> Result<Held, Error> {
-        let lock = Message::default()
-            .bytes(1, name.as_bytes())
-            .number(2, lease_of(own));
-        let key = self.channel.call(LOCK, &lock).await?.bytes(2);
-        let name = String::from_utf8(key.to_vec())?;
+        let lease = lease_of(own).id;
+        let LockResponse { key: name } = self.channel.call(LOCK, LockRequest { name, lease }).await?;
         Ok(Held { name, number: 0 })
     }
 
     async fn release_in_turn(&mut self, held: Held) -> Result<(), Error> {
-        let key = Message::default().bytes(1, held.name.as_bytes());
-        self.channel.call(UNLOCK, &key).await?;
-        Ok(())
+        self.channel.call(UNLOCK, Key { key: held.name }).await
     }
 }

@@ -11,13 +11,13 @@
 pub mod chart;
 pub mod embedded;
 pub mod etcd;
+mod etcd_messages;
 pub mod generator;
-pub mod grpc;
+mod grpc;
 pub mod lease;
 pub mod options;
 pub mod process;
 pub mod promises;
-pub mod protobuf;
 pub mod redis;
 pub mod report;
 pub mod resp;

@@ -252,10 +252,7 @@ mod tests {
                 operations: 1_500,
             },
         );
-        let super::super::options::Asked::Run(options) = Options::read(["--bench".to_owned()]).unwrap()
-        else {
-            panic!("it was asked to run");
-        };
+        let options: Options = clap::Parser::parse_from(["comparison"]);
         let text = markdown(&results, &options, "2 cores");
         assert!(
             text.contains("| etcd, three members | 1,500 (900 us, 4.0 ms) |"),

@@ -33,7 +33,7 @@ pub fn run(options: &Options, below: &Path) -> Result<Results, Error> {
     };
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let mut systems = Vec::new();
-    for system in &options.systems {
+    for system in &options.systems() {
         say(format_args!("starting {}", system.title()));
         match starter.start(*system, &runtime)? {
             Some(running) => systems.push(running),
@@ -76,8 +76,8 @@ pub fn run(options: &Options, below: &Path) -> Result<Results, Error> {
 fn cells(options: &Options) -> Vec<Cell> {
     let mut cells = Vec::new();
     for &connections in &options.connections {
-        for &work in &options.works {
-            cells.extend(options.systems.iter().map(|&system| Cell {
+        for work in options.works() {
+            cells.extend(options.systems().into_iter().map(|system| Cell {
                 work,
                 connections,
                 system,
