@@ -83,7 +83,7 @@ impl Issuer {
         let key = key.map_err(setup)?;
         // Two authorities of one name would be taken for one another, and their signatures for forged ones.
         let number = key.public_key_raw().iter().rev().take(4);
-        let number: String = number.map(|byte| format!("{byte:02x}")).collect();
+        let number = hex::encode(number.copied().collect::<Vec<_>>());
         let mut parameters = named(&format!("lease-store test authority {number}"), Vec::new())?;
         parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::DigitalSignature];

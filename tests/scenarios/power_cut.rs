@@ -72,7 +72,10 @@ async fn claim_for_ever(ledger: &Ledger, player: i64, round: &str) {
         let had_stopped = HAS_STOPPED.load(Ordering::SeqCst);
         match ledger.claim(claim.clone()).await {
             Ok(_) if had_stopped => panic!("{event} was answered after the ledger had stopped"),
-            Ok(outcome) => say(&format!("{player} {event} {}", hex(applied(outcome).as_bytes()))),
+            Ok(outcome) => say(&format!(
+                "{player} {event} {}",
+                hex::encode(applied(outcome).as_bytes())
+            )),
             Err(_) => return ask_until_the_disk_is_well(ledger, claim).await,
         }
     }
@@ -103,10 +106,6 @@ fn say(words: &str) {
     let line = format!("\n@ {words}\n");
     let mut out = std::io::stdout().lock();
     out.write_all(line.as_bytes()).and_then(|()| out.flush()).unwrap();
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// What callers were answered: receipts by player and event.
@@ -165,7 +164,7 @@ async fn lost(dir: &Path, answered: &Answered) -> usize {
             .get(*player, &RewardEventId::parse(event).unwrap())
             .await
             .unwrap();
-        lost += usize::from(found.is_none_or(|found| hex(found.as_bytes()) != *receipt));
+        lost += usize::from(found.is_none_or(|found| hex::encode(found.as_bytes()) != *receipt));
     }
     let report = ledger.audit().await.unwrap();
     assert!(report.is_clean(), "{:#?}", report.violations);

@@ -1,7 +1,5 @@
 //! Random numbers of the operating system: request ids, the default owner, jitter.
 
-use std::fmt::Write as _;
-
 /// Bytes of one random name: two clients never draw the same.
 const NAME_BYTES: usize = 16;
 
@@ -12,12 +10,7 @@ const NAME_BYTES: usize = 16;
 pub(crate) fn random_name() -> Result<String, getrandom::Error> {
     let mut bytes = [0; NAME_BYTES];
     getrandom::fill(&mut bytes)?;
-    let mut name = String::with_capacity(NAME_BYTES.saturating_mul(2));
-    for byte in bytes {
-        // Writing to a string cannot fail.
-        let _ = write!(name, "{byte:02x}");
-    }
-    Ok(name)
+    Ok(hex::encode(bytes))
 }
 
 /// A random number for jitter; without random numbers there is no jitter, which does no harm to anything but load.

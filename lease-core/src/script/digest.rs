@@ -20,26 +20,15 @@ impl ScriptDigest {
     /// Parses 40 case-insensitive hexadecimal digits. Returns `None` for any other input.
     #[must_use]
     pub fn parse(text: &[u8]) -> Option<Self> {
-        let digit = |byte: u8| {
-            char::from(byte)
-                .to_digit(16)
-                .and_then(|digit| u8::try_from(digit).ok())
-        };
-        let (pairs, rest) = text.as_chunks::<2>();
-        if pairs.len() != DIGEST_BYTES || !rest.is_empty() {
-            return None;
-        }
         let mut bytes = [0; DIGEST_BYTES];
-        for (byte, [high, low]) in bytes.iter_mut().zip(pairs) {
-            *byte = (digit(*high)? << 4) | digit(*low)?;
-        }
+        hex::decode_to_slice(text, &mut bytes).ok()?;
         Some(Self(bytes))
     }
 }
 
 impl fmt::Display for ScriptDigest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&hex::encode(self.0))
     }
 }
 

@@ -3,6 +3,7 @@
 //! Source: `sdssplitargs` of Redis, by behaviour.
 
 use bytes::Bytes;
+use hex::FromHex as _;
 
 use super::ProtocolError;
 use super::request::{Request, Spans};
@@ -47,8 +48,8 @@ fn read_double_quoted<'a>(mut rest: &'a [u8], arena: &mut Vec<u8>) -> Result<&'a
         rest = match rest {
             [] => return Err(ProtocolError::UnbalancedQuotes),
             [b'"', after @ ..] => return after_quote(after),
-            [b'\\', b'x', high, low, after @ ..] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() => {
-                arena.push(hex_value(*high) << 4 | hex_value(*low));
+            [b'\\', b'x', high, low, after @ ..] if let Ok([byte]) = <[u8; 1]>::from_hex([*high, *low]) => {
+                arena.push(byte);
                 after
             }
             [b'\\', escaped, after @ ..] => {
@@ -99,14 +100,6 @@ fn after_quote(rest: &[u8]) -> Result<&[u8], ProtocolError> {
 const fn is_space(byte: u8) -> bool {
     // C's isspace: unlike is_ascii_whitespace it knows the vertical tab.
     matches!(byte, b' ' | b'\t'..=b'\r')
-}
-
-const fn hex_value(digit: u8) -> u8 {
-    match digit {
-        b'0'..=b'9' => digit.wrapping_sub(b'0'),
-        b'a'..=b'f' => digit.wrapping_sub(b'a').wrapping_add(10),
-        _ => digit.wrapping_sub(b'A').wrapping_add(10),
-    }
 }
 
 fn skip_spaces(text: &[u8]) -> &[u8] {

@@ -135,17 +135,9 @@ const HISTORY: &[(u64, &str)] = &[
     (25, "quotas lock: 1000 none"),
 ];
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").unwrap();
-        text
-    })
-}
-
 fn from_hex(text: &str) -> Vec<u8> {
     let digits: Vec<u8> = text.bytes().filter(u8::is_ascii_hexdigit).collect();
-    let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap();
-    digits.chunks(2).map(byte).collect()
+    hex::decode(digits).unwrap()
 }
 
 pub(crate) fn commands() -> Vec<Submission> {
@@ -180,7 +172,7 @@ fn every_command_is_written_as_recorded_and_what_was_recorded_is_read() {
     );
     for (words, command) in COMMANDS.iter().zip(commands()) {
         let body = body(&command);
-        writeln!(text, "{words}\n    {}", hex(&body)).unwrap();
+        writeln!(text, "{words}\n    {}", hex::encode(&body)).unwrap();
     }
     record::compare(&body_file(), &text, BODY_ADVICE);
     let recorded = record::read(&body_file()).unwrap();
@@ -264,10 +256,10 @@ fn a_snapshot_is_written_as_recorded_and_what_was_recorded_is_read() {
     let mut text =
         String::from("# The magic number and the format, then one item a line: its length and its bytes.\n");
     let (start, mut rest) = snapshot.split_at(5);
-    writeln!(text, "{}", hex(start)).unwrap();
+    writeln!(text, "{}", hex::encode(start)).unwrap();
     while let Some((length, after)) = rest.split_first_chunk::<4>() {
         let (item, after) = after.split_at(u32::from_le_bytes(*length) as usize);
-        writeln!(text, "{} {}", hex(length), hex(item)).unwrap();
+        writeln!(text, "{} {}", hex::encode(length), hex::encode(item)).unwrap();
         rest = after;
     }
     record::compare(&snapshot_file(), &text, SNAPSHOT_ADVICE);

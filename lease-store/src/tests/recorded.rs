@@ -3,20 +3,13 @@
 //! A difference means that another build cannot read them any more: it needs a new format number beside the old one.
 //! `UPDATE=1` writes the files anew, for a new kind of message.
 
-use std::fmt::Write as _;
 use std::path::PathBuf;
 
 /// Compares with the recorded bytes, and gives those back.
 #[track_caller]
 pub(crate) fn recorded(name: &str, bytes: &[u8]) -> Vec<u8> {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/data/{name}.hex"));
-    let mut text = String::new();
-    for line in bytes.chunks(32) {
-        for byte in line {
-            write!(text, "{byte:02x}").unwrap();
-        }
-        text.push('\n');
-    }
+    let text: String = bytes.chunks(32).map(|line| hex::encode(line) + "\n").collect();
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, &text).unwrap();
     }

@@ -60,12 +60,7 @@ fn recorded() -> Vec<Vec<u8>> {
     let mut files: Vec<PathBuf> = files.filter(is_hex).collect();
     // A kept seed is one case on every machine.
     files.sort();
-    let row = |file: &PathBuf| {
-        let text = fs::read_to_string(file).unwrap();
-        let digits: Vec<u8> = text.trim_end().bytes().collect();
-        let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap();
-        digits.chunks(2).map(byte).collect()
-    };
+    let row = |file: &PathBuf| hex::decode(fs::read_to_string(file).unwrap().trim_end()).unwrap();
     files.iter().map(row).collect()
 }
 

@@ -17,19 +17,15 @@ use crate::event_id::RewardEventId;
 use crate::limits::RECORD_BYTES_MAX;
 use crate::types::{AttemptId, Claim, ClaimId, PlayerId, Receipt, UnixMillis};
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[track_caller]
 fn matches_golden(name: &str, bytes: &[u8]) {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/data/{name}.hex"));
     if std::env::var_os("UPDATE").is_some() {
-        fs::write(&path, hex(bytes) + "\n").unwrap();
+        fs::write(&path, hex::encode(bytes) + "\n").unwrap();
     }
     let golden = fs::read_to_string(&path).unwrap_or_default();
     assert_eq!(
-        hex(bytes),
+        hex::encode(bytes),
         golden.trim_end(),
         "{name} is no longer what is on the disks"
     );
@@ -134,10 +130,7 @@ fn every_payment_attempt_is_stored_as_it_was() {
     ] {
         let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/data/{name}.hex"));
         let golden = fs::read_to_string(path).unwrap();
-        let pairs = (0..golden.trim_end().len()).step_by(2);
-        let bytes: Vec<_> = pairs
-            .map(|at| u8::from_str_radix(&golden[at..at + 2], 16).unwrap())
-            .collect();
+        let bytes = hex::decode(golden.trim_end()).unwrap();
         assert_eq!(
             codec::decode::<PaymentRow>(&bytes).unwrap(),
             payment(status, None)

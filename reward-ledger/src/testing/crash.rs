@@ -65,11 +65,7 @@ pub(crate) fn say(line: &str) {
 
 /// Says that a claim was answered with this receipt.
 pub(crate) fn acknowledge(player: i64, event: &str, receipt: &[u8]) {
-    say(&format!("ack {player} {event} {}", hex(receipt)));
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    say(&format!("ack {player} {event} {}", hex::encode(receipt)));
 }
 
 /// The receipts that children were answered with.
@@ -106,7 +102,7 @@ impl Acknowledged {
         for ((player, event), receipt) in &self.0 {
             let id = RewardEventId::parse(event).unwrap();
             let found = ledger.get(*player, &id).await.unwrap();
-            let found = found.map(|receipt| hex(receipt.as_bytes()));
+            let found = found.map(|receipt| hex::encode(receipt.as_bytes()));
             assert_eq!(
                 found.as_ref(),
                 Some(receipt),

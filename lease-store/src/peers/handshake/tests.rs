@@ -1,7 +1,5 @@
 //! What both ends make of each other.
 
-use std::fmt::Write as _;
-
 use super::*;
 
 const CLUSTER: u64 = 0xC1;
@@ -197,12 +195,6 @@ async fn fields_of_a_later_build_are_skipped_and_long_ones_refused() {
 /// The layout is for ever: a build that changes it refuses all others without a word that they understand.
 #[test]
 fn the_bytes_are_the_recorded_ones() {
-    let hex = |bytes: &[u8]| {
-        bytes.iter().fold(String::new(), |mut text, byte| {
-            write!(text, "{byte:02x}").unwrap();
-            text
-        })
-    };
     let spoken = Versions { min: 1, max: 2 };
     let hello = Hello {
         spoken,
@@ -212,7 +204,7 @@ fn the_bytes_are_the_recorded_ones() {
         to: 2,
     };
     let recorded = include_str!("../golden/hello.hex").trim_end();
-    assert_eq!(hex(&hello.encode()), recorded);
+    assert_eq!(hex::encode(hello.encode()), recorded);
     assert_eq!(Hello::decode(&hello.encode()[14..]), Some(hello));
     let welcome = Welcome {
         verdict: OTHER_CLUSTER,
@@ -222,6 +214,6 @@ fn the_bytes_are_the_recorded_ones() {
         cluster: None,
     };
     let recorded = include_str!("../golden/welcome.hex").trim_end();
-    assert_eq!(hex(&welcome.encode()), recorded);
+    assert_eq!(hex::encode(welcome.encode()), recorded);
     assert_eq!(Welcome::decode(&welcome.encode()[14..]), Some(welcome));
 }

@@ -4,7 +4,6 @@
 //! number and a way to read the old one. `UPDATE=1` writes the files anew, for a new kind of record.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::fs;
 use std::path::PathBuf;
 
@@ -25,22 +24,7 @@ fn path(name: &str) -> PathBuf {
 }
 
 fn hex(bytes: &[u8]) -> String {
-    let mut text = String::new();
-    for line in bytes.chunks(32) {
-        for byte in line {
-            write!(text, "{byte:02x}").unwrap();
-        }
-        text.push('\n');
-    }
-    text
-}
-
-fn unhex(text: &str) -> Vec<u8> {
-    let digits: Vec<u8> = text.bytes().filter(u8::is_ascii_hexdigit).collect();
-    digits
-        .chunks(2)
-        .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap())
-        .collect()
+    bytes.chunks(32).map(|line| hex::encode(line) + "\n").collect()
 }
 
 /// Compares with the golden file, and gives back its bytes.
@@ -51,7 +35,7 @@ pub(super) fn golden(name: &str, bytes: &[u8]) -> Vec<u8> {
     }
     let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     assert_eq!(hex(bytes), text, "{name} is stored differently");
-    unhex(&text)
+    crate::tests::bent::from_hex(&text)
 }
 
 pub(super) fn id(term: u64, node_id: u64, index: u64) -> LogId {

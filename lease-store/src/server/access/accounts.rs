@@ -127,9 +127,7 @@ mod tests {
     }
 
     fn line(password: &str, rules: &str) -> String {
-        let digest = sum(password.as_bytes())
-            .map(|byte| format!("{byte:02x}"))
-            .concat();
+        let digest = hex::encode(sum(password.as_bytes()));
         format!("user worker on #{digest} {rules}\n")
     }
 

@@ -149,11 +149,6 @@ fn pattern(text: &str) -> Result<SharedBytes, String> {
 }
 
 fn digest(text: &str) -> Result<Sum, &'static str> {
-    let byte = |at: usize| u8::from_str_radix(text.get(at..)?.get(..2)?, 16).ok();
-    let bytes: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
-    // `from_str_radix` accepts a sign.
-    let sum = bytes
-        .filter(|_| !text.contains('+'))
-        .and_then(|bytes| bytes.try_into().ok());
+    let sum = hex::FromHex::from_hex(text).ok();
     sum.ok_or("a SHA-256 digest must be 64 hexadecimal digits (comments need a line of their own)")
 }

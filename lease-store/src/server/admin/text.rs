@@ -5,25 +5,17 @@ use lease_core::{InvalidValue, LeaseName};
 /// Bytes as lower-case hex digits, if they are no plain text: what shows them as text cannot be turned back.
 pub(super) fn hex_unless_text(bytes: &[u8]) -> Option<String> {
     let is_plain = std::str::from_utf8(bytes).is_ok_and(|text| !text.chars().any(char::is_control));
-    (!is_plain).then(|| bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    (!is_plain).then(|| hex::encode(bytes))
 }
 
 /// A name as a request gives it: as text, or as hex digits.
 pub(super) fn read_name(text: Option<&str>, hex: Option<&str>) -> Result<LeaseName, InvalidValue> {
     match (text, hex) {
-        (_, Some(hex)) => LeaseName::new(from_hex(hex).ok_or(InvalidValue::NotANumber { what: "name_hex" })?),
+        (_, Some(hex)) => {
+            LeaseName::new(hex::decode(hex).map_err(|_| InvalidValue::NotANumber { what: "name_hex" })?)
+        }
         (text, None) => LeaseName::new(text.unwrap_or_default()),
     }
-}
-
-fn from_hex(digits: &str) -> Option<Vec<u8>> {
-    let (pairs, []) = digits.as_bytes().as_chunks::<2>() else {
-        return None;
-    };
-    // A sign would be read as one, too.
-    let is_digits = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-    let byte = |pair: &[u8; 2]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-    is_digits.then(|| pairs.iter().map(byte).collect()).flatten()
 }
 
 #[cfg(test)]

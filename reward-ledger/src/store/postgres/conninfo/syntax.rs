@@ -104,21 +104,5 @@ fn keyword_values(mut text: &str) -> Result<Pairs, InvalidConfig> {
 
 /// A value of a URL with its `%XX` read. What is no such pair stands for itself.
 fn decoded(value: &str) -> Vec<u8> {
-    let mut parts = value.split('%');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        let pair = part.split_at_checked(2);
-        let byte = pair.and_then(|(pair, _)| u8::from_str_radix(pair, 16).ok());
-        match (byte, pair) {
-            (Some(byte), Some((_, rest))) => {
-                bytes.push(byte);
-                bytes.extend_from_slice(rest.as_bytes());
-            }
-            _ => {
-                bytes.push(b'%');
-                bytes.extend_from_slice(part.as_bytes());
-            }
-        }
-    }
-    bytes
+    percent_encoding::percent_decode_str(value).collect()
 }

@@ -36,6 +36,7 @@ fn strings_that_the_driver_accepts_keep_their_meaning() {
             "postgresql://me@%2Fa%20b/db?options=-c%20a=b&tcp_user_timeout=10",
             "/a b:5432",
         ),
+        ("postgres://me:%+f%4@a/db", "a:5432"),
         ("postgres://a/db?host=b&port=2", "a:5432 b:2"),
         (
             r"host = a,b port=1 user=m\ e password='a \'sslmode=x\\' dbname='\'\\'",
