@@ -98,7 +98,7 @@ impl Watch {
             result = match Subscription::open(greeted).await {
                 subscription if subscription.leaderless == 0 => return Ok((subscription, choice)),
                 subscription if !self.needs_leader => Ok((subscription, choice)),
-                _ => Err(CallError::Handshake {
+                _ => Err(CallError::Greeting {
                     endpoint,
                     reply: ErrorReply::new(ErrorWord::ClusterDown, NO_LEADER),
                 }),

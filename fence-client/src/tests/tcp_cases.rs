@@ -94,7 +94,7 @@ async fn a_missing_or_wrong_password_is_told_at_once_and_the_right_one_works() {
         assert!(matches!(
             error,
             ConnectError::Unreachable {
-                source: CallError::Handshake { .. }
+                source: CallError::Greeting { .. }
             }
         ));
     }

@@ -18,7 +18,7 @@ pub enum CallError {
     },
     /// The server rejected the handshake, for example because of a wrong password or an unknown database.
     #[error("{endpoint} refused the connection: {reply}")]
-    Handshake {
+    Greeting {
         /// The server's address.
         endpoint: String,
         /// The server's reply.
@@ -68,7 +68,7 @@ impl CallError {
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Connect { .. } | Self::NotSent { .. } | Self::NoAnswer { .. } | Self::Broken { .. } => true,
-            Self::Handshake { reply, .. } => reply.is_retryable(),
+            Self::Greeting { reply, .. } => reply.is_retryable(),
             Self::Answer { source } => source.is_retryable(),
             Self::Withdrawn | Self::Garbled { .. } | Self::Stopped => false,
         }
@@ -78,7 +78,7 @@ impl CallError {
     #[must_use]
     pub fn may_have_applied(&self) -> bool {
         match self {
-            Self::Connect { .. } | Self::Handshake { .. } | Self::NotSent { .. } | Self::Withdrawn => false,
+            Self::Connect { .. } | Self::Greeting { .. } | Self::NotSent { .. } | Self::Withdrawn => false,
             Self::NoAnswer { .. } | Self::Broken { .. } | Self::Garbled { .. } | Self::Stopped => true,
             Self::Answer { source } => source.may_have_applied(),
         }
@@ -90,7 +90,7 @@ impl CallError {
             Self::Answer {
                 source: AnswerError::Refused { reply, .. },
             }
-            | Self::Handshake { reply, .. } => reply,
+            | Self::Greeting { reply, .. } => reply,
             Self::Answer { .. }
             | Self::Connect { .. }
             | Self::NotSent { .. }

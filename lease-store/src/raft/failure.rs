@@ -49,17 +49,17 @@ pub enum NodeFailure {
         #[source]
         source: Arc<SnapshotError>,
     },
-    /// A task that the node cannot serve without panicked or ended.
-    #[error("essential task {name:?} ended unexpectedly; restart the node and report this as a bug")]
-    Task {
-        /// The name of the task.
-        name: &'static str,
-    },
     /// Raft stopped unexpectedly.
     #[error("Raft stopped: {reason}")]
     Raft {
         /// The Raft error.
         reason: String,
+    },
+    /// A task that the node cannot serve without panicked or ended.
+    #[error("essential task {name:?} ended unexpectedly; restart the node and report this as a bug")]
+    Task {
+        /// The name of the task.
+        name: &'static str,
     },
 }
 

@@ -38,21 +38,6 @@ pub enum Violation {
         /// The grant in the claim row.
         other: ClaimId,
     },
-    /// A player was granted an event under two spellings, and neither grant is reversed.
-    #[error(
-        "player {player} was granted {event} by claim {claim_id}, and under another spelling by claim {other}; \
-         reverse one of them"
-    )]
-    SpelledTwice {
-        /// The player.
-        player: PlayerId,
-        /// The event id of `claim_id`.
-        event: RewardEventId,
-        /// One of the grants.
-        claim_id: ClaimId,
-        /// The grant under the other spelling.
-        other: ClaimId,
-    },
     /// A claim has no ledger row.
     #[error("claim {claim_id} has no ledger row")]
     LedgerRowMissing {
@@ -120,17 +105,6 @@ pub enum Violation {
         attempt: AttemptId,
         /// The number of active attempts.
         active: usize,
-    },
-    /// A payment attempt has an unsettled contradiction.
-    #[error(
-        "payment attempt {attempt} of order {order} was reported as both approved and failed; check the gateway and \
-         settle it with a judgement"
-    )]
-    PaymentContradicted {
-        /// The order id.
-        order: OrderId,
-        /// The attempt id.
-        attempt: AttemptId,
     },
     /// The number of downstream effects does not fit a delivery's state.
     #[error("delivery {id} ({key}) is {state}, but the downstream service applied it {times} times")]
@@ -346,6 +320,32 @@ pub enum Violation {
     /// An import was started and not finished.
     #[error("an import is unfinished, so rows may be missing; run the import again")]
     ImportUnfinished,
+    /// A player was granted an event under two spellings, and neither grant is reversed.
+    #[error(
+        "player {player} was granted {event} by claim {claim_id}, and under another spelling by claim {other}; \
+         reverse one of them"
+    )]
+    SpelledTwice {
+        /// The player.
+        player: PlayerId,
+        /// The event id of `claim_id`.
+        event: RewardEventId,
+        /// One of the grants.
+        claim_id: ClaimId,
+        /// The grant under the other spelling.
+        other: ClaimId,
+    },
+    /// A payment attempt has an unsettled contradiction.
+    #[error(
+        "payment attempt {attempt} of order {order} was reported as both approved and failed; check the gateway and \
+         settle it with a judgement"
+    )]
+    PaymentContradicted {
+        /// The order id.
+        order: OrderId,
+        /// The attempt id.
+        attempt: AttemptId,
+    },
 }
 
 impl Violation {

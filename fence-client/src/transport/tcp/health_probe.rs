@@ -86,7 +86,7 @@ impl HealthProbe {
         match asked {
             Ok(Ok(reply)) => self.dialer.failover.told(index, reply),
             // It answers, and gives no hint: an older version, or one that wants a password.
-            Ok(Err(CallError::Answer { .. } | CallError::Handshake { .. } | CallError::Garbled { .. })) => {}
+            Ok(Err(CallError::Answer { .. } | CallError::Greeting { .. } | CallError::Garbled { .. })) => {}
             // A slow lookup says nothing about the server.
             Err(_) if !self.dialer.is_resolved(index) => {}
             Ok(Err(_)) | Err(_) => self.dialer.failover.found_silent(index),

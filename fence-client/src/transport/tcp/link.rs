@@ -142,7 +142,7 @@ impl Dialer {
             Err(HandshakeFailed::Garbled(source)) => {
                 Err(failed(io::Error::new(io::ErrorKind::InvalidData, source)))
             }
-            Err(HandshakeFailed::Refused(reply)) => Err(CallError::Handshake {
+            Err(HandshakeFailed::Refused(reply)) => Err(CallError::Greeting {
                 endpoint: endpoint.to_string(),
                 reply,
             }),

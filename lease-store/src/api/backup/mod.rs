@@ -63,15 +63,6 @@ pub enum BackupError {
         #[source]
         source: io::Error,
     },
-    /// The directory is not an intact data directory of a stopped node.
-    #[error("cannot read {} as the data directory of a stopped node", path.display())]
-    Directory {
-        /// The directory.
-        path: PathBuf,
-        /// The cause.
-        #[source]
-        source: io::Error,
-    },
     /// The file is truncated, corrupt or not a backup.
     #[error("backup {} is incomplete or corrupt: {reason}; use another backup", path.display())]
     Damaged {
@@ -88,6 +79,15 @@ pub enum BackupError {
         /// The decoding error.
         #[source]
         source: lease_core::machine::SnapshotError,
+    },
+    /// The directory is not an intact data directory of a stopped node.
+    #[error("cannot read {} as the data directory of a stopped node", path.display())]
+    Directory {
+        /// The directory.
+        path: PathBuf,
+        /// The cause.
+        #[source]
+        source: io::Error,
     },
 }
 

@@ -37,6 +37,10 @@ pub(crate) struct Counters {
     pub(crate) entries: u64,
 }
 
+// Part of the API since 0.1.0. A panic cannot leave counters or the TLS handle half updated.
+impl std::panic::UnwindSafe for Metrics {}
+impl std::panic::RefUnwindSafe for Metrics {}
+
 /// Values sampled at scrape time.
 #[derive(Debug, Clone, Copy)]
 pub struct Gauges {
