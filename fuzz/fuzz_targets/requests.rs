@@ -4,8 +4,8 @@
 use bytes::{BufMut as _, Bytes};
 use lease_core::wire::{Access, ProtocolError, RequestDecoder, RequestLimits};
 
-/// The arguments of each request, then the error or whether the stream ended between requests.
-type Decoded = (Vec<Vec<Bytes>>, Result<bool, ProtocolError>);
+/// Each request's arguments or skipped length, then the error or whether the stream ended between requests.
+type Decoded = (Vec<Result<Vec<Bytes>, usize>>, Result<bool, ProtocolError>);
 
 fn decode(mut decoder: RequestDecoder, pieces: &[&[u8]]) -> Decoded {
     let mut requests = Vec::new();
@@ -17,8 +17,9 @@ fn decode(mut decoder: RequestDecoder, pieces: &[&[u8]]) -> Decoded {
         }
         loop {
             match decoder.next_request() {
-                Ok(Some(request)) => requests.push(request.args().map(Bytes::copy_from_slice).collect()),
+                Ok(Some(request)) => requests.push(Ok(request.args().map(Bytes::copy_from_slice).collect())),
                 Ok(None) => break,
+                Err(ProtocolError::Skipped { longest }) => requests.push(Err(longest)),
                 Err(error) => return (requests, Err(error)),
             }
         }
@@ -35,18 +36,16 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         .inline_bytes_max(32)
         .request_bytes_max(64);
     let splits = fuzz::splits(input);
-    for (limits, access) in [
-        (usual, Access::Authenticated),
-        (usual, Access::Unauthenticated),
-        (small, Access::Authenticated),
-    ] {
-        let whole = decode(RequestDecoder::new(limits, access), &[input]);
+    let decoders: [&dyn Fn() -> RequestDecoder; 4] = [
+        &|| RequestDecoder::new(usual, Access::Authenticated).skipping_oversized(),
+        &|| RequestDecoder::new(usual, Access::Unauthenticated).skipping_oversized(),
+        &|| RequestDecoder::new(small, Access::Authenticated).skipping_oversized(),
+        &|| RequestDecoder::new(small, Access::Authenticated),
+    ];
+    for (index, decoder) in decoders.iter().enumerate() {
+        let whole = decode(decoder(), &[input]);
         for pieces in &splits {
-            assert_eq!(
-                decode(RequestDecoder::new(limits, access), pieces),
-                whole,
-                "{limits:?}, {access:?}"
-            );
+            assert_eq!(decode(decoder(), pieces), whole, "decoder {index}");
         }
     }
 });
