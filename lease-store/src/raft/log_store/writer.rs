@@ -71,14 +71,6 @@ impl Done {
         }
     }
 
-    /// Keeps an error as the node's failure before it is passed on.
-    pub(in crate::raft) fn watched(self, operation: &'static str, failure: FirstFailure) -> Self {
-        Self::new(move |result| {
-            let result = result.map_err(|error| note(&failure, operation, error));
-            self.send(result);
-        })
-    }
-
     pub(in crate::raft) fn send(mut self, result: io::Result<()>) {
         if let Some(call) = self.call.take() {
             call(result);

@@ -246,3 +246,13 @@ fn answer(reply: Answer<()>) -> Done {
         let _ = reply.send(result);
     })
 }
+
+impl Done {
+    /// Keeps an error as the node's failure before it is passed on.
+    fn watched(self, operation: &'static str, failure: FirstFailure) -> Self {
+        Self::new(move |result| {
+            let result = result.map_err(|error| note(&failure, operation, error));
+            self.send(result);
+        })
+    }
+}
