@@ -1,5 +1,7 @@
 //! The workload on counters, hashes, lists and sorted sets. No update is idempotent, and none is retried by the client.
 
+use std::time::Duration;
+
 use lease_core::redis::{Call, Context, Spec};
 use lease_core::script::ScriptReply;
 use lease_store::CallError;
@@ -14,6 +16,8 @@ use super::wire::{self, NoAnswer};
 
 /// Updates of one key. A counter gives each of them two bits.
 const ELEMENTS: u64 = 30;
+/// Longer than an election. A node resends an update only while its client waits.
+const UPDATE_WITHIN: Duration = Duration::from_secs(3);
 const ANY_COMMAND: &str = "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))";
 const READ_HASH: &str = "local all = {} for _, field in pairs(redis.call('HKEYS', KEYS[1])) do \
     table.insert(all, field) table.insert(all, redis.call('HGET', KEYS[1], field)) end return all";
@@ -38,10 +42,10 @@ impl Client {
         // A restored store has no keys.
         let restores = self.stage.notes().restores();
         let name = format!("{kind:?}-{restores}-{}", number / ELEMENTS);
-        let (element, in_script) = (number % ELEMENTS, self.random.percent(40));
+        let (element, wrapper) = (number % ELEMENTS, self.random.percent(40).then_some(ANY_COMMAND));
 
-        let (node, within, call, key) = (self.node(), self.patience(), now(), name.clone());
-        let serve = move |store| async move { add(&store, kind, &key, element, in_script).await };
+        let (node, within, call, key) = (self.node(), UPDATE_WITHIN, now(), name.clone());
+        let serve = move |store| async move { add(&store, kind, &key, element, wrapper).await };
         let result = match wire::call_node(&self.stage, &mut self.random, node, within, serve).await {
             Ok(()) => Observed::Added(element),
             Err(NoAnswer::NotApplied) => Observed::NotAdded(element),
@@ -70,12 +74,13 @@ impl Client {
     }
 }
 
+/// Adds an element, through the script `wrapper` if there is one.
 async fn add(
     store: &SimStore,
     kind: Kind,
     key: &str,
     element: u64,
-    in_script: bool,
+    wrapper: Option<&str>,
 ) -> Result<(), CallError> {
     let (increment, element) = ((1_u64 << (2 * element)).to_string(), element.to_string());
     let (name, arguments): (_, &[&str]) = match kind {
@@ -84,9 +89,9 @@ async fn add(
         Kind::List => ("RPUSH", &[&element]),
         Kind::SortedSet => ("ZINCRBY", &["1", &element]),
     };
-    let reply = match in_script {
-        true => script(store, ANY_COMMAND, key, &[&[name], arguments].concat()).await?,
-        false => command(store, name, key, arguments).await?,
+    let reply = match wrapper {
+        Some(text) => script(store, text, key, &[&[name], arguments].concat()).await?,
+        None => command(store, name, key, arguments).await?,
     };
     matches!(reply, ScriptReply::Integer(_) | ScriptReply::Bulk(_))
         .then_some(())
