@@ -15,6 +15,7 @@ mod addresses;
 mod callers;
 mod channels;
 mod client;
+mod collections;
 mod crash_points;
 mod cuts;
 mod disks;

@@ -14,6 +14,7 @@ mod acl;
 mod admin;
 mod admin_client;
 mod cases;
+mod collections;
 mod connections;
 mod damage;
 mod dashboard;

@@ -149,8 +149,8 @@ pub(crate) fn read_timeout(text: &[u8]) -> Result<Duration, ErrorReply> {
         Some(0.0) => return Ok(Duration::MAX),
         Some(..0.0) => "timeout is negative",
         Some(seconds) => match Duration::try_from_secs_f64(seconds) {
-            Ok(timeout) => return Ok(timeout),
-            Err(_) => "timeout is out of range",
+            Ok(timeout) if i64::try_from(timeout.as_millis()).is_ok() => return Ok(timeout),
+            Ok(_) | Err(_) => "timeout is out of range",
         },
     };
     Err(ErrorReply::new(ErrorWord::Err, cause))

@@ -2,14 +2,14 @@
 //!
 //! Redis is Debian's. Where it is not installed the test says so and checks nothing, but not under CI=true.
 //!
-//! Left out, since this server differs by intent: times within a lifetime of the clock of 2^63 milliseconds, which Redis
-//! adds to the wall clock and refuses; what Redis 7.0 does not have (see [`conditions`]); and, between `WATCH` and `EXEC`, a
-//! renewal that changes neither value nor time, and a key that came and went: to Redis it was touched, here it is as it
-//! was seen. A time may differ a little.
+//! Left out, since this server differs by intent: what Redis 7.0 does not have (see [`conditions`]); and, between
+//! `WATCH` and `EXEC`, a write that changes neither value nor time, and a key that came and went: to Redis it was
+//! touched, here it is as it was seen. A time may differ a little.
 //!
 //! `LEASE_TEST_SEQUENCES=100000 cargo test --release -p tests --test server generated_sequences` runs more of it.
 
 mod author;
+mod collections;
 mod conditions;
 mod redis;
 
@@ -30,6 +30,11 @@ const TOLERANCE_MS: i64 = 20_000;
 const LEAST_TIME: i64 = 500;
 /// Enough to see what is wrong.
 const DISAGREEMENTS_SHOWN: usize = 4;
+
+fn sequences() -> u64 {
+    let asked = std::env::var("LEASE_TEST_SEQUENCES").ok();
+    asked.map_or(SEQUENCES, |asked| asked.parse().unwrap())
+}
 
 /// The same, but that a time may differ a little, and that a listing has no order.
 fn agree(command: &[String], ours: &[u8], theirs: &[u8]) -> bool {
@@ -104,11 +109,9 @@ fn generated_sequences_are_answered_as_redis_answers_them() {
     let Some(redis) = Redis::start() else { return };
     let node = Launch::in_memory().start();
     let base = Random::seed(1);
-    let asked = std::env::var("LEASE_TEST_SEQUENCES").ok();
-    let sequences = asked.map_or(SEQUENCES, |asked| asked.parse().unwrap());
     let (mut ours, mut theirs) = (node.client(), Client::connect(redis.address));
     let mut disagreements = Vec::new();
-    for sequence in 0..sequences {
+    for sequence in 0..sequences() {
         let seed = base.wrapping_mul(1_000_000) + sequence;
         let mut random = Random::new(seed);
         let protocol = if random.percent(50) {

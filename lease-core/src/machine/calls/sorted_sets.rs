@@ -228,15 +228,19 @@ pub(crate) fn zinterstore(frame: &mut Frame<'_>) -> Replied {
         }
         _ => return Err(syntax_error()),
     };
-    // Redis adds the scores from the smallest set to the largest, and takes NaN for 0.
+    // Redis adds the scores from the smallest set to the largest, and replaces a sum that is NaN with 0.
     let mut sets: Vec<(SortedSet, Score)> = sets.into_iter().zip(weights).collect();
     sets.sort_by_key(|(set, _)| set.by_score().len());
     let mut result = SortedSet::default();
     for Scored { name, .. } in sets.iter().take(1).flat_map(|(set, _)| set.by_score().iter()) {
         let total = sets.iter().try_fold(Score::ZERO, |total, (set, weight)| {
             frame.walk(name);
-            let weighted = set.find(name)?.score.times(*weight).unwrap_or(Score::ZERO);
-            Some(total.plus(weighted).unwrap_or(Score::ZERO))
+            let weighted = set.find(name)?.score.times(*weight);
+            Some(
+                weighted
+                    .and_then(|score| total.plus(score))
+                    .unwrap_or(Score::ZERO),
+            )
         });
         if let Some(score) = total {
             let name = name.clone();

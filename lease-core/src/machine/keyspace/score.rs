@@ -19,11 +19,13 @@ impl Score {
     pub(crate) const ZERO: Self = Self(0.0);
     pub(crate) const ONE: Self = Self(1.0);
 
-    /// Parses a decimal number or an infinity. A finite number that overflows is invalid, as in Redis.
+    /// Parses a decimal number or an infinity. A finite number that overflows or underflows is invalid, as in Redis.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let number: f64 = std::str::from_utf8(text).ok()?.parse().ok()?;
         let overflows = number.is_infinite() && text.iter().any(u8::is_ascii_digit);
-        Self::try_from(number).ok().filter(|_| !overflows)
+        let mut mantissa = text.iter().take_while(|byte| !byte.eq_ignore_ascii_case(&b'e'));
+        let underflows = number == 0.0 && mantissa.any(|byte| matches!(byte, b'1'..=b'9'));
+        Self::try_from(number).ok().filter(|_| !overflows && !underflows)
     }
 
     /// `None` for opposite infinities.
