@@ -1,6 +1,6 @@
 import io.lettuce.core.ClientOptions;
 import io.lettuce.core.RedisClient;
-import io.lettuce.core.RedisCommandTimeoutException;
+import io.lettuce.core.RedisException;
 import io.lettuce.core.RedisURI;
 import io.lettuce.core.ScriptOutputType;
 import io.lettuce.core.SetArgs;
@@ -8,6 +8,8 @@ import io.lettuce.core.SocketOptions;
 import io.lettuce.core.resource.ClientResources;
 import io.lettuce.core.resource.Delay;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.Objects;
 import java.util.UUID;
@@ -79,9 +81,28 @@ final class Probe {
     }
 
     private static Callable<Object> lettuce() {
-        Duration timeout = Duration.ofMillis(TIMEOUT_MS);
-        var uri = RedisURI.builder().withSentinelMasterId(SERVICE).withTimeout(timeout);
-        for (String address : SENTINELS) {
+        var client = RedisClient.create(ClientResources.builder().reconnectDelay(Delay.constant(Duration.ofMillis(250))).build());
+        var socket = SocketOptions.builder().connectTimeout(Duration.ofMillis(TIMEOUT_MS)).build();
+        client.setOptions(ClientOptions.builder().socketOptions(socket).build());
+        var order = new ArrayList<>(SENTINELS);
+        var connection = new AtomicReference<>(client.connect(lettuceUri(order)));
+        connection.get().sync().set(NAME, OWNER, SetArgs.Builder.nx().px(TTL_MS));
+        return () -> {
+            try {
+                return connection.get().sync().eval(RENEW, ScriptOutputType.INTEGER, new String[] {NAME}, OWNER, Long.toString(TTL_MS));
+            } catch (RedisException error) {
+                // Lettuce asks Sentinel only when it connects, and a frozen leader never closes the connection.
+                // It also asks only the first reachable sentinel, which may be partitioned from the others.
+                Collections.rotate(order, -1);
+                connection.getAndSet(client.connect(lettuceUri(order))).closeAsync();
+                throw error;
+            }
+        };
+    }
+
+    private static RedisURI lettuceUri(List<String> sentinels) {
+        var uri = RedisURI.builder().withSentinelMasterId(SERVICE).withTimeout(Duration.ofMillis(TIMEOUT_MS));
+        for (String address : sentinels) {
             var sentinel = RedisURI.create("redis://" + address);
             if (PASSWORD != null) {
                 sentinel.setAuthentication(PASSWORD);
@@ -89,19 +110,7 @@ final class Probe {
             }
             uri.withSentinel(sentinel);
         }
-        var client = RedisClient.create(ClientResources.builder().reconnectDelay(Delay.constant(Duration.ofMillis(250))).build());
-        client.setOptions(ClientOptions.builder().socketOptions(SocketOptions.builder().connectTimeout(timeout).build()).build());
-        var connection = new AtomicReference<>(client.connect(uri.build()));
-        connection.get().sync().set(NAME, OWNER, SetArgs.Builder.nx().px(TTL_MS));
-        return () -> {
-            try {
-                return connection.get().sync().eval(RENEW, ScriptOutputType.INTEGER, new String[] {NAME}, OWNER, Long.toString(TTL_MS));
-            } catch (RedisCommandTimeoutException error) {
-                // Lettuce asks Sentinel only when it connects, and a frozen leader never closes the connection.
-                connection.getAndSet(client.connect(uri.build())).closeAsync();
-                throw error;
-            }
-        };
+        return uri.build();
     }
 
     private static Callable<Object> redisson() {
