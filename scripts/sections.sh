@@ -67,10 +67,10 @@ need_python() {
     return 1
 }
 
-# there_or_installed PACKAGE WHY TEST..: whether TEST holds, now or once PACKAGE is installed.
+# there_or_installed PACKAGES WHY TEST..: whether TEST holds, now or once the space-separated PACKAGES are installed.
 there_or_installed() {
     local package=$1 why=$2
-    local install=(apt-get install -y -qq --no-install-recommends "$package")
+    local install=(apt-get install -y -qq --no-install-recommends $package)
     shift 2
     "$@" >/dev/null 2>&1 && return 0
     if [[ $(id -u) == 0 ]] && command -v apt-get >/dev/null; then

@@ -90,7 +90,9 @@ async function redlock4(Redis, node) {
   await held.extend(70000)
   assert.ok((await c.pttl(keys[0])) > 60000)
   await held.unlock()
-  const short = await once.lock(keys, 50)
+  // Redlock gives up if acquiring takes longer than the TTL, so the TTL is shortened afterwards.
+  const short = await once.lock(keys, 60000)
+  for (const key of keys) await c.pexpire(key, 50)
   const next = await patient.lock(keys, 60000)
   await assert.rejects(short.extend(1000))
   await next.unlock()

@@ -1,5 +1,4 @@
-"""redis-py's Lock and asyncio Lock against this server: acquire, contend, extend, release, a lost lease; and what
-python-redis-lock, which is not served, meets.
+"""redis-py's Lock and asyncio Lock against this server: acquire, contend, extend, release, a lost lease.
 
 LEASE_NODES has a line for each node: its client address, its admin address, its process. With three nodes everything
 goes through a follower, and the leader is killed on the way.
@@ -15,7 +14,6 @@ import uuid
 
 import redis
 import redis.asyncio
-import redis_lock
 from redis.exceptions import LockError, LockNotOwnedError
 
 # Within this a cluster has a leader again, and a condition that is waited for must hold.
@@ -183,24 +181,6 @@ async def asyncio_lock(node):
     await c.aclose()
 
 
-def not_served(node):
-    """python-redis-lock takes a lock and cannot give it back, as the documentation says."""
-    c = redis.Redis(host=node["host"], port=node["port"])
-    key = name()
-    first, second = redis_lock.Lock(c, key, expire=60), redis_lock.Lock(c, key, expire=60)
-    assert first.acquire(blocking=False)
-    assert not second.acquire(blocking=False)
-    for call, why in ((first.release, "unsupported script"), (second.acquire, "unknown command")):
-        try:
-            call()
-        except redis.ResponseError as error:
-            assert why in str(error), error
-            continue
-        raise AssertionError(f"it should meet an {why}")
-    assert c.delete(f"lock:{key}") == 1
-    c.close()
-
-
 async def leader_killed(leader, follower):
     """Locks from before the leader died stand after it, by the same token, and are extended and released as ever."""
     c = client(follower)
@@ -226,7 +206,7 @@ async def leader_killed(leader, follower):
 
 
 def run_all(node):
-    for test in (commands, messages, lock, lost_lock, lock_without_end, not_served):
+    for test in (commands, messages, lock, lost_lock, lock_without_end):
         test(node)
         print("ok", test.__name__, flush=True)
     asyncio.run(asyncio_lock(node))

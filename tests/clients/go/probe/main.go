@@ -1,0 +1,44 @@
+// The failover probe for go-redis; see ../../failover.py.
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/bsm/redislock"
+	"github.com/redis/go-redis/v9"
+)
+
+const ttl = 5 * time.Minute
+
+func main() {
+	ctx := context.Background()
+	client := redis.NewFailoverClient(&redis.FailoverOptions{
+		MasterName:       "lease-store",
+		SentinelAddrs:    strings.Split(os.Getenv("LEASE_SENTINELS"), ","),
+		Password:         os.Getenv("LEASE_PASSWORD"),
+		SentinelPassword: os.Getenv("LEASE_PASSWORD"),
+		DialTimeout:      time.Second,
+		ReadTimeout:      time.Second,
+		DialerRetries:    1,
+		MaxRetries:       -1,
+	})
+	lock, err := redislock.Obtain(ctx, client, "probe:"+rand.Text(), ttl, nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	for ; ; time.Sleep(100 * time.Millisecond) {
+		if err := lock.Refresh(ctx, ttl, nil); err != nil {
+			fmt.Println("error", err)
+		} else if token, err := client.Do(ctx, "LEASE.TOKEN", lock.Key(), lock.Token()).Int64(); err != nil {
+			fmt.Println("error", err)
+		} else {
+			fmt.Println("ok", token)
+		}
+	}
+}

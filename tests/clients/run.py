@@ -1,0 +1,201 @@
+"""Installs, lints and tests the clients of the languages given as arguments. scripts/clients calls it."""
+
+import os
+import re
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+
+import failover
+from cluster import clean_up_on_sigterm, cluster, environment
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parent.parent
+WORK = ROOT / "target/clients"
+PYTHON = WORK / "python/bin/python"
+JAVA = HERE / "java/run"
+COMMAND_TIMEOUT_S = 900
+
+REDIS_PY = "redis==8.1.0"
+PYTHON_PACKAGES = [REDIS_PY, "python-redis-lock==4.0.1", "hatchling", "pytest", "pytest-asyncio", "PyJWT"]
+NODE_PACKAGES = [
+    "ioredis@npm:ioredis@5.11.0",
+    "ioredis6@npm:ioredis@6.0.0",
+    "redis@6.3.1",
+    "redlock4@npm:redlock@4.2.0",
+    "redlock5@npm:redlock@5.0.0-beta.2",
+    "redis-semaphore@5.8.0",
+]
+# The versions that redlock 4's own tests were written for.
+REDLOCK_PACKAGES = ["redis@3.1.2", "ioredis@4.28.5", "bluebird@3.7.2", "chai@4.5.0", "mocha@8.4.0"]
+
+
+def call(*command, cwd=HERE, nodes=()):
+    """Returns the command's output, or raises an error that contains it."""
+    result = subprocess.run(
+        command,
+        cwd=cwd,
+        env=os.environ | environment(nodes),
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=COMMAND_TIMEOUT_S,
+    )
+    if result.returncode != 0:
+        raise RuntimeError(f"{' '.join(map(str, command))} exited with {result.returncode}:\n{result.stdout}")
+    return result.stdout
+
+
+def prepare_python():
+    pip = [PYTHON, "-m", "pip", "--quiet", "--disable-pip-version-check"]
+    if not PYTHON.exists():
+        call(sys.executable, "-m", "venv", WORK / "python")
+    call(*pip, "install", "--no-compile", *PYTHON_PACKAGES)
+    # Only the source package has redis-py's tests.
+    source = WORK / "redis-py"
+    call(*pip, "download", "--no-deps", "--no-build-isolation", "--no-binary=redis", "-d", source, REDIS_PY)
+    call("tar", "-xzf", REDIS_PY.replace("==", "-") + ".tar.gz", "--strip-components=1", cwd=source)
+
+
+def prepare_node():
+    for name, packages in {"node": NODE_PACKAGES, "redlock": ["redlock@4.2.0", *REDLOCK_PACKAGES]}.items():
+        folder = WORK / name
+        folder.mkdir(parents=True, exist_ok=True)
+        (folder / "package.json").write_text('{"private": true}\n')
+        call("npm", "install", "--no-audit", "--no-fund", "--legacy-peer-deps", *packages, cwd=folder)
+
+
+def prepare_go():
+    def go(verb, *arguments):
+        # Unoptimized code without cgo or debug information builds much faster.
+        quick = ["-gcflags=all=-N -l -dwarf=false", "-ldflags=-s"]
+        call("env", "CGO_ENABLED=0", "GOGC=400", "go", verb, *quick, *arguments, cwd=HERE / "go")
+
+    go("build", "-o", WORK / "go/probe", "./probe")
+    go("test", "-c", "-vet=off", "-o", WORK / "go/locks", ".")
+    go("vet", "./...")
+
+
+def lint_python_and_node():
+    tools = Path(call(ROOT / "scripts/targets").splitlines()[-1])
+    call(tools / "python/bin/ruff", "check", "--no-cache", ".")
+    call(tools / "python/bin/ruff", "format", "--no-cache", "--check", ".")
+    eslint = ["env", f"NODE_PATH={tools}/node/node_modules", tools / "node/node_modules/.bin/eslint"]
+    sources = ["tests/clients/node", "examples/workers"]
+    call(*eslint, "--max-warnings=0", "--config", HERE / "node/eslint.config.cjs", *sources, cwd=ROOT)
+
+
+def on_own_nodes(*command):
+    """Runs a test against one node, and then against three of which it kills the leader."""
+    output = ""
+    for size in (1, 3):
+        with cluster(size) as nodes:
+            output += call(*command, nodes=nodes)
+    return output
+
+
+def redis_py_suite():
+    with cluster(1, flags=["--allow-flush"]) as [node]:
+        pytest = [PYTHON, "-m", "pytest", "-q", "--disable-warnings", f"--redis-url=redis://{node.client}/0"]
+        return call(*pytest, "tests/test_lock.py", "tests/test_asyncio/test_lock.py", cwd=WORK / "redis-py")
+
+
+def redlock_suite():
+    folder = WORK / "redlock"
+    with cluster(1) as [node]:
+        # The tests connect to the default port, which may belong to another server.
+        source = (folder / "node_modules/redlock/test.js").read_text().replace("'./redlock'", "'redlock'")
+        connect = r"(createClient|\('ioredis'\)\))\("
+        source = re.sub(connect + r"\{", rf"\1({{port: {node.client.number}, ", source)
+        source = re.sub(connect + r"\)", rf"\1({node.client.number})", source)
+        (folder / "test.js").write_text(source)
+        return call("node_modules/.bin/mocha", "--exit", "--reporter=dot", "test.js", cwd=folder)
+
+
+@dataclass
+class Language:
+    prepare: Callable
+    # The command that tests its lock libraries. It shares a cluster with the other languages.
+    locks: list
+    probes: dict = field(default_factory=dict)
+    # Tests that start their own nodes.
+    suites: dict = field(default_factory=dict)
+
+
+LANGUAGES = {
+    "python": Language(
+        prepare_python,
+        locks=[PYTHON, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "-p", "no:asyncio", "python"],
+        probes={"redis-py": [PYTHON, HERE / "python/probe.py"]},
+        suites={
+            "redis-py": partial(on_own_nodes, PYTHON, "locks.py"),
+            "redis-py's own lock tests": redis_py_suite,
+        },
+    ),
+    "node": Language(
+        prepare_node,
+        locks=["node", "--test-reporter=spec", "node/semaphores.mjs"],
+        probes={
+            name: ["node", HERE / "node/probe.mjs", name] for name in ("ioredis", "ioredis6", "node-redis")
+        },
+        suites={
+            "ioredis, node-redis and redlock": partial(on_own_nodes, "node", "locks.mjs"),
+            "redlock 4's own tests": redlock_suite,
+        },
+    ),
+    "go": Language(prepare_go, locks=[WORK / "go/locks"], probes={"go-redis": [WORK / "go/probe"]}),
+    "php": Language(partial(call, "php", "-l", "php/locks.php"), locks=["php", "php/locks.php"]),
+    "java": Language(
+        partial(call, JAVA, "build"),
+        locks=[JAVA, "locks"],
+        probes={name: [JAVA, "probe", name] for name in ("jedis", "lettuce", "redisson")},
+    ),
+}
+
+
+def in_parallel(jobs):
+    """Runs all jobs to their end, prints the output of each in one piece, and exits if any failed."""
+
+    def succeeds(title):
+        began = time.monotonic()
+        try:
+            output, passed = jobs[title]() or "", True
+        except Exception as error:
+            output, passed = f"{error}\n", False
+        verdict = "ok" if passed else "FAILED"
+        print(f">>> {title}: {verdict} in {time.monotonic() - began:.0f} s\n{output}", end="", flush=True)
+        return passed
+
+    with ThreadPoolExecutor(max(len(jobs), 1)) as pool:
+        failed = [title for title, passed in zip(jobs, pool.map(succeeds, jobs), strict=True) if not passed]
+    if failed:
+        sys.exit(f"failed: {', '.join(failed)}")
+
+
+def main(step, *names):
+    os.environ["NODE_PATH"] = str(WORK / "node/node_modules")
+    languages = {name: LANGUAGES[name] for name in names}
+    if step == "prepare":
+        lint = {"ruff and eslint": lint_python_and_node} if {"python", "node"} <= set(names) else {}
+        in_parallel({name: language.prepare for name, language in languages.items()} | lint)
+    elif step == "locks":
+        with cluster() as nodes:
+            in_parallel({name: partial(call, *each.locks, nodes=nodes) for name, each in languages.items()})
+    elif step == "suites":
+        in_parallel({title: job for each in languages.values() for title, job in each.suites.items()})
+    elif step == "failover":
+        if probes := {name: probe for each in languages.values() for name, probe in each.probes.items()}:
+            failover.run(probes)
+    else:
+        sys.exit(f"unknown step {step}; use prepare, locks, suites or failover")
+
+
+if __name__ == "__main__":
+    clean_up_on_sigterm()
+    main(*sys.argv[1:])
