@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::error::Error;
-use std::fmt::Write as _;
 use std::str::FromStr;
 
 use lease_core::{FenceToken, LeaseName};
@@ -67,9 +66,9 @@ scalars! {
     Item(types::Item) as Item, |text| Ok(types::Item::new(text)?), ToString::to_string;
     Reason(types::Reason) as ReasonText, |text| Ok(types::Reason::new(text)?), ToString::to_string;
     Resource(LeaseName) as Resource, |text| Ok(LeaseName::new(text)?), |name| String::from_utf8_lossy(name.as_bytes()).into();
-    ResourceHex(LeaseName) as ResourceHex, |text| Ok(LeaseName::new(unhex(text)?)?), |name| hex(name.as_bytes());
-    ReceiptHex(types::Receipt) as Hex, |text| Ok(types::Receipt::from_bytes(unhex(text)?)?), |it| hex(it.as_bytes());
-    Cursor(store::Cursor) as Hex, |text| unhex(text).map(store::Cursor::from_bytes), |it| hex(it.as_bytes());
+    ResourceHex(LeaseName) as ResourceHex, |text| Ok(LeaseName::new(unhex(text)?)?), |name| hex::encode(name.as_bytes());
+    ReceiptHex(types::Receipt) as Hex, |text| Ok(types::Receipt::from_bytes(unhex(text)?)?), |it| hex::encode(it.as_bytes());
+    Cursor(store::Cursor) as Hex, |text| unhex(text).map(store::Cursor::from_bytes), |it| hex::encode(it.as_bytes());
     Limit(usize) as Limit, limit, ToString::to_string;
 }
 
@@ -96,21 +95,8 @@ fn limit(text: &str) -> Parsed<usize> {
     Ok(limit.ok_or_else(|| format!("must be 1 to {QUERY_ROWS_MAX}"))?)
 }
 
-fn hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len().saturating_mul(2));
-    for byte in bytes {
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{byte:02x}");
-    }
-    text
-}
-
 fn unhex(text: &str) -> Parsed<Vec<u8>> {
-    // Parsing alone would take `+f` for a pair.
-    let is_hex = text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let pair = |at| u8::from_str_radix(text.get(at..at + 2).filter(|_| is_hex)?, 16).ok();
-    let bytes: Option<_> = (0..text.len()).step_by(2).map(pair).collect();
-    Ok(bytes.ok_or("must be pairs of hexadecimal digits")?)
+    Ok(hex::decode(text).map_err(|_| "must be pairs of hexadecimal digits")?)
 }
 
 /// The string schemas of the OpenAPI description, by their names there.
