@@ -265,6 +265,26 @@ fn a_user_without_permissions_follows_a_failover_over_tls_on_both_listeners() {
 }
 
 #[test]
+fn the_second_listener_closes_new_connections_without_a_quorum() {
+    let second = free_address();
+    let mut trio = Trio::form_by(NODES, |trio, id| {
+        let arguments = ["--sentinel-listen".to_owned(), second.to_string()];
+        trio.spawn_as(id, trio.launch(id).args(arguments.iter().filter(|_| id == 1)));
+    });
+    agreed_master(&trio);
+    assert_eq!(Client::connect(second).say("PING"), "+PONG");
+    trio.kill(2);
+    trio.kill(3);
+    wait_until("no master is named", || {
+        let mut client = trio.client(1);
+        client.send(GET_MASTER);
+        (show(&client.try_receive().ok()?) == "nil").then_some(())
+    });
+    let mut late = Client::connect(second);
+    late.expect_end();
+}
+
+#[test]
 fn the_second_listener_delivers_nothing_from_the_log() {
     let second = free_address();
     let node = Launch::in_memory()

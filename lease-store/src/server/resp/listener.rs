@@ -192,6 +192,10 @@ impl Listener {
     }
 
     async fn admit(&self, socket: TcpStream, peer: SocketAddr, facts: &Facts) {
+        // Lettuce asks only the first sentinel that accepts its connection.
+        if facts.mode == Mode::Sentinel && !facts.sentinel.names_master() {
+            return self.store.metrics().connection_refused();
+        }
         if self.is_full() {
             // Connections whose clients have already left get a chance to end.
             tokio::task::yield_now().await;

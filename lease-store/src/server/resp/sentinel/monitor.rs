@@ -48,6 +48,10 @@ impl Sentinel {
         view
     }
 
+    pub(in crate::server::resp) fn names_master(&self) -> bool {
+        self.view().master.is_some()
+    }
+
     /// Returns a signal that changes at the next loss of quorum and closes when the server stops.
     pub(in crate::server::resp) fn disconnect(&self) -> watch::Receiver<()> {
         let mut signal = self.disconnect.clone();
