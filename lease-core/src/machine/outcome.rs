@@ -267,6 +267,12 @@ pub enum Refusal {
         /// The required version.
         needed: MachineVersion,
     },
+    /// A transaction might visit too much of its collections.
+    #[error("this transaction might scan more than {max} bytes of collections; split it")]
+    TransactionTooLarge {
+        /// The limit in bytes.
+        max: u64,
+    },
 }
 
 /// The limits that a command can reach.

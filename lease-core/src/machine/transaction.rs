@@ -8,13 +8,11 @@ use super::keyspace::{Keyspace, Live, NeedsLog, Probe};
 use super::outcome::{Effect, Outcome, Refusal};
 use super::slab::Slot;
 use super::{Command, LeaseMachine, Operation, Step};
-use crate::limits::{KEYS_PER_CHANGE_MAX, REPLY_VALUES_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
-use crate::redis::{Call, too_many_values};
-use crate::script::ScriptReply;
+use crate::limits::{
+    KEYS_PER_CHANGE_MAX, MEMBER_OVERHEAD_BYTES, REPLY_VALUES_BYTES_MAX, TRANSACTION_COMMANDS_MAX,
+};
+use crate::redis::Call;
 use crate::types::Timestamp;
-
-/// The work after which a transaction runs no more commands on collections: as much as a script may do.
-const TRANSACTION_WALKED_BYTES_MAX: usize = 64 * crate::limits::SCRIPT_STEPS_MAX;
 
 /// When the waiters of a freed key are granted.
 #[derive(Debug, Clone)]
@@ -171,25 +169,40 @@ fn transaction<'a, K: Atomic>(
                 .try_for_each(|key| engine.keys.get(key).map(drop))?,
         }
     }
-    let mut reply_bytes = 0_usize;
+    if scanned_bytes(engine, parts.clone())? > REPLY_VALUES_BYTES_MAX {
+        let max = REPLY_VALUES_BYTES_MAX as u64;
+        return Ok(Outcome::Refused(Refusal::TransactionTooLarge { max }));
+    }
     K::atomically(engine, |engine| {
         let outcomes = parts.map(|part| match part {
             Part::Key(command) => engine.execute(command),
-            Part::Call(_) if reply_bytes > REPLY_VALUES_BYTES_MAX => {
-                Ok(Outcome::Replied(too_many_values().into()))
-            }
-            Part::Call(_) if engine.walked_bytes > TRANSACTION_WALKED_BYTES_MAX => {
-                let text = "LIMIT earlier commands of this transaction visited too many members; send this one separately";
-                Ok(Outcome::Replied(ScriptReply::error(text)))
-            }
-            Part::Call(call) => engine.call(call).inspect(|outcome| {
-                if let Outcome::Replied(reply) = outcome {
-                    reply_bytes = reply_bytes.saturating_add(reply.bytes());
-                }
-            }),
+            Part::Call(call) => engine.call(call),
         });
         outcomes.collect::<Result<_, _>>().map(Outcome::Transaction)
     })
+}
+
+/// An upper bound for the members that a transaction visits or returns. It cannot be undone or deferred once it has begun.
+fn scanned_bytes<'a, K: Keyspace>(
+    engine: &mut Engine<'_, K>,
+    parts: impl Iterator<Item = Part<'a>>,
+) -> Result<usize, K::Stop> {
+    let (mut scans, mut largest, mut added) = (0_usize, 0_usize, 0_usize);
+    for part in parts {
+        let Part::Call(call) = part else { continue };
+        if call.spec().scans() {
+            scans = scans.saturating_add(1);
+            for key in call.keys() {
+                largest = largest.max(engine.keys.get(&key)?.map_or(0, |entry| entry.value.bytes()));
+            }
+        } else if call.spec().writes() {
+            let members = call.arguments().iter().skip(1);
+            added = members
+                .map(|member| member.len().saturating_add(MEMBER_OVERHEAD_BYTES))
+                .fold(added, usize::saturating_add);
+        }
+    }
+    Ok(scans.saturating_mul(largest.saturating_add(added)))
 }
 
 /// Expires a command's overdue keys beforehand, so that their waiters come first.

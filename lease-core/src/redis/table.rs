@@ -1,6 +1,6 @@
 //! The table of commands on keys. Dispatch, scripts, transactions, access checks and `COMMAND` all read it.
 
-use self::Access::{Reads, ReadsLittle, Writes};
+use self::Access::{Reads, ReadsLittle, ScansAndWrites, Writes};
 use self::Parser::{Read, ReadWith, Write};
 use super::ask::{
     Call, Change, Look, LookReply, add_members, delete, delete_if_equal, publish, read_range, read_token,
@@ -60,6 +60,8 @@ pub(super) enum Parser {
 #[derive(Clone, Copy)]
 pub(super) enum Access {
     Writes,
+    /// May visit or return any number of members.
+    ScansAndWrites,
     Reads,
     /// The reply is a number or a word.
     ReadsLittle,
@@ -192,13 +194,17 @@ impl Spec {
     /// Returns whether the command may write, which also decides its permission group.
     #[must_use]
     pub const fn writes(&self) -> bool {
-        matches!(self.parser, Write(_) | Parser::Call(Writes, _))
+        matches!(self.parser, Write(_) | Parser::Call(Writes | ScansAndWrites, _))
     }
 
     /// Returns whether the command only reads, and its reply is small whatever is stored.
     #[must_use]
     pub const fn reads_little(&self) -> bool {
         matches!(self.parser, Parser::Call(ReadsLittle, _))
+    }
+
+    pub(crate) const fn scans(&self) -> bool {
+        matches!(self.parser, Parser::Call(Reads | ScansAndWrites, _))
     }
 
     pub(crate) fn run(&self, frame: &mut Frame<'_>) -> Replied {
@@ -282,17 +288,17 @@ pub(super) static TABLE: &[Spec] = &[
     Spec::v3(47, "smembers", Arity::exactly(1), Reads, sets::smembers).shaped(Shape::Set),
     Spec::v3(48, "lpush", Arity::at_least(2), Writes, lists::lpush),
     Spec::v3(49, "rpush", Arity::at_least(2), Writes, lists::rpush),
-    Spec::v3(50, "lpop", Arity { min: 1, max: 2 }, Writes, lists::lpop).shaped(Shape::Popped),
-    Spec::v3(51, "blpop", Arity::at_least(2), Writes, lists::blpop).with_keys(Keys::AllButLast).shaped(Shape::Popped),
-    Spec::v3(52, "lrem", Arity::exactly(3), Writes, lists::lrem),
+    Spec::v3(50, "lpop", Arity { min: 1, max: 2 }, ScansAndWrites, lists::lpop).shaped(Shape::Popped),
+    Spec::v3(51, "blpop", Arity::at_least(2), ScansAndWrites, lists::blpop).with_keys(Keys::AllButLast).shaped(Shape::Popped),
+    Spec::v3(52, "lrem", Arity::exactly(3), ScansAndWrites, lists::lrem),
     Spec::v3(53, "llen", Arity::exactly(1), ReadsLittle, lists::llen),
     Spec::v3(54, "lindex", Arity::exactly(2), Reads, lists::lindex),
     Spec::v3(55, "lrange", Arity::exactly(3), Reads, lists::lrange),
     Spec::v3(56, "zadd", Arity::at_least(3), Writes, sorted_sets::zadd),
     Spec::v3(57, "zincrby", Arity::exactly(3), Writes, sorted_sets::zincrby).shaped(Shape::Score),
     Spec::v3(58, "zrem", Arity::at_least(2), Writes, sorted_sets::zrem),
-    Spec::v3(59, "zremrangebyscore", Arity::exactly(3), Writes, sorted_sets::zremrangebyscore),
-    Spec::v3(60, "zinterstore", Arity::at_least(3), Writes, sorted_sets::zinterstore).with_keys(Keys::Counted),
+    Spec::v3(59, "zremrangebyscore", Arity::exactly(3), ScansAndWrites, sorted_sets::zremrangebyscore),
+    Spec::v3(60, "zinterstore", Arity::at_least(3), ScansAndWrites, sorted_sets::zinterstore).with_keys(Keys::Counted),
     Spec::v3(61, "zscore", Arity::exactly(2), ReadsLittle, sorted_sets::zscore).shaped(Shape::Score),
     Spec::v3(62, "zrank", Arity::exactly(2), ReadsLittle, sorted_sets::zrank),
     Spec::v3(63, "zcard", Arity::exactly(1), ReadsLittle, sorted_sets::zcard),

@@ -13,6 +13,9 @@ use crate::machine::quotas::{Quota, Used};
 use crate::machine::{Effect, EndReason, LeaseKey, LeaseMachine, LimitKind, MachineVersion, Refusal};
 use crate::types::{FenceToken, OwnerId, SharedBytes};
 
+/// Returning permits may lengthen a counter by this much.
+const COUNTER_DIGITS_MAX: usize = 20;
+
 #[derive(Debug)]
 enum Change {
     Grant(Value, FenceToken, Expiry),
@@ -107,7 +110,17 @@ impl<'a> Overlay<'a> {
             .keys
             .iter()
             .filter(|(_, entry)| entry.as_ref().is_some_and(is_lasting));
-        self.has_released && lasting.all(|(key, entry)| self.growth(key, entry.as_ref()) <= 0)
+        let grows = |key, entry: &Option<Entry>| {
+            let before = self
+                .machine
+                .entry(self.machine.leases.find(key))
+                .map_or(0, |before| before.bytes);
+            self.growth(key, entry.as_ref()) > 0
+                || entry
+                    .as_ref()
+                    .is_some_and(|entry| entry.bytes > before.saturating_add(COUNTER_DIGITS_MAX))
+        };
+        self.has_released && !lasting.any(|(key, entry)| grows(key, entry))
     }
 
     /// The number of leases that the changes add under a key.

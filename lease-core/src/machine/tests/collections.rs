@@ -240,6 +240,22 @@ fn the_headroom_for_unlocks_is_bounded() {
 }
 
 #[test]
+fn an_unlock_cannot_enlarge_a_lasting_value_beyond_the_limit() {
+    let mut lab = lab();
+    lab.run("hset L alice 2 note a");
+    lab.at(
+        0,
+        Command::SetLimits(Limits {
+            bytes_max: 1,
+            ..Limits::default()
+        }),
+    );
+    let text = "redis.call('hincrby', 'L', 'alice', -1) redis.call('hset', 'L', 'note', ARGV[1])";
+    let outcome = lab.script(eval(text, &[], &[&"a".repeat(100)]));
+    assert!(matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+}
+
+#[test]
 fn members_count_towards_quotas_and_the_size_of_their_collection() {
     let mut lab = lab();
     let quota = Quota {
@@ -307,15 +323,21 @@ fn watch_sees_a_change_of_a_member_and_a_probe_only_answers_what_changes_nothing
 fn scans_are_bounded_in_a_transaction_and_in_a_script() {
     let mut lab = lab();
     lab.run(&format!("rpush list{}", " x".repeat(1_000)));
-    let exec = [Operation::transaction(
-        Vec::new(),
-        vec![Step::Call(call("lrem list 0 y")); 200],
-    )];
-    let Outcome::Transaction(outcomes) = lab.operations(0, &exec).0.remove(0) else {
-        panic!()
+    let exec = |scans| {
+        let mut steps = vec![Step::Call(call("lrem list 0 y")); scans];
+        steps.insert(0, Step::Call(call("incr n")));
+        [Operation::transaction(Vec::new(), steps)]
     };
-    assert_eq!(replied(&outcomes[90]), "0");
-    assert!(replied(&outcomes[110]).starts_with("LIMIT"));
+    assert!(matches!(
+        lab.operations(0, &exec(3)).0[..],
+        [Outcome::Transaction(_)]
+    ));
+    let outcomes = lab.operations(0, &exec(300)).0;
+    assert!(matches!(
+        outcomes[..],
+        [Outcome::Refused(Refusal::TransactionTooLarge { .. })]
+    ));
+    assert_eq!(lab.holder("n").unwrap(), "1", "the refused one did nothing");
     let keys = |times| eval("for i = 1, ARGV[1] do redis.call('keys', '*') end", &[], &[times]);
     assert_eq!(replied(&lab.script(keys("3"))), "nil");
     assert!(replied(&lab.script(keys("4"))).starts_with("LIMIT"));

@@ -80,6 +80,7 @@ const fn refusal_word(refusal: &Refusal) -> ErrorWord {
         Refusal::Limit { .. }
         | Refusal::Quota { .. }
         | Refusal::CollectionFull { .. }
+        | Refusal::TransactionTooLarge { .. }
         | Refusal::TooManyRenewals { .. }
         | Refusal::TooManyKeys { .. }
         | Refusal::TokensExhausted => ErrorWord::Limit,

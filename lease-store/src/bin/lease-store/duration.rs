@@ -2,13 +2,20 @@
 
 use std::time::Duration;
 
-/// Parses humantime's syntax, such as `500ms` or `1m 30s`.
-pub(crate) fn parse(text: &str) -> Result<Duration, humantime::DurationError> {
+/// Parses humantime's syntax, such as `500ms` or `1m 30s`, in whole milliseconds.
+pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     // Release 0.1.0 accepts any 64-bit count of milliseconds, and humantime only 584 years of them.
-    match text.strip_suffix("ms").map(str::parse) {
-        Some(Ok(millis)) => Ok(Duration::from_millis(millis)),
-        _ => humantime::parse_duration(text),
+    if let Some(Ok(millis)) = text.strip_suffix("ms").map(str::parse) {
+        return Ok(Duration::from_millis(millis));
     }
+    let duration = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    if text.contains('M') {
+        return Err("M means months; use m for minutes".to_owned());
+    }
+    if !duration.subsec_nanos().is_multiple_of(1_000_000) {
+        return Err("a duration must be a whole number of milliseconds".to_owned());
+    }
+    Ok(duration)
 }
 
 #[cfg(test)]
@@ -25,7 +32,16 @@ mod tests {
             }
         }
         assert_eq!(parse("1m 30s 500ms"), Ok(Duration::from_millis(90_500)));
-        for wrong in ["", "5", "s", "-1s", "99999999999999999999ms", "9999999999999999h"] {
+        for wrong in [
+            "",
+            "5",
+            "s",
+            "5M",
+            "500us",
+            "-1s",
+            "99999999999999999999ms",
+            "9999999999999999h",
+        ] {
             assert!(parse(wrong).is_err(), "{wrong:?}");
         }
     }
