@@ -22,7 +22,14 @@ JAVA = HERE / "java/run"
 COMMAND_TIMEOUT_S = 900
 
 REDIS_PY = "redis==8.1.0"
-PYTHON_PACKAGES = [REDIS_PY, "python-redis-lock==4.0.1", "hatchling", "pytest", "pytest-asyncio", "PyJWT"]
+PYTHON_PACKAGES = [
+    REDIS_PY,
+    "python-redis-lock==4.0.1",
+    "hatchling==1.33.0",
+    "pytest==9.2.0",
+    "pytest-asyncio==1.5.0",
+    "PyJWT==2.15.1",
+]
 NODE_PACKAGES = [
     "ioredis@npm:ioredis@5.11.0",
     "ioredis6@npm:ioredis@6.0.0",
@@ -74,7 +81,7 @@ def prepare_node():
 def prepare_go():
     def go(verb, *arguments):
         # Unoptimized code without cgo or debug information builds much faster.
-        quick = ["-gcflags=all=-N -l -dwarf=false", "-ldflags=-s"]
+        quick = ["-gcflags=all=-N -l -dwarf=false", "-ldflags=-s", "-buildvcs=false"]
         call("env", "CGO_ENABLED=0", "GOGC=400", "go", verb, *quick, *arguments, cwd=HERE / "go")
 
     go("build", "-o", WORK / "go/probe", "./probe")
