@@ -113,6 +113,8 @@ pub(crate) struct Attempts {
     until: Instant,
     backoff: Backoff,
     failures: u32,
+    /// Why the previous attempt could not connect.
+    connect_error: Option<CallError>,
     pub(crate) earlier: Earlier,
 }
 
@@ -125,6 +127,7 @@ impl Attempts {
             until: timer_now() + budget,
             backoff,
             failures: 0,
+            connect_error: None,
             earlier,
         }
     }
@@ -133,6 +136,7 @@ impl Attempts {
     pub(crate) fn restart(&mut self) {
         self.until = timer_now() + self.budget;
         self.failures = 0;
+        self.connect_error = None;
     }
 
     /// How long the operation may still take.
@@ -142,6 +146,11 @@ impl Attempts {
 
     /// Takes note of a failed attempt and pauses before the next one, or gives the operation up.
     pub(crate) async fn failed(&mut self, error: CallError, repeat: Repeat) -> Result<(), Failure> {
+        // An attempt that ran out of time while waiting to reconnect has no cause of its own.
+        let earlier_cause = self.connect_error.take();
+        let error = earlier_cause
+            .filter(|_| matches!(error, CallError::NotSent { .. }))
+            .unwrap_or(error);
         let again = error.is_retryable()
             && match repeat {
                 Repeat::Safely => true,
@@ -160,7 +169,35 @@ impl Attempts {
             });
         }
         tracing::debug!(%error, failures = self.failures, "retrying request");
+        self.connect_error = matches!(error, CallError::Connect { .. }).then_some(error);
         tokio::time::sleep(pause).await;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_last_attempt_that_was_never_sent_reports_why_connecting_failed() {
+        let patience = Duration::from_secs(60);
+        let mut attempts = Attempts::new(
+            patience,
+            Backoff {
+                base: Duration::ZERO,
+                cap: Duration::ZERO,
+            },
+        );
+        let (endpoint, source) = ("a.test:7420".to_owned(), std::io::ErrorKind::NotFound.into());
+        attempts
+            .failed(CallError::Connect { endpoint, source }, Repeat::Safely)
+            .await
+            .unwrap();
+        tokio::time::advance(patience).await;
+        let failure = attempts
+            .failed(CallError::NotSent { patience }, Repeat::Safely)
+            .await;
+        assert!(matches!(failure.unwrap_err().error, CallError::Connect { .. }));
     }
 }
