@@ -103,11 +103,9 @@ fn what_clients_ask_on_their_way_is_answered() {
             .say("CLIENT MAINT_NOTIFICATIONS ON")
             .starts_with("-ERR unknown subcommand")
     );
-    assert!(
-        client
-            .say("SENTINEL MASTERS")
-            .starts_with("-ERR unknown command 'SENTINEL', with args beginning with: 'MASTERS' ")
-    );
+    // StackExchange.Redis asks both, in this order, and the later answer decides whether this is a sentinel.
+    assert!(client.say("SENTINEL MASTERS").contains("lease-store"));
+    assert!(client.say("INFO server").contains("redis_mode:standalone"));
     let Reply::Array(time) = client.call("TIME") else {
         panic!("a pair")
     };
