@@ -154,9 +154,10 @@ pub async fn restore(backup: &Path, config: RestoreConfig) -> Result<Restored, R
 pub(super) async fn write_all<R: Rt>(store: &Store<R>, commands: &[Command]) -> Result<(), RestoreError> {
     for command in commands {
         // The new store has activated its latest version, which may be above the backup's.
-        if let Outcome::Refused(refusal) = store.submit(command, IfUndelivered::Keep).await?
-            && !matches!(refusal, Refusal::VersionBelowActive { .. })
-        {
+        if matches!(command, Command::Activate { version } if *version <= store.version()) {
+            continue;
+        }
+        if let Outcome::Refused(refusal) = store.submit(command, IfUndelivered::Keep).await? {
             return Err(refusal.into());
         }
     }
