@@ -26,17 +26,39 @@ pub fn load() -> String {
 /// Bytes of memory that this process holds now.
 #[must_use]
 pub fn resident_bytes() -> u64 {
-    status_bytes("VmRSS:")
+    status_bytes("self", "VmRSS:")
 }
 
 /// The most that this process has held so far.
 #[must_use]
 pub fn resident_bytes_at_most() -> u64 {
-    status_bytes("VmHWM:")
+    status_bytes("self", "VmHWM:")
 }
 
-fn status_bytes(field: &str) -> u64 {
-    let status = read("/proc/self/status");
+/// The total resident memory of these processes, in bytes.
+#[must_use]
+pub fn resident_bytes_of(processes: &[u32]) -> u64 {
+    let resident = |id: &u32| status_bytes(&id.to_string(), "VmRSS:");
+    processes.iter().map(resident).sum()
+}
+
+/// The total user and system time of these processes and their finished children, in steps of 10 ms.
+///
+/// # Errors
+/// A process does not exist.
+pub fn cpu_time(processes: &[u32]) -> std::io::Result<Duration> {
+    let mut hundredths = 0;
+    for id in processes {
+        let stat = fs::read_to_string(format!("/proc/{id}/stat"))?;
+        // Fields 14 to 17. Field 2, the name, is in parentheses and may contain spaces.
+        let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ');
+        hundredths += fields.skip(11).take(4).flat_map(str::parse::<u64>).sum::<u64>();
+    }
+    Ok(Duration::from_millis(hundredths * 10))
+}
+
+fn status_bytes(process: &str, field: &str) -> u64 {
+    let status = read(&format!("/proc/{process}/status"));
     let line = status.lines().find_map(|line| line.strip_prefix(field));
     let kibibytes = line.and_then(|text| text.trim().strip_suffix(" kB")?.parse::<u64>().ok());
     kibibytes.unwrap_or(0).saturating_mul(1_024)

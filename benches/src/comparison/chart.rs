@@ -3,9 +3,10 @@
 //! The embedded stores save the way to a server, and would make all other bars of a work short: so the longest of the
 //! others fills the room, and a bar that would be longer is cut, and shows it.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use super::report::{capital, connections, systems, thousands, time};
+use super::report::{capital, systems, thousands, time};
 use super::results::{Cell, Results};
 use super::systems::System;
 use super::work::Work;
@@ -26,7 +27,7 @@ const STYLE: &str = ".title{font-size:16px;font-weight:700}.head{font-size:13px;
 
 /// The chart, as one SVG document.
 #[must_use]
-pub fn svg(results: &Results) -> String {
+pub(super) fn svg(results: &Results) -> String {
     let mut chart = Chart::default();
     chart.line(22.0, "title", "Operations per second");
     let counts: Vec<String> = connections(results).iter().map(ToString::to_string).collect();
@@ -51,6 +52,11 @@ pub fn svg(results: &Results) -> String {
          <rect width=\"{WIDTH}\" height=\"{height}\" fill=\"#fff\"/>\n{}</svg>\n",
         chart.body
     )
+}
+
+/// The numbers of clients that were measured.
+fn connections(results: &Results) -> BTreeSet<usize> {
+    results.cells().map(|cell| cell.connections).collect()
 }
 
 /// A drawing that grows downwards.
@@ -183,9 +189,7 @@ mod tests {
             };
             let turn = Turn {
                 rate,
-                median_us: 1.0,
-                p99_us: 1.0,
-                operations: 1,
+                ..Turn::default()
             };
             results.add(cell, turn);
         }

@@ -14,7 +14,7 @@ const WAIT_MS: u64 = 600_000;
 
 /// One caller.
 #[derive(Debug)]
-pub struct EmbeddedCaller {
+pub(super) struct EmbeddedCaller {
     store: LeaseStore,
     owner: OwnerId,
     ttl: Ttl,
@@ -24,7 +24,7 @@ pub struct EmbeddedCaller {
 ///
 /// # Errors
 /// It does not start.
-pub async fn start(directory: Option<&Path>) -> Result<LeaseStore, Error> {
+pub(super) async fn start(directory: Option<&Path>) -> Result<LeaseStore, Error> {
     let config = directory.map_or_else(StoreConfig::in_memory, StoreConfig::in_directory);
     Ok(LeaseStore::start(config).await?)
 }
@@ -34,7 +34,7 @@ impl EmbeddedCaller {
     ///
     /// # Errors
     /// None that this program can meet: its names are valid.
-    pub fn new(store: LeaseStore, number: usize) -> Result<Self, Error> {
+    pub(super) fn new(store: LeaseStore, number: usize) -> Result<Self, Error> {
         Ok(Self {
             store,
             owner: OwnerId::new(format!("owner:{number:08}"))?,
@@ -62,10 +62,6 @@ impl EmbeddedCaller {
 }
 
 impl Caller for EmbeddedCaller {
-    async fn set(&mut self, _: String) -> Result<Held, Error> {
-        Err("an embedded store has no SET".into())
-    }
-
     async fn acquire(&mut self, name: String) -> Result<Held, Error> {
         self.ask(name, 0).await
     }
@@ -103,9 +99,5 @@ impl Caller for EmbeddedCaller {
 
     async fn acquire_in_turn(&mut self, name: String, _: &Held) -> Result<Held, Error> {
         self.ask(name, WAIT_MS).await
-    }
-
-    async fn release_in_turn(&mut self, held: Held) -> Result<(), Error> {
-        self.release(held).await
     }
 }

@@ -31,7 +31,7 @@ const CREATE: i32 = 1;
 
 /// One caller.
 #[derive(Debug)]
-pub struct EtcdCaller {
+pub(super) struct EtcdCaller {
     channel: Channel,
     owner: String,
     keep_alive: Option<(mpsc::Sender<Lease>, Streaming<LeaseResponse>)>,
@@ -41,7 +41,7 @@ pub struct EtcdCaller {
 ///
 /// # Errors
 /// Nobody is there, or it refuses.
-pub async fn leads(address: SocketAddr) -> Result<bool, Error> {
+pub(super) async fn leads(address: SocketAddr) -> Result<bool, Error> {
     let status: StatusResponse = Channel::open(address).await?.call(STATUS, ()).await?;
     Ok(status.leader != 0 && status.header.member_id == status.leader)
 }
@@ -51,7 +51,7 @@ impl EtcdCaller {
     ///
     /// # Errors
     /// Nobody is there.
-    pub async fn open(address: SocketAddr, number: usize) -> Result<Self, Error> {
+    pub(super) async fn open(address: SocketAddr, number: usize) -> Result<Self, Error> {
         Ok(Self {
             channel: Channel::open(address).await?,
             owner: format!("owner:{number:08}"),
@@ -82,10 +82,6 @@ fn put_if_absent(name: &str, owner: &str, lease: i64) -> TxnRequest {
 }
 
 impl Caller for EtcdCaller {
-    async fn set(&mut self, _: String) -> Result<Held, Error> {
-        Err("etcd has no SET".into())
-    }
-
     async fn acquire(&mut self, name: String) -> Result<Held, Error> {
         let ttl = i64::try_from(TTL_MS / 1_000)?;
         let lease: LeaseResponse = self.channel.call(GRANT, LeaseGrantRequest { ttl }).await?;

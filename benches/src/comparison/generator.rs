@@ -1,4 +1,4 @@
-//! The one generator that has every system do the work.
+//! The closed-loop load generator: each client sends its next request when the previous one is answered.
 
 use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,52 +7,56 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use super::work::{Caller, Held, REST, Turn, Work};
-use crate::Error;
 use crate::samples::{Samples, micros};
 use crate::stopwatch::Stopwatch;
+use crate::{Error, host};
 
-/// Has these callers do this work, each again as soon as it is answered, for about `time`. No other turn may have the same
-/// round and number of callers: its names would be taken.
-///
-/// Off the clock, each caller takes and renews a lease of its own before the turn, so that its connection is in use, and
-/// releases all it took after it. Left to expire, that would take cores and disk from a later turn of another system.
-///
-/// # Errors
-/// An answer is not the one that the work needs.
-pub async fn drive<C: Caller>(
-    callers: Vec<C>,
+/// One client's part in a turn.
+pub(super) trait Load: Send + Sized + 'static {
+    /// Performs one operation or batch and records its latency.
+    fn step(&mut self, seen: &mut Samples) -> impl Future<Output = Result<(), Error>> + Send;
+    /// Releases what the turn acquired. Left to expire, it would take CPU time from another system's turn.
+    fn clean_up(self) -> impl Future<Output = Result<(), Error>> + Send;
+}
+
+/// Runs `loads` for about `time`. `servers` are the ids of the processes whose CPU time is counted.
+pub(super) async fn drive<L: Load>(
+    loads: Vec<L>,
     work: Work,
-    turn: (usize, usize),
     time: Duration,
+    servers: &[u32],
 ) -> Result<Turn, Error> {
-    let contended = format!("bench:{}:{}:{}", work.key(), turn.0, turn.1);
-    let callers = callers.into_iter().enumerate();
-    let workers =
-        all(callers.map(|(number, caller)| Worker::prepare(caller, number, contended.clone(), time))).await?;
-    let released: Released = Arc::default();
+    let cpu = || Ok::<_, Error>((host::cpu_time(servers)?, host::cpu_time(&[std::process::id()])?));
+    let before = cpu()?;
     let watch = Stopwatch::start();
-    let mut workers = all(workers
-        .into_iter()
-        .map(|worker| worker.run(work, watch, Arc::clone(&released))))
+    let mut ended = all(loads.into_iter().map(|mut load| async move {
+        let mut seen = Samples::default();
+        while watch.elapsed() < time {
+            load.step(&mut seen).await?;
+        }
+        Ok((load, seen))
+    }))
     .await?;
     let seconds = watch.elapsed().as_secs_f64();
+    let after = cpu()?;
     let mut seen = Samples::default();
-    for worker in &mut workers {
-        seen.append(std::mem::take(&mut worker.seen));
+    for (_, samples) in &mut ended {
+        seen.append(std::mem::take(samples));
     }
-    all(workers.into_iter().map(Worker::release_all)).await?;
-    #[expect(clippy::cast_precision_loss, reason = "a count of some seconds")]
-    let rate = seen.len() as f64 / seconds;
+    all(ended.into_iter().map(|(load, _)| load.clean_up())).await?;
+    let operations = seen.len() * usize::from(work.depth());
     Ok(Turn {
-        rate,
+        rate: operations as f64 / seconds,
         median_us: micros(seen.median()),
         p99_us: micros(seen.exceeded_by_one_in(100)),
-        operations: seen.len(),
+        operations,
+        server_cpu_us: micros(after.0.saturating_sub(before.0)),
+        client_cpu_us: micros(after.1.saturating_sub(before.1)),
     })
 }
 
-/// Runs each on a task of its own, until all are done or one fails.
-fn all<T: Send + 'static>(
+/// Runs each future as a task, until all are done or one fails.
+pub(super) fn all<T: Send + 'static>(
     each: impl Iterator<Item: Future<Output = Result<T, Error>> + Send + 'static>,
 ) -> impl Future<Output = Result<Vec<T>, Error>> + Send {
     let mut running: JoinSet<_> = each.collect();
@@ -65,171 +69,97 @@ fn all<T: Send + 'static>(
     }
 }
 
-/// When the contended name was let go, and by whom.
+/// When the contended name was released, and by which client.
 type Released = Arc<Mutex<Option<(Stopwatch, usize)>>>;
 
-struct Worker<C> {
+/// A client that has one request in flight.
+pub(super) struct Worker<C> {
     caller: C,
+    work: Work,
     /// Held for the whole turn.
     own: Held,
     contended: String,
+    released: Released,
     number: usize,
-    names: u64,
-    watch: Stopwatch,
-    time: Duration,
-    seen: Samples,
-    /// What it still holds when its time is over.
+    steps: u64,
     taken: Vec<Held>,
 }
 
 impl<C: Caller> Worker<C> {
-    async fn prepare(mut caller: C, number: usize, contended: String, time: Duration) -> Result<Self, Error> {
-        let own = caller.acquire(format!("{contended}:{number}")).await?;
-        caller.renew(&own).await?;
-        Ok(Self {
-            caller,
-            own,
-            contended,
-            number,
-            names: 0,
-            watch: Stopwatch::start(),
-            time,
-            seen: Samples::default(),
-            taken: Vec::new(),
-        })
-    }
-
-    async fn run(mut self, work: Work, watch: Stopwatch, released: Released) -> Result<Self, Error> {
-        self.watch = watch;
-        match work {
-            Work::Set => self.set().await,
-            Work::Acquire => self.acquire().await,
-            Work::AcquireRelease => self.acquire_release().await,
-            Work::Renew => self.renew().await,
-            Work::HandOver => self.hand_over(released).await,
-            Work::Mixed => self.mixed().await,
-        }?;
-        Ok(self)
-    }
-
-    fn goes_on(&self) -> bool {
-        self.watch.elapsed() < self.time
-    }
-
-    /// A name that nobody has had.
-    fn name(&mut self) -> String {
-        self.names += 1;
-        format!("{}:{}", self.own.name, self.names)
-    }
-
-    async fn release_all(mut self) -> Result<(), Error> {
-        self.caller.release(self.own).await?;
-        for held in self.taken {
-            self.caller.release(held).await?;
-        }
-        Ok(())
-    }
-
-    async fn set(&mut self) -> Result<(), Error> {
-        while self.goes_on() {
-            let name = self.name();
-            let asked = Stopwatch::start();
-            let held = self.caller.set(name).await?;
-            self.seen.push(asked.elapsed());
-            self.taken.push(held);
-        }
-        Ok(())
-    }
-
-    async fn acquire(&mut self) -> Result<(), Error> {
-        while self.goes_on() {
-            let name = self.name();
-            let asked = Stopwatch::start();
-            let held = self.caller.acquire(name).await?;
-            self.seen.push(asked.elapsed());
-            self.taken.push(held);
-        }
-        Ok(())
-    }
-
-    async fn acquire_release(&mut self) -> Result<(), Error> {
-        while self.goes_on() {
-            let name = self.name();
-            let asked = Stopwatch::start();
-            let held = self.caller.acquire(name).await?;
-            self.caller.release(held).await?;
-            self.seen.push(asked.elapsed());
-        }
-        Ok(())
-    }
-
-    async fn renew(&mut self) -> Result<(), Error> {
-        while self.goes_on() {
-            let asked = Stopwatch::start();
-            self.caller.renew(&self.own).await?;
-            self.seen.push(asked.elapsed());
-        }
-        Ok(())
-    }
-
-    async fn mixed(&mut self) -> Result<(), Error> {
-        'work: loop {
-            for step in 0..10_u8 {
-                if !self.goes_on() {
-                    break 'work;
-                }
-                match step {
-                    0 | 5 => {
-                        let name = self.name();
-                        let asked = Stopwatch::start();
-                        let other = self.caller.acquire(name).await?;
-                        self.seen.push(asked.elapsed());
-                        let asked = Stopwatch::start();
-                        self.caller.release(other).await?;
-                        self.seen.push(asked.elapsed());
-                    }
-                    // The release that step 0 or 5 has done.
-                    1 | 6 => {}
-                    2 => {
-                        let asked = Stopwatch::start();
-                        self.caller.look(&self.own).await?;
-                        self.seen.push(asked.elapsed());
-                    }
-                    _ => {
-                        let asked = Stopwatch::start();
-                        self.caller.renew(&self.own).await?;
-                        self.seen.push(asked.elapsed());
-                    }
-                }
+    /// Has each caller acquire and renew a lease, so that its connection is warm.
+    pub(super) async fn prepare(callers: Vec<C>, work: Work, round: usize) -> Result<Vec<Self>, Error> {
+        let contended = format!("bench:{}:{round}:{}", work.key(), callers.len());
+        let released = Released::default();
+        all(callers.into_iter().enumerate().map(|(number, mut caller)| {
+            let (contended, released) = (contended.clone(), Arc::clone(&released));
+            async move {
+                let own = caller.acquire(format!("{contended}:{number}")).await?;
+                caller.renew(&own).await?;
+                Ok(Self {
+                    caller,
+                    work,
+                    own,
+                    contended,
+                    released,
+                    number,
+                    steps: 0,
+                    taken: Vec::new(),
+                })
             }
-        }
-        Ok(())
+        }))
+        .await
     }
 
-    async fn hand_over(&mut self, released: Released) -> Result<(), Error> {
-        while self.goes_on() {
-            let held = self
-                .caller
-                .acquire_in_turn(self.contended.clone(), &self.own)
-                .await?;
-            // A grant to whoever has just let it go hands nothing over.
-            if let Some((since, by)) = take(&released)
-                && by != self.number
-            {
-                self.seen.push(since.elapsed());
-            }
-            put(&released, self.number);
-            self.caller.release_in_turn(held).await?;
-            tokio::time::sleep(REST).await;
+    async fn acquire(&mut self) -> Result<Held, Error> {
+        let name = format!("{}:{}", self.own.name, self.steps);
+        self.caller.acquire(name).await
+    }
+
+    async fn hand_over(&mut self, seen: &mut Samples) -> Result<(), Error> {
+        let name = self.contended.clone();
+        let held = self.caller.acquire_in_turn(name, &self.own).await?;
+        let now = (Stopwatch::start(), self.number);
+        let last = (self.released.lock().unwrap_or_else(PoisonError::into_inner)).replace(now);
+        // A grant to the client that just released the name is not a handover.
+        if let Some((since, by)) = last
+            && by != self.number
+        {
+            seen.push(since.elapsed());
         }
+        self.caller.release_in_turn(held).await?;
+        tokio::time::sleep(REST).await;
         Ok(())
     }
 }
 
-fn take(released: &Released) -> Option<(Stopwatch, usize)> {
-    released.lock().unwrap_or_else(PoisonError::into_inner).take()
-}
+impl<C: Caller> Load for Worker<C> {
+    async fn step(&mut self, seen: &mut Samples) -> Result<(), Error> {
+        self.steps += 1;
+        let asked = Stopwatch::start();
+        match (self.work, self.steps % 10) {
+            (Work::HandOver, _) => return self.hand_over(seen).await,
+            (Work::Set | Work::Acquire, _) | (Work::Mixed, 1 | 6) => {
+                let held = self.acquire().await?;
+                self.taken.push(held);
+            }
+            (Work::SetRelease | Work::AcquireRelease, _) => {
+                let held = self.acquire().await?;
+                self.caller.release(held).await?;
+            }
+            (Work::Mixed, 2 | 7) => {
+                let held = self.taken.pop().ok_or("no lease to release")?;
+                self.caller.release(held).await?;
+            }
+            (Work::Mixed, 3) => self.caller.look(&self.own).await?,
+            (Work::Renew | Work::Mixed, _) => self.caller.renew(&self.own).await?,
+            (other, _) => return Err(format!("{} needs a RESP pipeline", other.key()).into()),
+        }
+        seen.push(asked.elapsed());
+        Ok(())
+    }
 
-fn put(released: &Released, by: usize) {
-    *released.lock().unwrap_or_else(PoisonError::into_inner) = Some((Stopwatch::start(), by));
+    async fn clean_up(mut self) -> Result<(), Error> {
+        self.taken.push(self.own);
+        self.caller.release_all(self.taken).await
+    }
 }

@@ -6,7 +6,7 @@ use lease_core::FenceToken;
 use lease_core::wire::{AcquireReply, GetReply, LeaderReply, ReleaseReply, RenewReply, Reply};
 use lease_tls::Client;
 
-use super::resp::{Connection, unexpected};
+use super::resp::Connection;
 use super::work::{Caller, Held, TTL_MS};
 use crate::Error;
 
@@ -15,7 +15,7 @@ const WAIT_MS: &str = "600000";
 
 /// One caller.
 #[derive(Debug)]
-pub struct LeaseCaller {
+pub(super) struct LeaseCaller {
     connection: Connection,
     owner: String,
     ttl_ms: String,
@@ -26,9 +26,9 @@ impl LeaseCaller {
     ///
     /// # Errors
     /// Nobody is there.
-    pub async fn open(address: SocketAddr, tls: Option<&Client>, number: usize) -> Result<Self, Error> {
+    pub(super) async fn open(address: SocketAddr, number: usize) -> Result<Self, Error> {
         Ok(Self {
-            connection: Connection::open_by(address, tls).await?,
+            connection: Connection::open(address).await?,
             owner: format!("owner:{number:08}"),
             ttl_ms: TTL_MS.to_string(),
         })
@@ -49,21 +49,13 @@ impl LeaseCaller {
 ///
 /// # Errors
 /// Nobody is there, or it refuses.
-pub async fn leads(address: SocketAddr, tls: Option<&Client>) -> Result<bool, Error> {
+pub(super) async fn leads(address: SocketAddr, tls: Option<&Client>) -> Result<bool, Error> {
     let mut connection = Connection::open_by(address, tls).await?;
     let reply = LeaderReply::from_reply(connection.call(&["LEASE.LEADER"]).await?)?;
     Ok(reply.leader == Some(reply.node))
 }
 
 impl Caller for LeaseCaller {
-    async fn set(&mut self, name: String) -> Result<Held, Error> {
-        let command = ["SET", &name, &self.owner, "NX", "PX", &self.ttl_ms];
-        match self.connection.call(&command).await? {
-            reply if reply == Reply::OK => Ok(Held { name, number: 0 }),
-            other => Err(unexpected("SET", &other)),
-        }
-    }
-
     async fn acquire(&mut self, name: String) -> Result<Held, Error> {
         let command = ["LEASE.ACQUIRE", &name, &self.owner, &self.ttl_ms];
         let reply = self.connection.call(&command).await?;
@@ -71,16 +63,6 @@ impl Caller for LeaseCaller {
     }
 
     async fn release(&mut self, held: Held) -> Result<(), Error> {
-        if held.number == 0 {
-            return match self
-                .connection
-                .call(&["DELIFEQ", &held.name, &self.owner])
-                .await?
-            {
-                Reply::Integer(1) => Ok(()),
-                other => Err(unexpected("DELIFEQ", &other)),
-            };
-        }
         let command = ["LEASE.RELEASE", &held.name, &held.number.to_string()];
         match ReleaseReply::from_reply(self.connection.call(&command).await?)? {
             ReleaseReply::Released => Ok(()),
@@ -111,9 +93,5 @@ impl Caller for LeaseCaller {
         let reply = self.connection.call(&command).await?;
         // One answer for each wait, and it is the grant: nobody is woken in vain.
         Self::granted(name, reply)
-    }
-
-    async fn release_in_turn(&mut self, held: Held) -> Result<(), Error> {
-        self.release(held).await
     }
 }

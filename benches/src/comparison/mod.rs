@@ -1,28 +1,35 @@
-//! The lease store beside Redis and etcd: the same work on each, in turns within one run.
+//! Compares lease-store with Redis and etcd.
 //!
-//! One generator drives all of them, on one thread of this process, and checks every reply: a refusal ends the run. What
-//! each system guarantees while it is measured stands beside its figures ([`systems`]). It leaves to others what the
-//! figures mean: `docs/benchmarks.md`.
+//! [`rows`] defines what is measured and the targets. One generator drives every system from one thread and checks every
+//! reply. `docs/benchmarks.md` describes the method.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "whatever is not the answer that the work needs ends the run"
 )]
+#![expect(clippy::cast_precision_loss, reason = "counts stay far below 2^53")]
 
-pub mod chart;
-pub mod embedded;
-pub mod etcd;
+mod chart;
+mod client;
+mod embedded;
+mod etcd;
 mod etcd_messages;
-pub mod generator;
+mod failover;
+mod generator;
 mod grpc;
-pub mod lease;
+mod lease;
+mod memory;
 pub mod options;
-pub mod process;
-pub mod promises;
-pub mod redis;
-pub mod report;
-pub mod resp;
-pub mod results;
+mod pipelines;
+mod process;
+mod redis;
+mod report;
+mod resp;
+mod results;
+mod rows;
 pub mod run;
-pub mod servers;
-pub mod systems;
-pub mod work;
+mod servers;
+mod slow;
+mod sustained;
+mod systems;
+mod trial;
+mod work;

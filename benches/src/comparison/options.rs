@@ -6,12 +6,14 @@ use std::time::Duration;
 use clap::Parser;
 use clap::builder::{PossibleValuesParser, RangedU64ValueParser};
 
+use super::results::Cell;
+use super::rows::{Group, ROWS, Row};
 use super::systems::System;
 use super::work::{TTL_MS, Work};
 use crate::Error;
 
-/// How many callers at once, each over a connection of its own.
-pub const CONNECTIONS: [usize; 3] = [1, 64, 256];
+/// The default numbers of clients for `--only`.
+const CONNECTIONS: [usize; 3] = [1, 64, 256];
 
 /// What a turn takes must still stand when it is released, after the turn.
 const TURN_MAX: Duration = Duration::from_millis(TTL_MS / 6);
@@ -20,12 +22,23 @@ const TURN_MAX: Duration = Duration::from_millis(TTL_MS / 6);
 #[derive(Debug, Clone, Parser)]
 #[command(args_override_self = true)]
 pub struct Options {
-    /// System or workload to run; repeatable (default: all)
-    #[arg(long, value_name = "NAME", value_parser = system_or_work())]
+    /// Group or row to run; repeatable (default: all)
+    #[arg(long = "row", value_name = "NAME", value_delimiter = ',', value_parser = group_or_row())]
+    #[arg(conflicts_with_all = ["only", "connections", "sustained"])]
+    rows: Vec<String>,
+    /// Instead of rows, run every combination of these systems and workloads; repeatable
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = system_or_work())]
     only: Vec<String>,
-    /// Concurrent clients; repeatable
-    #[arg(long, value_name = "N", default_values_t = CONNECTIONS, value_parser = positive())]
-    pub connections: Vec<usize>,
+    /// Instead of rows, run every combination with this many clients; repeatable (default with --only: 1, 64, 256)
+    #[arg(long, value_name = "N", value_delimiter = ',', value_parser = positive())]
+    connections: Vec<usize>,
+    /// Instead of rows, run at half the maximum rate for --minutes
+    #[arg(long, value_name = "SYSTEM", num_args = 0..=1, default_missing_value = "three-nodes")]
+    #[arg(value_parser = ["one-node", "three-nodes"], conflicts_with_all = ["only", "connections", "baseline"])]
+    sustained: Option<String>,
+    /// Duration of the sustained run
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..))]
+    pub minutes: u16,
     /// Interleaved rounds
     #[arg(long, value_name = "N", default_value_t = 11, value_parser = positive())]
     pub rounds: usize,
@@ -39,24 +52,45 @@ pub struct Options {
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
     /// Use this lease-store binary instead of building one
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", env = "LEASE_BENCH_SERVER")]
     pub server: Option<PathBuf>,
+    /// Also measure this lease-store binary, in the same rounds
+    #[arg(long, value_name = "FILE")]
+    pub baseline: Option<PathBuf>,
     /// Set by `cargo bench`. `cargo test --benches` omits it, and nothing is measured
     #[arg(long, hide = true)]
     pub bench: bool,
 }
 
 impl Options {
-    /// The systems to compare.
-    #[must_use]
-    pub fn systems(&self) -> Vec<System> {
-        self.selected(&System::ALL, System::key)
+    /// The rows to run.
+    pub(super) fn rows(&self) -> Vec<&'static Row> {
+        let is_named = |row: &&Row| self.rows.is_empty() || row.names().any(|name| self.rows.contains(&name));
+        ROWS.iter().filter(is_named).collect()
     }
 
-    /// The workloads to run.
-    #[must_use]
-    pub fn works(&self) -> Vec<Work> {
-        self.selected(&Work::ALL, Work::key)
+    /// The system for the sustained run, if one was requested.
+    pub(super) fn sustained(&self) -> Option<System> {
+        let is_named = |system: &System| self.sustained.as_deref() == Some(system.key());
+        System::ALL.into_iter().find(is_named)
+    }
+
+    /// The combinations to run instead of rows, if any were requested.
+    pub(super) fn combinations(&self) -> Option<Vec<Cell>> {
+        let counts = match self.connections.as_slice() {
+            [] if self.only.is_empty() => return None,
+            [] => &CONNECTIONS,
+            counts => counts,
+        };
+        let mut cells = Vec::new();
+        for &connections in counts {
+            for work in self.selected(&Work::ALL, Work::key) {
+                let systems = self.selected(&System::ALL, System::key).into_iter();
+                cells.extend(systems.map(|system| Cell::new(work, connections, system)));
+            }
+        }
+        cells.retain(|cell| cell.is_measured());
+        Some(cells)
     }
 
     /// The items that `--only` names, in its order, or all of them if it names none.
@@ -65,6 +99,17 @@ impl Options {
         let named: Vec<T> = self.only.iter().filter_map(find).collect();
         if named.is_empty() { all.to_vec() } else { named }
     }
+}
+
+fn group_or_row() -> PossibleValuesParser {
+    let mut names = Group::ALL.map(|group| group.key().to_owned()).to_vec();
+    for name in ROWS.iter().flat_map(Row::names) {
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    // clap takes only static strings without its `string` feature.
+    PossibleValuesParser::new(names.into_iter().map(|name| &*name.leak()))
 }
 
 fn system_or_work() -> PossibleValuesParser {
@@ -98,21 +143,35 @@ mod tests {
     }
 
     #[test]
-    fn systems_and_works_are_picked_by_name_and_the_rest_is_as_published() {
-        let options = parse("--only etcd --only renew --only one-node --seconds 0.5 --bench").unwrap();
-        assert_eq!(options.systems(), [System::Etcd, System::OneNode]);
-        assert_eq!(options.works(), [Work::Renew]);
-        assert_eq!(options.time, Duration::from_millis(500));
-        let options = parse("--only etcd --bench").unwrap();
-        assert_eq!(options.works(), Work::ALL);
-        assert_eq!(options.connections, CONNECTIONS);
-        assert_eq!((options.rounds, options.time), (11, Duration::from_millis(300)));
+    fn rows_are_selected_by_group_name_or_client_count() {
+        let keys = |arguments| Vec::from_iter(parse(arguments).unwrap().rows().iter().map(|row| row.key));
+        assert_eq!(
+            keys("--row set:64,poll --row failover"),
+            ["set", "poll", "failover"]
+        );
+        assert_eq!(keys("--row set"), ["set"; 3]);
+        assert_eq!(
+            keys("--row resources"),
+            ["lease-memory", "returned-memory", "failover"]
+        );
+        assert_eq!(keys("").len(), ROWS.len());
+    }
+
+    #[test]
+    fn combinations_replace_rows() {
+        assert_eq!(parse("").unwrap().combinations(), None);
+        let options = parse("--only etcd --only renew --only one-node --connections 8").unwrap();
+        let cells = [System::Etcd, System::OneNode].map(|system| Cell::new(Work::Renew, 8, system));
+        assert_eq!(options.combinations().unwrap(), cells);
     }
 
     #[test]
     fn invalid_values_are_refused() {
         for wrong in [
             "--only sqlite",
+            "--row set:2",
+            "--row set --only etcd",
+            "--sustained etcd",
             "--rounds 0",
             "--connections 0",
             "--seconds=-1",

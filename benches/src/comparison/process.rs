@@ -1,6 +1,5 @@
 //! The servers that are compared: processes of their own, killed when the run ends.
 
-use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -12,7 +11,7 @@ use crate::Error;
 use crate::stopwatch::Stopwatch;
 
 /// How long a server may take until it serves.
-pub const READY_WITHIN: Duration = Duration::from_secs(60);
+pub(super) const READY_WITHIN: Duration = Duration::from_secs(60);
 /// Between two looks.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// How much of what a server said is shown when it fails, in bytes.
@@ -20,21 +19,20 @@ const SHOWN_BYTES_MAX: usize = 2_000;
 
 /// A server process. Dropped, it is killed.
 #[derive(Debug)]
-pub struct Process {
+pub(super) struct Process {
     child: Child,
     said: PathBuf,
 }
 
 impl Process {
-    /// Starts `program`; what it says goes to a file in `directory`, which is made.
+    /// Starts `command`; what it says goes to a file in `directory`, which is made.
     ///
     /// # Errors
     /// It cannot be started.
-    pub fn start(program: &Path, arguments: &[OsString], directory: &Path) -> Result<Self, Error> {
+    pub(super) fn start(mut command: Command, directory: &Path) -> Result<Self, Error> {
         fs::create_dir_all(directory)?;
         let said = directory.join("said.txt");
         let out = File::create(&said)?;
-        let mut command = Command::new(program);
         for (name, _) in std::env::vars_os() {
             // What the person at the keyboard has set for servers of theirs is not meant for these.
             let text = name.to_string_lossy();
@@ -43,19 +41,24 @@ impl Process {
             }
         }
         let child = command
-            .args(arguments)
             .current_dir(directory)
             .stdin(Stdio::null())
             .stdout(out.try_clone()?)
             .stderr(out)
             .spawn();
-        let child = child.map_err(|error| format!("cannot start {}: {error}", program.display()))?;
+        let child =
+            child.map_err(|error| format!("cannot start {}: {error}", command.get_program().display()))?;
         Ok(Self { child, said })
+    }
+
+    /// The process id.
+    pub(super) fn id(&self) -> u32 {
+        self.child.id()
     }
 
     /// All it said so far.
     #[must_use]
-    pub fn said(&self) -> String {
+    pub(super) fn said(&self) -> String {
         fs::read_to_string(&self.said).unwrap_or_default()
     }
 
@@ -63,7 +66,7 @@ impl Process {
     ///
     /// # Errors
     /// It has ended.
-    pub fn check(&mut self) -> Result<(), Error> {
+    pub(super) fn check(&mut self) -> Result<(), Error> {
         match self.child.try_wait()? {
             None => Ok(()),
             Some(status) => {
@@ -88,7 +91,7 @@ impl Drop for Process {
 ///
 /// # Errors
 /// It has none in time, or one of `processes` ended.
-pub async fn wait_until<T>(
+pub(super) async fn wait_until<T>(
     what: &str,
     processes: &mut [Process],
     mut look: impl AsyncFnMut(&[Process]) -> Option<T>,
@@ -110,24 +113,24 @@ pub async fn wait_until<T>(
 ///
 /// # Errors
 /// None is.
-pub fn free_address() -> io::Result<SocketAddr> {
+pub(super) fn free_address() -> io::Result<SocketAddr> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()
 }
 
 /// A program by its name, as a shell finds it.
 #[must_use]
-pub fn find(program: &str) -> Option<PathBuf> {
+pub(super) fn find(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
     std::env::split_paths(&path)
         .map(|folder| folder.join(program))
         .find(|file| file.is_file())
 }
 
-/// The first line that a program answers to `--version`.
-#[must_use]
-pub fn version(program: &str) -> String {
-    let Ok(said) = Command::new(program).arg("--version").output() else {
-        return format!("{program} is not installed");
-    };
-    String::from_utf8_lossy(&said.stdout).lines().take(1).collect()
+/// The version number that a program prints for `--version`.
+pub(super) fn version(program: &str) -> String {
+    let said = Command::new(program).arg("--version").output();
+    let said = said.map(|said| said.stdout).unwrap_or_default();
+    let text = String::from_utf8_lossy(&said);
+    let number = text.split([' ', '=', '\n']).find(|word| word.contains('.'));
+    number.unwrap_or("not installed").to_owned()
 }

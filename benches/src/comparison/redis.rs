@@ -1,10 +1,11 @@
-//! A caller of Redis, as the lock libraries do it: `SET NX PX`, and scripts that compare the value first.
+//! A caller that sends what Redis lock libraries send, to Redis or lease-store: `SET NX PX`, and scripts that compare the value first.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use lease_core::wire::Reply;
+use lease_tls::Client;
 
 use super::resp::{Connection, unexpected};
 use super::work::{Caller, Held, TTL_MS};
@@ -22,7 +23,7 @@ const RENEW: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.
 
 /// How many replicas must have a change before it counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Replicas {
+pub(super) enum Replicas {
     /// None is asked.
     None,
     /// One, by `WAIT 1` in the same write as the change.
@@ -31,7 +32,7 @@ pub enum Replicas {
 
 /// One caller.
 #[derive(Debug)]
-pub struct RedisCaller {
+pub(super) struct RedisCaller {
     connection: Connection,
     replicas: Replicas,
     owner: String,
@@ -45,8 +46,13 @@ impl RedisCaller {
     ///
     /// # Errors
     /// Nobody is there, or it refuses.
-    pub async fn open(address: SocketAddr, replicas: Replicas, number: usize) -> Result<Self, Error> {
-        let mut connection = Connection::open(address).await?;
+    pub(super) async fn open(
+        address: SocketAddr,
+        tls: Option<Client>,
+        replicas: Replicas,
+        number: usize,
+    ) -> Result<Self, Error> {
+        let mut connection = Connection::open_by(address, tls.as_ref()).await?;
         let (release, renew) = (
             load(&mut connection, RELEASE).await?,
             load(&mut connection, RENEW).await?,
@@ -61,9 +67,8 @@ impl RedisCaller {
         })
     }
 
-    /// Sends one change, and waits for as many replicas as are asked for if it changed something.
-    async fn change(&mut self, command: &[&str]) -> Result<Reply, Error> {
-        self.connection.add(command);
+    /// Sends the change that was added, and waits for a replica if one is required.
+    async fn change(&mut self) -> Result<Reply, Error> {
         if self.replicas == Replicas::One {
             self.connection.add(&["WAIT", "1", WAIT_MS]);
         }
@@ -79,14 +84,16 @@ impl RedisCaller {
     }
 
     async fn try_set(&mut self, name: &str) -> Result<Reply, Error> {
-        let (owner, ttl_ms) = (self.owner.clone(), self.ttl_ms.clone());
-        self.change(&["SET", name, &owner, "NX", "PX", &ttl_ms]).await
+        self.connection
+            .add(&["SET", name, &self.owner, "NX", "PX", &self.ttl_ms]);
+        self.change().await
     }
 
-    async fn script(&mut self, arguments: &[&str]) -> Result<(), Error> {
-        match self.change(arguments).await? {
-            Reply::Integer(1) => Ok(()),
-            other => Err(unexpected("a script", &other)),
+    /// Sends the change that was added, which must affect `keys` keys.
+    async fn change_keys(&mut self, keys: usize) -> Result<(), Error> {
+        match self.change().await? {
+            reply if reply == Reply::count(keys as u64) => Ok(()),
+            other => Err(unexpected("a release or renewal", &other)),
         }
     }
 }
@@ -105,26 +112,23 @@ async fn load(connection: &mut Connection, script: &str) -> Result<String, Error
 }
 
 impl Caller for RedisCaller {
-    async fn set(&mut self, name: String) -> Result<Held, Error> {
+    async fn acquire(&mut self, name: String) -> Result<Held, Error> {
         match self.try_set(&name).await? {
             reply if reply == Reply::OK => Ok(Held { name, number: 0 }),
             other => Err(unexpected("SET", &other)),
         }
     }
 
-    async fn acquire(&mut self, name: String) -> Result<Held, Error> {
-        self.set(name).await
-    }
-
     async fn release(&mut self, held: Held) -> Result<(), Error> {
-        let (sha, owner) = (self.release.clone(), self.owner.clone());
-        self.script(&["EVALSHA", &sha, "1", &held.name, &owner]).await
+        self.connection
+            .add(&["EVALSHA", &self.release, "1", &held.name, &self.owner]);
+        self.change_keys(1).await
     }
 
     async fn renew(&mut self, held: &Held) -> Result<(), Error> {
-        let (sha, owner, ttl_ms) = (self.renew.clone(), self.owner.clone(), self.ttl_ms.clone());
-        self.script(&["EVALSHA", &sha, "1", &held.name, &owner, &ttl_ms])
-            .await
+        self.connection
+            .add(&["EVALSHA", &self.renew, "1", &held.name, &self.owner, &self.ttl_ms]);
+        self.change_keys(1).await
     }
 
     async fn look(&mut self, held: &Held) -> Result<(), Error> {
@@ -144,7 +148,13 @@ impl Caller for RedisCaller {
         }
     }
 
-    async fn release_in_turn(&mut self, held: Held) -> Result<(), Error> {
-        self.release(held).await
+    async fn release_all(&mut self, leases: Vec<Held>) -> Result<(), Error> {
+        for chunk in leases.chunks(1_024) {
+            let mut command = vec!["DEL"];
+            command.extend(chunk.iter().map(|held| held.name.as_str()));
+            self.connection.add(&command);
+            self.change_keys(chunk.len()).await?;
+        }
+        Ok(())
     }
 }

@@ -1,36 +1,133 @@
-//! The report of a run, as Markdown for people and as JSON for programs.
+//! The report of a run, as Markdown for `docs/benchmarks.md` and as JSON.
 
 use std::fmt::Write as _;
 
 use serde_json::{Value, json};
 
 use super::options::Options;
-use super::promises::{Verdict, verdicts};
 use super::results::{Cell, Results};
+use super::rows::{Group, Target};
 use super::systems::System;
-use super::work::Work;
+use super::work::Turn;
 use crate::host;
 
-/// Everything, as Markdown.
-#[must_use]
-pub fn markdown(results: &Results, options: &Options, machine: &str) -> String {
-    let mut out = String::new();
-    let _ = writeln!(out, "# lease-store compared with Redis and etcd\n");
-    let _ = writeln!(
-        out,
-        "{machine}. Median of {} interleaved rounds, {:?} per measurement. One-minute load average at \
-         the start and after each round: {}. The load generator ran on the same host.\n",
+/// The columns that [`figures`] fills.
+const FIGURES: &str = "Clients | Per second | Median | p99 | Server CPU | Client CPU";
+
+/// Everything that a run measured.
+#[derive(Debug, Default)]
+pub(super) struct Report {
+    pub(super) machine: String,
+    /// The versions of Redis and etcd.
+    pub(super) versions: Vec<String>,
+    /// The load average after each row.
+    pub(super) loads: Vec<String>,
+    pub(super) verdicts: Vec<Verdict>,
+    /// The first measurement of each cell without delays.
+    pub(super) results: Results,
+    /// Markdown that follows the tables.
+    pub(super) appendix: String,
+}
+
+/// A measured figure and its target.
+#[derive(Debug)]
+pub(super) struct Verdict {
+    pub(super) group: Group,
+    pub(super) what: &'static str,
+    /// The table cells between the title and the figure.
+    pub(super) details: String,
+    pub(super) measured: f64,
+    pub(super) target: Target,
+    /// The comparison with the baseline binary.
+    pub(super) baseline: Option<String>,
+}
+
+impl Verdict {
+    /// Whether the required figure is met, if there is one.
+    pub(super) fn holds(&self) -> bool {
+        self.target.is_met_by(self.measured)
+    }
+}
+
+/// One table for each group of rows.
+pub(super) fn markdown(report: &Report, options: &Options) -> String {
+    let mut out = format!(
+        "Measured on {}, with {} and {} rounds of {:?}.\n",
+        report.machine,
+        report.versions.join(", "),
         options.rounds,
-        options.time,
-        results.loads.join(", "),
+        options.time
     );
-    let _ = writeln!(out, "{}.\n", results.versions.join("; "));
-    guarantees(results, &mut out);
-    ratios(&verdicts(results), &mut out);
-    for work in Work::ALL {
-        figures(results, work, &mut out);
+    for verdicts in report.verdicts.chunk_by(|a, b| a.group == b.group) {
+        let Some(group) = verdicts.first().map(|verdict| verdict.group) else {
+            continue;
+        };
+        let mut head = match group {
+            Group::Resources | Group::Sustained => "Quantity | Details | Result".to_owned(),
+            _ => format!("Workload | {FIGURES} | Result"),
+        };
+        let has_required = verdicts.iter().any(|it| it.target.required.is_some());
+        let has_goal = verdicts.iter().any(|it| it.target.goal.is_some());
+        let shown = [has_required, has_goal, options.baseline.is_some()];
+        let optional = |cells: [&str; 3]| -> String {
+            let cells = cells.iter().zip(shown).filter(|(_, is_shown)| *is_shown);
+            cells.flat_map(|(cell, _)| [" | ", cell]).collect()
+        };
+        head += &optional(["Required", "Goal", "Against baseline"]);
+        out += &table(group.title(), &head);
+        for verdict in verdicts {
+            let Verdict {
+                what,
+                details,
+                target,
+                ..
+            } = verdict;
+            let missed = if verdict.holds() { "" } else { ", **missed**" };
+            let (required, goal) = (target.bound(target.required), target.bound(target.goal));
+            let rest = optional([&required, &goal, verdict.baseline.as_deref().unwrap_or_default()]);
+            let measured = target.show(verdict.measured);
+            let _ = writeln!(out, "| {what} | {details} | {measured}{missed}{rest} |");
+        }
+    }
+    out + &report.appendix
+}
+
+/// A heading and the head of a table with these columns.
+pub(super) fn table(title: &str, columns: &str) -> String {
+    let rule = "---|".repeat(columns.split('|').count());
+    format!("\n### {title}\n\n| {columns} |\n|{rule}\n")
+}
+
+/// A table with one line for each cell.
+pub(super) fn combinations(title: &str, results: &Results) -> String {
+    let mut out = table(title, &format!("Workload | System | {FIGURES}"));
+    for cell in results.cells() {
+        let (work, system) = (capital(cell.work.title()), cell.system.title());
+        let _ = writeln!(out, "| {work} | {system} | {} |", figures(results, &[cell]));
     }
     out
+}
+
+/// The [`FIGURES`] columns, with the values of `cells` separated by slashes.
+pub(super) fn figures(results: &Results, cells: &[Cell]) -> String {
+    let column = |text: &dyn Fn(Cell) -> String| Vec::from_iter(cells.iter().copied().map(text)).join(" / ");
+    let latency =
+        |of: fn(&Turn) -> f64| column(&|cell| time(results.median_of(cell, of).unwrap_or_default()));
+    let cpu = |of| column(&|cell| time(results.per_operation(cell, of)));
+    [
+        cells.first().map_or(0, |cell| cell.connections).to_string(),
+        column(&|cell| thousands(results.rate(cell).unwrap_or_default())),
+        latency(|turn| turn.median_us),
+        latency(|turn| turn.p99_us),
+        cpu(|turn| turn.server_cpu_us),
+        cpu(|turn| turn.client_cpu_us),
+    ]
+    .join(" | ")
+}
+
+/// Bytes as whole mebibytes.
+pub(super) fn mebibytes(bytes: u64) -> String {
+    format!("{} MiB", thousands(bytes as f64 / 1_048_576.0))
 }
 
 /// Systems that were measured, in the order of the report.
@@ -38,101 +135,6 @@ pub fn markdown(results: &Results, options: &Options, machine: &str) -> String {
 pub(super) fn systems(results: &Results) -> Vec<System> {
     let measured = |system: &System| results.cells().any(|cell| cell.system == *system);
     System::ALL.into_iter().filter(measured).collect()
-}
-
-/// Numbers of connections that were measured.
-#[must_use]
-pub(super) fn connections(results: &Results) -> Vec<usize> {
-    let mut counts: Vec<usize> = results.cells().map(|cell| cell.connections).collect();
-    counts.sort_unstable();
-    counts.dedup();
-    counts
-}
-
-fn guarantees(results: &Results, out: &mut String) {
-    let _ = writeln!(out, "## Guarantees\n");
-    let _ = writeln!(
-        out,
-        "| | durable | replicated | survives node loss | linearizable | fenced |\n\
-         |---|---|---|---|---|---|"
-    );
-    for system in systems(results) {
-        let has = system.guarantees();
-        let _ = writeln!(
-            out,
-            "| {} | {} | {} | {} | {} | {} |",
-            system.title(),
-            has.durable,
-            has.replicated,
-            has.survives_a_node,
-            has.linearizable,
-            has.fenced
-        );
-    }
-    out.push('\n');
-}
-
-fn ratios(verdicts: &[Verdict], out: &mut String) {
-    if verdicts.is_empty() {
-        return;
-    }
-    let _ = writeln!(out, "## Targets\n\n| | target | measured | |\n|---|---|---|---|");
-    for verdict in verdicts {
-        let word = if verdict.holds { "met" } else { "**missed**" };
-        let _ = writeln!(
-            out,
-            "| {} | {} | {:.2} | {word} |",
-            verdict.what, verdict.bound, verdict.measured
-        );
-    }
-    out.push('\n');
-}
-
-fn figures(results: &Results, work: Work, out: &mut String) {
-    let counts = connections(results);
-    let rows: Vec<(System, Vec<String>)> = systems(results)
-        .into_iter()
-        .filter_map(|system| {
-            let cells = counts.iter().map(|connections| Cell {
-                work,
-                connections: *connections,
-                system,
-            });
-            let texts: Vec<String> = cells.map(|cell| text(results, cell)).collect();
-            texts
-                .iter()
-                .any(|text| !text.is_empty())
-                .then_some((system, texts))
-        })
-        .collect();
-    if rows.is_empty() {
-        return;
-    }
-    let heads: Vec<String> = counts
-        .iter()
-        .map(|count| format!("concurrency {count}"))
-        .collect();
-    let _ = writeln!(out, "## {}\n", capital(work.title()));
-    let _ = writeln!(out, "Operations per second (median latency, p99 latency).\n");
-    let _ = writeln!(
-        out,
-        "| | {} |\n|---|{}",
-        heads.join(" | "),
-        "---|".repeat(heads.len())
-    );
-    for (system, texts) in rows {
-        let _ = writeln!(out, "| {} | {} |", system.title(), texts.join(" | "));
-    }
-    out.push('\n');
-}
-
-fn text(results: &Results, cell: Cell) -> String {
-    let Some(rate) = results.rate(cell) else {
-        return String::new();
-    };
-    let median = results.median_of(cell, |turn| turn.median_us).unwrap_or_default();
-    let p99 = results.median_of(cell, |turn| turn.p99_us).unwrap_or_default();
-    format!("{} ({}, {})", thousands(rate), time(median), time(p99))
 }
 
 /// With a capital letter first.
@@ -147,7 +149,9 @@ pub(super) fn capital(text: &str) -> String {
 /// Microseconds in words.
 #[must_use]
 pub(super) fn time(micros: f64) -> String {
-    if micros < 1_000.0 {
+    if micros < 10.0 {
+        format!("{micros:.1} us")
+    } else if micros < 1_000.0 {
         format!("{micros:.0} us")
     } else {
         format!("{:.1} ms", micros / 1_000.0)
@@ -170,7 +174,8 @@ pub(super) fn thousands(number: f64) -> String {
 
 /// Everything, as JSON: each turn of each round.
 #[must_use]
-pub fn json(results: &Results, options: &Options, machine: &str) -> Value {
+pub(super) fn json(report: &Report, options: &Options) -> Value {
+    let results = &report.results;
     let cells = results.cells().map(|cell| {
         let turns = results.turns(cell).iter().map(|turn| {
             json!({
@@ -178,6 +183,8 @@ pub fn json(results: &Results, options: &Options, machine: &str) -> Value {
                 "median_us": turn.median_us,
                 "p99_us": turn.p99_us,
                 "operations": turn.operations,
+                "server_cpu_us": turn.server_cpu_us,
+                "client_cpu_us": turn.client_cpu_us,
             })
         });
         json!({
@@ -199,18 +206,20 @@ pub fn json(results: &Results, options: &Options, machine: &str) -> Value {
             "fenced": has.fenced,
         })
     });
-    let promises = verdicts(results).into_iter().map(|verdict| {
+    let promises = report.verdicts.iter().map(|verdict| {
         json!({
             "what": verdict.what,
-            "bound": verdict.bound,
+            "bound": verdict.target.bound(verdict.target.required),
+            "goal": verdict.target.bound(verdict.target.goal),
+            "details": verdict.details,
             "measured": verdict.measured,
-            "holds": verdict.holds,
+            "holds": verdict.holds(),
         })
     });
     json!({
-        "machine": machine,
-        "loads": results.loads,
-    "versions": results.versions,
+        "machine": report.machine,
+        "loads": report.loads,
+        "versions": report.versions,
         "load_at_the_end": host::load(),
         "rounds": options.rounds,
         "seconds": options.time.as_secs_f64(),
@@ -222,7 +231,8 @@ pub fn json(results: &Results, options: &Options, machine: &str) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use super::super::work::Turn;
+    use super::super::rows::ROWS;
+    use super::super::trial::Trial;
     use super::*;
 
     #[test]
@@ -236,31 +246,33 @@ mod tests {
     }
 
     #[test]
-    fn a_report_has_what_was_measured_and_what_was_guaranteed_and_nothing_else() {
-        let mut results = Results::default();
-        let cell = Cell {
-            work: Work::Renew,
-            connections: 64,
-            system: System::Etcd,
-        };
-        results.add(
-            cell,
-            Turn {
-                rate: 1_500.0,
+    fn a_ratio_below_its_requirement_is_reported_as_missed() {
+        let row = ROWS.iter().find(|row| row.key == "poll").unwrap();
+        let mut trial = Trial::default();
+        assert!(row.judge(&trial).is_none());
+        for (cell, rate) in row.cells().into_iter().zip([1_500.0, 2_000.0]) {
+            let turn = Turn {
+                rate,
                 median_us: 900.0,
                 p99_us: 4_000.0,
-                operations: 1_500,
-            },
-        );
+                operations: 10,
+                server_cpu_us: rate,
+                client_cpu_us: 25.0,
+            };
+            trial.results.add(cell, turn);
+        }
+        let report = Report {
+            verdicts: Vec::from_iter(row.judge(&trial)),
+            results: trial.results,
+            ..Report::default()
+        };
         let options: Options = clap::Parser::parse_from(["comparison"]);
-        let text = markdown(&results, &options, "2 cores");
-        assert!(
-            text.contains("| etcd, three members | 1,500 (900 us, 4.0 ms) |"),
-            "{text}"
-        );
-        assert!(text.contains("yes, on a majority; renewals no"), "{text}");
-        assert!(!text.contains("Redis,") && !text.contains("SET NX"), "{text}");
-        let value = json(&results, &options, "2 cores");
-        assert_eq!(value["cells"][0]["rounds"][0]["operations"], 1_500);
+        let text = markdown(&report, &options);
+        let line = "| 64 | 1,500 / 2,000 | 900 us / 900 us | 4.0 ms / 4.0 ms | 150 us / 200 us | 2.5 us / 2.5 us \
+                    | 0.75, **missed** | ≥ 1.00 | ≥ 1.20 |";
+        assert!(text.contains(line), "{text}");
+        let value = json(&report, &options);
+        assert_eq!(value["cells"][0]["rounds"][0]["operations"], 10);
+        assert_eq!(value["promises"][0]["holds"], false);
     }
 }

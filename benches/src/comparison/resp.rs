@@ -12,7 +12,7 @@ use crate::Error;
 
 /// A connection.
 #[derive(Debug)]
-pub struct Connection {
+pub(super) struct Connection {
     stream: Stream<TcpStream>,
     out: BytesMut,
     decoder: ReplyDecoder,
@@ -23,7 +23,7 @@ impl Connection {
     ///
     /// # Errors
     /// Nobody is there.
-    pub async fn open(address: SocketAddr) -> Result<Self, Error> {
+    pub(super) async fn open(address: SocketAddr) -> Result<Self, Error> {
         Self::open_by(address, None).await
     }
 
@@ -31,7 +31,7 @@ impl Connection {
     ///
     /// # Errors
     /// Nobody is there, or it is not believed.
-    pub async fn open_by(address: SocketAddr, tls: Option<&Client>) -> Result<Self, Error> {
+    pub(super) async fn open_by(address: SocketAddr, tls: Option<&Client>) -> Result<Self, Error> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         let stream = match tls {
@@ -46,7 +46,7 @@ impl Connection {
     }
 
     /// Adds a command to what is sent next.
-    pub fn add<A: AsRef<[u8]>>(&mut self, command: &[A]) {
+    pub(super) fn add<A: AsRef<[u8]>>(&mut self, command: &[A]) {
         encode_request(command, &mut self.out);
     }
 
@@ -54,7 +54,7 @@ impl Connection {
     ///
     /// # Errors
     /// The connection broke.
-    pub async fn send(&mut self) -> Result<(), Error> {
+    pub(super) async fn send(&mut self) -> Result<(), Error> {
         self.stream.write_all_buf(&mut self.out).await?;
         // Within TLS the last of it may still be here.
         self.stream.flush().await?;
@@ -65,16 +65,21 @@ impl Connection {
     ///
     /// # Errors
     /// The connection broke, or the server refuses.
-    pub async fn receive(&mut self) -> Result<Reply, Error> {
+    pub(super) async fn receive(&mut self) -> Result<Reply, Error> {
+        match self.receive_any().await? {
+            Reply::Error(refused) => Err(format!("refused: {refused}").into()),
+            reply => Ok(reply),
+        }
+    }
+
+    /// The next reply, including an error reply.
+    pub(super) async fn receive_any(&mut self) -> Result<Reply, Error> {
         loop {
-            match self.decoder.next_reply()? {
-                Some(Reply::Error(refused)) => return Err(format!("refused: {refused}").into()),
-                Some(reply) => return Ok(reply),
-                None => {
-                    if self.stream.read_buf(&mut self.decoder.space()).await? == 0 {
-                        return Err("the server closed the connection".into());
-                    }
-                }
+            if let Some(reply) = self.decoder.next_reply()? {
+                return Ok(reply);
+            }
+            if self.stream.read_buf(&mut self.decoder.space()).await? == 0 {
+                return Err("the server closed the connection".into());
             }
         }
     }
@@ -83,7 +88,7 @@ impl Connection {
     ///
     /// # Errors
     /// The connection broke, or the server refuses.
-    pub async fn call<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Result<Reply, Error> {
+    pub(super) async fn call<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Result<Reply, Error> {
         self.add(command);
         self.send().await?;
         self.receive().await

@@ -8,62 +8,93 @@ use crate::samples::median;
 
 /// What was measured in one turn of each round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Cell {
+pub(super) struct Cell {
     /// The work.
-    pub work: Work,
+    pub(super) work: Work,
     /// How many callers at once.
-    pub connections: usize,
+    pub(super) connections: usize,
     /// On which system.
-    pub system: System,
+    pub(super) system: System,
+}
+
+impl Cell {
+    pub(super) const fn new(work: Work, connections: usize, system: System) -> Self {
+        Self {
+            work,
+            connections,
+            system,
+        }
+    }
+
+    /// Whether the system can run the workload, and no other cell measures the same thing.
+    pub(super) fn is_measured(self) -> bool {
+        use System::{Follower, OneNode, OneNodeTls, RedisMemory, RedisReplicated, RedisSynced, ThreeNodes};
+        match (self.work, self.system) {
+            (work, OneNodeTls) => work == Work::Set,
+            (work, RedisReplicated) if work.is_batched() => false,
+            (Work::Acquire, RedisMemory | RedisSynced | RedisReplicated) => false,
+            (Work::HandOver, _) => self.connections > 1,
+            (_, OneNode | ThreeNodes | Follower | RedisMemory | RedisSynced | RedisReplicated) => true,
+            (work, _) => !work.needs_resp(),
+        }
+    }
 }
 
 /// The turns of all cells, in the order of the rounds.
 #[derive(Debug, Default)]
-pub struct Results {
+pub(super) struct Results {
     turns: BTreeMap<Cell, Vec<Turn>>,
-    /// The machine's load at the beginning, and after each round.
-    pub loads: Vec<String>,
-    /// What the other programs call themselves, or that they are not installed.
-    pub versions: Vec<String>,
 }
 
 impl Results {
     /// Adds a turn of the current round.
-    pub fn add(&mut self, cell: Cell, turn: Turn) {
+    pub(super) fn add(&mut self, cell: Cell, turn: Turn) {
         self.turns.entry(cell).or_default().push(turn);
+    }
+
+    /// Adds the cells of `other` that have not been measured yet.
+    pub(super) fn merge(&mut self, other: &Self) {
+        for (cell, turns) in &other.turns {
+            self.turns.entry(*cell).or_insert_with(|| turns.clone());
+        }
     }
 
     /// The turns of a cell, in the order of the rounds.
     #[must_use]
-    pub fn turns(&self, cell: Cell) -> &[Turn] {
+    pub(super) fn turns(&self, cell: Cell) -> &[Turn] {
         self.turns.get(&cell).map(Vec::as_slice).unwrap_or_default()
     }
 
     /// All cells that were measured.
-    pub fn cells(&self) -> impl Iterator<Item = Cell> + '_ {
+    pub(super) fn cells(&self) -> impl Iterator<Item = Cell> + '_ {
         self.turns.keys().copied()
     }
 
     /// The middle one of the rounds' values; `None` if there are none.
     #[must_use]
-    pub fn median_of(&self, cell: Cell, value: impl Fn(&Turn) -> f64) -> Option<f64> {
+    pub(super) fn median_of(&self, cell: Cell, value: impl Fn(&Turn) -> f64) -> Option<f64> {
         let turns = self.turns(cell);
         (!turns.is_empty()).then(|| median(&turns.iter().map(value).collect::<Vec<_>>()))
     }
 
     /// Operations a second, at the median.
     #[must_use]
-    pub fn rate(&self, cell: Cell) -> Option<f64> {
+    pub(super) fn rate(&self, cell: Cell) -> Option<f64> {
         self.median_of(cell, |turn| turn.rate)
     }
 
-    /// The middle one of the ratios of each round: what the machine does meanwhile hits both sides of a round alike.
-    #[must_use]
-    pub fn ratio(&self, above: Cell, below: Cell) -> Option<f64> {
-        let pairs = self.turns(above).iter().zip(self.turns(below));
-        let ratios: Vec<f64> = pairs.map(|(above, below)| above.rate / below.rate).collect();
-        (!ratios.is_empty()).then(|| median(&ratios))
+    /// The total of `value` divided by the operations of all rounds. One turn is too short for the CPU clock's 10 ms steps.
+    pub(super) fn per_operation(&self, cell: Cell, value: fn(&Turn) -> f64) -> f64 {
+        let turns = self.turns(cell).iter();
+        turns.clone().map(value).sum::<f64>() / turns.map(|turn| turn.operations as f64).sum::<f64>()
     }
+}
+
+/// The median of the per-round throughput ratios.
+pub(super) fn ratio(above: &[Turn], below: &[Turn]) -> Option<f64> {
+    let pairs = above.iter().zip(below);
+    let ratios: Vec<f64> = pairs.map(|(above, below)| above.rate / below.rate).collect();
+    (!ratios.is_empty()).then(|| median(&ratios))
 }
 
 #[cfg(test)]
@@ -73,9 +104,7 @@ mod tests {
     fn turn(rate: f64) -> Turn {
         Turn {
             rate,
-            median_us: 1.0,
-            p99_us: 2.0,
-            operations: 3,
+            ..Turn::default()
         }
     }
 
@@ -93,8 +122,8 @@ mod tests {
             results.add(ours, turn(our_rate));
             results.add(theirs, turn(their_rate));
         }
-        assert_eq!(results.ratio(ours, theirs), Some(2.0));
+        assert_eq!(ratio(results.turns(ours), results.turns(theirs)), Some(2.0));
         assert_eq!(results.rate(ours), Some(200.0));
-        assert_eq!(results.ratio(ours, cell(System::Etcd)), None);
+        assert_eq!(ratio(results.turns(ours), &[]), None);
     }
 }

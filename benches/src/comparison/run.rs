@@ -1,176 +1,152 @@
-//! All turns of a run: what is compared is measured in turns, so that what the machine does meanwhile hits all alike.
+//! Runs what the options select, and writes the report.
 
-use std::net::SocketAddr;
+use std::fs;
 use std::path::Path;
-use std::time::Duration;
+use std::process::ExitCode;
 
-use tokio::runtime::{Builder, Runtime};
-
-use super::embedded::EmbeddedCaller;
-use super::etcd::EtcdCaller;
-use super::generator::drive;
-use super::lease::LeaseCaller;
 use super::options::Options;
-use super::process::version;
-use super::redis::{RedisCaller, Replicas};
-use super::results::{Cell, Results};
-use super::servers::{Running, Starter, Target};
-use super::systems::System;
-use super::work::{Caller, Turn, Work};
-use crate::Error;
-use crate::host;
+use super::process::{find, version};
+use super::report::{self, Report};
+use super::results::Cell;
+use super::rows::{Figure, Group, ROWS, Row};
+use super::servers::{Build, Starter};
+use super::slow::Speed;
+use super::{chart, failover, memory, sustained, trial};
 use crate::progress::say;
-use crate::scratch::Scratch;
+use crate::{Error, host};
 
-/// Runs what was asked for, with files below `below`.
+/// Prints the report, and writes it as Markdown, JSON and a chart. `files` is the default directory for data and reports.
+/// The exit code tells whether every required figure was met.
 ///
 /// # Errors
-/// A system does not start, or gives an answer that the work does not need.
-pub fn run(options: &Options, below: &Path) -> Result<Results, Error> {
-    let mut starter = Starter {
-        server: options.server.clone(),
-        scratch: Scratch::below(below)?,
+/// A system does not start, or sends an unexpected reply.
+#[expect(clippy::print_stdout, reason = "the report is the output")]
+pub fn main(options: &Options, files: &Path) -> Result<ExitCode, Error> {
+    if !options.bench {
+        return Ok(ExitCode::SUCCESS);
+    }
+    let starter = Starter::new(options, options.dir.as_deref().unwrap_or(files))?;
+    let mut report = Report {
+        machine: host::describe(),
+        versions: [("Redis", "redis-server"), ("etcd", "etcd")]
+            .map(|(name, program)| format!("{name} {}", version(program)))
+            .into(),
+        ..Report::default()
     };
-    let runtime = Builder::new_current_thread().enable_all().build()?;
-    let mut systems = Vec::new();
-    for system in &options.systems() {
-        say(format_args!("starting {}", system.title()));
-        match starter.start(*system, &runtime)? {
-            Some(running) => systems.push(running),
-            None => say(format_args!(
-                "skipping {}: not installed ({})",
-                system.title(),
-                system.how_to_get()
-            )),
-        }
-    }
-    let mut results = Results::default();
-    results.versions = ["redis-server", "etcd"].map(version).into();
-    results.loads.push(host::load());
-    let mut cells = cells(options);
-    for round in 1..=options.rounds {
-        for of_a_work in cells.chunk_by(|a, b| (a.work, a.connections) == (b.work, b.connections)) {
-            if let Some(Cell {
-                work, connections, ..
-            }) = of_a_work.first()
-            {
-                let (rounds, work) = (options.rounds, work.title());
-                say(format_args!(
-                    "round {round} of {rounds}, {connections} connections, {work}"
-                ));
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let measured = if let Some(system) = options.sustained() {
+        runtime.block_on(sustained::run(&starter, options, system, &mut report))
+    } else if let Some(cells) = options.combinations() {
+        runtime.block_on(combinations(&starter, options, cells, &mut report))
+    } else {
+        runtime.block_on(rows(&starter, options, &mut report))
+    };
+    // Rows that finished before an error are still shown.
+    let text = report::markdown(&report, options);
+    print!("{text}");
+    measured?;
+    let out = options.out.clone().unwrap_or_else(|| files.join("comparison"));
+    fs::create_dir_all(&out)?;
+    fs::write(out.join("comparison.md"), text)?;
+    let json = serde_json::to_string_pretty(&report::json(&report, options))?;
+    fs::write(out.join("comparison.json"), json)?;
+    fs::write(out.join("comparison.svg"), chart::svg(&report.results))?;
+    say(format_args!("report written to {}", out.display()));
+    let is_met = report.verdicts.iter().all(report::Verdict::holds);
+    Ok(if is_met {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
+}
+
+async fn rows(starter: &Starter, options: &Options, report: &mut Report) -> Result<(), Error> {
+    let rows = options.rows();
+    for row in &rows {
+        say(format_args!(
+            "{}: {}",
+            row.names().last().unwrap_or_default(),
+            row.what
+        ));
+        match row.figure {
+            Figure::Ratio(..) | Figure::Latency(_) => rounds(starter, options, row, report).await?,
+            // One measurement serves both memory rows.
+            Figure::ReturnedMemory if rows.iter().any(|row| row.figure == Figure::LeaseMemory) => {}
+            Figure::LeaseMemory | Figure::ReturnedMemory => {
+                report.verdicts.extend(memory::run(starter, &rows).await?)
             }
-            for cell in of_a_work {
-                if let Some(running) = systems.iter_mut().find(|running| running.system == cell.system) {
-                    results.add(*cell, turn(&runtime, running, *cell, (round, options.time))?);
-                }
-            }
+            Figure::Failover => report
+                .verdicts
+                .push(failover::run(starter, row, options.rounds).await?),
         }
-        // Of any two turns, the one that came first in this round comes second in the next.
-        cells.reverse();
-        results.loads.push(host::load());
+        report.loads.push(host::load());
     }
-    Ok(results)
+    Ok(())
 }
 
-/// The turns of a round. Works that are compared with each other follow each other.
-fn cells(options: &Options) -> Vec<Cell> {
-    let mut cells = Vec::new();
-    for &connections in &options.connections {
-        for work in options.works() {
-            cells.extend(options.systems().into_iter().map(|system| Cell {
-                work,
-                connections,
-                system,
-            }));
-        }
+async fn rounds(starter: &Starter, options: &Options, row: &Row, report: &mut Report) -> Result<(), Error> {
+    let speed = if row.group == Group::Slow {
+        Speed::Slow
+    } else {
+        Speed::Native
+    };
+    let cells = row.cells();
+    let programs = cells.iter().filter_map(|cell| cell.system.program());
+    let mut programs = programs.chain((speed == Speed::Slow).then_some("strace"));
+    if let Some(missing) = programs.find(|program| find(program).is_none()) {
+        report.appendix += &format!("\nSkipped \"{}\": `{missing}` is not on the PATH.\n", row.what);
+        return Ok(());
     }
-    cells.retain(|cell| is_measured(*cell));
-    cells
+    // Only the first cell has a baseline. The current build runs between the two that it is compared with.
+    let mut order = with_builds(starter, &cells);
+    order.retain(|(cell, build)| *build == Build::Current || Some(cell) == cells.first());
+    let trial = trial::run(starter, options, order, speed).await?;
+    report.verdicts.extend(row.judge(&trial));
+    if speed == Speed::Native {
+        report.results.merge(&trial.results);
+    }
+    Ok(())
 }
 
-/// Redis has no other means than `SET`, and an embedded store and etcd have no `SET`; alone, nobody hands over.
-#[must_use]
-pub fn is_measured(cell: Cell) -> bool {
-    let speaks_resp = !matches!(
-        cell.system,
-        System::EmbeddedMemory | System::EmbeddedDisk | System::Etcd
-    );
-    match cell.work {
-        // What encryption costs is measured once.
-        _ if cell.system == System::OneNodeTls => cell.work == Work::Set,
-        Work::Set => speaks_resp,
-        Work::Acquire => !speaks_resp || cell.system.is_ours(),
-        Work::HandOver => cell.connections > 1,
-        Work::AcquireRelease | Work::Renew | Work::Mixed => true,
-    }
-}
-
-fn turn(
-    runtime: &Runtime,
-    running: &mut Running,
-    cell: Cell,
-    (round, time): (usize, Duration),
-) -> Result<Turn, Error> {
-    running.check()?;
-    let target = running.target.clone();
-    let measured = runtime.block_on(async {
-        // On a task, as a server's work is.
-        runtime
-            .spawn(async move {
-                match target {
-                    Target::Embedded(store) => {
-                        let callers = (0..cell.connections).map(|at| EmbeddedCaller::new(store.clone(), at));
-                        let callers = callers.collect::<Result<Vec<_>, _>>()?;
-                        drive(callers, cell.work, (round, cell.connections), time).await
-                    }
-                    Target::LeaseStore(address, tls) => {
-                        let open = |at| LeaseCaller::open(address, tls.as_ref(), at);
-                        drive(
-                            open_all(cell.connections, open).await?,
-                            cell.work,
-                            (round, cell.connections),
-                            time,
-                        )
-                        .await
-                    }
-                    Target::Redis(address, replicas) => {
-                        let open = |at| open_redis(address, replicas, at);
-                        drive(
-                            open_all(cell.connections, open).await?,
-                            cell.work,
-                            (round, cell.connections),
-                            time,
-                        )
-                        .await
-                    }
-                    Target::Etcd(address) => {
-                        let open = |at| EtcdCaller::open(address, at);
-                        drive(
-                            open_all(cell.connections, open).await?,
-                            cell.work,
-                            (round, cell.connections),
-                            time,
-                        )
-                        .await
-                    }
-                }
-            })
-            .await
+async fn combinations(
+    starter: &Starter,
+    options: &Options,
+    mut cells: Vec<Cell>,
+    report: &mut Report,
+) -> Result<(), Error> {
+    // The report's first line names the programs that are missing.
+    cells.retain(|cell| {
+        cell.system
+            .program()
+            .is_none_or(|program| find(program).is_some())
     });
-    measured?.map_err(|error| format!("{}, {}: {error}", cell.system.title(), cell.work.title()).into())
-}
-
-async fn open_redis(address: SocketAddr, replicas: Replicas, at: usize) -> Result<RedisCaller, Error> {
-    RedisCaller::open(address, replicas, at).await
-}
-
-async fn open_all<C: Caller, F: Future<Output = Result<C, Error>>>(
-    count: usize,
-    open: impl Fn(usize) -> F,
-) -> Result<Vec<C>, Error> {
-    let mut callers = Vec::with_capacity(count);
-    for at in 0..count {
-        callers.push(open(at).await?);
+    if cells.is_empty() {
+        return Err("no selected system is installed and can run a selected workload; see --help".into());
     }
-    Ok(callers)
+    say(format_args!(
+        "{} combinations, {} rounds",
+        cells.len(),
+        options.rounds
+    ));
+    let trial = trial::run(starter, options, with_builds(starter, &cells), Speed::Native).await?;
+    let rows = ROWS.iter().filter(|row| row.group != Group::Slow);
+    report.verdicts.extend(rows.filter_map(|row| row.judge(&trial)));
+    report.appendix = report::combinations("All combinations", &trial.results);
+    if options.baseline.is_some() {
+        report.appendix += &report::combinations("Baseline", &trial.baseline);
+    }
+    report.results = trial.results;
+    Ok(())
+}
+
+fn with_builds(starter: &Starter, cells: &[Cell]) -> Vec<(Cell, Build)> {
+    let builds = |&cell: &Cell| {
+        starter
+            .builds(cell.system)
+            .iter()
+            .map(move |build| (cell, *build))
+    };
+    cells.iter().flat_map(builds).collect()
 }

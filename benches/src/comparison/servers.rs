@@ -1,6 +1,5 @@
-//! Starts what is compared, each on free ports of loopback and in a folder of its own.
+//! Starts the systems under comparison, each on free loopback ports and in a new directory.
 
-use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -8,134 +7,282 @@ use std::process::{Command, Stdio};
 use lease_core::wire::Reply;
 use lease_store::LeaseStore;
 use lease_tls::{Client, Roots};
-use tokio::runtime::Runtime;
 
-use super::process::{Process, find, free_address, wait_until};
+use super::options::Options;
+use super::process::{Process, free_address, wait_until};
 use super::redis::Replicas;
 use super::resp::Connection;
+use super::slow::{Relay, Speed};
 use super::systems::System;
 use super::{embedded, etcd, lease};
 use crate::Error;
 use crate::scratch::Scratch;
 
-/// A system that serves.
+/// A started system. Dropping it kills its processes and deletes its files.
 #[derive(Debug)]
-pub struct Running {
-    /// Which.
-    pub system: System,
-    /// Where callers go.
-    pub target: Target,
-    /// Killed when this is dropped.
-    processes: Vec<Process>,
+pub(super) struct Running {
+    pub(super) target: Target,
+    /// The client addresses, in the order of `processes`.
+    pub(super) nodes: Vec<SocketAddr>,
+    /// The leader is first.
+    pub(super) processes: Vec<Process>,
+    pub(super) relays: Vec<Relay>,
+    pub(super) files: Scratch,
 }
 
 /// Where callers go.
-#[derive(Debug, Clone)]
-pub enum Target {
+#[derive(Debug)]
+pub(super) enum Target {
     /// A store in this process.
     Embedded(LeaseStore),
-    /// The node that leads, and how it is believed if it speaks TLS.
+    /// A node, and the TLS settings if it needs them.
     LeaseStore(SocketAddr, Option<Client>),
-    /// The master.
+    /// The endpoints for `fence-client`.
+    Client(String),
+    /// The primary.
     Redis(SocketAddr, Replicas),
-    /// The member that leads.
+    /// The leader.
     Etcd(SocketAddr),
 }
 
-/// What is needed to start servers.
-#[derive(Debug)]
-pub struct Starter {
-    /// The lease store's server.
-    pub server: Option<PathBuf>,
-    /// Folders.
-    pub scratch: Scratch,
+/// Which lease-store binary to run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Build {
+    Current,
+    Baseline,
 }
 
 impl Running {
-    /// The client address of a lease-store node that is not the leader.
-    #[must_use]
-    pub fn follower(&self) -> Option<SocketAddr> {
-        let mut nodes = self
-            .processes
-            .iter()
-            .filter_map(|node| resp_address(&node.said()));
-        nodes.find(|node| !matches!(self.target, Target::LeaseStore(leader, _) if leader == *node))
-    }
-
-    /// An error if one of its processes has ended.
-    ///
-    /// # Errors
-    /// One has.
-    pub fn check(&mut self) -> Result<(), Error> {
+    /// Fails if one of the processes has exited.
+    pub(super) fn check(&mut self) -> Result<(), Error> {
         self.processes.iter_mut().try_for_each(Process::check)
     }
+
+    /// The processes that serve; this one for an embedded store.
+    pub(super) fn process_ids(&self) -> Vec<u32> {
+        match self.target {
+            Target::Embedded(_) => vec![std::process::id()],
+            _ => self.processes.iter().map(Process::id).collect(),
+        }
+    }
+
+    /// The leader's client address.
+    pub(super) fn leader(&self) -> Result<SocketAddr, Error> {
+        Ok(*self.nodes.first().ok_or("an embedded store has no address")?)
+    }
+}
+
+/// Starts systems.
+#[derive(Debug)]
+pub(super) struct Starter {
+    server: PathBuf,
+    baseline: Option<PathBuf>,
+    directory: PathBuf,
 }
 
 impl Starter {
-    /// Starts a system; `None` if its program is not installed.
-    ///
-    /// # Errors
-    /// It does not start.
-    pub fn start(&mut self, system: System, runtime: &Runtime) -> Result<Option<Running>, Error> {
-        let folder = self.scratch.child(system.key());
-        let mut processes = Vec::new();
-        let target = match system {
-            System::EmbeddedMemory => Target::Embedded(start_embedded(runtime, None)?),
-            System::EmbeddedDisk => Target::Embedded(start_embedded(runtime, Some(folder))?),
-            System::OneNode | System::OneNodeTls | System::ThreeNodes => {
-                let server = self.server()?;
-                let nodes = if system == System::ThreeNodes { 3 } else { 1 };
-                let certificates = (system == System::OneNodeTls).then(|| folder.join("certificates"));
-                let tls = certificates
-                    .as_deref()
-                    .map(|certificates| certify(&server, certificates));
-                let tls = tls.transpose()?;
-                processes = start_nodes(&server, &folder, nodes, certificates.as_deref())?;
-                let leader = runtime.block_on(find_leader(&mut processes, tls.as_ref()))?;
-                Target::LeaseStore(leader, tls)
-            }
-            System::RedisMemory | System::RedisSynced | System::RedisReplicated => {
-                let Some(program) = find("redis-server") else {
-                    return Ok(None);
-                };
-                let master = start_redis(&program, &folder, system, &mut processes)?;
-                runtime.block_on(redis_is_ready(master, system, &mut processes))?;
-                let replicas = if system == System::RedisReplicated {
-                    Replicas::One
-                } else {
-                    Replicas::None
-                };
-                Target::Redis(master, replicas)
-            }
-            System::Etcd => {
-                let Some(program) = find("etcd") else {
-                    return Ok(None);
-                };
-                let members = start_etcd(&program, &folder, &mut processes)?;
-                Target::Etcd(runtime.block_on(etcd_leader(&members, &mut processes))?)
-            }
+    /// Builds the server unless `options` names one. Data goes below `directory`.
+    pub(super) fn new(options: &Options, directory: &Path) -> Result<Self, Error> {
+        // Servers run in their own directories, so the paths must be absolute.
+        let absolute = |path: &Path| {
+            path.canonicalize()
+                .map_err(|error| format!("{}: {error}", path.display()))
         };
-        Ok(Some(Running {
-            system,
-            target,
-            processes,
-        }))
+        Ok(Self {
+            server: absolute(&options.server.clone().map_or_else(build_server, Ok)?)?,
+            baseline: options.baseline.as_deref().map(absolute).transpose()?,
+            directory: absolute(directory)?,
+        })
     }
 
-    fn server(&mut self) -> Result<PathBuf, Error> {
-        match &self.server {
-            Some(server) => Ok(server.clone()),
-            None => Ok(self.server.insert(build_server()?).clone()),
+    /// The binaries to measure for `system`.
+    pub(super) fn builds(&self, system: System) -> &'static [Build] {
+        if self.baseline.is_some() && system.is_ours() && !system.is_embedded() {
+            &[Build::Baseline, Build::Current]
+        } else {
+            &[Build::Current]
         }
+    }
+
+    /// Starts a system and waits until it serves.
+    pub(super) async fn start(&self, system: System, build: Build, speed: Speed) -> Result<Running, Error> {
+        let mut launch = Launch {
+            system,
+            speed,
+            nodes: Vec::new(),
+            processes: Vec::new(),
+            relays: Vec::new(),
+            files: Scratch::below(&self.directory)?,
+        };
+        let baseline = self.baseline.as_ref().filter(|_| build == Build::Baseline);
+        let target = match system {
+            System::EmbeddedMemory | System::EmbeddedDisk => {
+                let data = (system == System::EmbeddedDisk).then(|| launch.files.child("data"));
+                Target::Embedded(Box::pin(embedded::start(data.as_deref())).await?)
+            }
+            System::RedisMemory | System::RedisSynced | System::RedisReplicated => launch.redis().await?,
+            System::Etcd => launch.etcd().await?,
+            _ => launch.lease_store(baseline.unwrap_or(&self.server)).await?,
+        };
+        let Launch {
+            nodes,
+            processes,
+            relays,
+            files,
+            ..
+        } = launch;
+        Ok(Running {
+            target,
+            nodes,
+            processes,
+            relays,
+            files,
+        })
     }
 }
 
-fn start_embedded(runtime: &Runtime, folder: Option<PathBuf>) -> Result<LeaseStore, Error> {
-    runtime.block_on(async {
-        runtime
-            .spawn(async move { embedded::start(folder.as_deref()).await })
-            .await
-    })?
+/// A system that is starting.
+struct Launch {
+    system: System,
+    speed: Speed,
+    nodes: Vec<SocketAddr>,
+    processes: Vec<Process>,
+    relays: Vec<Relay>,
+    files: Scratch,
+}
+
+impl Launch {
+    /// Starts the next node. `arguments` are separated by spaces, and paths are relative to the node's directory.
+    fn spawn(&mut self, program: impl AsRef<Path>, arguments: &str) -> Result<(), Error> {
+        let mut command = self.speed.command(program.as_ref());
+        command.args(arguments.split(' '));
+        let home = self.files.child(&format!("node-{}", self.processes.len() + 1));
+        self.processes.push(Process::start(command, &home)?);
+        Ok(())
+    }
+
+    /// For each node: its id, the address on which it listens for peers, and the address that they dial.
+    fn peers(&mut self) -> Result<Vec<(usize, SocketAddr, SocketAddr)>, Error> {
+        let peer = |id| {
+            let listen = free_address()?;
+            Ok((id, listen, self.speed.link(listen, &mut self.relays)?))
+        };
+        (1..=self.system.nodes()).map(peer).collect()
+    }
+
+    /// Waits for a node that `leads`, and moves it to the front.
+    async fn elect(
+        &mut self,
+        leads: impl AsyncFn(SocketAddr) -> Result<bool, Error>,
+    ) -> Result<SocketAddr, Error> {
+        let (at, leader) = wait_until("a leader is elected", &mut self.processes, async |_| {
+            for (at, node) in self.nodes.iter().enumerate() {
+                if leads(*node).await.unwrap_or(false) {
+                    return Some((at, *node));
+                }
+            }
+            None
+        })
+        .await?;
+        self.nodes.swap(0, at);
+        self.processes.swap(0, at);
+        Ok(leader)
+    }
+
+    async fn lease_store(&mut self, server: &Path) -> Result<Target, Error> {
+        let peers = self.peers()?;
+        let members = Vec::from_iter(peers.iter().map(|(id, _, dial)| format!("{id}={dial}"))).join(",");
+        let mut tls = None;
+        for (id, listen, _) in &peers {
+            let mut arguments = "--listen 127.0.0.1:0 --admin 127.0.0.1:0 --data-dir data".to_owned();
+            if self.system == System::OneNodeTls {
+                tls = Some(certify(server, &self.files.child("certs"))?);
+                arguments += " --tls-cert ../certs/node-1.pem --tls-key ../certs/node-1.key";
+            }
+            if peers.len() > 1 {
+                arguments += &format!(" --node-id {id} --cluster {members} --peer-listen {listen}");
+            }
+            self.spawn(server, &arguments)?;
+        }
+        self.nodes = wait_until("lease-store is ready", &mut self.processes, async |nodes| {
+            nodes.iter().map(|node| resp_address(&node.said())).collect()
+        })
+        .await?;
+        let leader = self
+            .elect(async |node| lease::leads(node, tls.as_ref()).await)
+            .await?;
+        Ok(match self.system {
+            System::OneNodeClient | System::ThreeNodesClient => {
+                Target::Client(Vec::from_iter(self.nodes.iter().map(ToString::to_string)).join(","))
+            }
+            System::Follower => Target::LeaseStore(*self.nodes.last().ok_or("no follower")?, tls),
+            _ => Target::LeaseStore(leader, tls),
+        })
+    }
+
+    async fn redis(&mut self) -> Result<Target, Error> {
+        let append = if self.system == System::RedisMemory {
+            "no"
+        } else {
+            "yes"
+        };
+        let primary = free_address()?;
+        let dial = self.speed.link(primary, &mut self.relays)?.port();
+        for at in 0..self.system.nodes() {
+            let node = if at == 0 { primary } else { free_address()? };
+            // The two spaces after --save pass an empty argument.
+            let mut arguments = format!(
+                "--port {} --bind 127.0.0.1 --save  --appendonly {append} --appendfsync always --loglevel warning \
+                 --repl-diskless-sync-delay 0",
+                node.port()
+            );
+            if at > 0 {
+                arguments += &format!(" --replicaof 127.0.0.1 {dial}");
+            }
+            self.spawn("redis-server", &arguments)?;
+            self.nodes.push(node);
+        }
+        let replicas = self.nodes.len() - 1;
+        wait_until(
+            "Redis and its replicas are ready",
+            &mut self.processes,
+            async |_| {
+                let mut connection = Connection::open(primary).await.ok()?;
+                connection.call(&["SET", "ready", "yes"]).await.ok()?;
+                let reply = connection
+                    .call(&["WAIT", &replicas.to_string(), "100"])
+                    .await
+                    .ok()?;
+                (reply == Reply::count(replicas as u64)).then_some(())
+            },
+        )
+        .await?;
+        Ok(Target::Redis(
+            primary,
+            if replicas > 0 {
+                Replicas::One
+            } else {
+                Replicas::None
+            },
+        ))
+    }
+
+    async fn etcd(&mut self) -> Result<Target, Error> {
+        let peers = self.peers()?;
+        let members =
+            Vec::from_iter(peers.iter().map(|(id, _, dial)| format!("m{id}=http://{dial}"))).join(",");
+        for (id, listen, dial) in peers {
+            let client = free_address()?;
+            let arguments = format!(
+                "--name m{id} --data-dir data --logger zap --log-level error --listen-client-urls http://{client} \
+                 --advertise-client-urls http://{client} --listen-peer-urls http://{listen} \
+                 --initial-advertise-peer-urls http://{dial} --initial-cluster {members} --initial-cluster-state new"
+            );
+            self.spawn("etcd", &arguments)?;
+            self.nodes.push(client);
+        }
+        Ok(Target::Etcd(self.elect(etcd::leads).await?))
+    }
 }
 
 /// Builds the server as cargo was told to build this program: never an old one.
@@ -185,65 +332,6 @@ fn certify(server: &Path, certificates: &Path) -> Result<Client, Error> {
     Ok(Client::open(&Roots::File(certificates.join("ca.pem")))?)
 }
 
-fn start_nodes(
-    server: &Path,
-    folder: &Path,
-    nodes: usize,
-    certificates: Option<&Path>,
-) -> Result<Vec<Process>, Error> {
-    let mut peers = Vec::new();
-    for _ in 0..nodes {
-        peers.push(free_address()?);
-    }
-    let members: Vec<_> = peers
-        .iter()
-        .enumerate()
-        .map(|(at, peer)| format!("{}={peer}", at + 1))
-        .collect();
-    let members = members.join(",");
-    let mut processes = Vec::new();
-    for (at, peer) in peers.iter().enumerate() {
-        let home = folder.join(format!("node-{}", at + 1));
-        let mut arguments = words(&["--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--data-dir"]);
-        arguments.push(home.join("data").into());
-        if let Some(certificates) = certificates {
-            let files = [("--tls-cert", "node-1.pem"), ("--tls-key", "node-1.key")];
-            arguments.extend(
-                files
-                    .iter()
-                    .flat_map(|(option, file)| [option.into(), certificates.join(file).into()]),
-            );
-        }
-        if nodes > 1 {
-            let (id, peer) = ((at + 1).to_string(), peer.to_string());
-            arguments.extend(words(&[
-                "--node-id",
-                &id,
-                "--cluster",
-                &members,
-                "--peer-listen",
-                &peer,
-            ]));
-        }
-        processes.push(Process::start(server, &arguments, &home)?);
-    }
-    Ok(processes)
-}
-
-async fn find_leader(processes: &mut [Process], tls: Option<&Client>) -> Result<SocketAddr, Error> {
-    wait_until("lease-store is ready", processes, async |processes| {
-        let nodes: Option<Vec<SocketAddr>> =
-            processes.iter().map(|node| resp_address(&node.said())).collect();
-        for node in nodes? {
-            if lease::leads(node, tls).await.unwrap_or(false) {
-                return Some(node);
-            }
-        }
-        None
-    })
-    .await
-}
-
 /// What a node prints when it serves.
 fn resp_address(said: &str) -> Option<SocketAddr> {
     let line = said
@@ -251,121 +339,4 @@ fn resp_address(said: &str) -> Option<SocketAddr> {
         .find(|line| line.starts_with("ready ") && line.ends_with('\n'))?;
     line.split_whitespace()
         .find_map(|word| word.strip_prefix("resp=")?.parse().ok())
-}
-
-fn start_redis(
-    program: &Path,
-    folder: &Path,
-    system: System,
-    processes: &mut Vec<Process>,
-) -> Result<SocketAddr, Error> {
-    let servers = if system == System::RedisReplicated { 3 } else { 1 };
-    let append = if system == System::RedisMemory {
-        "no"
-    } else {
-        "yes"
-    };
-    let master = free_address()?;
-    let master_port = master.port().to_string();
-    for number in 0..servers {
-        let port = match number {
-            0 => master_port.clone(),
-            _ => free_address()?.port().to_string(),
-        };
-        let mut arguments = words(&[
-            "--port",
-            &port,
-            "--bind",
-            "127.0.0.1",
-            "--save",
-            "",
-            "--appendonly",
-            append,
-        ]);
-        arguments.extend(words(&["--appendfsync", "always", "--loglevel", "warning"]));
-        if number > 0 {
-            arguments.extend(words(&["--replicaof", "127.0.0.1", &master_port]));
-        }
-        let home = folder.join(format!("server-{number}"));
-        processes.push(Process::start(program, &arguments, &home)?);
-    }
-    Ok(master)
-}
-
-async fn redis_is_ready(master: SocketAddr, system: System, processes: &mut [Process]) -> Result<(), Error> {
-    let replicas = if system == System::RedisReplicated { 2 } else { 0 };
-    wait_until("Redis and its replicas are ready", processes, async |_| {
-        let mut connection = Connection::open(master).await.ok()?;
-        connection.call(&["SET", "ready", "yes"]).await.ok()?;
-        let reply = connection.call(&["WAIT", "2", "1000"]).await.ok()?;
-        (reply == Reply::Integer(replicas)).then_some(())
-    })
-    .await
-}
-
-fn start_etcd(program: &Path, folder: &Path, processes: &mut Vec<Process>) -> Result<Vec<SocketAddr>, Error> {
-    let (mut clients, mut peers) = (Vec::new(), Vec::new());
-    for _ in 0..3 {
-        clients.push(free_address()?);
-        peers.push(free_address()?);
-    }
-    let cluster: Vec<_> = peers
-        .iter()
-        .enumerate()
-        .map(|(at, peer)| format!("m{at}=http://{peer}"))
-        .collect();
-    let cluster = cluster.join(",");
-    for (at, (client, peer)) in clients.iter().zip(&peers).enumerate() {
-        let (name, client, peer) = (
-            format!("m{at}"),
-            format!("http://{client}"),
-            format!("http://{peer}"),
-        );
-        let mut arguments = words(&[
-            "--name",
-            &name,
-            "--data-dir",
-            "data",
-            "--logger",
-            "zap",
-            "--log-level",
-            "error",
-        ]);
-        arguments.extend(words(&[
-            "--listen-client-urls",
-            &client,
-            "--advertise-client-urls",
-            &client,
-        ]));
-        arguments.extend(words(&[
-            "--listen-peer-urls",
-            &peer,
-            "--initial-advertise-peer-urls",
-            &peer,
-        ]));
-        arguments.extend(words(&[
-            "--initial-cluster",
-            &cluster,
-            "--initial-cluster-state",
-            "new",
-        ]));
-        processes.push(Process::start(program, &arguments, &folder.join(&name))?);
-    }
-    Ok(clients)
-}
-
-async fn etcd_leader(members: &[SocketAddr], processes: &mut [Process]) -> Result<SocketAddr, Error> {
-    wait_until("etcd has a leader", processes, async |_| {
-        for member in members {
-            if etcd::leads(*member).await.unwrap_or(false) {
-                return Some(*member);
-            }
-        }
-        None
-    })
-    .await
-}
-
-fn words(words: &[&str]) -> Vec<OsString> {
-    words.iter().map(Into::into).collect()
 }

@@ -2,7 +2,7 @@
 
 /// One system in one configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum System {
+pub(super) enum System {
     /// The store in this process, forgetting everything.
     EmbeddedMemory,
     /// The store in this process, on disk.
@@ -13,6 +13,12 @@ pub enum System {
     OneNodeTls,
     /// Three server processes, on disk.
     ThreeNodes,
+    /// Three nodes, with the clients at a follower.
+    Follower,
+    /// One node, through `fence-client`.
+    OneNodeClient,
+    /// Three nodes, through `fence-client`.
+    ThreeNodesClient,
     /// Redis as it comes, without its snapshots.
     RedisMemory,
     /// Redis that syncs each command.
@@ -25,27 +31,30 @@ pub enum System {
 
 /// What a system guarantees in the configuration that is measured.
 #[derive(Debug, Clone, Copy)]
-pub struct Guarantees {
+pub(super) struct Guarantees {
     /// An acknowledged change is on disk.
-    pub durable: &'static str,
+    pub(super) durable: &'static str,
     /// An acknowledged change is on several nodes.
-    pub replicated: &'static str,
+    pub(super) replicated: &'static str,
     /// Acknowledged changes outlive any one node.
-    pub survives_a_node: &'static str,
+    pub(super) survives_a_node: &'static str,
     /// Reads and changes happen in one order, also across a failure.
-    pub linearizable: &'static str,
+    pub(super) linearizable: &'static str,
     /// A grant carries a number that rises, for the resource to check.
-    pub fenced: &'static str,
+    pub(super) fenced: &'static str,
 }
 
 impl System {
     /// All of them, in the order of the report.
-    pub const ALL: [Self; 9] = [
+    pub(super) const ALL: [Self; 12] = [
         Self::EmbeddedMemory,
         Self::EmbeddedDisk,
         Self::OneNode,
         Self::OneNodeTls,
         Self::ThreeNodes,
+        Self::Follower,
+        Self::OneNodeClient,
+        Self::ThreeNodesClient,
         Self::RedisMemory,
         Self::RedisSynced,
         Self::RedisReplicated,
@@ -54,13 +63,16 @@ impl System {
 
     /// Its name on the command line and in JSON.
     #[must_use]
-    pub const fn key(self) -> &'static str {
+    pub(super) const fn key(self) -> &'static str {
         match self {
             Self::EmbeddedMemory => "embedded-memory",
             Self::EmbeddedDisk => "embedded-disk",
             Self::OneNode => "one-node",
             Self::OneNodeTls => "one-node-tls",
             Self::ThreeNodes => "three-nodes",
+            Self::Follower => "follower",
+            Self::OneNodeClient => "one-node-client",
+            Self::ThreeNodesClient => "three-nodes-client",
             Self::RedisMemory => "redis-memory",
             Self::RedisSynced => "redis-synced",
             Self::RedisReplicated => "redis-replicated",
@@ -70,13 +82,16 @@ impl System {
 
     /// What it is, in words.
     #[must_use]
-    pub const fn title(self) -> &'static str {
+    pub(super) const fn title(self) -> &'static str {
         match self {
             Self::EmbeddedMemory => "lease-store, embedded in memory",
             Self::EmbeddedDisk => "lease-store, embedded on disk",
             Self::OneNode => "lease-store, one node",
             Self::OneNodeTls => "lease-store, one node, TLS",
             Self::ThreeNodes => "lease-store, three nodes",
+            Self::Follower => "lease-store, three nodes, at a follower",
+            Self::OneNodeClient => "fence-client, one node",
+            Self::ThreeNodesClient => "fence-client, three nodes",
             Self::RedisMemory => "Redis, no persistence",
             Self::RedisSynced => "Redis, appendfsync always",
             Self::RedisReplicated => "Redis, 2 replicas, appendfsync always, WAIT 1",
@@ -86,18 +101,24 @@ impl System {
 
     /// Where an acknowledged change is, in few words.
     #[must_use]
-    pub const fn kept(self) -> &'static str {
+    pub(super) const fn kept(self) -> &'static str {
         match self {
             Self::EmbeddedMemory | Self::RedisMemory => "in memory",
-            Self::EmbeddedDisk | Self::OneNode | Self::OneNodeTls | Self::RedisSynced => "on one disk",
-            Self::ThreeNodes | Self::Etcd => "on two of three disks",
+            Self::EmbeddedDisk
+            | Self::OneNode
+            | Self::OneNodeTls
+            | Self::OneNodeClient
+            | Self::RedisSynced => "on one disk",
+            Self::ThreeNodes | Self::Follower | Self::ThreeNodesClient | Self::Etcd => {
+                "on two of three disks"
+            }
             Self::RedisReplicated => "on one disk and a replica",
         }
     }
 
     /// What it guarantees.
     #[must_use]
-    pub const fn guarantees(self) -> Guarantees {
+    pub(super) const fn guarantees(self) -> Guarantees {
         match self {
             Self::EmbeddedMemory => Guarantees {
                 durable: "no",
@@ -106,14 +127,14 @@ impl System {
                 linearizable: "yes",
                 fenced: "yes",
             },
-            Self::EmbeddedDisk | Self::OneNode | Self::OneNodeTls => Guarantees {
+            Self::EmbeddedDisk | Self::OneNode | Self::OneNodeTls | Self::OneNodeClient => Guarantees {
                 durable: "yes",
                 replicated: "no",
                 survives_a_node: "no (data stays on disk)",
                 linearizable: "yes",
                 fenced: "yes",
             },
-            Self::ThreeNodes => Guarantees {
+            Self::ThreeNodes | Self::Follower | Self::ThreeNodesClient => Guarantees {
                 durable: "yes, on a majority",
                 replicated: "yes",
                 survives_a_node: "yes",
@@ -151,34 +172,41 @@ impl System {
         }
     }
 
-    /// How to get it where it is missing.
-    #[must_use]
-    pub const fn how_to_get(self) -> &'static str {
+    /// The program that must be on the `PATH`; `None` for lease-store.
+    pub(super) const fn program(self) -> Option<&'static str> {
         match self {
-            Self::EmbeddedMemory
-            | Self::EmbeddedDisk
-            | Self::OneNode
+            Self::RedisMemory | Self::RedisSynced | Self::RedisReplicated => Some("redis-server"),
+            Self::Etcd => Some("etcd"),
+            _ => None,
+        }
+    }
+
+    /// The number of server processes.
+    pub(super) const fn nodes(self) -> usize {
+        match self {
+            Self::EmbeddedMemory | Self::EmbeddedDisk => 0,
+            Self::OneNode
             | Self::OneNodeTls
-            | Self::ThreeNodes => "cargo build --profile production -p lease-store",
-            Self::RedisMemory | Self::RedisSynced | Self::RedisReplicated => {
-                "apt-get install redis-server, or https://redis.io/download"
-            }
-            Self::Etcd => "apt-get install etcd-server, or https://github.com/etcd-io/etcd/releases",
+            | Self::OneNodeClient
+            | Self::RedisMemory
+            | Self::RedisSynced => 1,
+            Self::ThreeNodes
+            | Self::Follower
+            | Self::ThreeNodesClient
+            | Self::RedisReplicated
+            | Self::Etcd => 3,
         }
     }
 
     /// Whether it runs in this process, and is reached without a connection.
     #[must_use]
-    pub const fn is_embedded(self) -> bool {
+    pub(super) const fn is_embedded(self) -> bool {
         matches!(self, Self::EmbeddedMemory | Self::EmbeddedDisk)
     }
 
     /// Whether it is ours.
     #[must_use]
-    pub const fn is_ours(self) -> bool {
-        matches!(
-            self,
-            Self::EmbeddedMemory | Self::EmbeddedDisk | Self::OneNode | Self::OneNodeTls | Self::ThreeNodes
-        )
+    pub(super) const fn is_ours(self) -> bool {
+        self.program().is_none()
     }
 }

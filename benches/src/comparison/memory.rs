@@ -1,0 +1,122 @@
+//! Measures a single node's resident memory as leases are added and deleted.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::process::find;
+use super::report::{Verdict, mebibytes};
+use super::resp::Connection;
+use super::rows::{Figure, Row};
+use super::servers::{Build, Running, Starter};
+use super::slow::Speed;
+use super::systems::System;
+use crate::{Error, host};
+
+const MILLION: u64 = 1_000_000;
+/// The pause before each reading of a loaded server.
+const SETTLE: Duration = Duration::from_secs(2);
+/// The time that a server has to return memory.
+const GRACE: Duration = Duration::from_secs(30);
+
+/// A server and its resident bytes at each stage.
+struct Subject {
+    running: Running,
+    system: System,
+    build: Build,
+    empty: u64,
+    one_million: u64,
+    two_million: u64,
+    deleted: u64,
+}
+
+impl Subject {
+    fn resident(&mut self) -> Result<u64, Error> {
+        self.running.check()?;
+        Ok(host::resident_bytes_of(&self.running.process_ids()))
+    }
+
+    /// Takes the readings. The second million and the deletion are needed only for the row `returning`.
+    async fn measure(&mut self, returning: Option<&Row>) -> Result<(), Error> {
+        let mut connection = Connection::open(self.running.leader()?).await?;
+        self.empty = self.resident()?;
+        connection.fill(0..MILLION).await?;
+        sleep(SETTLE).await;
+        self.one_million = self.resident()?;
+        if returning.is_none() {
+            return Ok(());
+        }
+        connection.fill(MILLION..2 * MILLION).await?;
+        sleep(SETTLE).await;
+        self.two_million = self.resident()?;
+        connection.delete(0..2 * MILLION).await?;
+        sleep(GRACE).await;
+        self.deleted = self.resident()?;
+        Ok(())
+    }
+
+    fn figure(&self, row: &Row) -> f64 {
+        let growth = |bytes: u64| bytes as f64 - self.empty as f64;
+        match row.figure {
+            Figure::LeaseMemory => growth(self.one_million) / MILLION as f64,
+            _ => 100.0 * (1.0 - growth(self.deleted) / growth(self.two_million)),
+        }
+    }
+}
+
+/// Measures the memory rows among `rows`, beside Redis if it is installed.
+pub(super) async fn run(starter: &Starter, rows: &[&Row]) -> Result<Vec<Verdict>, Error> {
+    let wanted = |figure| rows.iter().copied().find(|row| row.figure == figure);
+    let returning = wanted(Figure::ReturnedMemory);
+    let ours = starter
+        .builds(System::OneNode)
+        .iter()
+        .map(|build| (System::OneNode, *build));
+    let redis = find("redis-server").map(|_| (System::RedisSynced, Build::Current));
+    // The servers run concurrently, so that they share the long wait.
+    let subjects = ours.chain(redis).map(async |(system, build)| {
+        let running = starter.start(system, build, Speed::Native).await?;
+        let mut subject = Subject {
+            running,
+            system,
+            build,
+            empty: 0,
+            one_million: 0,
+            two_million: 0,
+            deleted: 0,
+        };
+        subject.measure(returning).await?;
+        Ok::<_, Error>(subject)
+    });
+    let subjects = futures_util::future::try_join_all(subjects).await?;
+    let subject = |system, build| {
+        subjects
+            .iter()
+            .find(|it| (it.system, it.build) == (system, build))
+    };
+    let ours = subject(System::OneNode, Build::Current).ok_or("lease-store was not measured")?;
+    let judge = |row: &Row| {
+        let shown = |subject: &Subject| row.target.show(subject.figure(row));
+        let mut details = match row.figure {
+            Figure::LeaseMemory => format!("{} in total", mebibytes(ours.one_million)),
+            _ => format!(
+                "From {} to {}",
+                mebibytes(ours.two_million),
+                mebibytes(ours.deleted)
+            ),
+        };
+        if let Some(redis) = subject(System::RedisSynced, Build::Current) {
+            details += &format!("; Redis: {}", shown(redis));
+        }
+        row.verdict(
+            ours.figure(row),
+            details,
+            subject(System::OneNode, Build::Baseline).map(shown),
+        )
+    };
+    Ok([wanted(Figure::LeaseMemory), returning]
+        .into_iter()
+        .flatten()
+        .map(judge)
+        .collect())
+}

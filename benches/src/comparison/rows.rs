@@ -1,0 +1,282 @@
+//! The rows of the report: what each one measures, and its targets.
+
+use super::report::{Verdict, figures, thousands};
+use super::results::{Cell, ratio};
+use super::systems::System::{
+    self, EmbeddedMemory, Etcd, Follower, OneNode, OneNodeClient, OneNodeTls, RedisReplicated, RedisSynced,
+    ThreeNodes, ThreeNodesClient,
+};
+use super::trial::Trial;
+use super::work::Work::{
+    self, Acquire, AcquireRelease, HandOver, PipelinedGet, PipelinedSet, PipelinedToken, Poll, Set,
+    SetRelease,
+};
+
+/// A table of the report.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Group {
+    Redis,
+    Resources,
+    Pipelines,
+    Native,
+    Slow,
+    Sustained,
+}
+
+impl Group {
+    /// The groups that `--row` accepts.
+    pub(super) const ALL: [Self; 5] = [
+        Self::Redis,
+        Self::Resources,
+        Self::Pipelines,
+        Self::Native,
+        Self::Slow,
+    ];
+
+    pub(super) const fn key(self) -> &'static str {
+        self.names().0
+    }
+
+    pub(super) const fn title(self) -> &'static str {
+        self.names().1
+    }
+
+    const fn names(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Redis => ("redis", "lease-store / Redis at equal durability"),
+            Self::Resources => ("resources", "Memory and failover"),
+            Self::Pipelines => ("pipelines", "Shared connections"),
+            Self::Native => ("native", "Native API, fence-client and TLS"),
+            Self::Slow => ("slow", "Slow disks and links"),
+            Self::Sustained => ("sustained", "Sustained load"),
+        }
+    }
+}
+
+/// What a row measures.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Figure {
+    /// The first cell's throughput divided by the second's.
+    Ratio(Cell, Cell),
+    /// The median latency in microseconds.
+    Latency(Cell),
+    LeaseMemory,
+    ReturnedMemory,
+    Failover,
+}
+
+/// The unit of a figure, which also determines whether more is better.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Unit {
+    /// More is better.
+    Ratio,
+    /// More is better. The text follows the number.
+    AtLeast(&'static str),
+    /// Less is better. The text follows the number.
+    AtMost(&'static str),
+}
+
+/// A run fails if it misses `required`. `goal` is informational.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Target {
+    pub(super) unit: Unit,
+    pub(super) required: Option<f64>,
+    pub(super) goal: Option<f64>,
+}
+
+impl Target {
+    pub(super) const fn new(unit: Unit, required: f64) -> Self {
+        Self {
+            unit,
+            required: Some(required),
+            goal: None,
+        }
+    }
+
+    const fn goal(mut self, goal: f64) -> Self {
+        self.goal = Some(goal);
+        self
+    }
+
+    pub(super) fn is_met_by(self, measured: f64) -> bool {
+        self.required.is_none_or(|required| match self.unit {
+            Unit::Ratio | Unit::AtLeast(_) => measured >= required,
+            Unit::AtMost(_) => measured <= required,
+        })
+    }
+
+    /// `value` with its unit.
+    pub(super) fn show(self, value: f64) -> String {
+        match self.unit {
+            Unit::Ratio => format!("{value:.2}"),
+            Unit::AtLeast(unit) | Unit::AtMost(unit) if value >= 100.0 => thousands(value) + unit,
+            Unit::AtLeast(unit) | Unit::AtMost(unit) => format!("{}{unit}", (value * 10.0).round() / 10.0),
+        }
+    }
+
+    /// `bound` with its direction and unit; empty for `None`.
+    pub(super) fn bound(self, bound: Option<f64>) -> String {
+        let sign = if matches!(self.unit, Unit::AtMost(_)) {
+            '≤'
+        } else {
+            '≥'
+        };
+        bound.map_or_else(String::new, |bound| format!("{sign} {}", self.show(bound)))
+    }
+}
+
+/// One line of the report.
+#[derive(Debug)]
+pub(super) struct Row {
+    pub(super) group: Group,
+    /// The name for `--row`. Rows that differ only in their clients share it.
+    pub(super) key: &'static str,
+    pub(super) what: &'static str,
+    pub(super) figure: Figure,
+    pub(super) target: Target,
+}
+
+const NO_TARGET: Target = Target {
+    unit: Unit::Ratio,
+    required: None,
+    goal: None,
+};
+
+const fn times(required: f64) -> Target {
+    Target::new(Unit::Ratio, required)
+}
+
+const fn row(group: Group, key: &'static str, what: &'static str, figure: Figure, target: Target) -> Row {
+    Row {
+        group,
+        key,
+        what,
+        figure,
+        target,
+    }
+}
+
+/// One workload on two systems.
+const fn systems(work: Work, clients: usize, above: System, below: System) -> Figure {
+    Figure::Ratio(Cell::new(work, clients, above), Cell::new(work, clients, below))
+}
+
+/// Two workloads on one system.
+const fn works(system: System, clients: usize, above: Work, below: Work) -> Figure {
+    Figure::Ratio(
+        Cell::new(above, clients, system),
+        Cell::new(below, clients, system),
+    )
+}
+
+/// One node against Redis with `appendfsync always`.
+const fn single(work: Work, clients: usize) -> Figure {
+    systems(work, clients, OneNode, RedisSynced)
+}
+
+/// Three nodes against Redis with two replicas and `WAIT 1`.
+const fn cluster(work: Work, clients: usize) -> Figure {
+    systems(work, clients, ThreeNodes, RedisReplicated)
+}
+
+/// All rows, in the order of the report.
+#[rustfmt::skip]
+pub(super) static ROWS: &[Row] = {
+    use Group::{Native, Pipelines, Redis, Resources, Slow};
+    use Unit::{AtLeast, AtMost};
+    &[
+        row(Redis, "set", "One node, `SET NX PX`", single(Set, 1), times(1.0).goal(1.2)),
+        row(Redis, "set", "One node, `SET NX PX`", single(Set, 64), times(1.15).goal(1.5)),
+        row(Redis, "set", "One node, `SET NX PX`", single(Set, 256), times(1.15).goal(1.5)),
+        row(Redis, "set-release", "One node, `SET` and release script", single(SetRelease, 64), times(1.15).goal(1.5)),
+        row(Redis, "poll", "One node, polling one name", single(Poll, 64), times(1.0).goal(1.2)),
+        row(Redis, "pipelined-set", "One node, pipelined `SET`", single(PipelinedSet, 4), times(1.8).goal(3.0)),
+        row(Redis, "pipelined-get", "One node, pipelined `GET`", single(PipelinedGet, 4), times(0.8).goal(1.0)),
+        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 1), times(1.1).goal(1.3)),
+        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 64), times(2.0).goal(2.5)),
+        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 256), times(2.0).goal(2.5)),
+
+        row(Resources, "lease-memory", "Resident memory per lease, at 1 million", Figure::LeaseMemory,
+            Target::new(AtMost(" bytes"), 240.0).goal(150.0)),
+        row(Resources, "returned-memory", "Growth returned 30 s after deleting 2 million leases", Figure::ReturnedMemory,
+            Target::new(AtLeast("%"), 50.0).goal(90.0)),
+        row(Resources, "failover", "First grant after `kill -9` of the leader", Figure::Failover,
+            Target::new(AtMost(" ms"), 700.0).goal(300.0)),
+
+        row(Pipelines, "token", "`SET NX` and token, one node / Redis", single(PipelinedToken, 1), times(1.0)),
+        row(Pipelines, "leader-reads", "`GET` / `SET`, three nodes, at the leader",
+            works(ThreeNodes, 4, PipelinedGet, PipelinedSet), times(1.5)),
+        row(Pipelines, "follower-reads", "`GET` / `SET`, three nodes, at a follower",
+            works(Follower, 4, PipelinedGet, PipelinedSet), times(1.5)),
+
+        row(Native, "client", "Acquire and release, `fence-client` on one node / Redis",
+            systems(AcquireRelease, 64, OneNodeClient, RedisSynced), NO_TARGET),
+        row(Native, "cluster-client", "Acquire and release, `fence-client` on three nodes / Redis",
+            systems(AcquireRelease, 64, ThreeNodesClient, RedisReplicated), NO_TARGET),
+        row(Native, "etcd", "Acquire, three nodes / etcd", systems(Acquire, 64, ThreeNodes, Etcd), times(10.0)),
+        row(Native, "acquire", "`LEASE.ACQUIRE` / `SET`, one node", works(OneNode, 64, Acquire, Set), times(0.9)),
+        row(Native, "acquire", "`LEASE.ACQUIRE` / `SET`, one node", works(OneNode, 256, Acquire, Set), times(0.9)),
+        row(Native, "cluster-acquire", "`LEASE.ACQUIRE` / `SET`, three nodes", works(ThreeNodes, 64, Acquire, Set), times(0.9)),
+        row(Native, "cluster-acquire", "`LEASE.ACQUIRE` / `SET`, three nodes", works(ThreeNodes, 256, Acquire, Set), times(0.9)),
+        row(Native, "tls", "`SET`, one node, with TLS / without", systems(Set, 64, OneNodeTls, OneNode), times(0.6)),
+        row(Native, "handover", "Handover, one node", Figure::Latency(Cell::new(HandOver, 64, OneNode)),
+            Target::new(AtMost(" us"), 2_000.0)),
+        row(Native, "embedded", "Acquire, embedded in memory", Figure::Latency(Cell::new(Acquire, 1, EmbeddedMemory)),
+            Target::new(AtMost(" us"), 15.0)),
+
+        row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 1), NO_TARGET),
+        row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 64), NO_TARGET),
+        row(Slow, "slow-cluster-set", "`SET`, three nodes / Redis", cluster(Set, 1), NO_TARGET),
+        row(Slow, "slow-cluster-set", "`SET`, three nodes / Redis", cluster(Set, 64), NO_TARGET),
+        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", systems(Acquire, 1, ThreeNodes, Etcd), NO_TARGET),
+        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", systems(Acquire, 64, ThreeNodes, Etcd), NO_TARGET),
+    ]
+};
+
+impl Row {
+    /// The cells that the row measures in rounds.
+    pub(super) fn cells(&self) -> Vec<Cell> {
+        match self.figure {
+            Figure::Ratio(above, below) => vec![above, below],
+            Figure::Latency(cell) => vec![cell],
+            Figure::LeaseMemory | Figure::ReturnedMemory | Figure::Failover => Vec::new(),
+        }
+    }
+
+    /// The values of `--row` that select it: its group, its key, and `key:clients` if the key has several rows.
+    pub(super) fn names(&self) -> impl Iterator<Item = String> {
+        let is_shared = ROWS.iter().filter(|row| row.key == self.key).count() > 1;
+        let first = self.cells().first().copied().filter(|_| is_shared);
+        let exact = first.map(|cell| format!("{}:{}", self.key, cell.connections));
+        [self.group.key(), self.key]
+            .map(str::to_owned)
+            .into_iter()
+            .chain(exact)
+    }
+
+    pub(super) const fn verdict(&self, measured: f64, details: String, baseline: Option<String>) -> Verdict {
+        Verdict {
+            group: self.group,
+            what: self.what,
+            details,
+            measured,
+            target: self.target,
+            baseline,
+        }
+    }
+
+    /// The row's verdict, if `trial` measured its cells.
+    pub(super) fn judge(&self, trial: &Trial) -> Option<Verdict> {
+        let Trial { results, baseline } = trial;
+        let (cell, measured) = match self.figure {
+            Figure::Ratio(above, below) => (above, ratio(results.turns(above), results.turns(below))?),
+            Figure::Latency(cell) => (cell, results.median_of(cell, |turn| turn.median_us)?),
+            Figure::LeaseMemory | Figure::ReturnedMemory | Figure::Failover => return None,
+        };
+        let against_baseline = ratio(results.turns(cell), baseline.turns(cell)).map(|speed| {
+            let [new, old] = [results, baseline].map(|it| it.per_operation(cell, |turn| turn.server_cpu_us));
+            format!("{speed:.2}x throughput, {:.2}x CPU", new / old)
+        });
+        Some(self.verdict(measured, figures(results, &self.cells()), against_baseline))
+    }
+}
