@@ -14,6 +14,9 @@ use super::{LeaseKey, LeaseMachine, Once, ReleaseCause};
 use crate::limits::{FORWARDED_ANSWERS_MAX, FORWARDED_BYTES_MAX, FORWARDED_MEMORY_MS};
 use crate::types::{FenceToken, OwnerId, Timestamp};
 
+/// Bytes that a nested outcome counts for. Replicas must evict alike, so this does not follow the type's size.
+const OUTCOME_BYTES: usize = 56;
+
 /// All sessions. A view shares them; the first change after it copies one session.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sessions(BTreeMap<u64, Arc<Session>>);
@@ -199,7 +202,7 @@ fn payload_bytes(outcome: &Outcome) -> usize {
         Outcome::Looked(found) => {
             let each = found.iter().map(|found| {
                 let value = found.holder().map_or(0, |holder| of(&holder.owner));
-                value.saturating_add(size_of::<Outcome>())
+                value.saturating_add(OUTCOME_BYTES)
             });
             each.fold(0, usize::saturating_add)
         }
@@ -207,7 +210,7 @@ fn payload_bytes(outcome: &Outcome) -> usize {
         Outcome::Transaction(outcomes) => {
             let each = outcomes
                 .iter()
-                .map(|outcome| payload_bytes(outcome).saturating_add(size_of::<Outcome>()));
+                .map(|outcome| payload_bytes(outcome).saturating_add(OUTCOME_BYTES));
             each.fold(0, usize::saturating_add)
         }
         Outcome::Replied(reply) => reply.bytes(),

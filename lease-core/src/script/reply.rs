@@ -7,6 +7,10 @@ use crate::limits::SCRIPT_REPLY_DEPTH_MAX;
 use crate::types::SharedBytes;
 use crate::wire::{ErrorReply, Line, Reply};
 
+/// Bytes that each reply counts for beside its contents. Replicas must count alike, so this does not follow the type's
+/// size.
+const REPLY_BYTES: usize = 24;
+
 /// A reply from a Redis command or a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ScriptReply {
@@ -44,7 +48,7 @@ impl ScriptReply {
             Self::Bulk(text) | Self::Status(text) | Self::Error(text) => text.len(),
             Self::Array(items) => items.iter().map(Self::bytes).fold(0, usize::saturating_add),
         };
-        held.saturating_add(size_of::<Self>())
+        held.saturating_add(REPLY_BYTES)
     }
 
     fn write(&self, out: &mut Vec<u8>) {

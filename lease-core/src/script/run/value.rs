@@ -6,6 +6,9 @@ use super::budget::{Budget, ScriptBound};
 use crate::script::number;
 use crate::types::SharedBytes;
 
+/// Bytes that moving a value counts for. Replicas must count steps alike, so this does not follow the type's size.
+const MOVED_VALUE_BYTES: usize = 24;
+
 /// One value. Tables are held by the run, and named here.
 #[derive(Debug, Clone)]
 pub(super) enum Value {
@@ -327,7 +330,7 @@ impl Tables {
     ) -> Result<(), ScriptBound> {
         budget.take_bytes(ENTRY_BYTES)?;
         let len = self.len(id);
-        budget.take_steps_for(len.saturating_sub(place).saturating_mul(size_of::<Value>()))?;
+        budget.take_steps_for(len.saturating_sub(place).saturating_mul(MOVED_VALUE_BYTES))?;
         match self.tables.get_mut(id.0) {
             Some(table) if (1..=len).contains(&place) && !value.is_nil() => {
                 table.items.insert(place.saturating_sub(1), value);
@@ -346,7 +349,7 @@ impl Tables {
         budget: &mut Budget,
     ) -> Result<Value, ScriptBound> {
         let len = self.len(id);
-        budget.take_steps_for(len.saturating_sub(place).saturating_mul(size_of::<Value>()))?;
+        budget.take_steps_for(len.saturating_sub(place).saturating_mul(MOVED_VALUE_BYTES))?;
         let Some(table) = self.tables.get_mut(id.0) else {
             return Ok(Value::Nil);
         };
