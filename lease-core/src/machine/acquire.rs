@@ -1,9 +1,9 @@
 //! Grants: who gets a lease at once, within which bounds, and what a retry is told.
 
 use super::keyspace::Value;
-use super::leases::{DeadlineSetBy, Hold};
 use super::outcome::{Effect, LimitKind, Outcome, Refusal};
 use super::quotas::Used;
+use super::record::Hold;
 use super::requests::{RequestKey, RequestState};
 use super::slab::Slot;
 use super::{Acquire, LeaseKey, LeaseMachine};
@@ -146,18 +146,7 @@ impl LeaseMachine {
                 at,
             });
         });
-        let hold = Hold {
-            value: grant.value,
-            token: grant.token,
-            granted_at: self.now,
-            deadline: grant.deadline,
-            ttl: grant.ttl,
-            metadata: grant.metadata,
-            request: None,
-            deadline_set_by: DeadlineSetBy::Holder,
-            waited: None,
-        };
-        self.leases.put_hold(slot, hold);
+        self.leases.put_hold(slot, Hold::new(grant, self.now));
     }
 
     /// The same request again: never a second grant.

@@ -6,7 +6,7 @@ use super::LeaseMachine;
 use super::requests::RequestState;
 use super::waits::Presence;
 use crate::limits::DATABASES_MAX;
-use crate::types::{Database, Timestamp};
+use crate::types::Database;
 
 /// A violated state machine invariant, which indicates a bug.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -58,7 +58,7 @@ impl LeaseMachine {
     }
 
     fn check_endings(&self) -> Result<(), Broken> {
-        let bytes = self.endings.iter().map(|(_, ending)| ending.bytes());
+        let bytes = self.endings.iter().map(|ending| ending.bytes());
         same(
             "bytes of endings",
             self.endings.bytes(),
@@ -81,7 +81,7 @@ impl LeaseMachine {
     }
 
     fn check_leases(&self) -> Result<(), Broken> {
-        let (mut held, mut expiring, mut bytes, mut waiters) = (0_usize, 0_usize, 0_usize, 0_usize);
+        let (mut held, mut bytes, mut waiters) = (0_usize, 0_usize, 0_usize);
         let mut waited_for = 0_usize;
         let mut held_in = 0_u64;
         for database in 0..u64::from(DATABASES_MAX) {
@@ -94,14 +94,14 @@ impl LeaseMachine {
         );
         for (slot, record) in self.leases.records().iter() {
             bytes = bytes.saturating_add(record.key.name.as_bytes().len());
-            waiters = waiters.saturating_add(record.waiters as usize);
+            waiters = waiters.saturating_add(self.leases.waiters(slot) as usize);
             holds!(
                 "a name finds its record",
                 self.leases.find(&record.key) == Some(slot)
             );
             holds!(
                 "an idle name has no record",
-                record.hold.is_some() || record.waiters > 0
+                record.hold.is_some() || self.leases.waiters(slot) > 0
             );
             let Some(hold) = &record.hold else { continue };
             held = held.saturating_add(1);
@@ -119,7 +119,7 @@ impl LeaseMachine {
                     state == Some(&RequestState::Held(hold.token))
                 );
             }
-            if let Some(waited) = &hold.waited {
+            if let Some(waited) = hold.waited() {
                 waited_for = waited_for.saturating_add(1);
                 let found = self.leases.granted_to(waited.attachment);
                 holds!(
@@ -127,17 +127,15 @@ impl LeaseMachine {
                     found.is_some_and(|(_, found)| found.token == hold.token)
                 );
             }
-            if hold.deadline != Timestamp::NEVER {
-                expiring = expiring.saturating_add(1);
-                let indexed = self.leases.deadlines().get(&(hold.deadline, hold.token));
-                holds!("a deadline finds its record", indexed == Some(&slot));
-            }
         }
         for (_, wait) in self.waits.iter() {
             bytes = bytes.saturating_add(wait.bytes());
         }
         same("leases held", self.leases.held(), held)?;
-        same("deadlines", self.leases.deadlines().len(), expiring)?;
+        holds!(
+            "deadlines are in order",
+            self.leases.deadlines().matches(self.leases.records())
+        );
         same("leases waited for", self.leases.waited_for_len(), waited_for)?;
         same(
             "names in the index",

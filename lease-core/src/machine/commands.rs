@@ -2,8 +2,8 @@
 
 use super::key_command::{KeyCommand, ManyCondition};
 use super::keyspace::{Entry, Expiry, Keyspace, PackedSet, Value};
-use super::leases::DeadlineSetBy;
 use super::outcome::{EndReason, Found, Outcome};
+use super::record::DeadlineSetBy;
 use super::{LeaseKey, Set, SetCondition, SetExpiry, TtlCondition};
 use crate::limits::OWNER_BYTES_MAX;
 use crate::types::{OwnerId, SharedBytes, Timestamp, Ttl};
@@ -155,12 +155,12 @@ impl<'a, K: Keyspace> Engine<'a, K> {
         let entry = self.keys.get(key)?;
         let set = match entry.as_ref().map(|entry| &entry.value) {
             Some(Value::String(_)) => return Ok(Outcome::WrongType),
-            Some(Value::PackedSet(set)) => Some(set),
+            Some(Value::PackedSet(set)) => Some(&**set),
             Some(Value::Collection(_)) => return self.add_to_collection(key, members),
             None => None,
         };
         let (value, added) = match PackedSet::with(set, members) {
-            Ok((set, added)) => (Value::PackedSet(set), added),
+            Ok((set, added)) => (Value::PackedSet(Box::new(set)), added),
             Err(refusal) => return Ok(Outcome::Refused(refusal)),
         };
         self.walked_bytes = self.walked_bytes.saturating_add(value.bytes());

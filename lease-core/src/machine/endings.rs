@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 use super::LeaseKey;
 use super::index::Index;
 use super::outcome::EndReason;
-use super::slab::{Slab, SlabView, Slot};
-use crate::types::{FenceToken, Timestamp};
+use super::slab::{Slab, SlabView, Slot, pop_oldest};
+use crate::types::{Database, FenceToken, LeaseName, Timestamp};
 
 /// One grant that is over.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -21,10 +21,84 @@ pub(super) struct Ending {
     pub(super) sequence: u64,
 }
 
+/// An [`Ending`] as it is kept in memory.
+#[derive(Debug, Clone)]
+pub(super) enum Packed {
+    Plain {
+        name: LeaseName,
+        database: Database,
+        token: FenceToken,
+        /// An index into [`PLAIN_REASONS`].
+        reason: u8,
+        at: Timestamp,
+        sequence: [u8; 6],
+    },
+    /// An ending whose reason or sequence number does not fit.
+    Whole(Box<Ending>),
+}
+
+static PLAIN_REASONS: [EndReason; 5] = [
+    EndReason::Released,
+    EndReason::Expired,
+    EndReason::Overridden,
+    EndReason::Superseded,
+    EndReason::Orphaned,
+];
+
+impl Packed {
+    fn new(ending: Ending) -> Self {
+        let plain = PLAIN_REASONS
+            .iter()
+            .zip(0..)
+            .find(|(plain, _)| **plain == ending.reason);
+        match (plain, ending.sequence.to_le_bytes()) {
+            (Some((_, reason)), [sequence @ .., 0, 0]) => Self::Plain {
+                name: ending.key.name,
+                database: ending.key.database,
+                token: ending.token,
+                reason,
+                at: ending.at,
+                sequence,
+            },
+            _ => Self::Whole(Box::new(ending)),
+        }
+    }
+
+    pub(super) fn unpack(self) -> Ending {
+        match self {
+            Self::Plain {
+                name,
+                database,
+                token,
+                reason,
+                at,
+                sequence: [a, b, c, d, e, f],
+            } => Ending {
+                key: LeaseKey::new(database, name),
+                token,
+                reason: PLAIN_REASONS
+                    .get(usize::from(reason))
+                    .cloned()
+                    .unwrap_or(EndReason::Unknown),
+                at,
+                sequence: u64::from_le_bytes([a, b, c, d, e, f, 0, 0]),
+            },
+            Self::Whole(ending) => *ending,
+        }
+    }
+
+    fn at(&self) -> Timestamp {
+        match self {
+            Self::Plain { at, .. } => *at,
+            Self::Whole(ending) => ending.at,
+        }
+    }
+}
+
 /// The grants that are over, oldest first.
 #[derive(Debug, Clone)]
 pub(super) struct Endings {
-    endings: Slab<Ending>,
+    endings: Slab<Packed>,
     by_token: Index,
     order: VecDeque<Slot>,
     last_sequence: u64,
@@ -67,14 +141,15 @@ impl Endings {
         self.bytes
     }
 
-    pub(super) fn find(&self, key: &LeaseKey, token: FenceToken) -> Option<&Ending> {
-        let is_it = |slot| {
-            self.endings
-                .get(slot)
-                .is_some_and(|ending| ending.token == token && ending.key == *key)
-        };
-        self.endings
-            .get(self.by_token.find(self.by_token.hash(token), is_it)?)
+    pub(super) fn reason(&self, key: &LeaseKey, token: FenceToken) -> Option<EndReason> {
+        let get = |slot| self.endings.get(slot).cloned().map(Packed::unpack);
+        let is_it = |slot| get(slot).is_some_and(|ending| ending.token == token && ending.key == *key);
+        Some(get(self.by_token.find(self.by_token.hash(token), is_it)?)?.reason)
+    }
+
+    /// The time of the ending at `place`, counted from the oldest.
+    pub(super) fn ended_at(&self, place: usize) -> Option<Timestamp> {
+        self.endings.get(*self.order.get(place)?).map(Packed::at)
     }
 
     pub(super) fn record(&mut self, key: LeaseKey, token: FenceToken, reason: EndReason, at: Timestamp) {
@@ -93,7 +168,7 @@ impl Endings {
         self.last_sequence = self.last_sequence.max(ending.sequence);
         self.bytes = self.bytes.saturating_add(ending.bytes());
         let hash = self.by_token.hash(ending.token);
-        let slot = self.endings.insert(ending);
+        let slot = self.endings.insert(Packed::new(ending));
         self.by_token.insert(hash, slot);
         self.order.push_back(slot);
     }
@@ -101,8 +176,7 @@ impl Endings {
     /// Forgets at most `most` endings before `horizon`.
     pub(super) fn prune(&mut self, horizon: Timestamp, most: usize) {
         for _ in 0..most {
-            let Some(slot) = self.order.front() else { return };
-            if self.endings.get(*slot).is_some_and(|ending| ending.at >= horizon) {
+            if self.ended_at(0).is_none_or(|at| at >= horizon) {
                 return;
             }
             self.forget_oldest();
@@ -110,10 +184,10 @@ impl Endings {
     }
 
     fn forget_oldest(&mut self) {
-        let Some(slot) = self.order.pop_front() else {
+        let Some(slot) = pop_oldest(&mut self.order) else {
             return;
         };
-        if let Some(ending) = self.endings.remove(slot) {
+        if let Some(ending) = self.endings.remove(slot).map(Packed::unpack) {
             let hash = self.by_token.hash(ending.token);
             self.by_token.remove(hash, slot);
             self.bytes = self.bytes.saturating_sub(ending.bytes());
@@ -130,8 +204,8 @@ impl Endings {
         }
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (Slot, &Ending)> {
-        self.endings.iter()
+    pub(super) fn iter(&self) -> impl Iterator<Item = Ending> {
+        self.endings.iter().map(|(_, ending)| ending.clone().unpack())
     }
 
     pub(super) const fn last_sequence(&self) -> u64 {
@@ -146,7 +220,30 @@ impl Endings {
         (self.by_token.len(), self.order.len())
     }
 
-    pub(super) fn view(&self) -> SlabView<Ending> {
+    pub(super) fn view(&self) -> SlabView<Packed> {
         self.endings.view()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn packing_loses_nothing_and_takes_56_bytes() {
+        assert!(size_of::<Option<Packed>>() <= 56);
+        let forced = EndReason::Forced { reason: "why".into() };
+        for reason in PLAIN_REASONS.iter().chain([&forced, &EndReason::Cancelled]) {
+            for sequence in [1, 0xa1a2_a3a4_a5a6, 1 << 48, u64::MAX] {
+                let ending = Ending {
+                    key: LeaseKey::new(Database::new(3).unwrap(), LeaseName::new("name").unwrap()),
+                    token: FenceToken::new(9).unwrap(),
+                    reason: reason.clone(),
+                    at: Timestamp::from_millis(5),
+                    sequence,
+                };
+                assert_eq!(Packed::new(ending.clone()).unpack(), ending);
+            }
+        }
     }
 }

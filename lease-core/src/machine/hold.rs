@@ -1,16 +1,16 @@
 //! A lease that stands: renewed, released, ended.
 
 use super::keyspace::Value;
-use super::leases::{DeadlineSetBy, Hold};
 use super::outcome::{Effect, EndReason, Outcome};
+use super::record::{DeadlineSetBy, Hold};
 use super::slab::Slot;
 use super::{LeaseKey, LeaseMachine, ReleaseCause, Renewal};
 use crate::types::{FenceToken, OwnerId, SharedBytes, Timestamp};
 
 impl Hold {
     /// What the passing of this deadline is called.
-    pub(super) const fn expiry_reason(&self) -> EndReason {
-        match self.deadline_set_by {
+    pub(super) fn expiry_reason(&self) -> EndReason {
+        match self.deadline_set_by() {
             DeadlineSetBy::Holder => EndReason::Expired,
             DeadlineSetBy::Override => EndReason::Overridden,
         }
@@ -22,7 +22,7 @@ impl LeaseMachine {
         let Some((slot, hold)) = self.standing(&renewal.key, renewal.token, effects) else {
             return self.lost(&renewal.key, renewal.token);
         };
-        let ttl = renewal.ttl.or(hold.ttl);
+        let ttl = renewal.ttl.or(hold.ttl());
         let deadline = ttl.map_or(Timestamp::NEVER, |ttl| self.now.after(ttl));
         self.leases
             .set_deadline(slot, deadline, ttl, DeadlineSetBy::Holder);
@@ -142,10 +142,7 @@ impl LeaseMachine {
     }
 
     fn lost(&self, key: &LeaseKey, token: FenceToken) -> Outcome {
-        let reason = self
-            .endings
-            .find(key, token)
-            .map_or(EndReason::Unknown, |ending| ending.reason.clone());
+        let reason = self.endings.reason(key, token).unwrap_or(EndReason::Unknown);
         Outcome::Lost { reason }
     }
 }

@@ -1,8 +1,8 @@
 //! Finds a slot by what it holds: a hash index that is looked up only, never walked, so that the order of its buckets
 //! can decide nothing.
 //!
-//! One table of a million entries stalls its writer for a fifth of a second when it grows; many small ones grow one
-//! at a time.
+//! One table of a million entries stalls its writer for a fifth of a second when it grows; many small ones grow and
+//! shrink one at a time.
 
 use std::hash::{Hash, Hasher as _};
 
@@ -14,6 +14,9 @@ use super::slab::Slot;
 
 /// Tables, one for each value of a byte. At a million entries one holds some 4,000 and grows in well under a millisecond.
 const SHARDS: usize = 256;
+
+/// A table does not shrink below this many buckets.
+const BUCKETS_KEPT: usize = 64;
 
 /// The index.
 #[derive(Debug, Clone)]
@@ -82,6 +85,9 @@ impl Index {
             && let Ok(entry) = shard.find_entry(spread(hash.bits), |filed| filed.slot == slot)
         {
             entry.remove();
+            if shard.num_buckets() > shard.len().saturating_mul(8).max(BUCKETS_KEPT) {
+                shard.shrink_to(shard.len().saturating_mul(2), |filed| spread(filed.bits));
+            }
         }
     }
 
@@ -95,6 +101,27 @@ mod tests {
     use std::hash::BuildHasher as _;
 
     use super::*;
+
+    #[test]
+    fn tables_shrink_as_slots_are_removed() {
+        let mut index = Index::new(7);
+        let (slots, kept) = (50_000, 100);
+        for n in 0..slots {
+            index.insert(index.hash(n), Slot::from_index(n));
+        }
+        for n in kept..slots {
+            index.remove(index.hash(n), Slot::from_index(n));
+        }
+        assert!(
+            index
+                .shards
+                .iter()
+                .all(|shard| shard.num_buckets() <= BUCKETS_KEPT)
+        );
+        for n in 0..kept {
+            assert_eq!(index.find(index.hash(n), |_| true), Some(Slot::from_index(n)));
+        }
+    }
 
     #[test]
     fn keys_that_were_made_to_collide_under_public_seeds_do_not() {

@@ -3,75 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::LeaseKey;
+use super::deadlines::Deadlines;
 use super::index::Index;
 use super::keyspace::Value;
 use super::quotas::{Quota, Quotas, Used};
+use super::record::{DeadlineSetBy, Hold, Record, Waited};
 use super::slab::{Slab, SlabView, Slot};
 use crate::limits::DATABASES_MAX;
-use crate::types::{Attachment, Database, FenceToken, Metadata, Timestamp, Ttl};
-
-/// One name that is held, awaited, or both.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Record {
-    pub(super) key: LeaseKey,
-    pub(super) hold: Option<Hold>,
-    /// Waits of this name, detached ones included.
-    pub(super) waiters: u32,
-}
-
-/// One grant that stands.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Hold {
-    pub(super) value: Value,
-    pub(super) token: FenceToken,
-    pub(super) granted_at: Timestamp,
-    /// [`Timestamp::NEVER`] without one.
-    pub(super) deadline: Timestamp,
-    /// The last time to live given, for a renewal that names none.
-    pub(super) ttl: Option<Ttl>,
-    pub(super) metadata: Option<Metadata>,
-    /// The request that was granted, if it had an id. Local to this replica.
-    pub(super) request: Option<Slot>,
-    pub(super) deadline_set_by: DeadlineSetBy,
-    /// The caller that stood in line for it, if one did. Few leases have one, so it is kept beside them.
-    pub(super) waited: Option<Box<Waited>>,
-}
-
-/// A caller that was granted what it waited for. The node that parks it may learn of the grant by a snapshot alone.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(super) struct Waited {
-    pub(super) attachment: Attachment,
-    /// From the entry that carried its attempt to the grant.
-    pub(super) for_ms: u64,
-}
-
-/// Whose word the deadline is; decides what its passing is called.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(super) enum DeadlineSetBy {
-    /// The grant or a renewal.
-    Holder,
-    /// A `PEXPIRE` that shortened it, or came after a `PERSIST`.
-    Override,
-}
-
-impl Hold {
-    pub(super) fn remaining_ms(&self, now: Timestamp) -> Option<u64> {
-        (self.deadline != Timestamp::NEVER).then(|| self.deadline.millis_since(now))
-    }
-
-    /// A lease ends *at* its deadline.
-    pub(super) fn is_due(&self, now: Timestamp) -> bool {
-        self.deadline <= now
-    }
-
-    pub(super) fn bytes(&self) -> usize {
-        let metadata = self
-            .metadata
-            .as_ref()
-            .map_or(0, |metadata| metadata.as_bytes().len());
-        self.value.bytes().saturating_add(metadata)
-    }
-}
+use crate::types::{Attachment, Database, Timestamp, Ttl};
 
 /// The leases of one database that have a deadline: their number, and the sum of the deadlines.
 #[derive(Debug, Clone, Copy, Default)]
@@ -100,8 +39,9 @@ impl Expiring {
 pub(super) struct Leases {
     records: Slab<Record>,
     by_name: Index,
-    /// Ties are broken by the token, on which replicas agree, never by the slot.
-    deadlines: BTreeMap<(Timestamp, FenceToken), Slot>,
+    deadlines: Deadlines,
+    /// The number of waits of each name that has any, detached ones included.
+    waiters: BTreeMap<Slot, u32>,
     /// The leases that somebody waited for, by who did.
     waited_for: BTreeMap<Attachment, Slot>,
     held: usize,
@@ -117,7 +57,8 @@ impl Leases {
         Self {
             records: Slab::new(),
             by_name: Index::new(secret),
-            deadlines: BTreeMap::new(),
+            deadlines: Deadlines::default(),
+            waiters: BTreeMap::new(),
             waited_for: BTreeMap::new(),
             held: 0,
             held_in: [0; DATABASES_MAX as usize],
@@ -136,13 +77,13 @@ impl Leases {
     pub(super) fn counted(&self, quotas: &[Quota]) -> Quotas {
         let mut counted = Quotas::new(quotas);
         if !quotas.is_empty() {
-            for (_, record) in self.records.iter() {
+            for (slot, record) in self.records.iter() {
                 counted.add(
                     &record.key,
                     Used::Leases,
                     record.hold.as_ref().map_or(0, |hold| hold.value.holders()),
                 );
-                counted.add(&record.key, Used::Waiters, u64::from(record.waiters));
+                counted.add(&record.key, Used::Waiters, u64::from(self.waiters(slot)));
             }
         }
         counted
@@ -202,7 +143,6 @@ impl Leases {
         let slot = self.records.insert(Record {
             key: key.clone(),
             hold: None,
-            waiters: 0,
         });
         self.by_name.insert(self.by_name.hash(key), slot);
         slot
@@ -213,7 +153,7 @@ impl Leases {
         let Some(record) = self.records.get(slot) else {
             return;
         };
-        if record.hold.is_some() || record.waiters > 0 {
+        if record.hold.is_some() || self.waiters(slot) > 0 {
             return;
         }
         let hash = self.by_name.hash(&record.key);
@@ -232,9 +172,6 @@ impl Leases {
         if let Some(held) = self.held_in.get_mut(usize::from(record.key.database.get())) {
             *held = held.saturating_add(1);
         }
-        if hold.deadline != Timestamp::NEVER {
-            self.deadlines.insert((hold.deadline, hold.token), slot);
-        }
         Expiring::change(
             &mut self.expiring_in,
             record.key.database,
@@ -243,6 +180,7 @@ impl Leases {
         );
         self.quotas.add(&record.key, Used::Leases, hold.value.holders());
         record.hold = Some(hold);
+        self.deadlines.update(&self.records, slot);
     }
 
     /// Takes the grant off a record.
@@ -261,8 +199,8 @@ impl Leases {
         self.quotas.take(&record.key, Used::Leases, hold.value.holders());
         self.bytes = self.bytes.saturating_sub(hold.bytes());
         self.held = self.held.saturating_sub(1);
-        self.deadlines.remove(&(hold.deadline, hold.token));
-        if let Some(waited) = &hold.waited {
+        self.deadlines.update(&self.records, slot);
+        if let Some(waited) = hold.waited() {
             self.waited_for.remove(&waited.attachment);
         }
         Some(hold)
@@ -273,14 +211,14 @@ impl Leases {
         let Some(hold) = self.records.get_mut(slot).and_then(|record| record.hold.as_mut()) else {
             return;
         };
-        hold.waited = Some(Box::new(waited));
+        hold.set_waited(Some(waited));
         if let Some(before) = self.waited_for.insert(waited.attachment, slot)
             && let Some(hold) = self
                 .records
                 .get_mut(before)
                 .and_then(|record| record.hold.as_mut())
         {
-            hold.waited = None;
+            hold.set_waited(None);
         }
     }
 
@@ -307,13 +245,8 @@ impl Leases {
             return;
         };
         Expiring::change(&mut self.expiring_in, key.database, hold.deadline, deadline);
-        self.deadlines.remove(&(hold.deadline, hold.token));
-        hold.deadline = deadline;
-        hold.ttl = ttl;
-        hold.deadline_set_by = by;
-        if deadline != Timestamp::NEVER {
-            self.deadlines.insert((deadline, hold.token), slot);
-        }
+        hold.set_deadline(deadline, ttl, by);
+        self.deadlines.update(&self.records, slot);
     }
 
     /// Replaces the value of a held key, under the same token.
@@ -337,16 +270,28 @@ impl Leases {
         }
     }
 
+    pub(super) fn waiters(&self, slot: Slot) -> u32 {
+        self.waiters.get(&slot).copied().unwrap_or(0)
+    }
+
+    pub(super) fn longest_queue(&self) -> u32 {
+        self.waiters.values().copied().max().unwrap_or(0)
+    }
+
     pub(super) fn add_waiter(&mut self, slot: Slot) {
-        if let Some(record) = self.records.get_mut(slot) {
-            record.waiters = record.waiters.saturating_add(1);
+        if let Some(record) = self.records.get(slot) {
+            let waiters = self.waiters.entry(slot).or_default();
+            *waiters = waiters.saturating_add(1);
             self.quotas.add(&record.key, Used::Waiters, 1);
         }
     }
 
     pub(super) fn drop_waiter(&mut self, slot: Slot) {
-        if let Some(record) = self.records.get_mut(slot) {
-            record.waiters = record.waiters.saturating_sub(1);
+        if let Some(record) = self.records.get(slot) {
+            match self.waiters(slot).saturating_sub(1) {
+                0 => self.waiters.remove(&slot),
+                left => self.waiters.insert(slot, left),
+            };
             self.quotas.take(&record.key, Used::Waiters, 1);
         }
     }
@@ -362,16 +307,14 @@ impl Leases {
     }
 
     pub(super) fn next_deadline(&self) -> Option<(Timestamp, Slot)> {
-        self.deadlines
-            .first_key_value()
-            .map(|((at, _), slot)| (*at, *slot))
+        self.deadlines.next()
     }
 
     pub(super) const fn records(&self) -> &Slab<Record> {
         &self.records
     }
 
-    pub(super) const fn deadlines(&self) -> &BTreeMap<(Timestamp, FenceToken), Slot> {
+    pub(super) const fn deadlines(&self) -> &Deadlines {
         &self.deadlines
     }
 

@@ -3,9 +3,9 @@
 use super::acquire::{Grant, request_key};
 use super::command::Wait as WaitRequest;
 use super::keyspace::Value;
-use super::leases::Waited;
 use super::outcome::{Effect, EndReason, Holder, LimitKind, Outcome, Refusal};
 use super::quotas::Used;
+use super::record::Waited;
 use super::requests::{RequestKey, RequestState};
 use super::slab::Slot;
 use super::transaction::Serving;
@@ -54,7 +54,7 @@ impl LeaseMachine {
     fn admit_wait(&self, slot: Slot, attachment: Attachment, bytes: usize) -> Result<(), Refusal> {
         self.check_unused(attachment)?;
         let record = self.leases.get(slot);
-        let in_line = record.map_or(0, |record| record.waiters as usize);
+        let in_line = self.leases.waiters(slot) as usize;
         if let Some(record) = record {
             self.leases.quotas().check(&record.key, Used::Waiters, |_| 0)?;
         }
@@ -308,14 +308,13 @@ impl LeaseMachine {
     }
 
     pub(super) fn holder(&self, slot: Slot) -> Option<Holder> {
-        let record = self.leases.get(slot)?;
-        let hold = record.hold.as_ref()?;
+        let hold = self.leases.hold(slot)?;
         Some(Holder {
             token: hold.token,
             owner: hold.value.owner(),
             remaining_ms: hold.remaining_ms(self.now),
             held_for_ms: self.now.millis_since(hold.granted_at),
-            waiters: u64::from(record.waiters),
+            waiters: u64::from(self.leases.waiters(slot)),
         })
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::slab::Slot;
 use super::token::TokenCounter;
 use super::{LeaseKey, LeaseMachine, Limits, MachineVersion, Outcome, Quota, Sighting, ValueKind};
-use crate::limits::LIST_RECORDS_MAX;
+use crate::limits::{LIST_RECORDS_MAX, PRUNE_RECORDS_MAX};
 use crate::types::{Attachment, Database, FenceToken, LeaseName, Metadata, OwnerId, Timestamp};
 
 /// A lease that is held as of the last entry.
@@ -75,14 +75,10 @@ impl LeaseMachine {
         self.leases.quotas().iter()
     }
 
-    /// Returns the number of waiters in the longest queue. Takes time proportional to the number of waiters.
+    /// Returns the number of waiters in the longest queue. Takes time proportional to the number of queues.
     #[must_use]
     pub fn longest_queue(&self) -> u64 {
-        let queues = self
-            .waits
-            .iter()
-            .filter_map(|(_, wait)| self.leases.get(wait.record));
-        queues.map(|record| u64::from(record.waiters)).max().unwrap_or(0)
+        self.leases.longest_queue().into()
     }
 
     /// The time of the last entry.
@@ -110,6 +106,19 @@ impl LeaseMachine {
         let wait = self.waits.next_deadline().map(|(at, _)| at);
         let lease = self.leases.next_deadline().map(|(at, _)| at);
         wait.into_iter().chain(lease).min()
+    }
+
+    /// Returns when a tick would prune a full batch of request ids or end reasons, or `None` if fewer are retained.
+    /// Only entries prune them, so an idle store needs these ticks to free their memory.
+    #[must_use]
+    pub fn next_prune(&self) -> Option<Timestamp> {
+        // Pruning stops at the first record that is not due.
+        let last = PRUNE_RECORDS_MAX.saturating_sub(1);
+        let requests = self.requests.ended_at(last).zip(self.requests.ended_at(0));
+        let endings = self.endings.ended_at(last).zip(self.endings.ended_at(0));
+        let ends = requests.into_iter().chain(endings);
+        let ended_at = ends.map(|(last, first)| last.max(first)).min()?;
+        Some(ended_at.after_millis(self.limits.request_memory_ms.saturating_add(1)))
     }
 
     /// Returns the lease on a name, if it is held as of the last entry.
@@ -186,7 +195,7 @@ impl LeaseMachine {
             Parked::Granted(Outcome::Granted {
                 token: hold.token,
                 remaining_ms: hold.remaining_ms(self.now),
-                waited_ms: hold.waited.as_ref().map_or(0, |waited| waited.for_ms),
+                waited_ms: hold.waited().map_or(0, |waited| waited.for_ms),
             })
         })
     }
@@ -238,8 +247,8 @@ impl LeaseMachine {
             token: hold.token,
             granted_at: hold.granted_at,
             deadline: hold.deadline,
-            waiters: u64::from(record.waiters),
-            metadata: hold.metadata.clone(),
+            waiters: u64::from(self.leases.waiters(slot)),
+            metadata: hold.metadata().cloned(),
         })
     }
 }

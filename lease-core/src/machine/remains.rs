@@ -12,7 +12,7 @@ impl LeaseMachine {
     #[must_use]
     pub fn longest_ttl_ms(&self) -> u64 {
         let holds = self.leases.records().iter();
-        let ttls = holds.filter_map(|(_, record)| record.hold.as_ref()?.ttl);
+        let ttls = holds.filter_map(|(_, record)| record.hold.as_ref()?.ttl());
         ttls.map(Ttl::as_millis).max().unwrap_or(0)
     }
 

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use super::index::Index;
 use super::outcome::EndReason;
 use super::shares::Shares;
-use super::slab::{Slab, SlabView, Slot};
+use super::slab::{Slab, SlabView, Slot, pop_oldest};
 use super::{LeaseKey, Quota};
 use crate::types::{FenceToken, OwnerId, RequestId, Timestamp};
 
@@ -174,9 +174,14 @@ impl Requests {
             if self.over_at(slot).is_some_and(|at| at >= horizon) {
                 return;
             }
-            self.over.pop_front();
+            pop_oldest(&mut self.over);
             self.forget(slot);
         }
+    }
+
+    /// When the request at `place` in the order of ends ended.
+    pub(super) fn ended_at(&self, place: usize) -> Option<Timestamp> {
+        self.over_at(*self.over.get(place)?)
     }
 
     pub(super) fn over_at(&self, slot: Slot) -> Option<Timestamp> {

@@ -1,42 +1,65 @@
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Immutable shared bytes. Cloning copies only a pointer.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct SharedBytes(Arc<[u8]>);
+/// The longest string that is stored inline. With its length and the tag, it fills 32 bytes.
+const INLINE_BYTES_MAX: usize = 30;
+
+/// Immutable bytes that are cheap to clone. Short strings are stored inline, and longer ones are shared.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SharedBytes(Storage);
+
+/// The length decides the variant and the padding is zero, so equal strings have equal storage.
+#[derive(Clone, PartialEq, Eq)]
+enum Storage {
+    Inline { len: u8, bytes: [u8; INLINE_BYTES_MAX] },
+    Shared(Arc<[u8]>),
+}
 
 impl SharedBytes {
     /// The bytes.
     #[must_use]
+    #[inline]
     pub fn as_slice(&self) -> &[u8] {
-        &self.0
+        match &self.0 {
+            Storage::Inline { len, bytes } => bytes.get(..usize::from(*len)).unwrap_or_default(),
+            Storage::Shared(bytes) => bytes,
+        }
     }
 
     /// Number of bytes.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.as_slice().len()
     }
 
     /// Returns whether the length is zero.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.as_slice().is_empty()
     }
 }
 
 impl From<&[u8]> for SharedBytes {
     fn from(bytes: &[u8]) -> Self {
-        Self(Arc::from(bytes))
+        let mut inline = [0; INLINE_BYTES_MAX];
+        match (inline.get_mut(..bytes.len()), u8::try_from(bytes.len())) {
+            (Some(start), Ok(len)) => {
+                start.copy_from_slice(bytes);
+                Self(Storage::Inline { len, bytes: inline })
+            }
+            _ => Self(Storage::Shared(Arc::from(bytes))),
+        }
     }
 }
 
 impl From<Vec<u8>> for SharedBytes {
     fn from(bytes: Vec<u8>) -> Self {
-        Self(Arc::from(bytes))
+        Self::from(bytes.as_slice())
     }
 }
 
@@ -48,16 +71,34 @@ impl From<&str> for SharedBytes {
 
 impl AsRef<[u8]> for SharedBytes {
     fn as_ref(&self) -> &[u8] {
-        &self.0
+        self.as_slice()
+    }
+}
+
+impl Ord for SharedBytes {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.as_slice().cmp(other.as_slice())
+    }
+}
+
+impl PartialOrd for SharedBytes {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Hash for SharedBytes {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.as_slice().hash(state);
     }
 }
 
 /// Printable characters as they are, everything else as `\xNN`.
 impl fmt::Display for SharedBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match std::str::from_utf8(&self.0) {
+        match std::str::from_utf8(self.as_slice()) {
             Ok(text) if !text.chars().any(char::is_control) => f.write_str(text),
-            _ => write!(f, "{}", self.0.escape_ascii()),
+            _ => write!(f, "{}", self.as_slice().escape_ascii()),
         }
     }
 }
@@ -70,7 +111,7 @@ impl fmt::Debug for SharedBytes {
 
 impl Serialize for SharedBytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(&self.0)
+        serializer.serialize_bytes(self.as_slice())
     }
 }
 
@@ -90,5 +131,25 @@ impl<'de> Deserialize<'de> for SharedBytes {
             }
         }
         deserializer.deserialize_bytes(BytesVisitor)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn inline_and_shared_strings_compare_as_their_bytes() {
+        let lengths = [0, 1, INLINE_BYTES_MAX, INLINE_BYTES_MAX + 1, 256];
+        let all = lengths.map(|len| [vec![0; len], vec![b'z'; len]]).concat();
+        for left in &all {
+            let shared = SharedBytes::from(left.clone());
+            assert_eq!(shared.as_slice(), left);
+            for right in &all {
+                let other = SharedBytes::from(right.as_slice());
+                assert_eq!(shared.cmp(&other), left.cmp(right));
+                assert_eq!(shared == other, left == right);
+            }
+        }
     }
 }

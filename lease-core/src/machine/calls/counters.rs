@@ -3,7 +3,7 @@
 use super::{Frame, Replied, Write, error, integer, wrong_type};
 use crate::limits::FENCE_COUNTER_KEEP_MS;
 use crate::machine::keyspace::Value;
-use crate::machine::leases::DeadlineSetBy;
+use crate::machine::record::DeadlineSetBy;
 use crate::machine::slab::Slot;
 use crate::machine::{LeaseKey, LeaseMachine, MachineVersion};
 use crate::script::ScriptReply;
@@ -90,7 +90,7 @@ impl LeaseMachine {
             let names = [Some(name), bare].into_iter().flatten();
             let mut locks = names.filter_map(|name| LeaseName::redis_key(name).ok());
             // A TTL shows that a client chose the deadline.
-            record.hold.as_ref().is_some_and(|hold| hold.ttl.is_none())
+            record.hold.as_ref().is_some_and(|hold| hold.ttl().is_none())
                 && self.version >= MachineVersion::COLLECTIONS
                 && locks.any(|name| {
                     self.leases

@@ -21,8 +21,8 @@ pub use value::ValueKind;
 pub(super) use value::{PackedSet, Value};
 
 use super::acquire::Grant;
-use super::leases::DeadlineSetBy;
 use super::outcome::{Effect, EndReason, Found, Holder, Refusal};
+use super::record::DeadlineSetBy;
 use super::slab::Slot;
 use super::{LeaseKey, LeaseMachine, Sighting};
 use crate::types::{FenceToken, OwnerId, SharedBytes, Timestamp, Ttl};
@@ -161,18 +161,18 @@ impl Entry {
 
 impl LeaseMachine {
     pub(super) fn entry(&self, slot: Option<Slot>) -> Option<Entry> {
-        let record = self.leases.get(slot?)?;
-        let hold = record.hold.as_ref()?;
+        let slot = slot?;
+        let hold = self.leases.hold(slot)?;
         Some(Entry {
             value: hold.value.clone(),
             token: hold.token,
             expiry: Expiry {
                 deadline: hold.deadline,
-                ttl: hold.ttl,
-                set_by: hold.deadline_set_by,
+                ttl: hold.ttl(),
+                set_by: hold.deadline_set_by(),
             },
             granted_at: hold.granted_at,
-            waiters: record.waiters,
+            waiters: self.leases.waiters(slot),
             bytes: hold.bytes(),
         })
     }

@@ -32,7 +32,8 @@ impl ValueKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::machine) enum Value {
     String(OwnerId),
-    PackedSet(PackedSet),
+    /// Boxed, so that a value is no larger than a string.
+    PackedSet(Box<PackedSet>),
     Collection(Arc<Collection>),
 }
 
@@ -40,7 +41,8 @@ impl Value {
     /// Returns the holder as outcomes, effects and listings show it.
     pub(in crate::machine) fn owner(&self) -> OwnerId {
         match self {
-            Self::String(bytes) | Self::PackedSet(PackedSet(bytes)) => bytes.clone(),
+            Self::String(bytes) => bytes.clone(),
+            Self::PackedSet(set) => set.0.clone(),
             Self::Collection(collection) => collection.members.summary(),
         }
     }
@@ -65,7 +67,8 @@ impl Value {
     /// Bytes that count towards the store's limit.
     pub(in crate::machine) fn bytes(&self) -> usize {
         match self {
-            Self::String(bytes) | Self::PackedSet(PackedSet(bytes)) => bytes.as_bytes().len(),
+            Self::String(bytes) => bytes.as_bytes().len(),
+            Self::PackedSet(set) => set.0.as_bytes().len(),
             Self::Collection(collection) => collection.members.bytes(),
         }
     }

@@ -17,9 +17,9 @@ use thiserror::Error;
 
 use super::codec::{self, CodecError};
 use super::command::shared_program;
-use super::endings::Ending;
+use super::endings::{Ending, Packed};
 use super::keyspace::{Collection, Value};
-use super::leases::{DeadlineSetBy, Record, Waited};
+use super::record::{DeadlineSetBy, Record, Waited};
 use super::requests::{Over, Request, RequestKey, RequestState};
 use super::script::Scripts;
 use super::sessions::{Session, Sessions};
@@ -74,7 +74,7 @@ pub struct View {
     records: SlabView<Record>,
     waits: SlabView<Wait>,
     requests: SlabView<Request>,
-    endings: SlabView<Ending>,
+    endings: SlabView<Packed>,
     sessions: Sessions,
     scripts: Arc<Scripts>,
     quotas: Vec<Quota>,
@@ -252,30 +252,13 @@ impl View {
             items = items.saturating_add(1);
             write_item(out, &item)
         };
-        for item in sorted(
-            self.requests
-                .iter()
-                .filter_map(|(_, request)| stored_request(request)),
-        ) {
-            write(item)?;
-        }
-        for item in sorted(
-            self.records
-                .iter()
-                .filter_map(|(_, record)| self.stored_lease(record)),
-        ) {
-            write(item)?;
-        }
-        for item in sorted(self.waits.iter().filter_map(|(_, wait)| self.stored_wait(wait))) {
-            write(item)?;
-        }
-        let endings = self
-            .endings
-            .iter()
-            .map(|(_, ending)| (ending.sequence, Item::Ending(ending.clone())));
-        for item in sorted(endings) {
-            write(item)?;
-        }
+        sorted(&self.requests, stored_request).try_for_each(&mut write)?;
+        sorted(&self.records, |record| self.stored_lease(record)).try_for_each(&mut write)?;
+        sorted(&self.waits, |wait| self.stored_wait(wait)).try_for_each(&mut write)?;
+        sorted(&self.endings, |ending| {
+            Some(Item::Ending(ending.clone().unpack()))
+        })
+        .try_for_each(&mut write)?;
         for (node, session) in self.sessions.iter() {
             let session = session.clone();
             write(Item::Session { node, session })?;
@@ -288,24 +271,16 @@ impl View {
                 program,
             }))?;
         }
-        for item in sorted(
-            self.records
-                .iter()
-                .filter_map(|(_, record)| stored_waited(record)),
-        ) {
-            write(item)?;
-        }
+        sorted(&self.records, stored_waited).try_for_each(&mut write)?;
         for (place, quota) in (0..).zip(&self.quotas) {
             let quota = quota.clone();
             write(Item::Quota { place, quota })?;
         }
-        for item in sorted(self.records.iter().filter_map(|(_, record)| stored_value(record))) {
-            write(item)?;
-        }
+        sorted(&self.records, stored_value).try_for_each(&mut write)?;
         write_item(out, &Item::Close { items })
     }
 
-    fn stored_lease(&self, record: &Record) -> Option<(FenceToken, Item)> {
+    fn stored_lease(&self, record: &Record) -> Option<Item> {
         let hold = record.hold.as_ref()?;
         let stored = StoredLease {
             key: record.key.clone(),
@@ -313,15 +288,15 @@ impl View {
             token: hold.token,
             granted_at: hold.granted_at,
             deadline: hold.deadline,
-            ttl: hold.ttl,
-            metadata: hold.metadata.clone(),
+            ttl: hold.ttl(),
+            metadata: hold.metadata().cloned(),
             request: self.request_id(hold.request),
-            deadline_set_by: hold.deadline_set_by,
+            deadline_set_by: hold.deadline_set_by(),
         };
-        Some((hold.token, Item::Lease(stored)))
+        Some(Item::Lease(stored))
     }
 
-    fn stored_wait(&self, wait: &Wait) -> Option<(WaitId, Item)> {
+    fn stored_wait(&self, wait: &Wait) -> Option<Item> {
         let stored = StoredWait {
             id: wait.id,
             key: self.records.get(wait.record)?.key.clone(),
@@ -334,7 +309,7 @@ impl View {
             deadline: wait.deadline,
             presence: wait.presence,
         };
-        Some((wait.id, Item::Wait(stored)))
+        Some(Item::Wait(stored))
     }
 
     fn request_id(&self, request: Option<Slot>) -> Option<RequestId> {
@@ -342,17 +317,17 @@ impl View {
     }
 }
 
-fn stored_waited(record: &Record) -> Option<(FenceToken, Item)> {
+fn stored_waited(record: &Record) -> Option<Item> {
     let hold = record.hold.as_ref()?;
     let stored = StoredWaited {
+        waited: hold.waited()?,
         token: hold.token,
         key: record.key.clone(),
-        waited: **hold.waited.as_ref()?,
     };
-    Some((hold.token, Item::Waited(stored)))
+    Some(Item::Waited(stored))
 }
 
-fn stored_value(record: &Record) -> Option<(FenceToken, Item)> {
+fn stored_value(record: &Record) -> Option<Item> {
     let hold = record.hold.as_ref()?;
     let (token, key) = (hold.token, || record.key.clone());
     let item = match &hold.value {
@@ -364,10 +339,10 @@ fn stored_value(record: &Record) -> Option<(FenceToken, Item)> {
             collection: Box::new(Collection::clone(collection)),
         },
     };
-    Some((token, item))
+    Some(item)
 }
 
-fn stored_request(request: &Request) -> Option<(u64, Item)> {
+fn stored_request(request: &Request) -> Option<Item> {
     let RequestState::Over(over) = &request.state else {
         return None;
     };
@@ -378,24 +353,28 @@ fn stored_request(request: &Request) -> Option<(u64, Item)> {
         at,
         sequence,
     } = over.clone();
-    Some((
+    Some(Item::Request(StoredRequest {
+        key,
+        owner,
+        id,
+        token,
+        reason,
+        at,
         sequence,
-        Item::Request(StoredRequest {
-            key,
-            owner,
-            id,
-            token,
-            reason,
-            at,
-            sequence,
-        }),
-    ))
+    }))
 }
 
-fn sorted<K: Ord + Copy>(items: impl Iterator<Item = (K, Item)>) -> impl Iterator<Item = Item> {
-    let mut items: Vec<(K, Item)> = items.collect();
-    items.sort_unstable_by_key(|(key, _)| *key);
-    items.into_iter().map(|(_, item)| item)
+/// The items of one section, in order. Only slots are sorted and each item is built again, so that a snapshot does not
+/// need a second copy of the state in memory.
+fn sorted<T>(slab: &SlabView<T>, item: impl Fn(&T) -> Option<Item>) -> impl Iterator<Item = Item> {
+    let places = slab
+        .iter()
+        .filter_map(|(slot, stored)| Some((item(stored)?.place().1, slot)));
+    let mut places: Vec<(u64, Slot)> = places.collect();
+    places.sort_unstable();
+    places
+        .into_iter()
+        .filter_map(move |(_, slot)| item(slab.get(slot)?))
 }
 
 fn write_item<T: Serialize>(out: &mut impl Write, item: &T) -> io::Result<()> {

@@ -4,9 +4,10 @@ use std::io::{self, Read};
 
 use serde::Deserialize;
 
+use super::super::acquire::Grant;
 use super::super::codec::{self, CodecError};
 use super::super::keyspace::{PackedSet, Value};
-use super::super::leases::Hold;
+use super::super::record::Hold;
 use super::super::requests::{Over, RequestKey, RequestState};
 use super::super::slab::Slot;
 use super::super::waits::Wait;
@@ -68,7 +69,7 @@ impl LeaseMachine {
                     if let Some(lease) = machine.get(&key) {
                         machine
                             .leases
-                            .set_value(&key, Value::PackedSet(PackedSet(lease.owner)));
+                            .set_value(&key, Value::PackedSet(Box::new(PackedSet(lease.owner))));
                     }
                 }
                 Item::Collection { key, collection, .. } => {
@@ -139,17 +140,16 @@ impl LeaseMachine {
             };
             self.requests.insert(key, RequestState::Held(stored.token))
         });
-        let hold = Hold {
+        let grant = Grant {
             value: Value::String(stored.owner),
             token: stored.token,
-            granted_at: stored.granted_at,
             deadline: stored.deadline,
             ttl: stored.ttl,
             metadata: stored.metadata,
-            request,
-            deadline_set_by: stored.deadline_set_by,
-            waited: None,
         };
+        let mut hold = Hold::new(grant, stored.granted_at);
+        hold.set_deadline(stored.deadline, stored.ttl, stored.deadline_set_by);
+        hold.request = request;
         self.leases.put_hold(slot, hold);
         Ok(())
     }

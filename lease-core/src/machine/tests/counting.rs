@@ -258,12 +258,11 @@ fn bytes_are_counted_to_the_last_one_and_given_back() {
     assert_eq!(lab.machine.stats().bytes, 0);
 }
 
-/// The promise is 300 bytes for a live lease with a name and an owner of 24 bytes; measured were 270. What the record
-/// itself takes is the part that a new field would make grow unseen.
+/// The record is most of a lease's memory, and a new field would make it grow unnoticed.
 #[test]
 fn the_record_of_a_lease_stays_small() {
-    let record = size_of::<Option<crate::machine::leases::Record>>();
-    assert!(record <= 128, "{record} bytes");
+    let record = size_of::<Option<crate::machine::record::Record>>();
+    assert!(record <= 112, "{record} bytes");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::words::*;
 use crate::limits::{ENDINGS_BYTES_MAX, PRUNE_RECORDS_MAX, SWEEP_RECORDS_MAX};
-use crate::machine::{Command, Effect, EndReason, LeaseKey, Limits, Outcome, SetCondition};
+use crate::machine::{Command, Effect, EndReason, LeaseKey, Limits, Outcome, Renewal, SetCondition};
 use crate::types::{Database, LeaseName, Timestamp};
 
 fn ends_in(lab: &Lab) -> usize {
@@ -111,6 +111,7 @@ fn forgetting_is_bounded_for_one_entry_and_goes_on_with_the_next() {
             .unwrap();
     }
     assert_eq!(lab.machine.stats().requests, count as u64);
+    assert_eq!(lab.machine.next_prune(), Some(Timestamp::from_millis(11)));
     lab.at(10, Command::Tick);
     assert_eq!(
         lab.machine.stats().requests,
@@ -121,6 +122,11 @@ fn forgetting_is_bounded_for_one_entry_and_goes_on_with_the_next() {
     assert_eq!(
         (lab.machine.stats().requests, lab.machine.stats().endings),
         (5, 5)
+    );
+    assert_eq!(
+        lab.machine.next_prune(),
+        None,
+        "a partial batch is not worth a tick"
     );
     lab.at(11, Command::Tick);
     assert_eq!(
@@ -197,4 +203,50 @@ fn a_list_goes_through_one_database_page_by_page() {
     assert_eq!((beyond.next_cursor, beyond.leases.len()), (0, 0));
     let none_asked = lab.machine.list(Database::ZERO, b"", 3, 0);
     assert!(none_asked.next_cursor > 3, "each page gets on");
+}
+
+#[test]
+fn leases_in_many_slots_expire_by_deadline_and_then_by_token() {
+    let mut lab = Lab::new();
+    let mut expected = Vec::new();
+    for n in 0..300_u64 {
+        let (name, ttl_ms) = (format!("L{n}"), 10 + n * 37 % 50);
+        expected.push((ttl_ms, lab.grant(0, ask(&name, "a", ttl_ms)), name));
+    }
+    for (ttl_ms, token, name) in expected.iter_mut().step_by(3) {
+        *ttl_ms = 70 - *ttl_ms;
+        lab.at(0, renew(name, *token, *ttl_ms));
+    }
+    for (_, token, name) in expected.drain(100..200) {
+        lab.at(0, release(&name, token));
+    }
+    expected.sort();
+    let applied = lab
+        .machine
+        .apply(Timestamp::from_millis(100), &[Command::Tick])
+        .unwrap();
+    let ended = applied.effects.iter().map(|effect| match effect {
+        Effect::Ended { token, .. } => *token,
+        other => panic!("{other:?}"),
+    });
+    assert!(ended.eq(expected.iter().map(|(_, token, _)| *token)));
+}
+
+#[test]
+fn a_renewal_without_a_ttl_repeats_one_of_any_length() {
+    let mut lab = Lab::new();
+    let token = lab.grant(0, ask("L", "a", 5));
+    for ttl_ms in [1 << 32, u64::from(u32::MAX), (1 << 32) + 7, 5] {
+        lab.at(0, renew("L", token, ttl_ms));
+        let again = Renewal {
+            key: key("L"),
+            token,
+            ttl: None,
+        };
+        let remaining_ms = Some(ttl_ms);
+        assert_eq!(
+            lab.at(0, Command::Renew(again)),
+            Outcome::Renewed { remaining_ms }
+        );
+    }
 }
