@@ -3,6 +3,7 @@
 use std::io::{Read as _, Write as _};
 
 use lease_core::wire::Reply;
+use tests::clock::wait_until;
 use tests::resp::{encoded, words};
 use tests::{Client, Launch, Node};
 
@@ -246,6 +247,26 @@ fn a_connection_that_was_given_a_large_answer_once_keeps_no_room_for_another() {
 }
 
 #[test]
+fn an_idle_server_returns_freed_memory_to_the_system() {
+    const MIB: u64 = 1_024 * 1_024;
+    let node = Launch::in_memory().start();
+    let mut clients: Vec<Client> = (0..24).map(|_| node.client()).collect();
+    let before = node.resident_bytes();
+    let value = vec![b'v'; 1_000_000];
+    let request = encoded(&[value.as_slice(); 4]);
+    for client in &mut clients {
+        client.send_raw(&request[..request.len() - 1]);
+    }
+    wait_until("the unfinished requests are buffered", || {
+        (node.resident_bytes() > before + 80 * MIB).then_some(())
+    });
+    drop(clients);
+    wait_until("their memory is returned", || {
+        (node.resident_bytes() < before + 24 * MIB).then_some(())
+    });
+}
+
+#[test]
 fn random_bytes_end_no_server() {
     let node = Launch::in_memory().start();
     let mut bystander = Bystander::of(&node);
@@ -373,5 +394,5 @@ fn clients_that_never_read_are_bounded_together() {
     assert!((16..DEAF).contains(&answered.len()), "{}", answered.len());
     bystander.expect_served();
     drop(answered);
-    tests::clock::wait_until("there is room again", ask);
+    wait_until("there is room again", ask);
 }

@@ -32,7 +32,7 @@ pub(crate) struct Replica {
 /// When something is due, as the last entry left it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Schedule {
-    /// The next deadline of a lease or a wait.
+    /// The next deadline of a lease or a wait, or the time to prune a backlog of ended leases.
     pub(crate) next_due: Option<Timestamp>,
     /// Whether a lease lives, with or without a deadline. A count would wake the timers at every entry.
     pub(crate) has_leases: bool,
@@ -103,8 +103,12 @@ impl LeaseApplier {
         self.replica
             .version
             .store(machine.version().get(), Ordering::Relaxed);
+        // Rounded up to a second, so that it does not wake the timers at every entry.
+        let prune = machine
+            .next_prune()
+            .map(|at| at.after_millis(999 - at.as_millis() % 1_000));
         let schedule = Schedule {
-            next_due: machine.next_due(),
+            next_due: machine.next_due().into_iter().chain(prune).min(),
             has_leases: machine.stats().leases > 0,
         };
         self.schedule.send_if_modified(|current| {

@@ -112,6 +112,12 @@ async fn ten_thousand_leases_that_end_at_once_are_all_ended() {
     // Their time is over in one step, and one entry ends some of them.
     tokio::time::advance(Duration::from_secs(6)).await;
     tokio::time::sleep(Duration::from_millis(500)).await;
-    assert_eq!(store.stats().leases, 0);
+    assert_eq!((store.stats().leases, store.stats().endings), (0, 10_000));
+    // The idle store prunes every full batch of their end reasons, and then writes nothing more.
+    tokio::time::sleep(Duration::from_secs(62)).await;
+    assert!(store.stats().endings < lease_core::limits::PRUNE_RECORDS_MAX as u64);
+    let before = store.status().applied_index;
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    assert_eq!(store.status().applied_index, before);
     store.shutdown().await.unwrap();
 }

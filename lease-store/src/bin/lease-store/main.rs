@@ -1,6 +1,7 @@
 //! The server binary: arguments, signals, one line when it serves.
 
 mod admin_client;
+mod allocator;
 mod backup;
 mod certs;
 mod cluster;
@@ -29,9 +30,6 @@ use self::settings::{Keeps, Resolved, Settings, SettingsError};
 
 /// How long a failed node may take to shut down.
 const FAILED_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// A Redis-compatible lease server with linearizable fencing tokens.
 #[derive(Debug, Parser)]
@@ -103,6 +101,7 @@ fn main() -> ExitCode {
         None => cli.serve,
     };
     let _serving = lease_process::serve();
+    allocator::purge_in_background();
     let set_up = args.resolve().and_then(|resolved| {
         let runtime = runtime(resolved.workers).map_err(SetupError::Runtime)?;
         Ok((resolved, runtime))

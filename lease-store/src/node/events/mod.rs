@@ -15,7 +15,7 @@ use self::blocked::Blocked;
 use self::feed::Source;
 pub(crate) use self::feed::{Feed, Listened};
 
-/// Events that the ring holds: some minutes of a busy store, at about 100 bytes each.
+/// Events that the ring holds: some minutes of a busy store, at about 120 bytes each.
 const EVENTS_MAX: usize = 65_536;
 /// Bytes of names, owners and reasons that the ring holds: no bound for usual names, but the value of a `SET` is an
 /// owner too, and its key a name, of a megabyte each.
@@ -108,12 +108,13 @@ impl Ring {
     /// Takes an event in, and drops the oldest past either bound.
     fn push(&mut self, event: LeaseEvent) {
         self.bytes = self.bytes.saturating_add(event.bytes());
-        self.events.push_back(event);
-        while (self.events.len() > EVENTS_MAX || self.bytes > EVENTS_BYTES_MAX)
+        while (self.events.len() >= EVENTS_MAX || self.bytes > EVENTS_BYTES_MAX)
             && let Some(oldest) = self.events.pop_front()
         {
             self.bytes = self.bytes.saturating_sub(oldest.bytes());
         }
+        // Pushing first would double the capacity.
+        self.events.push_back(event);
     }
 }
 

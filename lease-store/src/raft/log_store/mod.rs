@@ -49,6 +49,9 @@ const WINDOW_BYTES_MAX: usize = 32 * 1_024 * 1_024;
 #[cfg(any(test, feature = "test-util"))]
 const WINDOW_BYTES_SIMULATED: usize = 8 * 1_024;
 
+/// Entries that may always stay in memory within those bytes: well above the number in flight.
+const WINDOW_ENTRIES_MIN: u64 = 64;
+
 /// Bytes of entries read at once where the reader may come again for the rest.
 const READ_BYTES_MAX: usize = 4 * 1_024 * 1_024;
 
@@ -104,6 +107,11 @@ impl LogStore {
             window: Arc::new(Mutex::new(Window::new(ends, WINDOW_BYTES_SIMULATED))),
             backing: Backing::Disk(mailbox),
         }
+    }
+
+    /// Limits the cache of a log on disk to the entries that other nodes may ask for.
+    pub(super) fn cache_at_most(&self, entries: u64) {
+        self.window().entries_max = entries.max(WINDOW_ENTRIES_MIN);
     }
 
     /// The vote on disk at the last start or later.

@@ -16,6 +16,7 @@ pub(super) struct Window {
     first: u64,
     bytes: usize,
     bytes_max: usize,
+    pub(super) entries_max: u64,
     pub(super) last: Option<LogId>,
     pub(super) purged: Option<LogId>,
     pub(super) vote: Option<Vote>,
@@ -53,6 +54,7 @@ impl Window {
             first: next_index(ends.last.as_ref()),
             bytes: 0,
             bytes_max,
+            entries_max: u64::MAX,
             last: ends.last,
             purged: ends.purged,
             vote: ends.vote,
@@ -69,9 +71,11 @@ impl Window {
         self.entries.push_back(entry);
     }
 
-    /// Lets go of the oldest entries past the bound. Called only once the log thread was handed all of them.
+    /// Lets go of the oldest entries past either bound. Called only once the log thread was handed all of them.
     pub(super) fn evict(&mut self) {
-        while self.bytes > self.bytes_max && self.drop_first() {}
+        while (self.bytes > self.bytes_max || self.entries.len() as u64 > self.entries_max)
+            && self.drop_first()
+        {}
     }
 
     pub(super) fn truncate_after(&mut self, keep: Option<LogId>) {
@@ -209,6 +213,15 @@ mod tests {
         window.evict();
         assert_eq!(window.read(0, 10, usize::MAX), Found::Older { start: 0, end: 10 });
         assert_eq!(indexes(window.read(8, 10, usize::MAX)), [8, 9]);
+    }
+
+    #[test]
+    fn entries_are_evicted_by_their_number_too() {
+        let mut window = filled(usize::MAX);
+        window.entries_max = 3;
+        window.evict();
+        assert_eq!(window.read(6, 10, usize::MAX), Found::Older { start: 6, end: 10 });
+        assert_eq!(indexes(window.read(7, 10, usize::MAX)), [7, 8, 9]);
     }
 
     #[test]

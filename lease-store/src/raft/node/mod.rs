@@ -111,6 +111,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
     {
         let failure = FirstFailure::default();
         let (log, snapshots) = open_storage::<R>(&config.storage, &failure).await?;
+        log.cache_at_most(config.entries_kept);
         let applied = AppliedMark::default();
         let gate = WorkGate::default();
         let snapshot_due = Arc::new(Notify::new());
