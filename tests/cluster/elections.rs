@@ -31,6 +31,21 @@ fn left_of_dead(trio: &Trio, id: u64) -> Option<Duration> {
 }
 
 #[test]
+fn a_killed_leader_is_replaced_before_the_election_timeout() {
+    let mut trio = Trio::form_by(NODES, |trio, id| {
+        trio.spawn_as(id, trio.launch(id).args(["--election-timeout", "10s"]));
+    });
+    let leader = trio.leader();
+    let killed_at = now();
+    trio.kill(leader);
+    for id in others(leader) {
+        trio.wait_for_write(id);
+    }
+    // An ordinary election starts after 15 s at the earliest.
+    assert!(killed_at.elapsed() < Duration::from_secs(14));
+}
+
+#[test]
 fn c17_l26_five_elections_reset_no_ttl_and_a_live_holder_keeps_what_it_was_promised() {
     let mut trio = Trio::form(NODES);
     let ttl_ms = TTL.as_millis();

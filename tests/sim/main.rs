@@ -80,6 +80,16 @@ fn an_addition_that_is_lost_with_its_leader_is_not_called_done_and_can_be_made_a
 }
 
 #[test]
+fn a_killed_leader_is_replaced_in_one_election_before_the_election_timeout() {
+    expect_played(Scene::KilledLeader);
+}
+
+#[test]
+fn reset_connections_and_one_refused_follower_do_not_depose_a_live_leader() {
+    expect_played(Scene::FalseAlarms);
+}
+
+#[test]
 fn seeds_with_every_kind_of_fault_break_no_rule_and_get_going_again() {
     let (mut attempts, mut met) = (0, Coverage::default());
     for seed in seeds().chain(FOUND) {

@@ -33,8 +33,8 @@ impl RaftTimeouts {
         election: Duration::from_millis(750),
     };
 
-    /// Validates the settings. The election timeout should exceed three round trips between nodes; failover takes
-    /// 1.5 to 2 election timeouts.
+    /// Validates the settings. The election timeout should exceed three round trips between nodes; failover from a
+    /// silent leader takes 1.5 to 2 election timeouts.
     ///
     /// # Errors
     /// `heartbeat` is not between 10 and 500 ms, or `election` is not between five heartbeats and 10 s.

@@ -41,6 +41,10 @@ pub enum Passage {
     Open,
     /// All are lost without a word, as packets are that somebody drops.
     Cut,
+    /// Calls are refused, as by a firewall that rejects connections. Answers to calls in the other direction pass.
+    Refused,
+    /// For half of the calls, the connection breaks after the call is served and before it is answered.
+    Flapping,
 }
 
 impl Default for Link {
@@ -60,11 +64,16 @@ type Answering<'a> = Pin<Box<dyn Future<Output = Result<Bytes, Refusal>> + Send 
 /// [`PeerHandler`] behind a pointer.
 trait AnyHandler: Send + Sync {
     fn handle(&self, from: u64, kind: Kind, body: Bytes) -> Answering<'_>;
+    fn disconnected(&self, from: u64);
 }
 
 impl<H: PeerHandler> AnyHandler for H {
     fn handle(&self, from: u64, kind: Kind, body: Bytes) -> Answering<'_> {
         Box::pin(PeerHandler::handle(self, from, kind, body))
+    }
+
+    fn disconnected(&self, from: u64) {
+        PeerHandler::disconnected(self, from);
     }
 }
 
@@ -139,6 +148,17 @@ impl<R: Rt> MemoryNet<R> {
 
     /// Takes `node` away: calls to it are refused, as by a machine whose process is gone. Its connections are gone too.
     pub fn detach(&self, node: u64) {
+        let attached: Vec<u64> = self.lock().nodes.keys().copied().collect();
+        self.detach_silently(node);
+        if attached.contains(&node) {
+            for other in attached.into_iter().filter(|other| *other != node) {
+                self.reset(node, other);
+            }
+        }
+    }
+
+    /// As [`MemoryNet::detach`], but no peer sees a connection close, as after a power cut.
+    pub fn detach_silently(&self, node: u64) {
         let mut shared = self.lock();
         let gone = shared.nodes.remove(&node);
         shared
@@ -146,6 +166,18 @@ impl<R: Rt> MemoryNet<R> {
             .retain(|(from, to, ..), _| *from != node && *to != node);
         drop(shared);
         drop(gone);
+    }
+
+    /// Tells `to` that a connection from `from` has closed. The notice is delayed or lost like a message.
+    pub fn reset(&self, from: u64, to: u64) {
+        let net = self.clone();
+        drop(R::spawn_on(WIRES, async move {
+            let arrived = net.pass((from, to, Lane::Heartbeat, Leg::Call)).await;
+            let handler = arrived.and_then(|()| net.lock().nodes.get(&to).cloned());
+            if let Some(handler) = handler {
+                handler.disconnected(from);
+            }
+        }));
     }
 
     /// Sets how messages travel where nothing else is set.
@@ -168,19 +200,23 @@ impl<R: Rt> MemoryNet<R> {
 
     /// Cuts one direction. What is under way is lost too.
     pub fn cut(&self, from: u64, to: u64) {
-        let mut shared = self.lock();
-        let link = Link {
-            passage: Passage::Cut,
-            ..shared.link(from, to)
-        };
-        shared.links.insert((from, to), link);
+        self.set_passage(from, to, Passage::Cut);
+    }
+
+    /// Refuses the calls of one direction.
+    pub fn refuse(&self, from: u64, to: u64) {
+        self.set_passage(from, to, Passage::Refused);
     }
 
     /// Opens one direction again.
     pub fn mend(&self, from: u64, to: u64) {
+        self.set_passage(from, to, Passage::Open);
+    }
+
+    fn set_passage(&self, from: u64, to: u64, passage: Passage) {
         let mut shared = self.lock();
         let link = Link {
-            passage: Passage::Open,
+            passage,
             ..shared.link(from, to)
         };
         shared.links.insert((from, to), link);
@@ -238,6 +274,10 @@ impl<R: Rt> MemoryNet<R> {
             *served = served.saturating_add(1);
         }
         self.pass((to, from, lane, Leg::Answer)).await?;
+        if self.link(from, to).passage == Passage::Flapping && R::random_u64().is_multiple_of(2) {
+            self.reset(from, to);
+            return Some(Err(PeerError::Broken { to }));
+        }
         Some(match answer {
             Ok(Ok(body)) => Ok(body),
             Ok(Err(refusal)) => Err(PeerError::Refused { to, refusal }),
@@ -253,6 +293,9 @@ impl<R: Rt> MemoryNet<R> {
 
 impl<I: Instant> Shared<I> {
     fn connect(&self, from: u64, to: u64) -> Option<Arc<dyn AnyHandler>> {
+        if self.link(from, to).passage == Passage::Refused {
+            return None;
+        }
         let cluster = self.identities.get(&from).and_then(PeerIdentity::cluster);
         if let Some((called, cluster)) = self.identities.get(&to).zip(cluster) {
             called.called_from(cluster);
@@ -287,7 +330,7 @@ impl<I: Instant> Shared<I> {
     }
 
     fn arrives(&mut self, from: u64, to: u64) -> bool {
-        let arrives = self.link(from, to).passage == Passage::Open;
+        let arrives = self.link(from, to).passage != Passage::Cut;
         if arrives {
             self.carried = self.carried.saturating_add(1);
         } else {

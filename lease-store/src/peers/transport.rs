@@ -59,6 +59,9 @@ pub trait PeerHandler: Send + Sync + 'static {
         kind: Kind,
         body: Bytes,
     ) -> impl Future<Output = Result<Bytes, Refusal>> + Send;
+
+    /// Called when a connection from a peer has closed. The peer may still be running.
+    fn disconnected(&self, _from: u64) {}
 }
 
 impl<H: PeerHandler> PeerHandler for Arc<H> {
@@ -69,6 +72,10 @@ impl<H: PeerHandler> PeerHandler for Arc<H> {
         body: Bytes,
     ) -> impl Future<Output = Result<Bytes, Refusal>> + Send {
         self.as_ref().handle(from, kind, body)
+    }
+
+    fn disconnected(&self, from: u64) {
+        self.as_ref().disconnected(from);
     }
 }
 

@@ -64,7 +64,7 @@ impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {
             }
             Kind::PreVote => {
                 let request = decode_vote::<R, A::Outcome>(from, &body).map_err(sense)?;
-                told(|answer| encode_vote_answer(&answer), raft.pre_vote(request).await)
+                told(|answer| encode_vote_answer(&answer), node.pre_vote(request).await)
             }
             Kind::TransferLeader => {
                 let request = decode_transfer::<R, A::Outcome>(from, &body).map_err(sense)?;
@@ -83,6 +83,12 @@ impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {
                 sent(&snapshots.end(from, end).await?)
             }
             Kind::Request | Kind::FormationProbe | Kind::ClientAddresses => Err(Refusal::Unserved),
+        }
+    }
+
+    fn disconnected(&self, from: u64) {
+        if let Some(served) = self.served.get() {
+            served.node.peer_disconnected(from);
         }
     }
 }

@@ -12,6 +12,7 @@ use lease_store::simulation::{self, NodeJoinHandle, NodeRt};
 use lease_store::{ClusterConfig, MemberChange};
 
 use super::client::{lease_name, millis, owner_id, ttl_of};
+use super::failover;
 use super::note::{now, wait_until};
 use super::stage::{NODES, SimStore, Stage, address};
 use crate::random::Random;
@@ -19,7 +20,7 @@ use crate::random::Random;
 /// Long enough for an election that is split a few times.
 const LED_WITHIN: Duration = Duration::from_secs(20);
 /// Longer than any scene.
-const LONG: Duration = Duration::from_secs(600);
+pub(super) const LONG: Duration = Duration::from_secs(600);
 /// The lease that is waited for.
 const AWAITED: &str = "awaited";
 /// What each caller in line takes it for.
@@ -42,6 +43,10 @@ pub enum Scene {
     CutOffReads,
     /// A leader that has just been cut off is asked to add a member, and is asked again when it leads once more.
     CutOffChange,
+    /// The leader is killed, and both survivors are asked for a lease.
+    KilledLeader,
+    /// The connections of a live leader are reset, and one follower cannot reconnect.
+    FalseAlarms,
 }
 
 pub(super) async fn act(scene: Scene, stage: &Stage) {
@@ -52,6 +57,8 @@ pub(super) async fn act(scene: Scene, stage: &Stage) {
         Scene::NextLife => ghosts(stage, Some(Duration::from_millis(300)), Duration::from_secs(4)).await,
         Scene::CutOffReads => cut_off_reads(stage).await,
         Scene::CutOffChange => cut_off_change(stage).await,
+        Scene::KilledLeader => failover::killed_leader(stage).await,
+        Scene::FalseAlarms => failover::false_alarms(stage).await,
     }
 }
 
@@ -290,7 +297,7 @@ fn wait_in_line(stage: &Stage, node: u64, owner: &str) -> NodeJoinHandle<Option<
 }
 
 /// Takes a lease, and notes it if that is refused.
-async fn take(stage: &Stage, node: u64, name: &str, ttl: Duration) -> Option<u64> {
+pub(super) async fn take(stage: &Stage, node: u64, name: &str, ttl: Duration) -> Option<u64> {
     let store = stage.store(node)?;
     let command = command(name, "scene", ttl);
     let asked = NodeRt::spawn_on(node, async move { store.acquire(Database::ZERO, command).await });
@@ -333,7 +340,7 @@ async fn all_see(stage: &Stage, held: &BTreeMap<String, u64>) {
 }
 
 /// The leader of whom all nodes are sure, and the two others.
-async fn leader_and_others(stage: &Stage) -> Option<(u64, [u64; 2])> {
+pub(super) async fn leader_and_others(stage: &Stage) -> Option<(u64, [u64; 2])> {
     wait_until(LED_WITHIN, || leader(&stage.stores()).is_some()).await;
     let leader = leader(&stage.stores());
     let others: Vec<u64> = NODES.into_iter().filter(|node| Some(*node) != leader).collect();

@@ -71,4 +71,8 @@ impl<R: Rt> PeerHandler for NodeHandler<R> {
             | Kind::SnapshotEnd => self.raft.handle(from, kind, body).await,
         }
     }
+
+    fn disconnected(&self, from: u64) {
+        self.raft.disconnected(from);
+    }
 }

@@ -72,7 +72,7 @@ pub(crate) struct Settings {
     #[arg(long, env = "LEASE_STORE_HEARTBEAT_INTERVAL", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) heartbeat_interval: Option<Duration>,
     /// Raft election timeout, from 5 heartbeat intervals to 10s; keep it above 3 round trips between nodes. Failover
-    /// takes 1.5 to 2 times as long [default: 750ms]
+    /// from a silent leader takes 1.5 to 2 times as long [default: 750ms]
     #[arg(long, env = "LEASE_STORE_ELECTION_TIMEOUT", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) election_timeout: Option<Duration>,
     /// File that contains the password for AUTH; reloaded when it changes

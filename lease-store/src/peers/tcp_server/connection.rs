@@ -92,7 +92,10 @@ impl<H: PeerHandler> Connection<H> {
         let ended = tokio::select! {
             biased;
             _ = stop.changed() => Ok(()),
-            ended = self.serve(stream, from, lane, replaced) => ended,
+            ended = self.serve(stream, from, lane, replaced) => {
+                self.handler.disconnected(from);
+                ended
+            }
         };
         self.known.leave(from, lane, number);
         match ended {

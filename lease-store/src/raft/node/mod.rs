@@ -4,6 +4,7 @@
 //! task; handles are cheap to clone. What this leaves to others: batching, the cluster clock, forwarding to a leader.
 
 mod config;
+mod early_election;
 mod heartbeat;
 mod membership;
 mod pending;
@@ -28,6 +29,7 @@ use tokio::sync::Notify;
 
 use self::config::raft_config;
 pub use self::config::{Formation, NodeConfig, Storage, Timings};
+use self::early_election::Suspicion;
 pub use self::membership::{MembershipStep, StepError};
 pub use self::pending::{Applied, Pending};
 pub use self::status::{MemberStatus, NodeStatus, PeerProgress, Standing};
@@ -67,6 +69,7 @@ struct Shared<R: Rt, A: Applier> {
     applied: AppliedMark,
     gate: WorkGate,
     droppable: Droppable,
+    suspicion: Suspicion,
     stopping: AtomicBool,
 }
 
@@ -98,9 +101,10 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         transport: T,
     ) -> Result<Self, StartError> {
         let network = PeerNetwork::new(config.node, transport.clone());
-        let interval = config.timings.heartbeat();
+        let timings = config.timings;
         let node = Self::start_on(config, applier, network).await?;
-        node.spawn_heartbeat(transport, interval);
+        node.spawn_heartbeat(transport.clone(), timings.heartbeat());
+        node.spawn_early_election(transport, timings);
         Ok(node)
     }
 
@@ -150,6 +154,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
                 applied,
                 gate,
                 droppable,
+                suspicion: Suspicion::default(),
                 stopping: AtomicBool::new(false),
             }),
         };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lease_store::peers::memory::Link;
+use lease_store::peers::memory::{Link, Passage};
 use lease_store::raft::simulated::{DiskBehaviour, Syncs};
 use lease_store::runtime::AsyncRuntime as _;
 use lease_store::simulation::{self, NodeRt};
@@ -27,6 +27,9 @@ impl One {
 
     pub(super) async fn crash(&mut self) {
         let node = self.node();
+        if self.random.percent(50) {
+            self.stage.net().detach_silently(node);
+        }
         self.stage.crash(node);
         self.last(5, 2_500).await;
         self.stage.start(node);
@@ -121,6 +124,27 @@ impl One {
         self.stage.net().mend(other, node);
     }
 
+    /// If a quorum is refused, it elects a new leader while the old one still holds openraft's leader lease.
+    pub(super) async fn reset_links(&mut self) {
+        let node = self.node();
+        let mut others = self.stage.ids();
+        others.retain(|other| *other != node);
+        for other in &others {
+            if self.random.percent(75) {
+                self.stage.net().refuse(*other, node);
+            }
+            if self.random.percent(50) {
+                self.stage.net().refuse(node, *other);
+            }
+            self.stage.net().reset(node, *other);
+        }
+        self.last(20, 2_000).await;
+        for other in others {
+            self.stage.net().mend(node, other);
+            self.stage.net().mend(other, node);
+        }
+    }
+
     pub(super) async fn slow_links(&mut self) {
         let most = *self.random.choose(&[20, 60, 200, 600]);
         let slow = Link {
@@ -137,6 +161,14 @@ impl One {
             ..USUAL_LINK
         };
         self.bad_links(lossy).await;
+    }
+
+    pub(super) async fn flapping_links(&mut self) {
+        let flapping = Link {
+            passage: Passage::Flapping,
+            ..USUAL_LINK
+        };
+        self.bad_links(flapping).await;
     }
 
     async fn bad_links(&mut self, link: Link) {

@@ -23,10 +23,14 @@ pub enum Fault {
     CutOneWay,
     /// Two nodes are cut off from each other.
     CutPair,
+    /// A live node's connections are reset, and some nodes cannot reconnect to it.
+    ResetLinks,
     /// Messages between nodes are late, and lanes overtake each other.
     SlowLinks,
     /// Messages between nodes are lost.
     LossyLinks,
+    /// Connections between nodes break before the answer, so requests that were applied are sent again.
+    FlappingLinks,
     /// A node's syncs are slow.
     SlowDisk,
     /// A sync takes seconds.
@@ -85,8 +89,10 @@ impl Fault {
             | Self::AllDown
             | Self::CutOneWay
             | Self::CutPair
+            | Self::ResetLinks
             | Self::SlowLinks
             | Self::LossyLinks
+            | Self::FlappingLinks
             | Self::SlowDisk
             | Self::StalledDisk
             | Self::FailedDisk

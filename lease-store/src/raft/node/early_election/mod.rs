@@ -1,0 +1,180 @@
+//! Replaces a leader whose process has ended without waiting for the election timeout.
+//!
+//! When a connection from the leader closes, a follower calls the leader. If the call is refused, the follower suspects
+//! it and polls the other voters. The voter with the newest log campaigns once a quorum suspects the leader. Silence is
+//! never evidence, so partitions, pauses and slow links are left to the election timeout.
+//!
+//! A poll is a pre-vote request with the `leadership_transfer` flag, which openraft ignores there: a node without this
+//! module answers it as an ordinary pre-vote. The campaign is a leadership transfer to this node, because voters grant
+//! that during openraft's leader lease. No read or expiry relies on that lease, so a wrong suspicion costs only an
+//! election.
+
+mod decide;
+
+use std::future::pending;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::errors::Fatal;
+use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
+use tokio::sync::Notify;
+
+use self::decide::{Answer, Poll, Probe};
+use super::{RaftNode, Timings};
+use crate::peers::{Kind, Lane, PeerError, PeerTransport};
+use crate::raft::applier::Applier;
+use crate::raft::peer_rpc::{decode_vote_answer, encode_vote};
+use crate::raft::types::{Types, Vote};
+use crate::runtime::Rt;
+
+/// The pause after the first poll, which can arrive before the other voters have called the leader. It doubles up to the
+/// heartbeat interval.
+const FIRST_PAUSE: Duration = Duration::from_millis(5);
+
+/// The state shared by the task and the handlers of peer requests.
+#[derive(Debug, Default)]
+pub(super) struct Suspicion {
+    disconnected: Arc<Notify>,
+    /// The leadership whose leader refused the latest call.
+    suspected: Mutex<Option<Vote>>,
+}
+
+impl Suspicion {
+    fn suspected(&self) -> MutexGuard<'_, Option<Vote>> {
+        self.suspected.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<R: Rt, A: Applier> RaftNode<R, A> {
+    /// Reports that a connection from `peer` has closed.
+    pub(in crate::raft) fn peer_disconnected(&self, peer: u64) {
+        if self.core().server_metrics().borrow_watched().current_leader == Some(peer) {
+            self.shared.suspicion.disconnected.notify_one();
+        }
+    }
+
+    /// Answers a pre-vote request or a poll.
+    pub(in crate::raft) async fn pre_vote(
+        &self,
+        request: VoteRequest<Types<R, A::Outcome>>,
+    ) -> Result<VoteResponse<Types<R, A::Outcome>>, Fatal<Types<R, A::Outcome>>> {
+        let is_poll = request.leadership_transfer;
+        let response = self.core().pre_vote(request).await;
+        let mut response = response.map_err(|_| Fatal::Stopped)?;
+        response.vote_granted |= is_poll && *self.shared.suspicion.suspected() == Some(response.vote);
+        Ok(response)
+    }
+
+    /// Starts the task, which ends when Raft does.
+    pub(super) fn spawn_early_election(&self, transport: impl PeerTransport, timings: Timings) {
+        let shared = Arc::downgrade(&self.shared);
+        let disconnected = Arc::clone(&self.shared.suspicion.disconnected);
+        let mut server = self.core().server_metrics();
+        drop(R::spawn_on(self.node(), async move {
+            loop {
+                tokio::select! {
+                    biased;
+                    changed = server.changed() => if changed.is_ok() { continue } else { return },
+                    () = disconnected.notified() => {}
+                }
+                let Some(node) = shared.upgrade().map(|shared| Self { shared }) else {
+                    return;
+                };
+                node.on_disconnect(&transport, timings).await;
+            }
+        }));
+    }
+
+    /// Investigates until the vote changes, Raft stops or an ordinary election is due.
+    async fn on_disconnect(&self, transport: &impl PeerTransport, timings: Timings) {
+        let mut server = self.core().server_metrics();
+        let leadership = server.borrow_watched().vote;
+        if !leadership.is_committed() || leadership.leader_id.node_id == self.node() {
+            return;
+        }
+        let superseded =
+            async { while server.changed().await.is_ok() && server.borrow_watched().vote == leadership {} };
+        tokio::select! {
+            biased;
+            () = superseded => {}
+            () = R::sleep(2 * Duration::from_millis(timings.election_max_ms)) => {}
+            () = self.investigate(transport, leadership, timings) => {}
+        }
+        *self.shared.suspicion.suspected() = None;
+    }
+
+    /// Campaigns at most once, and returns only if the leader answers.
+    async fn investigate(&self, transport: &impl PeerTransport, leadership: Vote, timings: Timings) {
+        let (own, leader) = (self.node(), leadership.leader_id.node_id);
+        let within = Duration::from_millis(timings.election_min_ms);
+        let mut pause = FIRST_PAUSE;
+        loop {
+            let request = VoteRequest {
+                vote: Vote::new(leadership.leader_id.term.saturating_add(1), own),
+                last_log_id: self.core().data_metrics().borrow_watched().last_log,
+                leadership_transfer: true,
+            };
+            let ask = |to| Self::poll(transport, to, &request, within);
+            let probe = Probe::of(leadership, &ask(leader).await);
+            *self.shared.suspicion.suspected() = (probe == Probe::Gone).then_some(leadership);
+            match probe {
+                Probe::Leading => return,
+                Probe::Inconclusive => {}
+                Probe::Gone => {
+                    let config = Arc::clone(&self.core().server_metrics().borrow_watched().membership_config);
+                    let others = config.voter_ids().filter(|voter| ![own, leader].contains(voter));
+                    let answers = join_all(others.map(ask)).await;
+                    let poll = Poll {
+                        leadership,
+                        own,
+                        last_log: request.last_log_id,
+                        voter_sets: config.membership().get_joint_config(),
+                        answers: answers.into_iter().flatten().flatten().collect(),
+                    };
+                    if poll.should_campaign() {
+                        self.campaign(leadership).await;
+                        // Raft publishes the new vote later; returning now could start a second round.
+                        return pending().await;
+                    }
+                }
+            }
+            R::sleep(pause).await;
+            pause = pause.saturating_mul(2).min(timings.heartbeat());
+        }
+    }
+
+    /// Returns `None` if the request or the response is malformed.
+    async fn poll(
+        transport: &impl PeerTransport,
+        to: u64,
+        request: &VoteRequest<Types<R, A::Outcome>>,
+        within: Duration,
+    ) -> Result<Option<Answer>, PeerError> {
+        let Ok(body) = encode_vote(request) else {
+            return Ok(None);
+        };
+        let body = transport
+            .call(to, Lane::Heartbeat, Kind::PreVote, body, within)
+            .await?;
+        let response = decode_vote_answer::<R, A::Outcome>(&body).ok();
+        Ok(response.map(|response| Answer {
+            node: to,
+            vote: response.vote,
+            last_log: response.last_log_id,
+            agrees: response.vote_granted,
+        }))
+    }
+
+    async fn campaign(&self, leadership: Vote) {
+        let leader = leadership.leader_id.node_id;
+        tracing::info!(
+            leader,
+            "a quorum has lost its connections to the leader; starting an election"
+        );
+        let request = TransferLeaderRequest::new(leadership, self.node(), None);
+        // Raft ignores this if the vote has changed. After any failure, the election timeout applies.
+        let _ = self.core().handle_transfer_leader(request).await;
+    }
+}
