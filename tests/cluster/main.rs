@@ -49,6 +49,7 @@ mod scale;
 mod scripts;
 mod sentinel;
 mod silent_connections;
+mod sizing;
 mod stale;
 mod survivor;
 mod tls;
