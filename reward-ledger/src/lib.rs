@@ -43,7 +43,7 @@
 //!
 //! # Features
 //! * `sled` (default): the embedded store, [`SledStore`].
-//! * `server` (default): the HTTP service [`Service`], exports and imports, and the command line `reward-ledger`.
+//! * `server` (default): the HTTP service [`Service`], exports, imports, payouts, and the command line `reward-ledger`.
 //! * `http-target` (with `server`): deliveries over HTTP.
 //! * `lease-guard` (default): publishers that divide the partitions using lease-store leases.
 //! * `postgres` (default): the shared store, [`PostgresStore`].
@@ -73,6 +73,8 @@ mod json;
 mod ledger;
 pub mod limits;
 mod outbox;
+#[cfg(feature = "server")]
+mod payout;
 mod store;
 #[cfg(any(test, feature = "test-util"))]
 pub mod testing;
@@ -82,7 +84,7 @@ mod types;
 
 pub use crate::core::{
     BatchOutcome, ClaimOutcome, ConflictSubject, Judgement, PaymentField, PaymentOutcome, PaymentReport,
-    PaymentWitness, RefusedClaim, ReportOutcome, ReversalOutcome,
+    PaymentWitness, RefusedClaim, ReportOutcome, ReversalOutcome, VoidOutcome,
 };
 #[cfg(feature = "server")]
 pub use archive::{Exporter, ImportError, import};
@@ -93,7 +95,7 @@ pub use error::{Certainty, ClaimError, InvalidConfig, OpenError, ResetError, Sto
 pub use event_id::{EventIdBuilder, EventParts, InvalidEventId, RandomLook, RewardEventId};
 #[cfg(feature = "server")]
 pub use http::{Access, BearerTokens, Service, ServiceError};
-pub use ledger::Ledger;
+pub use ledger::{ClaimFilter, ItemTotal, Ledger, Reversals, Selected};
 #[cfg(feature = "lease-guard")]
 pub use outbox::LeaseGuard;
 pub use outbox::{
@@ -102,18 +104,20 @@ pub use outbox::{
 };
 #[cfg(feature = "http-target")]
 pub use outbox::{HttpTarget, HttpTargetBuilder};
+#[cfg(feature = "server")]
+pub use payout::{InvalidPayout, Payout, PayoutOptions, PayoutRow};
 pub use store::{
     Amended, ArchivePage, ArchiveTable, Archived, ClaimRecord, Cursor, Deliveries, Health, ImportStart,
-    MemoryStore, OutboxQuery, Query, Records, Snapshot, Standing, Store,
+    MemoryStore, OutboxQuery, PaymentQuery, Payments, Query, Records, Snapshot, Standing, Store,
 };
 #[cfg(feature = "postgres")]
 pub use store::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder, PostgresStore};
 #[cfg(feature = "sled")]
 pub use store::{SledConfig, SledConfigBuilder, SledStore};
 pub use types::{
-    Amount, AttemptId, Authority, Claim, ClaimBuilder, ClaimField, ClaimId, Contradiction, Delivery,
+    Amount, AttemptId, Authority, Bundle, Claim, ClaimBuilder, ClaimField, ClaimId, Contradiction, Delivery,
     DeliveryProgress, DeliveryState, Doubt, FenceReset, FenceState, Finding, FoundBy, InvalidClaim,
     InvalidField, InvalidReceipt, Item, Note, OrderId, Partition, PaymentAttempt, PaymentResult,
     PaymentStart, PaymentStatus, PlayerId, PublisherId, Reason, Receipt, Reversal, Settled, Settlement,
-    UnixMillis, Verdict,
+    UnixMillis, Verdict, Void,
 };

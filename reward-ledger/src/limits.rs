@@ -12,6 +12,16 @@ pub const EVENT_PART_BYTES_MAX: usize = 64;
 pub const ITEM_BYTES_MAX: usize = 128;
 /// Maximum attempt id length in bytes. UUIDs and common brokers' message ids fit.
 pub const ATTEMPT_ID_BYTES_MAX: usize = 128;
+/// Maximum length of a player id that is not a number, in bytes.
+pub const PLAYER_ID_BYTES_MAX: usize = 64;
+/// Maximum source key length in bytes.
+pub const SOURCE_KEY_BYTES_MAX: usize = 512;
+/// Maximum metadata entries of a claim.
+pub const METADATA_ENTRIES_MAX: usize = 16;
+/// Maximum total length of a claim's metadata keys and values, in bytes.
+pub const METADATA_BYTES_MAX: usize = 1_024;
+/// Maximum items in a bundle.
+pub const BUNDLE_ITEMS_MAX: u8 = 32;
 /// Maximum order id length in bytes.
 pub const ORDER_ID_BYTES_MAX: usize = 128;
 /// Maximum length of an operator's reason or a stored note, in bytes.
@@ -57,7 +67,16 @@ const _: () = assert!(
     "the longest typed event id must fit"
 );
 const _: () = assert!(
-    RESOURCE_BYTES_MAX + EVENT_ID_BYTES_MAX + ITEM_BYTES_MAX + ATTEMPT_ID_BYTES_MAX + 128 <= RECORD_BYTES_MAX,
+    RESOURCE_BYTES_MAX
+        + EVENT_ID_BYTES_MAX
+        + ITEM_BYTES_MAX
+        + ATTEMPT_ID_BYTES_MAX
+        + PLAYER_ID_BYTES_MAX
+        + SOURCE_KEY_BYTES_MAX
+        + METADATA_BYTES_MAX
+        + 8 * METADATA_ENTRIES_MAX
+        + 128
+        <= RECORD_BYTES_MAX,
     "the longest receipt must fit"
 );
 const _: () = assert!(ATTEMPT_ID_BYTES_MAX <= 255, "keys write its length in one byte");

@@ -20,6 +20,8 @@ pub use import::{ImportError, import};
 pub(crate) use reader::Reader;
 
 /// The format that is written.
-const FORMAT: u64 = 3;
+const FORMAT: u64 = 4;
+/// The same without voids and version 2 receipts.
+const FORMAT_WITHOUT_VOIDS: u64 = 3;
 /// The format of 0.1.0, which has no checksums.
 const FORMAT_WITHOUT_CHECKSUMS: u64 = 2;

@@ -1,7 +1,7 @@
 //! The order of an export's rows: by table, then strictly ascending by key.
 
 use crate::json::BadField;
-use crate::store::Archived;
+use crate::store::{Archived, ArchivedClaim, keys};
 
 /// How a store sorts attempts. Every other table has the same order in all stores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,7 +26,12 @@ impl AttemptOrder {
     pub(super) fn position(self, row: &Archived) -> Position {
         match row {
             Archived::Fence(resource, _) => (0, 0, resource.as_bytes().to_vec(), 0),
-            Archived::Claim(claim) => (1, 0, Vec::new(), claim.receipt.claim_id().get()),
+            Archived::Claim(ArchivedClaim::Granted(claim)) => {
+                (1, 0, Vec::new(), claim.receipt.claim_id().get())
+            }
+            Archived::Claim(ArchivedClaim::Voided(void)) => {
+                (1, 0, keys::void(void.player, void.event.canonical()), 0)
+            }
             Archived::Attempt(attempt) => {
                 let id = attempt.attempt.as_str();
                 let length = if self == Self::Length { id.len() } else { 0 };

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::checksum::Sums;
 use super::order::{AttemptOrder, Order};
-use super::{FORMAT, FORMAT_WITHOUT_CHECKSUMS, ImportError};
+use super::{FORMAT, FORMAT_WITHOUT_CHECKSUMS, FORMAT_WITHOUT_VOIDS, ImportError};
 use crate::json::{BadField, Count, Fields, Millis, read_archived, read_line};
 use crate::store::Archived;
 use crate::types::UnixMillis;
@@ -72,7 +72,7 @@ impl<R: BufRead> Reader<R> {
         }
         match fields.get::<Count>("format")?.0 {
             FORMAT_WITHOUT_CHECKSUMS => self.order = Order::any_of(AttemptOrder::ALL),
-            FORMAT => {
+            FORMAT_WITHOUT_VOIDS | FORMAT => {
                 Sums::default().unseal(&line)?;
                 fields.take("checksum");
                 let name: String = fields.get("attempt_order")?;
@@ -82,7 +82,7 @@ impl<R: BufRead> Reader<R> {
             }
             other => {
                 let problem = format!(
-                    "{other} is not supported; this version reads formats {FORMAT_WITHOUT_CHECKSUMS} and {FORMAT}"
+                    "{other} is not supported; this version reads formats {FORMAT_WITHOUT_CHECKSUMS} to {FORMAT}"
                 );
                 return Err(BadField::new("format", problem));
             }

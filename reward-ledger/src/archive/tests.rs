@@ -159,13 +159,13 @@ proptest! {
 
     #[test]
     fn any_row_comes_back_from_its_line(row in archived()) {
-        if let Archived::Claim(claim) = &row {
+        if let Archived::Claim(crate::store::ArchivedClaim::Granted(claim)) = &row {
             let told = Fields::of(json!(json::Receipt::from(&claim.receipt))).and_then(json::Receipt::read);
             prop_assert_eq!(told, Ok(claim.receipt.clone()));
         }
         let (line, mut expected) = (write_archived(&row), row);
         // A line has the outcome, which for a delivered row or one in flight follows from the state.
-        if let Archived::Claim(claim) = &mut expected {
+        if let Archived::Claim(crate::store::ArchivedClaim::Granted(claim)) = &mut expected {
             let reversal = claim.reversal.as_mut().map(|(_, progress)| progress);
             for progress in reversal.into_iter().chain([&mut claim.progress]) {
                 progress.doubt = if progress.outcome() == "unknown" { Doubt::Unknown } else { Doubt::NotDone };

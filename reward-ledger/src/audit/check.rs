@@ -119,7 +119,7 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         let receipt = &entry.receipt;
         let claim_id = receipt.claim_id();
         self.report.claims += 1;
-        if entry.player != receipt.player() || entry.event != *receipt.event() {
+        if entry.player != receipt.player().keyed() || entry.event != *receipt.event() {
             self.violated(Violation::ClaimMisplaced {
                 claim_id,
                 player: entry.player,
@@ -138,7 +138,7 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         }
         match &entry.outbox {
             None => self.violated(Violation::OutboxRowMissing { claim_id }),
-            Some((player, event)) if *player != receipt.player() || *event != line.event => {
+            Some((player, event)) if *player != receipt.player().keyed() || *event != line.event => {
                 self.violated(Violation::OutboxRowDiffers { claim_id });
             }
             Some(_) => {}
@@ -150,9 +150,22 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         if let Some(violation) = self.spellings.check(entry) {
             self.violated(violation);
         }
+        self.purchase(entry);
         self.authority(entry);
         self.amount(entry);
         self.reversal(entry);
+    }
+
+    /// C1: a source key belongs to one player, and a voided event is not granted.
+    fn purchase(&mut self, entry: &ClaimEntry) {
+        let (claim_id, player) = (entry.receipt.claim_id(), entry.receipt.player());
+        if entry.receipt.source_key().is_some() && entry.redeemer.is_none_or(|redeemer| !redeemer.is(player))
+        {
+            self.violated(Violation::SourceKeyUnbound { claim_id, player });
+        }
+        if entry.void.is_some() && entry.reversal.is_none() {
+            self.violated(Violation::GrantedAfterVoid { claim_id });
+        }
     }
 
     /// A reversal has its own ledger row, which takes back what was granted, and its own outbox row.
@@ -195,8 +208,16 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
     fn amount(&mut self, entry: &ClaimEntry) {
         let receipt = &entry.receipt;
         let sets = self.expectations.iter_mut();
-        let amounts: Vec<_> = sets.filter_map(|set| set.amount_of(receipt)).collect();
-        for expected in amounts {
+        let amounts: Vec<_> = sets.filter_map(|set| set.expected_of(receipt)).collect();
+        for (item, expected) in amounts {
+            if let Some(expected) = item.filter(|item| item != receipt.item()) {
+                let (claim_id, granted) = (receipt.claim_id(), receipt.item().clone());
+                self.violated(Violation::UnexpectedItem {
+                    claim_id,
+                    granted,
+                    expected,
+                });
+            }
             if expected != receipt.amount() {
                 self.violated(Violation::UnexpectedAmount {
                     claim_id: receipt.claim_id(),

@@ -1,6 +1,6 @@
 //! What an external record says besides its key, and how that is compared with the ledger.
 
-use crate::types::{Delivery, PaymentAttempt};
+use crate::types::{Delivery, PaymentAttempt, PlayerId};
 
 /// Values of a downstream effect or gateway charge. An audit compares each one that is set with the ledger.
 ///
@@ -42,6 +42,11 @@ impl RecordDetails {
         self.with("player_id", player.to_string())
     }
 
+    /// Like [`RecordDetails::player`], for any player id.
+    pub fn player_id(self, player: PlayerId) -> Self {
+        self.with("player_id", player.to_string())
+    }
+
     /// Sets the event id of an effect.
     pub fn event(self, event: impl AsRef<str>) -> Self {
         self.with("reward_event_id", event)
@@ -73,6 +78,9 @@ impl RecordDetails {
                 }
                 "amount" => (reported, receipt.amount().to_string()),
                 "item" => (reported, receipt.item().to_string()),
+                "player_id" if PlayerId::parse(reported).is_ok_and(|player| player.is(receipt.player())) => {
+                    return None;
+                }
                 "player_id" => (reported, receipt.player().to_string()),
                 "reward_event_id" => (reported, receipt.event().to_string()),
                 _ => (reported, String::new()),

@@ -3,16 +3,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Violation;
 use crate::event_id::RewardEventId;
 use crate::limits::EXPECTATIONS_MAX;
-use crate::types::{Amount, InvalidField, Receipt, check_length};
+use crate::types::{Amount, InvalidField, Item, PlayerId, Receipt, check_length};
 
-/// Expected amounts, by event or by kind of event.
+/// Expected amounts, by player and event, by event, or by kind of event.
 ///
-/// An event's own amount takes precedence over that of its kind. Claims without an expectation are not compared.
+/// The most specific expectation takes precedence. Claims without an expectation are not compared.
 /// An audit reports an expectation that matches no claim, and one that is declared with two different amounts.
 #[derive(Debug, Clone, Default)]
 pub struct Expectations {
     kinds: BTreeMap<String, Amount>,
     events: BTreeMap<RewardEventId, Amount>,
+    /// By canonical player and event.
+    grants: BTreeMap<(PlayerId, RewardEventId), (Option<Item>, Amount)>,
     /// Descriptions of the declarations that replaced a different amount.
     conflicts: Vec<String>,
 }
@@ -43,6 +45,27 @@ impl Expectations {
         self.checked(("event", event.as_str()), before, amount)
     }
 
+    /// Expects a claim of this event for this player, with this amount and, if one is given, this item.
+    ///
+    /// # Errors
+    /// [`InvalidField::Length`] if the set would exceed [`EXPECTATIONS_MAX`].
+    pub fn grant(
+        mut self,
+        player: PlayerId,
+        event: &RewardEventId,
+        item: Option<Item>,
+        amount: Amount,
+    ) -> Result<Self, InvalidField> {
+        let key = (player.canonical(), event.of(player).to_canonical());
+        let (other, before) = self.grants.insert(key, (item.clone(), amount)).unzip();
+        if other.is_some_and(|other| other != item) {
+            self.conflicts.push(format!(
+                "event {event} of player {player} is expected with two items; keep one"
+            ));
+        }
+        self.checked(("event", event.as_str()), before, amount)
+    }
+
     fn checked(
         mut self,
         (what, name): (&str, &str),
@@ -54,7 +77,7 @@ impl Expectations {
                 format!("{what} {name:?} is expected with both {before} and {amount}; keep one amount");
             self.conflicts.push(conflict);
         }
-        let len = self.kinds.len() + self.events.len() + self.conflicts.len();
+        let len = self.kinds.len() + self.events.len() + self.grants.len() + self.conflicts.len();
         check_length("expectations", 0, EXPECTATIONS_MAX, len)?;
         Ok(self)
     }
@@ -72,6 +95,7 @@ pub(super) struct Matching<'a> {
     expectations: &'a Expectations,
     kinds: BTreeSet<&'a str>,
     events: BTreeSet<&'a RewardEventId>,
+    grants: BTreeSet<&'a (PlayerId, RewardEventId)>,
 }
 
 impl<'a> Matching<'a> {
@@ -80,23 +104,37 @@ impl<'a> Matching<'a> {
             expectations,
             kinds: BTreeSet::new(),
             events: BTreeSet::new(),
+            grants: BTreeSet::new(),
         }
     }
 
     pub(super) fn has_matched(&self) -> bool {
-        !self.kinds.is_empty() || !self.events.is_empty()
+        !self.kinds.is_empty() || !self.events.is_empty() || !self.grants.is_empty()
     }
 
-    /// The amount that this grant should have, if anything is said of it.
-    pub(super) fn amount_of(&mut self, receipt: &Receipt) -> Option<Amount> {
-        let Expectations { kinds, events, .. } = self.expectations;
+    /// The item and amount that this grant should have, if anything is said of it.
+    pub(super) fn expected_of(&mut self, receipt: &Receipt) -> Option<(Option<Item>, Amount)> {
+        let Expectations {
+            kinds,
+            events,
+            grants,
+            ..
+        } = self.expectations;
+        let by_grant = grants.get_key_value(&(receipt.player().canonical(), receipt.event().to_canonical()));
+        self.grants.extend(by_grant.map(|(key, _)| key));
         let kind = receipt.event().parts().and_then(|parts| parts.kind);
         let by_kind = kind.and_then(|kind| kinds.get_key_value(kind));
         let by_event = events.get_key_value(&receipt.event().to_canonical());
+        // An expectation that was parsed without its player does not know the spellings of a text id.
+        let by_event =
+            by_event.or_else(|| events.get_key_value(&receipt.event().of(0.into()).to_canonical()));
         self.kinds.extend(by_kind.map(|(kind, _)| kind.as_str()));
         self.events.extend(by_event.map(|(event, _)| event));
         let by_event = by_event.map(|(_, amount)| *amount);
-        by_event.or(by_kind.map(|(_, amount)| *amount))
+        let amount = by_event.or(by_kind.map(|(_, amount)| *amount));
+        by_grant
+            .map(|(_, grant)| grant.clone())
+            .or(amount.map(|amount| (None, amount)))
     }
 
     /// What is left to report after the last claim.
@@ -106,8 +144,17 @@ impl<'a> Matching<'a> {
         let kinds = kinds.filter(|(kind, _)| !self.kinds.contains(kind.as_str()));
         let events = self.expectations.events.iter();
         let events = events.filter(|(event, _)| !self.events.contains(event));
+        let grants = self.expectations.grants.iter();
+        let grants = grants.filter(|(key, _)| !self.grants.contains(key));
         conflicts
             .map(|problem| Violation::UnusableInput { problem })
+            .chain(
+                grants.map(|((player, event), (_, expected))| Violation::GrantUnmatched {
+                    player: *player,
+                    event: event.clone(),
+                    expected: *expected,
+                }),
+            )
             .chain(kinds.map(|(kind, expected)| Violation::KindUnmatched {
                 kind: kind.clone(),
                 expected: *expected,

@@ -25,10 +25,10 @@ impl Spellings {
         let claim_id = claim.receipt.claim_id();
         let other = *self
             .seen
-            .entry(claim.event.canonical().into())
+            .entry(claim.event.of(claim.receipt.player()).canonical().into())
             .or_insert(claim_id);
         (other != claim_id).then(|| Violation::SpelledTwice {
-            player: claim.player,
+            player: claim.receipt.player(),
             event: claim.event.clone(),
             claim_id,
             other,

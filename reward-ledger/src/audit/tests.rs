@@ -334,7 +334,7 @@ async fn a_reversal_without_its_rows_is_found() {
     let checks = complaints(|rows| {
         let row = ReversalRow {
             id: 3,
-            player: PLAYER.get(),
+            player: PLAYER.key(),
             event: "week-1".to_owned(),
             at_ms: 0,
             reason: "a chargeback".to_owned(),

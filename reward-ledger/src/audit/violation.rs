@@ -2,7 +2,7 @@ use lease_core::{FenceToken, LeaseName};
 use thiserror::Error;
 
 use crate::event_id::RewardEventId;
-use crate::types::{Amount, AttemptId, ClaimId, OrderId, PlayerId};
+use crate::types::{Amount, AttemptId, ClaimId, Item, OrderId, PlayerId};
 
 /// A problem found by an audit.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -346,6 +346,42 @@ pub enum Violation {
         /// The attempt id.
         attempt: AttemptId,
     },
+    /// A claim's source key is not bound to its player.
+    #[error(
+        "the source key of claim {claim_id} is not bound to player {player}, so another player can redeem it"
+    )]
+    SourceKeyUnbound {
+        /// The claim id.
+        claim_id: ClaimId,
+        /// The player.
+        player: PlayerId,
+    },
+    /// A version that does not know voids granted a voided event.
+    #[error("claim {claim_id} was granted although its event was voided; void the event again to reverse it")]
+    GrantedAfterVoid {
+        /// The claim id.
+        claim_id: ClaimId,
+    },
+    /// An expected grant has no claim.
+    #[error("{expected} was expected for player {player} and event {event}, but it has no claim")]
+    GrantUnmatched {
+        /// The player.
+        player: PlayerId,
+        /// The event id.
+        event: RewardEventId,
+        /// The expected amount.
+        expected: Amount,
+    },
+    /// A claim's item differs from the expected one.
+    #[error("claim {claim_id} granted the item \"{granted}\", but \"{expected}\" was expected")]
+    UnexpectedItem {
+        /// The claim id.
+        claim_id: ClaimId,
+        /// The granted item.
+        granted: Item,
+        /// The expected item.
+        expected: Item,
+    },
 }
 
 impl Violation {
@@ -355,7 +391,11 @@ impl Violation {
     #[must_use]
     pub const fn check(&self) -> &'static str {
         match self {
-            Self::ClaimMisplaced { .. } | Self::GrantedTwice { .. } | Self::SpelledTwice { .. } => "C1",
+            Self::ClaimMisplaced { .. }
+            | Self::GrantedTwice { .. }
+            | Self::SpelledTwice { .. }
+            | Self::SourceKeyUnbound { .. }
+            | Self::GrantedAfterVoid { .. } => "C1",
             Self::ReceiptLost { .. } | Self::AttemptWithoutClaim { .. } => "C2",
             Self::ReceiptDiffers { .. } | Self::AttemptDiffers { .. } | Self::AttemptMissing { .. } => "C3",
             Self::LedgerRowMissing { .. }
@@ -372,9 +412,11 @@ impl Violation {
             | Self::ReversalWithoutGrant { .. } => "C7",
             Self::OutboxRowUnlisted { .. } => "C8",
             Self::FenceFell { .. } | Self::PaymentFenceFell { .. } => "F1",
-            Self::UnexpectedAmount { .. } | Self::EventUnmatched { .. } | Self::KindUnmatched { .. } => {
-                "amount"
-            }
+            Self::UnexpectedAmount { .. }
+            | Self::EventUnmatched { .. }
+            | Self::KindUnmatched { .. }
+            | Self::GrantUnmatched { .. }
+            | Self::UnexpectedItem { .. } => "amount",
             Self::ImportUnfinished => "import",
             Self::UnusableInput { .. } => "input",
             Self::PaidTwice { .. }

@@ -6,12 +6,13 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 
+use super::backend::Backend;
 use super::output::{progress_every, say_progress};
-use super::{Common, Ended, Failure, of_file, with_ledger_or_new, with_ledger_read_only};
+use super::remote::Remote;
+use super::{Common, Ended, Failure, of_file, with_ledger_read_only};
 use crate::archive::{Exporter, Reader, import_from};
-use crate::ledger::Ledger;
 
 /// Rows between two lines of progress.
 const PROGRESS_ROWS: u64 = 25_600;
@@ -61,7 +62,7 @@ pub(super) async fn export(args: ExportArgs) -> Result<Ended, Failure> {
     .await
 }
 
-async fn export_to_file(ledger: &Ledger, path: &Path) -> Result<u64, Failure> {
+async fn export_to_file(ledger: &Backend, path: &Path) -> Result<u64, Failure> {
     let file = File::options()
         .write(true)
         .create_new(true)
@@ -80,8 +81,11 @@ async fn export_to_file(ledger: &Ledger, path: &Path) -> Result<u64, Failure> {
     written
 }
 
-async fn write_export(ledger: &Ledger, mut out: impl Write) -> Result<u64, Failure> {
-    let mut exporter = Exporter::new(ledger.clone());
+async fn write_export(ledger: &Backend, mut out: impl Write) -> Result<u64, Failure> {
+    let mut exporter = match ledger {
+        Backend::Local(ledger) => Exporter::new(ledger.clone()),
+        Backend::Remote(remote) => return download(remote, io::BufWriter::new(out)).await,
+    };
     let mut progress = progress_every(PROGRESS_ROWS);
     while let Some(text) = exporter.next().await? {
         progress(exporter.rows());
@@ -89,6 +93,21 @@ async fn write_export(ledger: &Ledger, mut out: impl Write) -> Result<u64, Failu
     }
     out.flush()?;
     Ok(exporter.rows())
+}
+
+async fn download(remote: &Remote, mut out: impl Write) -> Result<u64, Failure> {
+    let (mut lines, mut progress) = (0_u64, progress_every(PROGRESS_ROWS));
+    let write = |line: &[u8]| {
+        lines += 1;
+        progress(lines);
+        Ok(out.write_all(line)?)
+    };
+    let last = remote.lines(remote.get(&["export"], &Value::Null), write).await?;
+    if last.get("row").is_none_or(|row| row != "end") {
+        return Err("the export was cut off; see the service's log".into());
+    }
+    out.flush()?;
+    Ok(lines.saturating_sub(2))
 }
 
 pub(super) async fn import(args: ImportArgs) -> Result<Ended, Failure> {
@@ -101,15 +120,15 @@ pub(super) async fn import(args: ImportArgs) -> Result<Ended, Failure> {
     let cannot_import = |error| failed(format!("import {}", name.display()), error);
     // Before the ledger is created: an empty one that knows of no import would serve claims and pass audits.
     let reader = Reader::begin(input).map_err(cannot_import)?;
-    with_ledger_or_new(&args.common, async |ledger| {
-        let rows = import_from(ledger, reader, progress_every(PROGRESS_ROWS)).await;
-        let rows = rows.map_err(cannot_import)?;
-        let words = match rows {
-            0 => "0 rows imported: the export is empty or was already imported".to_owned(),
-            rows => format!("{rows} rows imported"),
-        };
-        format.say(&words, &json!({ "rows": rows.to_string() }))?;
-        Ok(Ended::Done)
-    })
-    .await
+    let ledger = args.common.store.open().await?.open();
+    let rows = import_from(&ledger, reader, progress_every(PROGRESS_ROWS)).await;
+    let closed = ledger.close().await;
+    let rows = rows.map_err(cannot_import)?;
+    closed?;
+    let words = match rows {
+        0 => "0 rows imported: the export is empty or was already imported".to_owned(),
+        rows => format!("{rows} rows imported"),
+    };
+    format.say(&words, &json!({ "rows": rows.to_string() }))?;
+    Ok(Ended::Done)
 }

@@ -1,26 +1,33 @@
 //! `audit`.
 
 use std::fs::File;
-use std::io::{self, BufReader, Write as _};
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use lease_core::text::{Lines, TextError};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::output::{Format, progress_every, say_progress};
+use super::backend::Backend;
+use super::output::{Format, list, progress_every, say_progress, text};
+use super::remote::{Problem, Remote};
 use super::{Common, Ended, Failure, of_file, with_ledger_read_only};
 use crate::audit::{AuditReport, Violation};
-use crate::json::{self, BookKind, Books};
+use crate::json::{self, BookKind, Books, Fields};
+use crate::ledger::Ledger;
+use crate::payout::{Payout, PayoutOptions, PayoutRow};
 
 #[derive(Debug, Args)]
 pub(super) struct AuditArgs {
     #[command(flatten)]
     common: Common,
-    /// Expected rewards as JSON lines: {"kind": .., "amount": ..} or {"reward_event_id": .., "amount": ..}. Each line must
-    /// match a claim
+    /// Expected rewards: a payout's CSV file, or JSON lines such as {"kind": .., "amount": ..} or {"reward_event_id": ..,
+    /// "amount": ..}. Each line must match a claim
     #[arg(long, value_name = "FILE")]
     expected: Option<PathBuf>,
+    /// Encoding of a CSV file in --expected that is neither UTF-8 nor UTF-16, such as cp949
+    #[arg(long, value_name = "NAME", requires = "expected")]
+    encoding: Option<String>,
     /// External records as JSON lines: {"idempotency_key": ..} per downstream effect, {"payment_attempt_id": ..} per
     /// gateway charge. "amount" is compared if present
     #[arg(long, value_name = "FILE")]
@@ -43,51 +50,108 @@ pub(super) async fn audit(args: AuditArgs) -> Result<Ended, Failure> {
     ];
     let inputs = files
         .into_iter()
-        .filter_map(|(file, kind)| Some(Input::open(file.as_deref()?, kind)));
+        .filter_map(|(file, kind)| Some(Input::open(file.as_deref()?, kind, args.encoding.as_deref())));
     let inputs: Vec<_> = inputs.collect::<Result<_, _>>()?;
     let format = args.common.format();
-    with_ledger_read_only(&args.common, async |ledger| {
+    with_ledger_read_only(&args.common, async |backend| {
         let mut findings = Findings::new(format);
-        let mut say = |violation: &Violation| findings.say(violation);
-        // Any file may have lines of any kind, so all are read before the tables are walked.
-        let (mut books, mut early) = (Books::default(), AuditReport::default());
-        for mut input in inputs {
-            while input.read(&mut books)? {
-                if books.receipts.len() == RECEIPTS {
-                    let receipts = std::mem::take(&mut books.receipts);
-                    ledger.audit_receipts(receipts, &mut early, &mut say).await?;
-                }
-            }
-        }
-        let progress = progress_every(PROGRESS_ROWS);
-        let (expected, outside) = (&books.expectations, books.outside.as_ref());
-        let mut report = ledger.audit_with(expected, outside, &mut say, progress).await?;
-        // Violations are printed as they are found, so only the counts are carried over.
-        report.receipts += early.receipts;
-        report.violations_found += early.violations_found;
-        books.report_input(&mut report, &mut say);
-        ledger
-            .audit_receipts(books.receipts, &mut report, &mut say)
-            .await?;
+        let report = match backend {
+            Backend::Local(ledger) => audit_here(ledger, inputs, &mut findings).await?,
+            Backend::Remote(remote) => audit_there(remote, inputs, &mut findings).await?,
+        };
         findings.end(&report)?;
-        Ok(if report.is_clean() {
-            Ended::Done
-        } else {
-            Ended::Violated
+        Ok(match text(&report, "violations_found") {
+            "0" => Ended::Done,
+            _ => Ended::Violated,
         })
     })
     .await
 }
 
-fn in_words(report: &AuditReport) -> String {
-    let violations = match report.violations_found {
-        0 => "no violation".to_owned(),
-        1 => "1 violation".to_owned(),
+/// Returns the report's counts.
+async fn audit_here(
+    ledger: &Ledger,
+    inputs: Vec<Input<'_>>,
+    findings: &mut Findings,
+) -> Result<Value, Failure> {
+    let mut say = |violation: &Violation| findings.say(&json!(json::Violation::from(violation)));
+    // Any file may have lines of any kind, so all are read before the tables are walked.
+    let (mut books, mut early) = (Books::default(), AuditReport::default());
+    for mut input in inputs {
+        while input.read(&mut books)?.is_some() {
+            if books.receipts.len() == RECEIPTS {
+                let receipts = std::mem::take(&mut books.receipts);
+                ledger.audit_receipts(receipts, &mut early, &mut say).await?;
+            }
+        }
+    }
+    let progress = progress_every(PROGRESS_ROWS);
+    let (expected, outside) = (&books.expectations, books.outside.as_ref());
+    let mut report = ledger.audit_with(expected, outside, &mut say, progress).await?;
+    // Violations are printed as they are found, so only the counts are carried over.
+    report.receipts += early.receipts;
+    report.violations_found += early.violations_found;
+    books.report_input(&mut report, &mut say);
+    ledger
+        .audit_receipts(books.receipts, &mut report, &mut say)
+        .await?;
+    Ok(json!(json::AuditReport::counts(&report)))
+}
+
+/// Like [`audit_here`]. The input is checked before it is sent, so that errors name their file and line.
+async fn audit_there(
+    remote: &Remote,
+    inputs: Vec<Input<'_>>,
+    findings: &mut Findings,
+) -> Result<Value, Failure> {
+    let (mut books, mut lines, mut report) = (Books::default(), Vec::new(), AuditReport::default());
+    for mut input in inputs {
+        while let Some(line) = input.read(&mut books)? {
+            lines.push(line);
+        }
+    }
+    books.report_input(&mut report, |violation| {
+        findings.say(&json!(json::Violation::from(violation)))
+    });
+    if !report.is_clean() {
+        report.warnings = vec!["the ledger was not audited, because the input is unusable".to_owned()];
+        return Ok(json!(json::AuditReport::counts(&report)));
+    }
+    let request = match lines.is_empty() {
+        true => remote.get(&["audit"], &Value::Null),
+        false => remote.post(&["audit"], &json!({ "books": lines })),
+    };
+    let mut progress = progress_every(PROGRESS_ROWS);
+    let take = |line: &[u8]| {
+        let line: Value = serde_json::from_slice(line)?;
+        line.get("violation")
+            .into_iter()
+            .for_each(|violation| findings.say(violation));
+        progress(
+            line.get("progress")
+                .and_then(|it| text(it, "rows").parse().ok())
+                .unwrap_or(0),
+        );
+        Ok(())
+    };
+    let mut last = Fields::of(remote.lines(request, take).await?)?;
+    match (last.take("report"), last.take("problem")) {
+        (Some(report), _) => Ok(report),
+        (None, Some(problem)) => Err(Problem::new(503, problem).into()),
+        (None, None) => Err("the audit was cut off; see the service's log".into()),
+    }
+}
+
+fn in_words(report: &Value) -> String {
+    let violations = match text(report, "violations_found") {
+        "0" => "no violation".to_owned(),
+        "1" => "1 violation".to_owned(),
         more => format!("{more} violations"),
     };
+    let [claims, players, reversals, open, dead] =
+        ["claims", "players", "reversals", "outbox_open", "outbox_dead"].map(|count| text(report, count));
     format!(
-        "{} claims of {} players, {} reversals, {} deliveries open, {} dead: {violations}",
-        report.claims, report.players, report.reversals, report.outbox_open, report.outbox_dead,
+        "{claims} claims of {players} players, {reversals} reversals, {open} deliveries open, {dead} dead: {violations}"
     )
 }
 
@@ -111,12 +175,15 @@ impl Findings {
         }
     }
 
-    fn say(&mut self, violation: &Violation) {
+    fn say(&mut self, violation: &Value) {
         match self.format {
-            Format::Words => say_progress(&format!("{}: {violation}", violation.check())),
+            Format::Words => say_progress(&format!(
+                "{}: {}",
+                text(violation, "check"),
+                text(violation, "detail")
+            )),
             Format::Json if self.written.is_ok() => {
                 let before = if self.said == 0 { LIST } else { "," };
-                let violation = json!(json::Violation::from(violation));
                 self.written = write!(io::stdout().lock(), "{before}{violation}");
             }
             Format::Json => {}
@@ -124,19 +191,19 @@ impl Findings {
         self.said += 1;
     }
 
-    fn end(self, report: &AuditReport) -> io::Result<()> {
+    fn end(self, report: &Value) -> io::Result<()> {
         self.written?;
         let mut out = io::stdout().lock();
         match self.format {
             Format::Words => {
-                for warning in &report.warnings {
+                for warning in list(report, "warnings").filter_map(Value::as_str) {
                     say_progress(&format!("warning: {warning}"));
                 }
                 writeln!(out, "{}", in_words(report))
             }
             Format::Json => {
                 let before = if self.said == 0 { LIST } else { "" };
-                let counts = json!(json::AuditReport::counts(report)).to_string();
+                let counts = report.to_string();
                 writeln!(out, "{before}],{}", counts.trim_start_matches('{'))
             }
         }
@@ -146,41 +213,80 @@ impl Findings {
 /// An input file, read line by line.
 struct Input<'a> {
     file: &'a Path,
-    lines: Lines<BufReader<File>>,
+    source: Source,
     /// The kind of line that its option is for, until one is read.
     awaited: Option<BookKind>,
 }
 
+enum Source {
+    JsonLines(Lines<BufReader<File>>),
+    Payout(std::vec::IntoIter<PayoutRow>),
+}
+
 impl<'a> Input<'a> {
-    fn open(file: &'a Path, kind: BookKind) -> Result<Self, Failure> {
-        let opened = File::open(file).map_err(of_file(file))?;
+    fn open(file: &'a Path, kind: BookKind, encoding: Option<&str>) -> Result<Self, Failure> {
+        let mut reader = BufReader::new(File::open(file).map_err(of_file(file))?);
+        // Skips byte-order marks, whitespace and the zero bytes of UTF-16.
+        let first = reader
+            .fill_buf()
+            .map_err(of_file(file))?
+            .iter()
+            .find(|byte| byte.is_ascii_graphic());
+        let source = if kind == BookKind::Expected && first.is_some_and(|first| !b"{[".contains(first)) {
+            let mut bytes = Vec::new();
+            reader.read_to_end(&mut bytes).map_err(of_file(file))?;
+            let options = PayoutOptions {
+                encoding: encoding.map(str::to_owned),
+                allow_random_event_id: true,
+            };
+            let payout =
+                Payout::read(&bytes, &options).map_err(|error| format!("{}: {error}", file.display()))?;
+            Source::Payout(payout.into_rows().into_iter())
+        } else {
+            Source::JsonLines(Lines::new(reader).map_err(unreadable(file))?)
+        };
         Ok(Self {
             file,
-            lines: Lines::new(BufReader::new(opened)).map_err(unreadable(file))?,
+            source,
             awaited: Some(kind),
         })
     }
 
-    /// Puts the next line into `books`, if there is one.
-    fn read(&mut self, books: &mut Books) -> Result<bool, Failure> {
+    /// Puts the next line into `books` and returns it, if there is one.
+    fn read(&mut self, books: &mut Books) -> Result<Option<Value>, Failure> {
         let file = self.file.display();
-        let Some(line) = self.lines.next() else {
+        let next = match &mut self.source {
+            Source::JsonLines(lines) => {
+                let line = lines.next().transpose().map_err(unreadable(self.file))?;
+                line.map(|(number, text)| (number, json::read_line(&text).map(Fields::into_value)))
+            }
+            Source::Payout(rows) => rows.next().map(|row| (row.number, Ok(expectation(&row)))),
+        };
+        let Some((number, line)) = next else {
             let (option, lines) = match self.awaited {
-                None => return Ok(false),
+                None => return Ok(None),
                 Some(BookKind::Expected) => ("--expected", "expected rewards"),
                 Some(BookKind::Outside) => ("--outside", "effects or charges"),
                 Some(BookKind::Receipt) => ("--receipts", "receipts"),
             };
             books.unusable(format!("{file} has no {lines}; check the file, or omit {option}"));
-            return Ok(false);
+            return Ok(None);
         };
-        let (number, text) = line.map_err(unreadable(self.file))?;
         let place = format!("{file} line {number}");
-        let kind = json::read_line(&text).and_then(|fields| books.take(fields, &place));
-        let kind = kind.map_err(|bad| format!("{place}: {bad}"))?;
+        let taken = line.and_then(|line| Ok((books.take(Fields::of(line.clone())?, &place)?, line)));
+        let (kind, line) = taken.map_err(|bad| format!("{place}: {bad}"))?;
         self.awaited.take_if(|awaited| *awaited == kind);
-        Ok(true)
+        Ok(Some(line))
     }
+}
+
+fn expectation(row: &PayoutRow) -> Value {
+    json!({
+        "player_id": row.player.to_string(),
+        "reward_event_id": row.event.as_str(),
+        "item": row.item.as_str(),
+        "amount": row.amount.to_string(),
+    })
 }
 
 fn unreadable(file: &Path) -> impl Fn(TextError) -> Failure {

@@ -4,25 +4,28 @@ use clap::Args;
 use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
+use super::output::Format;
 use super::{Common, Ended, Failure, with_ledger_or_new, with_ledger_read_only};
 use crate::core::ClaimOutcome;
 use crate::event_id::RewardEventId;
 use crate::json;
-use crate::types::Claim;
+use crate::payout::Payer as _;
+use crate::store::ClaimRecord;
+use crate::types::{Amount, Claim, Item, PlayerId};
 
 #[derive(Debug, Args)]
 pub(super) struct ClaimArgs {
     #[command(flatten)]
     common: Common,
     /// Name of the lease that fences the claim
-    #[arg(long)]
+    #[arg(long, env = "LEASE_NAME")]
     resource: String,
     /// Fencing token of the lease
     #[arg(long, env = "FENCE_TOKEN")]
     fence_token: u64,
     /// Player id
-    #[arg(long, allow_negative_numbers = true)]
-    player: i64,
+    #[arg(long, allow_negative_numbers = true, value_parser = super::player)]
+    player: PlayerId,
     /// Reward event id, such as season-2026-week-34:player-42:rank-3
     #[arg(long)]
     event: String,
@@ -38,6 +41,25 @@ pub(super) struct ClaimArgs {
     /// Accept an event id that looks random; every retry must use the same id, or it is paid again
     #[arg(long)]
     allow_random_event_id: bool,
+    /// What paid for the reward, such as a transaction id; only one player can redeem it
+    #[arg(long, value_name = "KEY")]
+    source_key: Option<String>,
+    /// An entry to keep in the receipt; can be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = entry)]
+    metadata: Vec<(String, String)>,
+    /// Another item to grant in the same bundle; can be repeated
+    #[arg(long, value_name = "ITEM=AMOUNT", value_parser = bundled)]
+    also: Vec<(Item, Amount)>,
+}
+
+fn entry(text: &str) -> Result<(String, String), Failure> {
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
+    Ok((key.to_owned(), value.to_owned()))
+}
+
+fn bundled(text: &str) -> Result<(Item, Amount), Failure> {
+    let (item, amount) = text.rsplit_once('=').ok_or("expected ITEM=AMOUNT")?;
+    Ok((Item::new(item)?, Amount::new(amount.parse()?)?))
 }
 
 #[derive(Debug, Args)]
@@ -45,8 +67,8 @@ pub(super) struct GetArgs {
     #[command(flatten)]
     common: Common,
     /// Player id
-    #[arg(allow_negative_numbers = true)]
-    player: i64,
+    #[arg(allow_negative_numbers = true, value_parser = super::player)]
+    player: PlayerId,
     /// Reward event id, in any spelling
     event: String,
 }
@@ -55,67 +77,70 @@ pub(super) async fn claim(args: ClaimArgs) -> Result<Ended, Failure> {
     let event = if args.allow_random_event_id {
         RewardEventId::parse_allowing_random_look(&args.event)?
     } else {
-        RewardEventId::parse(&args.event)?
+        RewardEventId::parse_for(args.player, &args.event)?
     };
     let fence = Fence::new(
         LeaseName::new(&args.resource)?,
         FenceToken::new(args.fence_token)?,
     );
-    let claim = Claim::builder(fence, args.player, event, args.amount)
+    let mut claim = Claim::builder(fence, args.player, event, args.amount)
         .item(&args.item)
-        .attempt(&args.attempt)
-        .build()?;
+        .attempt(&args.attempt);
+    if let Some(key) = args.source_key {
+        claim = claim.source_key(key);
+    }
+    for (key, value) in args.metadata {
+        claim = claim.metadata(key, value);
+    }
+    let bundle = claim.build_bundle(args.also)?;
     let format = args.common.format();
     with_ledger_or_new(&args.common, async |ledger| {
-        let outcome = ledger.claim(claim).await?;
-        let (kind, words) = in_words(&outcome);
-        format.say(
-            &words,
-            &json!({ "outcome": kind, "answer": json::refused_outcome(&outcome) }),
-        )?;
-        Ok(if outcome.is_accepted() {
-            Ended::Done
-        } else {
-            Ended::Refused
+        let outcomes = match bundle.claims() {
+            [claim] => ledger.claim_each(vec![claim.clone()]).await?,
+            _ => ledger.claim_bundle(&bundle).await?,
+        };
+        for outcome in &outcomes {
+            format.say(
+                &in_words(outcome),
+                &json!({ "outcome": outcome.name(), "answer": json::refused_outcome(outcome) }),
+            )?;
+        }
+        Ok(match outcomes.iter().all(ClaimOutcome::is_accepted) {
+            true => Ended::Done,
+            false => Ended::Refused,
         })
     })
     .await
 }
 
-fn in_words(outcome: &ClaimOutcome) -> (&'static str, String) {
-    match outcome {
-        ClaimOutcome::Applied(receipt) => ("applied", format!("applied: {receipt}")),
-        ClaimOutcome::Replayed(receipt) => ("replayed", format!("replayed: {receipt}")),
-        ClaimOutcome::Stale {
-            presented,
-            seen,
-            applied,
-        } => {
-            let applied = applied.as_ref();
-            let applied = applied.map_or_else(
-                || "the event has not been granted under this id".to_owned(),
-                ToString::to_string,
-            );
-            (
-                "stale-token",
-                format!("stale: token {presented} is below {seen}; {applied}"),
-            )
-        }
-        ClaimOutcome::Conflict { fields, .. } => {
-            let names: Vec<_> = fields.iter().map(|field| field.name()).collect();
-            (
-                "conflict",
-                format!(
-                    "conflict: the event id or attempt id was already used with a different {}",
-                    names.join(", ")
-                ),
-            )
-        }
-        ClaimOutcome::SpellingConflict { earlier } => (
-            "conflict",
-            format!("conflict: the event id is another spelling of {earlier}, which was already granted"),
-        ),
+fn in_words(outcome: &ClaimOutcome) -> String {
+    let ClaimOutcome::Stale {
+        presented,
+        seen,
+        applied,
+    } = outcome
+    else {
+        return format!("{}: {outcome}", outcome.name());
+    };
+    let applied = applied.as_ref().map_or_else(
+        || "the event has not been granted under this id".to_owned(),
+        ToString::to_string,
+    );
+    format!("stale: token {presented} is below {seen}; {applied}")
+}
+
+pub(super) fn say_record(format: Format, record: &ClaimRecord) -> std::io::Result<()> {
+    let mut words = format!("{}; {}", record.receipt, record.progress.state().name());
+    if let Some(key) = record.receipt.source_key() {
+        words.push_str(&format!("; source key {key}"));
     }
+    for (key, value) in record.receipt.metadata() {
+        words.push_str(&format!("; {key}={value}"));
+    }
+    if let Some(reversal) = &record.reversal {
+        words.push_str(&format!("; reversed: {}", reversal.reason));
+    }
+    format.say(&words, &json!(json::ClaimRecord::from(record)))
 }
 
 pub(super) async fn get(args: GetArgs) -> Result<Ended, Failure> {
@@ -126,11 +151,7 @@ pub(super) async fn get(args: GetArgs) -> Result<Ended, Failure> {
             format.say("no such claim", &Value::Null)?;
             return Ok(Ended::Refused);
         };
-        let mut words = format!("{}; {}", record.receipt, record.progress.state().name());
-        if let Some(reversal) = &record.reversal {
-            words.push_str(&format!("; reversed: {}", reversal.reason));
-        }
-        format.say(&words, &json!(json::ClaimRecord::from(&record)))?;
+        say_record(format, &record)?;
         Ok(Ended::Done)
     })
     .await

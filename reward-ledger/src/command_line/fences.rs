@@ -44,7 +44,7 @@ pub(super) async fn fence(command: FenceCommand) -> Result<Ended, Failure> {
             let resource = LeaseName::new(&args.resource)?;
             let format = args.common.format();
             with_ledger_read_only(&args.common, async |ledger| {
-                match ledger.fence(&resource).await? {
+                match ledger.fence(&args.resource).await? {
                     Some(state) => {
                         format.say(&in_words(&state), &json!(json::Fence::new(&resource, &state)))?;
                         Ok(Ended::Done)
@@ -62,7 +62,7 @@ pub(super) async fn fence(command: FenceCommand) -> Result<Ended, Failure> {
             let to = args.to.map(FenceToken::new).transpose()?;
             let format = args.common.format();
             with_ledger(&args.common, async |ledger| {
-                let state = ledger.reset_fence(&resource, to, &args.reason).await?;
+                let state = ledger.reset_fence(&args.resource, to, &args.reason).await?;
                 format.say(&in_words(&state), &json!(json::Fence::new(&resource, &state)))?;
                 Ok(Ended::Done)
             })

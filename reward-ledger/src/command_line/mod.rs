@@ -5,14 +5,18 @@
 
 mod archive;
 mod audit;
+mod backend;
 mod claims;
 mod fences;
 mod opening;
 mod outbox;
 mod output;
+mod payout;
 mod publishing;
+mod remote;
 mod secrets;
 mod serve;
+mod support;
 mod watched;
 
 use std::error::Error;
@@ -23,9 +27,10 @@ use std::process::ExitCode;
 use clap::{Args, Parser, Subcommand};
 use tracing_subscriber::EnvFilter;
 
+use self::backend::Backend;
 use self::opening::{Intent, StoreArgs};
 use self::output::{Format, say_error, say_progress};
-use crate::ledger::Ledger;
+use crate::types::{InvalidField, PlayerId};
 
 /// What help says of the whole.
 const AFTER_HELP: &str = "\
@@ -70,6 +75,18 @@ enum Command {
     Claim(claims::ClaimArgs),
     /// Show a player's claim with its delivery and reversal
     Get(claims::GetArgs),
+    /// List the claims that match all filters
+    Find(support::FindArgs),
+    /// Show a player's totals by item, net of reversals
+    Totals(support::TotalsArgs),
+    /// Reverse one claim, or all that match the filters
+    Reverse(support::ReverseArgs),
+    /// Cancel an event: reverse it if it was granted, and otherwise refuse its claim in future
+    Void(support::VoidArgs),
+    /// Pay the rows of a CSV file, each at most once
+    Payout(payout::PayoutArgs),
+    /// List payment attempts
+    Payments(support::PaymentsArgs),
     /// Check the whole ledger against its invariants
     Audit(audit::AuditArgs),
     /// List, retry and discard dead letters
@@ -124,7 +141,7 @@ pub fn run() -> ExitCode {
     let _serving = matches!(cli.command, Command::Serve(_)).then(lease_process::serve);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let ended = match runtime {
-        Ok(runtime) => runtime.block_on(carry_out(cli.command)),
+        Ok(runtime) => runtime.block_on(Box::pin(carry_out(cli.command))),
         Err(error) => Err(error.into()),
     };
     match ended {
@@ -146,6 +163,12 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
         Command::Serve(args) => serve::serve(*args).await,
         Command::Claim(args) => claims::claim(args).await,
         Command::Get(args) => claims::get(args).await,
+        Command::Find(args) => support::find(args).await,
+        Command::Totals(args) => support::totals(args).await,
+        Command::Reverse(args) => support::reverse(args).await,
+        Command::Void(args) => support::void(args).await,
+        Command::Payout(args) => payout::payout(args).await,
+        Command::Payments(args) => support::payments(args).await,
         Command::Audit(args) => audit::audit(args).await,
         Command::Outbox(command) => outbox::outbox(command).await,
         Command::Export(args) => archive::export(args).await,
@@ -162,6 +185,11 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
     }
 }
 
+/// Parses a player id. Unlike the API, arguments may write a number as `+7` or `007`.
+fn player(text: &str) -> Result<PlayerId, InvalidField> {
+    PlayerId::parse(text).or_else(|error| text.parse().map(PlayerId::new).map_err(|_| error))
+}
+
 /// An error of the system, with the file that it is about.
 fn of_file(path: &Path) -> impl Fn(std::io::Error) -> Failure {
     move |error| format!("{}: {error}", path.display()).into()
@@ -170,7 +198,7 @@ fn of_file(path: &Path) -> impl Fn(std::io::Error) -> Failure {
 /// Opens the ledger, which must be there, does the work, closes it.
 async fn with_ledger(
     common: &Common,
-    work: impl AsyncFnOnce(&Ledger) -> Result<Ended, Failure>,
+    work: impl AsyncFnOnce(&Backend) -> Result<Ended, Failure>,
 ) -> Result<Ended, Failure> {
     with_intent(common, Intent::Write, work).await
 }
@@ -178,7 +206,7 @@ async fn with_ledger(
 /// Like [`with_ledger`], for work that a read-only role or a standby can do.
 async fn with_ledger_read_only(
     common: &Common,
-    work: impl AsyncFnOnce(&Ledger) -> Result<Ended, Failure>,
+    work: impl AsyncFnOnce(&Backend) -> Result<Ended, Failure>,
 ) -> Result<Ended, Failure> {
     with_intent(common, Intent::Read, work).await
 }
@@ -186,7 +214,7 @@ async fn with_ledger_read_only(
 /// As [`with_ledger`], but makes the ledger if there is none.
 async fn with_ledger_or_new(
     common: &Common,
-    work: impl AsyncFnOnce(&Ledger) -> Result<Ended, Failure>,
+    work: impl AsyncFnOnce(&Backend) -> Result<Ended, Failure>,
 ) -> Result<Ended, Failure> {
     with_intent(common, Intent::Create, work).await
 }
@@ -194,11 +222,14 @@ async fn with_ledger_or_new(
 async fn with_intent(
     common: &Common,
     intent: Intent,
-    work: impl AsyncFnOnce(&Ledger) -> Result<Ended, Failure>,
+    work: impl AsyncFnOnce(&Backend) -> Result<Ended, Failure>,
 ) -> Result<Ended, Failure> {
-    let ledger = common.store.open_to(intent).await?.open();
-    let ended = work(&ledger).await;
-    let closed = ledger.close().await;
+    let backend = common.store.backend(intent).await?;
+    let ended = work(&backend).await;
+    let closed = match backend {
+        Backend::Local(ledger) => ledger.close().await,
+        Backend::Remote(_) => Ok(()),
+    };
     let ended = ended?;
     closed?;
     Ok(ended)
@@ -247,6 +278,12 @@ mod tests {
                 "reward-ledger serve",
                 "reward-ledger claim",
                 "reward-ledger get",
+                "reward-ledger find",
+                "reward-ledger totals",
+                "reward-ledger reverse",
+                "reward-ledger void",
+                "reward-ledger payout",
+                "reward-ledger payments",
                 "reward-ledger audit",
                 "reward-ledger outbox list",
                 "reward-ledger outbox retry",

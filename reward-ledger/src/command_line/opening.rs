@@ -7,6 +7,9 @@ use std::str::FromStr;
 
 use clap::Args;
 
+use super::backend::Backend;
+use super::output::say_progress;
+use super::remote::Remote;
 use super::{BadArguments, Failure};
 use crate::config::LedgerBuilder;
 use crate::ledger::Ledger;
@@ -19,7 +22,7 @@ use crate::store::{PostgresConfig, PostgresStore};
 /// The arguments that select a ledger.
 #[derive(Debug, Args)]
 pub(super) struct StoreArgs {
-    /// Ledger storage: sled:DIR, postgres://USER@HOST/DATABASE, or memory: (not persistent)
+    /// Ledger storage: sled:DIR, postgres://USER@HOST/DATABASE, memory: (not persistent), or the http(s):// URL of a running service
     #[arg(
         long,
         env = "REWARD_LEDGER_STORE",
@@ -33,6 +36,12 @@ pub(super) struct StoreArgs {
     /// Accept a PostgreSQL server with fsync=off; only for storage that is durable without fsync, such as Neon
     #[arg(long, env = "REWARD_LEDGER_ALLOW_FSYNC_OFF", value_parser = clap::builder::BoolishValueParser::new())]
     allow_fsync_off: bool,
+    /// File with the bearer token for a service in --store
+    #[arg(long, env = "REWARD_LEDGER_STORE_TOKEN_FILE", value_name = "FILE")]
+    store_token_file: Option<PathBuf>,
+    /// CA bundle (PEM) for a service in --store, in addition to the system's
+    #[arg(long, env = "REWARD_LEDGER_STORE_CA", value_name = "FILE")]
+    store_ca: Option<PathBuf>,
 }
 
 /// What a command does with the ledger. Only `Create` accepts a missing one: an empty ledger passes every audit.
@@ -41,6 +50,30 @@ pub(super) enum Intent {
     Create,
     Write,
     Read,
+    /// Like `Read`, but a missing ledger counts as empty.
+    Preview,
+}
+
+#[cfg(feature = "sled")]
+#[derive(Debug, thiserror::Error)]
+#[error("there is no ledger in {}; create one with serve, claim or import", .0.display())]
+struct NoLedger(PathBuf);
+
+#[cfg_attr(
+    not(any(feature = "sled", feature = "postgres")),
+    expect(unused_variables, reason = "memory is always new")
+)]
+fn is_missing(error: &Failure) -> bool {
+    [
+        #[cfg(feature = "sled")]
+        error.is::<NoLedger>(),
+        #[cfg(feature = "postgres")]
+        matches!(
+            error.downcast_ref(),
+            Some(crate::store::OpenPostgresError::NoLedger)
+        ),
+    ]
+    .contains(&true)
 }
 
 /// Where a ledger is kept.
@@ -50,6 +83,8 @@ enum StoreAddress {
     Sled(PathBuf),
     /// In the PostgreSQL database at this URL, beside other processes. The URL may hold a password.
     Postgres(String),
+    /// Behind the service at this URL, which may hold a password.
+    Service(String),
     /// Nowhere: it is forgotten with the process.
     Memory,
     /// It was mistyped. The text is not kept: it may hold a password.
@@ -66,6 +101,7 @@ impl FromStr for StoreAddress {
             Some(("postgres" | "postgresql", rest)) if rest.starts_with("//") => {
                 Self::Postgres(text.to_owned())
             }
+            Some(("http" | "https", rest)) if rest.starts_with("//") => Self::Service(text.to_owned()),
             Some(("memory", "")) => Self::Memory,
             _ => Self::Unreadable,
         })
@@ -78,6 +114,7 @@ impl fmt::Debug for StoreAddress {
         match self {
             Self::Sled(dir) => f.debug_tuple("Sled").field(dir).finish(),
             Self::Postgres(_) => f.debug_tuple("Postgres").finish_non_exhaustive(),
+            Self::Service(_) => f.debug_tuple("Service").finish_non_exhaustive(),
             Self::Memory => f.write_str("Memory"),
             Self::Unreadable => f.write_str("Unreadable"),
         }
@@ -85,6 +122,20 @@ impl fmt::Debug for StoreAddress {
 }
 
 impl StoreArgs {
+    pub(super) async fn backend(&self, intent: Intent) -> Result<Backend, Failure> {
+        if let StoreAddress::Service(url) = &self.store {
+            return Remote::new(url, self.store_token_file.as_deref(), self.store_ca.as_deref())
+                .map(Backend::Remote);
+        }
+        Ok(Backend::Local(match self.open_to(intent).await {
+            Err(error) if intent == Intent::Preview && is_missing(&error) => {
+                say_progress("warning: the ledger does not exist yet, so no row is paid already");
+                Ledger::open(MemoryStore::new())
+            }
+            opened => opened?.open(),
+        }))
+    }
+
     pub(super) async fn open(&self) -> Result<LedgerBuilder, Failure> {
         self.open_to(Intent::Create).await
     }
@@ -102,16 +153,17 @@ impl StoreArgs {
             #[cfg(feature = "sled")]
             StoreAddress::Sled(dir) => {
                 if intent != Intent::Create && !SledStore::exists(dir).map_err(super::of_file(dir))? {
-                    let dir = dir.display();
-                    return Err(format!(
-                        "there is no ledger in {dir}; create one with serve, claim or import"
-                    )
-                    .into());
+                    return Err(NoLedger(dir.clone()).into());
                 }
                 let dir = dir.clone();
                 // Recovery reads files.
-                let store = tokio::task::spawn_blocking(move || SledStore::open(dir)).await??;
-                Ok(Ledger::builder(store))
+                let store = tokio::task::spawn_blocking(move || SledStore::open(dir)).await?;
+                match store {
+                    Err(error) if error.is_retryable() => {
+                        Err(format!("{error}, or give its service's URL as --store").into())
+                    }
+                    store => Ok(Ledger::builder(store?)),
+                }
             }
             #[cfg(not(feature = "sled"))]
             StoreAddress::Sled(_) => Err("this build has no sled store".into()),
@@ -120,7 +172,7 @@ impl StoreArgs {
                 let mut config = match intent {
                     Intent::Create => PostgresConfig::builder(url),
                     Intent::Write => PostgresConfig::builder(url).existing(),
-                    Intent::Read => PostgresConfig::builder(url).read_only(),
+                    Intent::Read | Intent::Preview => PostgresConfig::builder(url).read_only(),
                 };
                 if let Some(schema) = &self.schema {
                     config = config.schema(schema);
@@ -136,8 +188,12 @@ impl StoreArgs {
                 tracing::warn!("the ledger is kept in memory and forgotten with this process");
                 Ok(Ledger::builder(MemoryStore::new()))
             }
+            StoreAddress::Service(_) => Err(BadArguments(
+                "--store: serve, migrate and import need the storage itself, not a service's URL",
+            )
+            .into()),
             StoreAddress::Unreadable => {
-                Err(BadArguments("--store: expected sled:DIR, postgres://.. or memory:").into())
+                Err(BadArguments("--store: expected sled:DIR, postgres://.., memory: or http(s)://..").into())
             }
         }
     }

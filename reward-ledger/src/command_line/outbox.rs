@@ -3,14 +3,12 @@
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
+use super::backend::Backend;
 use super::output::{Format, say_progress};
 use super::{Common, Ended, Failure, with_ledger, with_ledger_read_only};
-use crate::error::StoreError;
 use crate::json;
-use crate::ledger::Ledger;
-use crate::limits::QUERY_ROWS_MAX;
 use crate::store::{Amended, OutboxQuery};
-use crate::types::{ClaimId, Delivery, Reason};
+use crate::types::{ClaimId, Delivery, PlayerId, Reason};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum OutboxCommand {
@@ -54,8 +52,8 @@ pub(super) struct RetryArgs {
 #[derive(Debug, Args)]
 struct Filter {
     /// Only rows of this player
-    #[arg(long, allow_negative_numbers = true)]
-    player: Option<i64>,
+    #[arg(long, allow_negative_numbers = true, value_parser = super::player)]
+    player: Option<PlayerId>,
     /// Only rows whose event id starts with this text
     #[arg(long, value_name = "TEXT")]
     event_prefix: Option<String>,
@@ -73,8 +71,7 @@ struct Filter {
 impl Filter {
     fn matches(&self, row: &Delivery) -> bool {
         let (event, note) = (row.receipt.event().as_str(), row.progress.note().as_str());
-        self.player
-            .is_none_or(|player| player == row.receipt.player().get())
+        self.player.is_none_or(|player| player.is(row.receipt.player()))
             && self
                 .event_prefix
                 .as_ref()
@@ -93,13 +90,13 @@ impl Filter {
     /// Calls `visit` for each matching row, in the order of their ids.
     async fn for_each(
         &self,
-        ledger: &Ledger,
+        ledger: &Backend,
         query: OutboxQuery,
         mut visit: impl AsyncFnMut(Delivery) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let mut after = None;
         loop {
-            let found = ledger.deliveries(query, after, QUERY_ROWS_MAX).await?;
+            let found = ledger.deliveries(query, after).await?;
             for row in found.deliveries.into_iter().filter(|row| self.matches(row)) {
                 visit(row).await?;
             }
@@ -129,7 +126,7 @@ pub(super) async fn outbox(command: OutboxCommand) -> Result<Ended, Failure> {
             let reason = args.reason.as_ref().map(Reason::new).transpose()?;
             let format = args.common.format();
             with_ledger(&args.common, async |ledger| match args.delivery {
-                Some(id) => answer(format, &retry(ledger, ClaimId::new(id), reason).await?),
+                Some(id) => answer(format, &ledger.retry(ClaimId::new(id), reason).await?),
                 None => retry_all(ledger, &args.filter, reason, format).await,
             })
             .await
@@ -139,7 +136,7 @@ pub(super) async fn outbox(command: OutboxCommand) -> Result<Ended, Failure> {
             let format = args.common.format();
             with_ledger(&args.common, async |ledger| {
                 let id = ClaimId::new(args.delivery);
-                answer(format, &ledger.discard_delivery(id, reason).await?)
+                answer(format, &ledger.discard(id, reason).await?)
             })
             .await
         }
@@ -161,15 +158,8 @@ async fn list(args: ListArgs) -> Result<Ended, Failure> {
     .await
 }
 
-async fn retry(ledger: &Ledger, id: ClaimId, reason: Option<Reason>) -> Result<Amended, StoreError> {
-    match reason {
-        None => ledger.retry_delivery(id).await,
-        Some(reason) => ledger.resend_delivery(id, reason).await,
-    }
-}
-
 async fn retry_all(
-    ledger: &Ledger,
+    ledger: &Backend,
     filter: &Filter,
     reason: Option<Reason>,
     format: Format,
@@ -180,7 +170,7 @@ async fn retry_all(
         let reason = reason
             .clone()
             .filter(|_| row.reversal.is_none() || filter.kind.is_some());
-        let amended = match retry(ledger, row.id, reason).await? {
+        let amended = match ledger.retry(row.id, reason).await? {
             // Requeued since it was listed, as a held reversal is with its grant.
             Amended::Refused(row) => Amended::Done(row),
             other @ (Amended::Done(_)

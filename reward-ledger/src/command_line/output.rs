@@ -44,3 +44,13 @@ pub(super) fn progress_every(rows: u64) -> impl FnMut(u64) {
         }
     }
 }
+
+/// A string field of a JSON object, or nothing.
+pub(super) fn text<'a>(object: &'a Value, field: &str) -> &'a str {
+    object.get(field).and_then(Value::as_str).unwrap_or_default()
+}
+
+/// The elements of an array field of a JSON object.
+pub(super) fn list<'a>(object: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
+    object.get(field).and_then(Value::as_array).into_iter().flatten()
+}

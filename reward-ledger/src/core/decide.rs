@@ -2,9 +2,9 @@ use super::{Attempt, ClaimOutcome, ConflictSubject, Decision, Effects, Protectio
 use crate::types::{Authority, Claim, ClaimField, Receipt};
 
 /// Decides a claim. The order of the checks is the contract: the attempt first, then the fence, then the event key,
-/// then the grant.
+/// then voids and the source key, then the grant.
 pub(crate) fn decide(view: &View, claim: &Claim, protections: Protections) -> Decision {
-    if let Some(answered) = check_attempt(view, claim) {
+    if let Some(answered) = check_player(view, claim).or_else(|| check_attempt(view, claim)) {
         return answered;
     }
     if protections.are_with(Protection::Fencing)
@@ -17,6 +17,13 @@ pub(crate) fn decide(view: &View, claim: &Claim, protections: Protections) -> De
     {
         return taken;
     }
+    if let Some(void) = view.void.clone() {
+        return unstored(view, claim, ClaimOutcome::Voided(void));
+    }
+    if view.redeemer.is_some_and(|redeemer| !redeemer.is(claim.player())) {
+        let (subject, fields) = (ConflictSubject::SourceKey, vec![ClaimField::Player]);
+        return unstored(view, claim, ClaimOutcome::Conflict { subject, fields });
+    }
     let receipt = Receipt::issue(claim, view.next.claim_id, view.next.at);
     Decision {
         outcome: ClaimOutcome::Applied(receipt.clone()),
@@ -25,6 +32,19 @@ pub(crate) fn decide(view: &View, claim: &Claim, protections: Protections) -> De
             ..accepted_authority(view, claim, ClaimOutcome::Replayed(receipt))
         },
     }
+}
+
+/// Two players whose ids have the same key cannot both use one event id. Neither sees the other's receipt.
+fn check_player(view: &View, claim: &Claim) -> Option<Decision> {
+    let holder = view.applied.as_ref().map(Receipt::player);
+    let holder = holder.or(view.void.as_ref().map(|void| void.player))?;
+    (!holder.is(claim.player())).then(|| Decision {
+        outcome: ClaimOutcome::Conflict {
+            subject: ConflictSubject::Event,
+            fields: vec![ClaimField::Player],
+        },
+        effects: Effects::default(),
+    })
 }
 
 /// The same attempt with the same body gets its first answer again. With another body it is a conflict, whatever
@@ -37,12 +57,15 @@ fn check_attempt(view: &View, claim: &Claim) -> Option<Decision> {
         Attempt::Bound(body) => (body, None),
         Attempt::Answered(body, first) => (body, Some(first)),
     };
-    let fields = body.differences(&claim.body());
+    let mut fields = body.differences(&claim.body());
+    if let Some(ClaimOutcome::Replayed(receipt)) = first {
+        fields.extend(receipt.extras().contradicted_by(&claim.extras));
+    }
     let outcome = if fields.is_empty() {
         first?.clone()
     } else if let Some(earlier) = view.earlier.clone()
-        && body.player == claim.player()
-        && body.event.canonical() == earlier.canonical()
+        && body.player == claim.player().keyed()
+        && body.event.of(claim.player()).canonical() == claim.event().canonical()
     {
         ClaimOutcome::SpellingConflict { earlier }
     } else {
@@ -87,6 +110,7 @@ fn check_event(view: &View, claim: &Claim) -> Option<Decision> {
     ]
     .into_iter()
     .filter_map(|(differs, field)| differs.then_some(field))
+    .chain(first.extras().contradicted_by(&claim.extras))
     .collect();
     let outcome = if fields.is_empty() {
         ClaimOutcome::Replayed(first.clone())
@@ -105,14 +129,18 @@ fn check_event(view: &View, claim: &Claim) -> Option<Decision> {
 /// The refusal is not stored, so that the caller can correct the id and keep its attempt id.
 fn check_spelling(view: &View, claim: &Claim) -> Option<Decision> {
     let earlier = view.earlier.clone()?;
-    let outcome = ClaimOutcome::SpellingConflict { earlier };
-    Some(Decision {
+    Some(unstored(view, claim, ClaimOutcome::SpellingConflict { earlier }))
+}
+
+/// A refusal that follows from permanent rows, so that a retry gets it again without a stored answer.
+fn unstored(view: &View, claim: &Claim, outcome: ClaimOutcome) -> Decision {
+    Decision {
         effects: Effects {
             remember: None,
             ..accepted_authority(view, claim, outcome.clone())
         },
         outcome,
-    })
+    }
 }
 
 /// The effects of an answer to a claim whose authority is good: its token becomes the highest seen.

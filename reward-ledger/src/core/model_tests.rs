@@ -38,9 +38,11 @@ impl Rows {
             seen: claim.resource().and_then(|name| self.fences.get(name)).copied(),
             applied: self
                 .claims
-                .get(&(claim.player().get(), claim.event().clone()))
+                .get(&(claim.player().key(), claim.event().clone()))
                 .cloned(),
             earlier: None,
+            void: None,
+            redeemer: None,
             next: NextClaim {
                 claim_id: ClaimId::new(self.last_claim + 1),
                 at: AT,
@@ -56,7 +58,7 @@ impl Rows {
         }
         if let Some(receipt) = decision.effects.insert {
             self.last_claim = receipt.claim_id().get();
-            let key = (receipt.player().get(), receipt.event().clone());
+            let key = (receipt.player().key(), receipt.event().clone());
             assert_eq!(self.claims.insert(key, receipt), None, "an event is granted once");
         }
         if let Some(answer) = decision.effects.remember {
@@ -97,7 +99,8 @@ impl History {
                 other @ (ClaimOutcome::Replayed(_)
                 | ClaimOutcome::Stale { .. }
                 | ClaimOutcome::Conflict { .. }
-                | ClaimOutcome::SpellingConflict { .. }) => other.clone(),
+                | ClaimOutcome::SpellingConflict { .. }
+                | ClaimOutcome::Voided(_)) => other.clone(),
             };
         }
         let granted = self
@@ -203,7 +206,7 @@ proptest! {
             prop_assert_eq!(&outcome, &expected, "{:?}", claim);
             if let (ClaimOutcome::Replayed(receipt), Some(first)) = (
                 &outcome,
-                rows.claims.get(&(claim.player().get(), claim.event().clone())),
+                rows.claims.get(&(claim.player().key(), claim.event().clone())),
             ) {
                 prop_assert_eq!(receipt.as_bytes(), first.as_bytes());
             }

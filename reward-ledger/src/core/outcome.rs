@@ -1,7 +1,9 @@
+use std::fmt;
+
 use lease_core::FenceToken;
 
 use crate::event_id::RewardEventId;
-use crate::types::{ClaimField, Receipt};
+use crate::types::{ClaimField, Receipt, Void};
 
 /// The result of a claim. A refusal is a result, not an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,6 +35,8 @@ pub enum ClaimOutcome {
         /// The id under which the event was granted.
         earlier: RewardEventId,
     },
+    /// The event was voided before it was granted. Retrying does not help.
+    Voided(Void),
 }
 
 impl ClaimOutcome {
@@ -41,7 +45,9 @@ impl ClaimOutcome {
     pub const fn receipt(&self) -> Option<&Receipt> {
         match self {
             Self::Applied(receipt) | Self::Replayed(receipt) => Some(receipt),
-            Self::Stale { .. } | Self::Conflict { .. } | Self::SpellingConflict { .. } => None,
+            Self::Stale { .. } | Self::Conflict { .. } | Self::SpellingConflict { .. } | Self::Voided(_) => {
+                None
+            }
         }
     }
 
@@ -49,6 +55,51 @@ impl ClaimOutcome {
     #[must_use]
     pub const fn is_accepted(&self) -> bool {
         self.receipt().is_some()
+    }
+
+    /// Returns `applied`, `replayed`, `stale-token`, `conflict` or `voided`, as in JSON.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Applied(_) => "applied",
+            Self::Replayed(_) => "replayed",
+            Self::Stale { .. } => "stale-token",
+            Self::Conflict { .. } | Self::SpellingConflict { .. } => "conflict",
+            Self::Voided(_) => "voided",
+        }
+    }
+}
+
+/// The receipt, or the reason for the refusal.
+impl fmt::Display for ClaimOutcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Applied(receipt) | Self::Replayed(receipt) => receipt.fmt(f),
+            Self::Stale { presented, seen, .. } => {
+                write!(
+                    f,
+                    "token {presented} is below {seen}, the highest seen for this resource"
+                )
+            }
+            Self::Conflict {
+                subject: ConflictSubject::SourceKey,
+                ..
+            } => f.write_str("the source key was already redeemed by another player"),
+            Self::Conflict { fields, .. } => {
+                let names = Vec::from_iter(fields.iter().map(|field| field.name())).join(", ");
+                write!(
+                    f,
+                    "the event id or attempt id was already used with a different {names}"
+                )
+            }
+            Self::SpellingConflict { earlier } => {
+                write!(
+                    f,
+                    "reward_event_id is another spelling of {earlier}, which was already granted; use that id"
+                )
+            }
+            Self::Voided(void) => write!(f, "the event was voided: {}", void.reason),
+        }
     }
 }
 
@@ -60,6 +111,20 @@ pub enum ConflictSubject {
     Attempt,
     /// Player and event: the reward was granted with another item or amount.
     Event,
+    /// The source key: another player has redeemed it.
+    SourceKey,
+}
+
+impl ConflictSubject {
+    /// The name of the id in JSON.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Attempt => "attempt_id",
+            Self::Event => "reward_event_id",
+            Self::SourceKey => "source_key",
+        }
+    }
 }
 
 /// The result of an all-or-nothing batch.

@@ -1,7 +1,7 @@
 //! Taking a grant back: a linked row, at most one a claim.
 
 use crate::core::NextClaim;
-use crate::types::{DeliveryProgress, DeliveryState, Doubt, Reason, Receipt, Reversal, UnixMillis};
+use crate::types::{DeliveryProgress, DeliveryState, Doubt, Reason, Receipt, Reversal, UnixMillis, Void};
 
 /// The result of a reversal.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,6 +14,18 @@ pub enum ReversalOutcome {
     Replayed(Reversal),
     /// The claim does not exist.
     NotFound,
+}
+
+/// The result of voiding an event.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum VoidOutcome {
+    /// The event was not granted, and now never will be.
+    Voided(Void),
+    /// The event was already voided. This is the original void, with its reason.
+    Replayed(Void),
+    /// The event was granted, and is reversed, now or before. A bundle has one reversal for each item.
+    Reversed(Vec<Reversal>),
 }
 
 /// Decides a reversal of `claim`, which becomes number `next` if it is made.

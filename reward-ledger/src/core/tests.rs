@@ -48,6 +48,8 @@ fn blank() -> View {
         seen: None,
         applied: None,
         earlier: None,
+        void: None,
+        redeemer: None,
         next: NextClaim {
             claim_id: ClaimId::new(7),
             at: AT,

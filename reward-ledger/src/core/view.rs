@@ -2,7 +2,7 @@ use lease_core::{Fence, FenceToken};
 
 use super::ClaimOutcome;
 use crate::event_id::RewardEventId;
-use crate::types::{ClaimBody, ClaimId, Receipt, UnixMillis};
+use crate::types::{ClaimBody, ClaimId, PlayerId, Receipt, UnixMillis, Void};
 
 /// Everything that a decision rests on, as one transaction read it.
 #[derive(Debug, Clone)]
@@ -15,6 +15,10 @@ pub(crate) struct View {
     pub(crate) applied: Option<Receipt>,
     /// If there is no such receipt, another spelling under which the event was granted.
     pub(crate) earlier: Option<RewardEventId>,
+    /// The void of the event, if it is not granted.
+    pub(crate) void: Option<Void>,
+    /// The player who has redeemed the claim's source key.
+    pub(crate) redeemer: Option<PlayerId>,
     /// What the claim becomes if it is granted.
     pub(crate) next: NextClaim,
 }

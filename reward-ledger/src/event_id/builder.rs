@@ -1,7 +1,7 @@
 use std::fmt::Write;
 
 use super::parts::{FIRST_VERSION, PLAYER_PREFIX, is_part_character, reads_as_version};
-use super::{InvalidEventId, RewardEventId, random_look};
+use super::{InvalidEventId, RewardEventId};
 use crate::limits::EVENT_PART_BYTES_MAX;
 use crate::types::{PlayerId, check_length};
 
@@ -81,9 +81,10 @@ impl EventIdBuilder {
                 debug_assert!(written.is_ok(), "writing to a string cannot fail");
             }
         }
-        match (self.random_look, random_look::find(&text)) {
-            (RandomLookPolicy::Refuse, Some(look)) => Err(InvalidEventId::LooksRandom { look }),
-            (RandomLookPolicy::Allow, _) | (_, None) => Ok(RewardEventId::new(&text)),
+        let id = RewardEventId::stored(&text)?;
+        match self.random_look {
+            RandomLookPolicy::Refuse => id.not_random_for(self.player),
+            RandomLookPolicy::Allow => Ok(id.of(self.player)),
         }
     }
 }

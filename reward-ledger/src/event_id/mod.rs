@@ -5,12 +5,15 @@
 
 mod builder;
 mod invalid;
+mod of_player;
 mod parts;
 mod random_look;
 #[cfg(test)]
 mod tests;
 
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 pub use builder::EventIdBuilder;
@@ -38,11 +41,39 @@ use crate::types::{InvalidField, PlayerId, check_length, spelling};
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RewardEventId(Arc<Spellings>);
 
-#[derive(PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// Compared by its text.
 struct Spellings {
     text: Box<str>,
     /// `None` if it equals the text.
     canonical: Option<Box<str>>,
+    /// The player for whom the canonical form was made, unless it is a number.
+    player: Option<Box<PlayerId>>,
+}
+
+impl PartialEq for Spellings {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for Spellings {}
+
+impl Ord for Spellings {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.text.cmp(&other.text)
+    }
+}
+
+impl PartialOrd for Spellings {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Hash for Spellings {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.text.hash(state);
+    }
 }
 
 impl fmt::Debug for Spellings {
@@ -71,6 +102,37 @@ impl RewardEventId {
             Some(look) => Err(InvalidEventId::LooksRandom { look }),
             None => Ok(id),
         }
+    }
+
+    /// Like [`RewardEventId::parse`], for an event of `player`, whose own id does not count as random.
+    ///
+    /// # Errors
+    /// [`InvalidEventId`] if the text is invalid or looks random.
+    pub fn parse_for(player: impl Into<PlayerId>, text: impl AsRef<str>) -> Result<Self, InvalidEventId> {
+        Self::parse_allowing_random_look(text)?.not_random_for(player.into())
+    }
+
+    pub(crate) fn not_random_for(&self, player: PlayerId) -> Result<Self, InvalidEventId> {
+        match random_look::find(&of_player::masked(self.as_str(), player)) {
+            Some(look) => Err(InvalidEventId::LooksRandom { look }),
+            None => Ok(self.of(player)),
+        }
+    }
+
+    /// The id as an event of `player`: its canonical form also covers the spellings of the player's id.
+    pub(crate) fn of(&self, player: PlayerId) -> Self {
+        let player = Some(player.canonical()).filter(|player| player.text().is_some());
+        match player == self.0.player.as_deref().copied() {
+            true => self.clone(),
+            false => Self::with(self.as_str(), player),
+        }
+    }
+
+    /// The player that this event of `player` names instead, if any.
+    pub(crate) fn other_player(&self, player: PlayerId) -> Option<PlayerId> {
+        let named = self.parts().map(|parts| parts.player);
+        let named = named.or_else(|| self.0.player.as_ref().and(of_player::named(self.canonical())));
+        named.filter(|named| !named.is(player))
     }
 
     /// Like [`RewardEventId::parse`], but accepts ids that look random. Every retry of a reward must use the same id.
@@ -104,10 +166,19 @@ impl RewardEventId {
     }
 
     fn new(text: &str) -> Self {
-        let canonical = Some(parts::canonical(text)).filter(|canonical| canonical != text);
+        Self::with(text, None)
+    }
+
+    fn with(text: &str, player: Option<PlayerId>) -> Self {
+        let canonical = player.map_or_else(
+            || parts::canonical(text),
+            |player| of_player::canonical(text, player),
+        );
+        let canonical = Some(canonical).filter(|canonical| canonical != text);
         Self(Arc::new(Spellings {
             text: text.into(),
             canonical: canonical.map(Into::into),
+            player: player.map(Box::new),
         }))
     }
 
@@ -142,10 +213,11 @@ impl RewardEventId {
         }
     }
 
-    /// Returns the parts of a structured id in any spelling, or `None` for a free-form id.
+    /// Returns the parts of a structured id in any spelling, or `None` for a free-form id. A player that is not a number
+    /// is recognized only in an id that was built or parsed for that player, or taken from a claim or receipt.
     #[must_use]
     pub fn parts(&self) -> Option<EventParts<'_>> {
-        parts::split(self.canonical())
+        parts::split(self.canonical(), self.0.player.as_deref())
     }
 }
 

@@ -1,7 +1,7 @@
 //! The typed form of an id: `scope:player-N:achievement[:kind][:vN]`.
 
 use super::InvalidEventId;
-use crate::types::{PlayerId, spelling};
+use crate::types::{PlayerId, is_hex_id, spelling};
 
 /// The version that is not written.
 pub(super) const FIRST_VERSION: u32 = 1;
@@ -39,11 +39,16 @@ pub(super) fn reads_as_version(text: &str) -> bool {
 }
 
 /// The parts, if `text` is of the typed form, spelled as the builder spells it.
-pub(super) fn split(text: &str) -> Option<EventParts<'_>> {
-    let mut segments = text.split(':');
-    let scope = segments.next().filter(|s| is_part(s))?;
-    let digits = segments.next()?.strip_prefix(PLAYER_PREFIX)?;
-    let player = digits.parse().ok().filter(|n: &i64| n.to_string() == digits)?;
+pub(super) fn split<'a>(text: &'a str, own: Option<&PlayerId>) -> Option<EventParts<'a>> {
+    let (scope, rest) = text.split_once(':').filter(|(scope, _)| is_part(scope))?;
+    let rest = rest.strip_prefix(PLAYER_PREFIX)?;
+    let own = own.and_then(|own| Some((*own, rest.strip_prefix(own.text()?)?.strip_prefix(':')?)));
+    let (player, rest) = own.or_else(|| {
+        let (digits, rest) = rest.split_once(':')?;
+        let number = digits.parse().ok().filter(|n: &i64| n.to_string() == digits)?;
+        Some((PlayerId::new(number), rest))
+    })?;
+    let mut segments = rest.split(':');
     let achievement = segments.next().filter(|s| is_part(s))?;
     let mut kind = None;
     let mut version = FIRST_VERSION;
@@ -59,7 +64,7 @@ pub(super) fn split(text: &str) -> Option<EventParts<'_>> {
     let valid_kind = kind.is_none_or(|kind| is_part(kind) && !reads_as_version(kind));
     (valid_kind && segments.next().is_none()).then_some(EventParts {
         scope,
-        player: PlayerId::new(player),
+        player,
         achievement,
         kind,
         version,
@@ -77,7 +82,7 @@ pub(super) fn canonical(text: &str) -> String {
 }
 
 /// Respells a lower-case id as the builder would; `None` for a free-form id.
-fn structured(text: &str) -> Option<String> {
+pub(super) fn structured(text: &str) -> Option<String> {
     let segments: Vec<_> = text.split(':').filter(|segment| !segment.is_empty()).collect();
     let [scope, player, achievement, rest @ ..] = segments.as_slice() else {
         return None;
@@ -126,7 +131,8 @@ pub(super) fn check_spelling(text: &str) -> Result<(), InvalidEventId> {
     let Ok(player) = digits.parse::<i64>() else {
         return Ok(());
     };
-    if player.to_string() != digits {
+    // A long id of fixed width keeps its zeros.
+    if player.to_string() != digits && !is_hex_id(digits) {
         return Err(InvalidEventId::Spelling {
             part: "player",
             found: digits.to_owned(),

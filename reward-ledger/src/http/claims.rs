@@ -1,27 +1,26 @@
-//! Claims, batches, reversals, queries.
+//! Claims, batches, bundles, reversals and voids.
 #![expect(
     unused_qualifications,
     reason = "in the code that utoipa generates for params"
 )]
 
+use std::collections::BTreeMap;
+
 use axum::extract::State as Shared;
 use axum::http::StatusCode;
 use axum::response::Response;
-use lease_core::Fence;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::{IntoParams, ToSchema};
 
 use super::State;
 use super::problem::Problem;
-use super::request::{Json, Params, Path, answer};
+use super::request::{Json, Path, answer};
 use crate::core::{BatchOutcome, ClaimOutcome, ReversalOutcome};
-use crate::event_id::RewardEventId;
 use crate::json::{self, BadField, Fields, Raw};
-use crate::store::Query;
-use crate::types::{Claim, InvalidClaim, UnixMillis};
+use crate::types::{Amount, Claim, ClaimBuilder, InvalidClaim};
 
-// Without the fence, which `Fields::fence` reads and `openapi::fenced` describes.
+// Without the fence, which `Fields::fence` reads, and without item and amount. `openapi::document` adds them.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = Claim)]
@@ -30,37 +29,59 @@ struct ClaimRequest {
     reward_event_id: json::Event,
     /// Accept an event id that looks random; every retry must use the same id
     allow_random_event_id: Option<bool>,
-    amount: json::Amount,
-    item: Option<json::Item>,
     attempt_id: json::Attempt,
     unfenced: Option<bool>,
+    source_key: Option<json::SourceKey>,
+    /// Kept in the receipt: at most 16 entries and 1,024 bytes in all. A retry may have other metadata
+    metadata: Option<BTreeMap<String, String>>,
 }
 
 fn read_claim(mut fields: Fields) -> Result<Claim, BadField> {
-    let request: ClaimRequest = fields.part()?;
-    let (player, event, amount) = (request.player_id.0, request.reward_event_id.0, request.amount.0);
+    let request = fields.part()?;
+    let (json::Amount(amount), item) = (fields.get("amount")?, fields.get::<Option<json::Item>>("item")?);
+    builder(request, fields, amount)?
+        .item(item.unwrap_or_default().0)
+        .build()
+        .map_err(invalid)
+}
+
+/// Reads the remaining fields of a claim.
+fn builder(request: ClaimRequest, mut fields: Fields, amount: Amount) -> Result<ClaimBuilder, BadField> {
+    let (player, event) = (request.player_id.0, request.reward_event_id.0);
     let event = match request.allow_random_event_id {
         Some(true) => event,
-        Some(false) | None => RewardEventId::parse(event.as_str())
+        Some(false) | None => event
+            .not_random_for(player)
             .map_err(|error| BadField::new("reward_event_id", error.to_string()))?,
     };
-    let builder = match request.unfenced {
+    let mut builder = match request.unfenced {
         Some(true) => Claim::unfenced_builder(player, event, amount),
         Some(false) | None => Claim::builder(fields.fence()?, player, event, amount),
     };
     fields.end()?;
-    let builder = builder.item(request.item.unwrap_or_default().0.as_str());
-    builder
-        .attempt(request.attempt_id.0.as_str())
-        .build()
-        .map_err(|error| {
-            let field = match &error {
-                InvalidClaim::OtherPlayer { .. } => "player_id",
-                InvalidClaim::Field(_) => "resource",
-                InvalidClaim::NoRandomness => "attempt_id",
-            };
-            BadField::new(field, error.to_string())
-        })
+    if let Some(key) = request.source_key {
+        builder = builder.source_key(key.0);
+    }
+    for (key, value) in request.metadata.unwrap_or_default() {
+        builder = builder.metadata(key, value);
+    }
+    Ok(builder.attempt(request.attempt_id.0))
+}
+
+fn invalid(error: InvalidClaim) -> BadField {
+    let problem = error.to_string();
+    let field = match error {
+        InvalidClaim::OtherPlayer { .. } => "player_id",
+        InvalidClaim::NoRandomness => "attempt_id",
+        InvalidClaim::Field(error) => match error.what().split(' ').next() {
+            Some("metadata") => "metadata",
+            Some("bundle") => "items",
+            Some("attempt") => "attempt_id",
+            Some("reward") => "reward_event_id",
+            Some(_) | None => "resource",
+        },
+    };
+    BadField::new(field, problem)
 }
 
 /// Grant a reward at most once
@@ -72,41 +93,82 @@ fn read_claim(mut fields: Fields) -> Result<Claim, BadField> {
 pub(super) async fn claim(Shared(state): Shared<State>, Json(body): Json) -> Result<Response, Problem> {
     let outcome = state.ledger.claim(read_claim(body)?).await?;
     state.metrics.note(&outcome);
-    match &outcome {
-        ClaimOutcome::Applied(receipt) => Ok(answer(StatusCode::CREATED, json::Receipt::from(receipt))),
-        ClaimOutcome::Replayed(receipt) => Ok(answer(StatusCode::OK, json::Receipt::from(receipt))),
-        ClaimOutcome::Stale { .. }
-        | ClaimOutcome::Conflict { .. }
-        | ClaimOutcome::SpellingConflict { .. } => Err(refusal(&outcome)),
+    match outcome.receipt() {
+        Some(receipt) => Ok(answer(status(&outcome), json::Receipt::from(receipt))),
+        None => Err(refusal(&outcome)),
+    }
+}
+
+const fn status(outcome: &ClaimOutcome) -> StatusCode {
+    match outcome {
+        ClaimOutcome::Applied(_) => StatusCode::CREATED,
+        ClaimOutcome::Replayed(_) => StatusCode::OK,
+        ClaimOutcome::Stale { .. } => StatusCode::CONFLICT,
+        ClaimOutcome::Conflict { .. } | ClaimOutcome::SpellingConflict { .. } | ClaimOutcome::Voided(_) => {
+            StatusCode::UNPROCESSABLE_ENTITY
+        }
     }
 }
 
 fn refusal(outcome: &ClaimOutcome) -> Problem {
-    let (status, kind, detail) = match outcome {
-        ClaimOutcome::Stale { presented, seen, .. } => (
-            StatusCode::CONFLICT,
-            "stale-token",
-            format!("token {presented} is below {seen}, the highest seen for this resource"),
-        ),
-        ClaimOutcome::Conflict { fields, .. } => {
-            let names: Vec<_> = fields.iter().map(|field| field.name()).collect();
-            let detail = format!(
-                "the event id or attempt id was already used with a different {}",
-                names.join(", ")
-            );
-            (StatusCode::UNPROCESSABLE_ENTITY, "conflict", detail)
-        }
-        ClaimOutcome::SpellingConflict { earlier } => (
-            StatusCode::UNPROCESSABLE_ENTITY,
-            "conflict",
-            format!(
-                "reward_event_id is another spelling of {earlier}, which was already granted; use that id"
-            ),
-        ),
-        // Not a refusal; nobody asks.
-        ClaimOutcome::Applied(_) | ClaimOutcome::Replayed(_) => (StatusCode::OK, "granted", String::new()),
+    Problem::new(status(outcome), outcome.name(), outcome.to_string()).with(json::refused_outcome(outcome))
+}
+
+// Without the fields of a claim, which `openapi::document` adds.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = Bundle)]
+struct BundleRequest {
+    #[schema(inline, min_items = 1, max_items = 32)]
+    items: Vec<BundleItem>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct BundleItem {
+    item: json::Item,
+    amount: json::Amount,
+}
+
+#[derive(Serialize, ToSchema)]
+struct BundleReceipts {
+    /// applied or replayed
+    outcome: &'static str,
+    /// One for each item, in the order of their names
+    receipts: Vec<json::Receipt>,
+}
+
+/// Grant several items at most once, under one event id and attempt id
+#[utoipa::path(post, path = "/v1/bundles", operation_id = "claimBundle", request_body = BundleRequest, responses(
+    (status = 201, description = "Granted", body = BundleReceipts),
+    (status = 200, description = "Already granted; the original receipts", body = BundleReceipts),
+    (status = 403), (status = 409), (status = 422),
+))]
+pub(super) async fn bundle(Shared(state): Shared<State>, Json(mut body): Json) -> Result<Response, Problem> {
+    let BundleRequest { items } = body.part()?;
+    let mut items = items.into_iter().map(|it| (it.item.0, it.amount.0));
+    let (item, amount) = items
+        .next()
+        .ok_or_else(|| BadField::new("items", "must not be empty"))?;
+    let bundle = builder(body.part()?, body, amount)?
+        .item(item)
+        .build_bundle(items)
+        .map_err(invalid)?;
+    let outcomes = match state.ledger.claim_bundle(&bundle).await? {
+        BatchOutcome::Accepted(outcomes) => outcomes,
+        BatchOutcome::Refused(refused) => refused.into_iter().take(1).map(|it| it.outcome).collect(),
     };
-    Problem::new(status, kind, detail).with(json::refused_outcome(outcome))
+    let (mut code, mut receipts) = (StatusCode::OK, Vec::new());
+    for outcome in &outcomes {
+        state.metrics.note(outcome);
+        receipts.push(outcome.receipt().ok_or_else(|| refusal(outcome))?.into());
+        code = code.max(status(outcome));
+    }
+    let outcome = if code == StatusCode::OK {
+        "replayed"
+    } else {
+        "applied"
+    };
+    Ok(answer(code, BundleReceipts { outcome, receipts }))
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -116,10 +178,12 @@ struct BatchRequest {
     mode: Mode,
     #[schema(value_type = Vec<ClaimRequest>, max_items = 256)]
     claims: Vec<Raw>,
+    /// Change nothing, and check each claim by itself. One that would be granted has the outcome would-apply
+    dry_run: Option<bool>,
 }
 
-// The attribute above accepts only a literal.
-const _: () = assert!(crate::limits::BATCH_CLAIMS_MAX == 256);
+// The attributes above accept only literals.
+const _: () = assert!(crate::limits::BATCH_CLAIMS_MAX == 256 && crate::limits::BUNDLE_ITEMS_MAX == 32);
 
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
@@ -140,7 +204,11 @@ struct BatchResults {
     (status = 403), (status = 422),
 ))]
 pub(super) async fn batch(Shared(state): Shared<State>, Json(body): Json) -> Result<Response, Problem> {
-    let BatchRequest { mode, claims } = body.read()?;
+    let BatchRequest {
+        mode,
+        claims,
+        dry_run,
+    } = body.read()?;
     let claims = claims
         .into_iter()
         .enumerate()
@@ -149,6 +217,15 @@ pub(super) async fn batch(Shared(state): Shared<State>, Json(body): Json) -> Res
             claim.map_err(|bad| bad.within(&format!("claims[{index}]")))
         })
         .collect::<Result<Vec<Claim>, BadField>>()?;
+    if dry_run == Some(true) {
+        let outcomes = state.ledger.preview(claims).await?;
+        let would_apply = || json!({ "outcome": "would-apply" });
+        let results = outcomes
+            .iter()
+            .map(|it| it.as_ref().map_or_else(would_apply, result))
+            .collect();
+        return Ok(answer(StatusCode::OK, BatchResults { results }));
+    }
     let outcome = match mode {
         Mode::Each => BatchOutcome::Accepted(state.ledger.claim_each(claims).await?),
         Mode::All => state.ledger.claim_all(claims).await?,
@@ -182,13 +259,12 @@ pub(super) async fn batch(Shared(state): Shared<State>, Json(body): Json) -> Res
 
 /// One claim's answer among others: its kind, with the receipt or what there is to know of the refusal.
 fn result(outcome: &ClaimOutcome) -> Value {
-    let (kind, what) = match outcome {
-        ClaimOutcome::Applied(_) => ("applied", "receipt"),
-        ClaimOutcome::Replayed(_) => ("replayed", "receipt"),
-        ClaimOutcome::Stale { .. } => ("stale-token", "refusal"),
-        ClaimOutcome::Conflict { .. } | ClaimOutcome::SpellingConflict { .. } => ("conflict", "refusal"),
+    let what = if outcome.is_accepted() {
+        "receipt"
+    } else {
+        "refusal"
     };
-    json!({ "outcome": kind, what: json::refused_outcome(outcome) })
+    json!({ "outcome": outcome.name(), what: json::refused_outcome(outcome) })
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -248,73 +324,21 @@ pub(super) async fn reverse(
     Ok(answer(status, json::Reversal::from(&reversal)))
 }
 
-#[derive(Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-struct ClaimQuery {
-    /// Player id
-    player_id: Option<json::Player>,
-    /// Event id, in its stored spelling
-    reward_event_id: Option<json::Event>,
-    /// Fenced resource
-    resource: Option<json::Resource>,
-    /// Fencing token; requires resource
-    fence_token: Option<json::Token>,
-    /// Earliest time, inclusive, in Unix milliseconds
-    from_ms: Option<json::Millis>,
-    /// Latest time, inclusive, in Unix milliseconds
-    to_ms: Option<json::Millis>,
-    /// The next value of the previous page
-    #[param(inline)]
-    after: Option<json::Cursor>,
-    /// Page size, 1 to 500; default 100
-    #[param(inline)]
-    limit: Option<json::Limit>,
-    /// Fenced resource whose name is not UTF-8
-    resource_hex: Option<json::ResourceHex>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct ClaimPage {
-    claims: Vec<json::ClaimRecord>,
-    #[schema(required, value_type = Option<String>)]
-    next: Option<json::Cursor>,
-}
-
-/// Search claims by player, event, resource, token or time
-#[utoipa::path(get, path = "/v1/claims", operation_id = "findClaims", params(ClaimQuery), responses(
-    (status = 200, description = "A page of claims; pass next as after for the next page", body = ClaimPage),
-))]
-pub(super) async fn find(Shared(state): Shared<State>, Params(params): Params) -> Result<Response, Problem> {
-    let mut params: ClaimQuery = params.read()?;
-    let after = params.after.take().map(|after| after.0);
-    let rows_max = params.limit.take().unwrap_or_default().0;
-    let found = state.ledger.find(filter(params)?, after, rows_max).await?;
-    let claims = found.records.iter().map(Into::into).collect();
-    let next = found.next.map(json::Cursor);
-    Ok(answer(StatusCode::OK, ClaimPage { claims, next }))
-}
-
-/// One thing to look for: a player, an event, a resource with or without a token, or a time.
-fn filter(params: ClaimQuery) -> Result<Query, BadField> {
-    let of_time = (params.from_ms.is_some() || params.to_ms.is_some()).then(|| Query::Time {
-        from: params.from_ms.map_or(UnixMillis::new(0), |from| from.0),
-        to: params.to_ms.map_or(UnixMillis::new(u64::MAX), |to| to.0),
-    });
-    let of_player = params.player_id.map(|player| Query::Player(player.0));
-    let of_event = params.reward_event_id.map(|event| Query::Event(event.0));
-    let of_resource = match (params.resource, params.resource_hex, params.fence_token) {
-        (None, None, None) => None,
-        (None, None, Some(_)) => return Err(BadField::new("resource", "is required with fence_token")),
-        (text, hex, None) => Some(Query::Resource(json::lease_name(text, hex)?)),
-        (text, hex, Some(token)) => Some(Query::Token(Fence::new(json::lease_name(text, hex)?, token.0))),
-    };
-    let mut asked = [of_player, of_event, of_resource, of_time].into_iter().flatten();
-    match (asked.next(), asked.next()) {
-        (None, _) => Ok(Query::All),
-        (Some(query), None) => Ok(query),
-        (Some(_), Some(_)) => Err(BadField::new(
-            "query",
-            "use only one filter: player_id, reward_event_id, resource, or from_ms and to_ms",
-        )),
-    }
+/// Cancel an event: reverse it if it was granted, and otherwise refuse its claim in future
+#[utoipa::path(
+    post, path = "/v1/claims/{player_id}/{reward_event_id}/void", operation_id = "voidEvent",
+    params(ClaimPath), request_body = ReasonRequest,
+    responses((status = 200, description = "The void or the reversals", body = json::VoidResult)),
+)]
+pub(super) async fn void(
+    Shared(state): Shared<State>,
+    Path(path): Path,
+    Json(body): Json,
+) -> Result<Response, Problem> {
+    let (key, ReasonRequest { reason }): (ClaimPath, _) = (path.read()?, body.read()?);
+    let outcome = state
+        .ledger
+        .void(key.player_id.0, &key.reward_event_id.0, reason.0)
+        .await?;
+    Ok(answer(StatusCode::OK, json::VoidResult::from(&outcome)))
 }

@@ -55,7 +55,9 @@ impl Metrics {
             ClaimOutcome::Applied(_) => &self.applied,
             ClaimOutcome::Replayed(_) => &self.replayed,
             ClaimOutcome::Stale { .. } => &self.stale,
-            ClaimOutcome::Conflict { .. } | ClaimOutcome::SpellingConflict { .. } => &self.conflict,
+            ClaimOutcome::Conflict { .. }
+            | ClaimOutcome::SpellingConflict { .. }
+            | ClaimOutcome::Voided(_) => &self.conflict,
         };
         counter.fetch_add(1, Ordering::Relaxed);
     }

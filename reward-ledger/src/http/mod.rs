@@ -20,8 +20,10 @@ mod outbox;
 #[cfg(test)]
 mod outbox_tests;
 mod payments;
+mod payouts;
 mod problem;
 mod request;
+mod search;
 mod stalls;
 #[cfg(test)]
 mod tests;
@@ -171,7 +173,11 @@ struct Api {
 
 static API: LazyLock<Api> = LazyLock::new(|| {
     let (quick, guarded) = OpenApiRouter::default()
-        .routes(routes!(claims::claim, claims::find))
+        .routes(routes!(claims::claim, search::find))
+        .routes(routes!(claims::bundle))
+        .routes(routes!(claims::void))
+        .routes(routes!(search::totals))
+        .routes(routes!(search::reverse))
         .routes(routes!(claims::batch))
         .routes(routes!(claims::record))
         .routes(routes!(claims::reverse))
@@ -180,13 +186,14 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .routes(routes!(outbox::list))
         .routes(routes!(outbox::retry))
         .routes(routes!(outbox::discard))
-        .routes(routes!(payments::start))
+        .routes(routes!(payments::start, payments::find))
         .routes(routes!(payments::list))
         .routes(routes!(payments::report))
         .routes(routes!(payments::judge))
         .split_for_parts();
     let (slow, guarded) = OpenApiRouter::with_openapi(guarded)
         .routes(routes!(audits::audit, audits::audit_against))
+        .routes(routes!(payouts::pay))
         .routes(routes!(whole::export))
         .split_for_parts();
     let (public, unguarded) = OpenApiRouter::default()

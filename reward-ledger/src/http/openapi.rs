@@ -41,8 +41,8 @@ pub(super) fn document(guarded: OpenApi, public: &OpenApi) -> String {
     api["info"] = json!({
         "title": "reward-ledger",
         "version": "1",
-        "description": "A reward ledger that refuses stale fencing tokens. 64-bit integers are JSON strings in both \
-            directions. Errors are RFC 9457 problem details.",
+        "description": "A reward ledger that refuses stale fencing tokens. 64-bit integers are JSON strings; requests may \
+            also use JSON integers below 2^53. Errors are RFC 9457 problem details.",
     });
     api["security"] = json!([{}, { "bearer": [] }]);
     api["components"]["securitySchemes"] = json!({ "bearer": { "type": "http", "scheme": "bearer" } });
@@ -56,10 +56,36 @@ pub(super) fn document(guarded: OpenApi, public: &OpenApi) -> String {
     }
     let schemas = &mut api["components"]["schemas"];
     schemas["Problem"] = problem();
-    schemas["Claim"] = claim(&schemas["Claim"]);
+    let items = schemas["Bundle"]["properties"]["items"].take();
+    schemas["Bundle"] = claim(&variant(&schemas["Claim"], "", [("items", items)]));
+    schemas["Claim"]["properties"]["item"] = json!({ "oneOf": [{ "type": "null" }, schema("Item")] });
+    schemas["Claim"] = claim(&variant(&schemas["Claim"], "", [("amount", schema("Positive"))]));
     schemas["PaymentRequest"] = json!({ "oneOf": fenced(&schemas["PaymentRequest"]) });
     schemas["AuditRequest"]["properties"]["books"]["items"] = book();
+    for (name, schema) in entries(schemas) {
+        if name.ends_with("Request") || ["Claim", "Bundle", "ClaimFilter"].contains(&name.as_str()) {
+            accept_integers(schema);
+        }
+    }
     format!("{api:#}\n")
+}
+
+/// Lets each number in a request be a JSON integer as well as a string.
+fn accept_integers(value: &mut Value) {
+    let max = crate::json::EXACT_INTEGER_MAX.cast_signed();
+    let numbers = [("PlayerId", -max), ("Unsigned", 0), ("Positive", 1)];
+    match numbers
+        .iter()
+        .find(|(name, _)| value.get("$ref") == schema(name).get("$ref"))
+    {
+        Some((_, min)) => {
+            *value = json!({ "anyOf": [value.take(), { "type": "integer", "minimum": min, "maximum": max }] })
+        }
+        None => match value.as_array_mut() {
+            Some(items) => items.iter_mut().for_each(accept_integers),
+            None => entries(value).for_each(|(_, inner)| accept_integers(inner)),
+        },
+    }
 }
 
 fn entries(object: &mut Value) -> impl Iterator<Item = (&String, &mut Value)> {
@@ -186,11 +212,15 @@ fn book() -> Value {
             "properties": { key: schema, "amount": amount },
         })
     };
+    let mut event = expected("reward_event_id", &schema("EventId"));
+    event["properties"]["player_id"] = schema("PlayerId");
+    event["properties"]["item"] = schema("Item");
+    event["dependentRequired"] = json!({ "item": ["player_id"] });
     json!({ "anyOf": [
         external("idempotency_key"),
         external("payment_attempt_id"),
         schema("Receipt"),
         expected("kind", &string),
-        expected("reward_event_id", &schema("EventId")),
+        event,
     ] })
 }

@@ -13,9 +13,10 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::State;
 use super::problem::Problem;
-use super::request::{Json, Path, answer};
+use super::request::{Json, Params, Path, answer};
 use crate::core::{Judgement, PaymentOutcome, PaymentReport, ReportOutcome};
 use crate::json;
+use crate::store::PaymentQuery;
 use crate::types::{Note, OrderId, PaymentAttempt, PaymentResult, PaymentStart};
 
 // Without the fence, which `Fields::fence` reads and `openapi::fenced` describes.
@@ -109,6 +110,47 @@ pub(super) async fn list(Shared(state): Shared<State>, Path(mut path): Path) -> 
     let attempts = state.ledger.payments(&order).await?;
     let attempts = attempts.iter().map(Into::into).collect();
     Ok(answer(StatusCode::OK, PaymentAttempts { attempts }))
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct PaymentParams {
+    #[param(schema_with = json::payment_statuses)]
+    status: Option<String>,
+    /// The next value of the previous page
+    after: Option<json::Attempt>,
+    /// Page size, 1 to 500; default 100
+    #[param(inline)]
+    limit: Option<json::Limit>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct PaymentPage {
+    attempts: Vec<json::PaymentAttempt>,
+    #[schema(required)]
+    next: Option<json::Attempt>,
+}
+
+/// List payment attempts by status
+#[utoipa::path(get, path = "/v1/payments", operation_id = "findPayments", params(PaymentParams), responses(
+    (status = 200, description = "A page of attempts, possibly empty; pass next as after until it is null", body = PaymentPage),
+))]
+pub(super) async fn find(Shared(state): Shared<State>, Params(params): Params) -> Result<Response, Problem> {
+    let params: PaymentParams = params.read()?;
+    let query = PaymentQuery::named(params.status.as_deref());
+    if query.status() != params.status.as_deref() {
+        return Err(json::BadField::new("status", "must be ready, unknown, approved or failed").into());
+    }
+    let (after, rows_max) = (params.after.map(|id| id.0), params.limit.unwrap_or_default().0);
+    let found = state.ledger.find_payments(query, after, rows_max).await?;
+    let attempts = found.attempts.iter().map(Into::into).collect();
+    Ok(answer(
+        StatusCode::OK,
+        PaymentPage {
+            attempts,
+            next: found.next.map(json::Attempt),
+        },
+    ))
 }
 
 #[derive(Deserialize, IntoParams)]

@@ -161,7 +161,11 @@ async fn l01_l07_sixty_four_callers_with_one_event_at_once_get_one_receipt() {
 async fn a_malformed_request_gets_a_problem_that_names_the_field() {
     let service = open().await;
     for (field, value, named) in [
-        ("player_id", json!(42), "player_id"),
+        ("player_id", json!(42.5), "player_id"),
+        ("amount", json!(1_u64 << 53), "amount"),
+        ("metadata", json!({ "a": 1 }), "metadata"),
+        ("metadata", json!({ "a": "x".repeat(1_024) }), "metadata"),
+        ("source_key", json!("padded "), "source_key"),
         ("player_id", json!("042"), "player_id"),
         ("player_id", json!("43"), "player_id"),
         ("amount", json!("0"), "amount"),
@@ -197,8 +201,10 @@ async fn a_malformed_request_gets_a_problem_that_names_the_field() {
     let (status, problem) = service.post("/v1/claims/batch", &batch).await;
     assert_eq!(status, 400);
     assert_eq!(problem["field"], "claims[1].reward_event_id");
-    let (status, problem) = service.get("/v1/claims?player_id=1&reward_event_id=a").await;
-    assert_eq!((status, &problem["field"]), (400, &json!("query")));
+    let (status, problem) = service
+        .post("/v1/reversals", &json!({ "filter": {}, "reason": "all" }))
+        .await;
+    assert_eq!((status, &problem["field"]), (400, &json!("filter")));
     let (status, problem) = service.get("/v1/claims?limit=0").await;
     assert_eq!((status, &problem["field"]), (400, &json!("limit")));
     let (status, _) = service.get("/v1/nothing").await;

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use super::fields::{BadField, Fields, REQUIRED, lease_name};
 use super::{
     Amount, Attempt, Fence, FinalResult, Finding, Item, Millis, PaymentAttempt, Player, Progress, Raw,
-    Receipt, ReceiptHex, Resource, ResourceHex, Reversal, StoredEvent, Token,
+    Receipt, ReceiptHex, Resource, ResourceHex, Reversal, StoredEvent, Token, Void,
 };
-use crate::store::{Archived, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, Shown};
+use crate::store::{Archived, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Shown};
 use crate::types::{
     self, ClaimBody, ClaimField, Contradiction, DeliveryProgress, DeliveryState, Doubt, FenceReset,
     FenceState, FoundBy, Note, PaymentStatus, PublisherId, Reason,
@@ -43,7 +43,8 @@ struct AttemptRow {
 /// The row as the object of its line.
 pub(crate) fn write_archived(row: &Archived) -> Value {
     match row {
-        Archived::Claim(claim) => json!(ClaimRow {
+        Archived::Claim(ArchivedClaim::Voided(void)) => json!({ "row": "void", "void": Void::from(void) }),
+        Archived::Claim(ArchivedClaim::Granted(claim)) => json!(ClaimRow {
             receipt_hex: ReceiptHex(claim.receipt.clone()),
             receipt: Raw(json!(Receipt::from(&claim.receipt))),
             delivery: (&claim.progress).into(),
@@ -83,11 +84,17 @@ fn write_answer(answer: &ArchivedAnswer) -> Value {
 pub(crate) fn read_archived(line: Value) -> Result<Archived, BadField> {
     let mut fields = Fields::of(line)?;
     let row = match fields.get::<String>("row")?.as_str() {
-        "claim" => Archived::Claim(claim(fields.part()?)?),
+        "claim" => Archived::Claim(ArchivedClaim::Granted(claim(fields.part()?)?)),
+        "void" => Archived::Claim(ArchivedClaim::Voided(fields.get::<Void>("void")?.into())),
         "attempt" => Archived::Attempt(attempt(fields.part()?)?),
         "payment" => Archived::Payment(payment(fields.get("payment")?)?),
-        "fence" => fence(fields.get("fence")?)?,
-        _ => return Err(BadField::new("row", "expected claim, attempt, payment or fence")),
+        "fence" => fence(fields.get("fence")?).map(|(resource, state)| Archived::Fence(resource, state))?,
+        _ => {
+            return Err(BadField::new(
+                "row",
+                "expected claim, void, attempt, payment or fence",
+            ));
+        }
     };
     fields.end()?;
     Ok(row)
@@ -98,7 +105,7 @@ fn contradicts(field: &str, other: &str) -> BadField {
     BadField::new(field, problem)
 }
 
-fn claim(row: ClaimRow) -> Result<ArchivedClaim, BadField> {
+fn claim(row: ClaimRow) -> Result<ArchivedGrant, BadField> {
     let receipt = row.receipt_hex.0;
     if row.receipt.0 != json!(Receipt::from(&receipt)) {
         return Err(contradicts("receipt_hex", "receipt"));
@@ -111,14 +118,14 @@ fn claim(row: ClaimRow) -> Result<ArchivedClaim, BadField> {
         (None, None) => None,
         (Some(_), None) | (None, Some(_)) => return Err(contradicts("reversal_delivery", "reversal")),
     };
-    Ok(ArchivedClaim {
+    Ok(ArchivedGrant {
         receipt,
         progress: progress(row.delivery, "delivery")?,
         reversal,
     })
 }
 
-fn reversal(row: Reversal, receipt: &types::Receipt) -> Result<types::Reversal, BadField> {
+pub(super) fn reversal(row: Reversal, receipt: &types::Receipt) -> Result<types::Reversal, BadField> {
     let (claim_id, player, event) = (row.claim_id.0, row.player_id.0, row.reward_event_id.0);
     if (claim_id, player, event.as_str()) != (receipt.claim_id(), receipt.player(), receipt.event().as_str())
     {
@@ -134,7 +141,7 @@ fn reversal(row: Reversal, receipt: &types::Receipt) -> Result<types::Reversal, 
     })
 }
 
-fn progress(row: Progress, name: &str) -> Result<DeliveryProgress, BadField> {
+pub(super) fn progress(row: Progress, name: &str) -> Result<DeliveryProgress, BadField> {
     let times = [row.due_ms, row.since_ms, row.until_ms, row.at_ms].map(|time| time.map(|time| time.0));
     let state = match (row.state.as_str(), row.owner.map(PublisherId::new), times) {
         ("pending", None, [Some(due), None, None, None]) => DeliveryState::Pending { due },
@@ -185,8 +192,6 @@ fn attempt(row: AttemptRow) -> Result<ArchivedAttempt, BadField> {
 }
 
 fn read_answer(answer: Value) -> Result<ArchivedAnswer, BadField> {
-    use ClaimField::{Amount, Event, Item, Player, Resource};
-
     let mut fields = Fields::of(answer)?;
     let answer = match fields.get::<String>("kind")?.as_str() {
         "accepted" => ArchivedAnswer::Accepted,
@@ -198,9 +203,8 @@ fn read_answer(answer: Value) -> Result<ArchivedAnswer, BadField> {
             },
         },
         "conflict" => {
-            let all = [Resource, Player, Event, Item, Amount];
             let names = fields.get::<Vec<String>>("fields")?.into_iter();
-            let found = names.map(|name| all.into_iter().find(|field| name == field.name()));
+            let found = names.map(|name| ClaimField::ALL.into_iter().find(|field| name == field.name()));
             let found: Option<_> = found.collect();
             ArchivedAnswer::EventConflict {
                 fields: found.ok_or_else(|| BadField::new("fields", "unknown claim field"))?,
@@ -211,7 +215,7 @@ fn read_answer(answer: Value) -> Result<ArchivedAnswer, BadField> {
     fields.end().map(|()| answer)
 }
 
-fn payment(row: PaymentAttempt) -> Result<types::PaymentAttempt, BadField> {
+pub(super) fn payment(row: PaymentAttempt) -> Result<types::PaymentAttempt, BadField> {
     let status = match (row.status.as_str(), row.finding.map(finding).transpose()?) {
         ("ready", None) => PaymentStatus::Ready,
         ("unknown", Some(finding)) => PaymentStatus::Unknown(finding),
@@ -252,15 +256,12 @@ fn finding(row: Finding) -> Result<types::Finding, BadField> {
     Ok(types::Finding::new(row.at_ms.0, by, note))
 }
 
-fn fence(row: Fence) -> Result<Archived, BadField> {
+pub(super) fn fence(row: Fence) -> Result<(lease_core::LeaseName, FenceState), BadField> {
     let reset = row.last_reset.map(|reset| {
         let reason = Reason::new(reset.reason).map_err(|error| BadField::new("reason", error.to_string()))?;
         let from = reset.from_fence_token.map(|token| token.0);
         Ok(FenceReset::new(from, reset.at_ms.0, reason.into_text()))
     });
     let state = FenceState::new(row.highest_fence_token.map(|token| token.0), reset.transpose()?);
-    Ok(Archived::Fence(
-        lease_name(row.resource, row.resource_hex)?,
-        state,
-    ))
+    Ok((lease_name(row.resource, row.resource_hex)?, state))
 }

@@ -6,6 +6,7 @@ use std::fmt::Display;
 use serde_json::Value;
 
 use super::fields::{BadField, Fields};
+use super::{Item, Player};
 use crate::audit::{AuditReport, Expectations, OutsideRecords, RecordDetails, Violation};
 use crate::event_id::RewardEventId;
 use crate::limits::VIOLATIONS_KEPT_MAX;
@@ -101,6 +102,7 @@ impl Books {
     }
 
     fn expect(&mut self, mut fields: Fields) -> Result<(), BadField> {
+        let player = fields.get::<Option<Player>>("player_id")?;
         let subject = (
             fields.get::<Option<String>>("kind")?,
             fields.get::<Option<String>>("reward_event_id")?,
@@ -112,11 +114,25 @@ impl Books {
         };
         let expectations = std::mem::take(&mut self.expectations);
         let expectations = match subject {
+            (Some(_), None) if player.is_some() => {
+                return Err(BadField::new(
+                    "player_id",
+                    "requires reward_event_id instead of kind",
+                ));
+            }
             (Some(kind), None) => expectations.kind(kind, amount()?),
             (None, Some(event)) => {
                 let event = RewardEventId::parse_allowing_random_look(&event)
                     .map_err(|error| BadField::new("reward_event_id", error.to_string()))?;
-                expectations.event(event, amount()?)
+                match player {
+                    Some(Player(player)) => expectations.grant(
+                        player,
+                        &event,
+                        fields.get::<Option<Item>>("item")?.map(|item| item.0),
+                        amount()?,
+                    ),
+                    None => expectations.event(event, amount()?),
+                }
             }
             (Some(_), Some(_)) => {
                 return Err(BadField::new(

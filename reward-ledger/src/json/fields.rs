@@ -41,7 +41,7 @@ impl BadField {
 }
 
 /// An object whose fields are taken out one by one.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Fields(Map<String, Value>);
 
 impl Fields {

@@ -5,19 +5,25 @@
 
 mod archive;
 mod books;
+mod client;
 mod deserializer;
 mod fields;
 mod line;
+mod payout;
 mod report;
 mod scalars;
 mod shapes;
+mod support;
 mod unique;
 
 pub(crate) use archive::{read_archived, write_archived};
 pub(crate) use books::{BookKind, Books};
+pub(crate) use client::{Response, claim_request};
 pub(crate) use fields::{BadField, Fields, lease_name};
 pub(crate) use line::read_line;
+pub(crate) use payout::{PayoutReport, PayoutSummary};
 pub(crate) use report::{AuditReport, Violation};
 pub(crate) use scalars::*;
 pub(crate) use shapes::*;
+pub(crate) use support::*;
 pub(crate) use unique::Raw;

@@ -6,13 +6,16 @@ use std::str::FromStr;
 
 use lease_core::{FenceToken, LeaseName};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde_json::Value;
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 use utoipa::{PartialSchema, ToSchema};
 
+use super::Raw;
+use super::fields::REQUIRED;
 use crate::event_id::RewardEventId;
 use crate::limits::{
-    ATTEMPT_ID_BYTES_MAX, EVENT_ID_BYTES_MAX, ITEM_BYTES_MAX, ORDER_ID_BYTES_MAX, QUERY_ROWS_MAX,
-    REASON_BYTES_MAX, RESOURCE_BYTES_MAX,
+    ATTEMPT_ID_BYTES_MAX, EVENT_ID_BYTES_MAX, ITEM_BYTES_MAX, ORDER_ID_BYTES_MAX, PLAYER_ID_BYTES_MAX,
+    QUERY_ROWS_MAX, REASON_BYTES_MAX, RESOURCE_BYTES_MAX, SOURCE_KEY_BYTES_MAX,
 };
 use crate::{store, types};
 
@@ -26,7 +29,11 @@ macro_rules! scalars {
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 let parse: fn(&str) -> Parsed<$inner> = $parse;
-                parse(&String::deserialize(deserializer)?).map(Self).map_err(de::Error::custom)
+                let text = match Format::$format.accepts_integers() {
+                    true => text_or_integer(Raw::deserialize(deserializer)?.0).map_err(<D::Error as de::Error>::custom)?,
+                    false => String::deserialize(deserializer)?,
+                };
+                parse(&text).map(Self).map_err(de::Error::custom)
             }
         }
 
@@ -52,7 +59,7 @@ macro_rules! scalars {
 }
 
 scalars! {
-    Player(types::PlayerId) as Signed, |text| integer(text).map(types::PlayerId::new), ToString::to_string;
+    Player(types::PlayerId) as PlayerId, |text| Ok(types::PlayerId::parse(text)?), ToString::to_string;
     Count(u64) as Unsigned, integer, ToString::to_string;
     Id(types::ClaimId) as Unsigned, |text| integer(text).map(types::ClaimId::new), ToString::to_string;
     Millis(types::UnixMillis) as Unsigned, |text| integer(text).map(types::UnixMillis::new), |at| at.get().to_string();
@@ -69,6 +76,7 @@ scalars! {
     ResourceHex(LeaseName) as ResourceHex, |text| Ok(LeaseName::new(unhex(text)?)?), |name| hex::encode(name.as_bytes());
     ReceiptHex(types::Receipt) as Hex, |text| Ok(types::Receipt::from_bytes(unhex(text)?)?), |it| hex::encode(it.as_bytes());
     Cursor(store::Cursor) as Hex, |text| unhex(text).map(store::Cursor::from_bytes), |it| hex::encode(it.as_bytes());
+    SourceKey(String) as SourceKey, |text| Ok(types::check_source_key(text).map(|()| text.into())?), Clone::clone;
     Limit(usize) as Limit, limit, ToString::to_string;
 }
 
@@ -81,6 +89,18 @@ impl Default for Item {
 impl Default for Limit {
     fn default() -> Self {
         Self(100)
+    }
+}
+
+/// The largest integer that a JavaScript number holds exactly. A larger one may have been rounded by its sender.
+pub(crate) const EXACT_INTEGER_MAX: u64 = (1 << 53) - 1;
+
+fn text_or_integer(value: Value) -> Result<String, &'static str> {
+    match (value.as_i64(), value) {
+        (Some(number), _) if number.unsigned_abs() <= EXACT_INTEGER_MAX => Ok(number.to_string()),
+        (_, Value::String(text)) => Ok(text),
+        (_, Value::Null) => Err(REQUIRED),
+        _ => Err("must be a string, or an integer below 2^53; write larger numbers in quotes"),
     }
 }
 
@@ -101,7 +121,8 @@ fn unhex(text: &str) -> Parsed<Vec<u8>> {
 
 /// The string schemas of the OpenAPI description, by their names there.
 enum Format {
-    Signed,
+    PlayerId,
+    SourceKey,
     Unsigned,
     Positive,
     EventId,
@@ -120,6 +141,10 @@ const _: () = assert!(
 );
 
 impl Format {
+    const fn accepts_integers(self) -> bool {
+        matches!(self, Self::PlayerId | Self::Unsigned | Self::Positive)
+    }
+
     fn schema(self) -> ObjectBuilder {
         let string = || ObjectBuilder::new().schema_type(Type::String);
         let matching = |pattern: &str| string().pattern(Some(format!("^({pattern})$")));
@@ -133,8 +158,12 @@ impl Format {
         };
         let positive = one_to(i64::MAX.unsigned_abs());
         match self {
-            Self::Signed => matching(&format!("0|-?({positive})|{}", i64::MIN))
-                .description(Some("A signed 64-bit integer as a decimal string")),
+            Self::PlayerId => matching(&format!("[0-9A-Za-z_.:@|+={{}}-]{{1,{PLAYER_ID_BYTES_MAX}}}")).description(Some(
+                "A decimal integer, a UUID or other text. Text that looks like a padded or rounded number, or like a \
+                 missing value, is refused",
+            )),
+            Self::SourceKey => matching(&format!("[!-~]{{1,{SOURCE_KEY_BYTES_MAX}}}"))
+                .description(Some("What paid for the reward, such as a transaction id. Only one player can redeem it")),
             Self::Unsigned => matching(&format!("0|{}", one_to(u64::MAX)))
                 .description(Some("An unsigned 64-bit integer as a decimal string")),
             Self::Positive => matching(&positive).description(Some("1 to 2^63 - 1 as a decimal string")),

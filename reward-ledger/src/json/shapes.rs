@@ -1,5 +1,7 @@
 //! The objects in responses and exports. Their doc comments are published in the OpenAPI description.
 
+use std::collections::BTreeMap;
+
 use lease_core::LeaseName;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -8,15 +10,15 @@ use utoipa::openapi::{ObjectBuilder, Type};
 
 use super::fields::{BadField, Fields, UNKNOWN};
 use super::scalars::{
-    Amount, Attempt, Count, Id, Item, Millis, Order, Player, Reason, Resource, ResourceHex, StoredEvent,
-    Token,
+    Amount, Attempt, Count, Id, Item, Millis, Order, Player, Reason, Resource, ResourceHex, SourceKey,
+    StoredEvent, Token,
 };
-use crate::core::{ClaimOutcome, ConflictSubject};
+use crate::core::ClaimOutcome;
 use crate::store;
-use crate::types::{self, Authority, DeliveryState, FoundBy, Grant};
+use crate::types::{self, Authority, DeliveryState, Extras, FoundBy, Grant};
 
 /// The values of `resource` and `resource_hex`. The second is used if the name is not UTF-8.
-fn resource(name: &LeaseName) -> (Option<Resource>, Option<ResourceHex>) {
+pub(super) fn resource(name: &LeaseName) -> (Option<Resource>, Option<ResourceHex>) {
     match std::str::from_utf8(name.as_bytes()) {
         Ok(_) => (Some(Resource(name.clone())), None),
         Err(_) => (None, Some(ResourceHex(name.clone()))),
@@ -52,6 +54,19 @@ pub(crate) struct Receipt {
     item: Option<Item>,
     amount: Amount,
     attempt_id: Attempt,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    source_key: Option<SourceKey>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    metadata: Option<BTreeMap<String, String>>,
+    /// The item's position in its bundle, from 1
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    bundle_position: Option<u8>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    bundle_size: Option<u8>,
 }
 
 impl From<&types::Receipt> for Receipt {
@@ -72,6 +87,10 @@ impl From<&types::Receipt> for Receipt {
             item: Some(Item(receipt.item().clone())),
             amount: Amount(receipt.amount()),
             attempt_id: Attempt(receipt.attempt().clone()),
+            source_key: receipt.source_key().map(|key| SourceKey(key.to_owned())),
+            metadata: Some(receipt.metadata().clone()).filter(|metadata| !metadata.is_empty()),
+            bundle_position: receipt.bundle().map(|(position, _)| position),
+            bundle_size: receipt.bundle().map(|(_, size)| size),
         }
     }
 }
@@ -91,7 +110,16 @@ impl Receipt {
             return Err(BadField::new(excess, UNKNOWN));
         }
         let receipt: Self = fields.read()?;
+        let extras = Extras {
+            source_key: receipt.source_key.map(|key| key.0),
+            metadata: receipt.metadata.unwrap_or_default(),
+            bundle: receipt.bundle_position.zip(receipt.bundle_size),
+        };
+        extras
+            .check()
+            .map_err(|error| BadField::new("receipt", error.to_string()))?;
         Ok(types::Receipt::seal(Grant {
+            extras,
             authority,
             claim_id: receipt.claim_id.0,
             recorded_at: receipt.recorded_at_ms.0,
@@ -118,10 +146,7 @@ pub(crate) fn refused_outcome(outcome: &ClaimOutcome) -> Value {
             "applied": applied.as_ref().map(Receipt::from),
         }),
         ClaimOutcome::Conflict { subject, fields } => json!({
-            "subject": match subject {
-                ConflictSubject::Attempt => "attempt_id",
-                ConflictSubject::Event => "reward_event_id",
-            },
+            "subject": subject.name(),
             "fields": fields.iter().map(|field| field.name()).collect::<Vec<_>>(),
         }),
         ClaimOutcome::SpellingConflict { earlier } => json!({
@@ -129,6 +154,7 @@ pub(crate) fn refused_outcome(outcome: &ClaimOutcome) -> Value {
             "fields": ["reward_event_id"],
             "earlier_reward_event_id": earlier.as_str(),
         }),
+        ClaimOutcome::Voided(void) => json!({ "void": super::Void::from(void) }),
     }
 }
 
@@ -320,7 +346,7 @@ pub(crate) struct PaymentAttempt {
     pub(super) contradiction: Option<Contradiction>,
 }
 
-fn payment_statuses() -> ObjectBuilder {
+pub(crate) fn payment_statuses() -> ObjectBuilder {
     one_of(["ready", "unknown", "approved", "failed"])
 }
 

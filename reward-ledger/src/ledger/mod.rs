@@ -3,14 +3,16 @@
 mod outbox;
 mod payments;
 mod receipts;
+mod search;
 
 use std::sync::Arc;
 
 use lease_core::{FenceToken, LeaseName};
 
+pub use self::search::{ClaimFilter, ItemTotal, Reversals, Selected};
 use crate::audit::{Against, AuditReport, Expectations, OutsideRecords, Violation, audit};
 use crate::config::{LedgerBuilder, LedgerConfig, UnfencedPolicy};
-use crate::core::{BatchOutcome, ClaimOutcome, ReversalOutcome};
+use crate::core::{BatchOutcome, ClaimOutcome, ReversalOutcome, VoidOutcome};
 use crate::error::{ClaimError, ResetError, StoreError};
 use crate::event_id::RewardEventId;
 use crate::limits::{BATCH_CLAIMS_MAX, QUERY_ROWS_MAX, RESOURCE_BYTES_MAX};
@@ -18,7 +20,9 @@ use crate::store::{
     BatchRequest, ClaimRecord, ClaimRequest, Cursor, Health, Query, Records, ResetRequest, ReversalRequest,
     Standing, Store,
 };
-use crate::types::{Authority, Claim, FenceState, PlayerId, Reason, Receipt, UnixMillis, check_length};
+use crate::types::{
+    Authority, Bundle, Claim, FenceState, PlayerId, Reason, Receipt, UnixMillis, Void, check_length,
+};
 
 /// A reward ledger. Clones are cheap and share the store.
 #[derive(Debug, Clone)]
@@ -96,13 +100,52 @@ impl Ledger {
         Ok(self.store.claim_all(self.batch(claims)?).await?)
     }
 
+    /// Grants all items of a bundle or none. Resending it returns the original receipts, and other contents under the
+    /// same event id are a conflict.
+    ///
+    /// # Errors
+    /// [`ClaimError`]. Check [`ClaimError::may_have_applied`]: the request may have succeeded.
+    ///
+    /// # Cancel safety
+    /// As [`Ledger::claim`].
+    pub async fn claim_bundle(&self, bundle: &Bundle) -> Result<BatchOutcome, ClaimError> {
+        self.claim_all(bundle.claims().to_vec()).await
+    }
+
+    /// Returns the result that each claim would get by itself, or `None` if it would be granted. An unfenced claim is
+    /// checked for everything but its token, even if the ledger would not accept it.
+    ///
+    /// # Errors
+    /// [`ClaimError`]. Nothing is modified.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn preview(&self, claims: Vec<Claim>) -> Result<Vec<Option<ClaimOutcome>>, ClaimError> {
+        check_batch(&claims)?;
+        Ok(self.store.preview(claims).await?)
+    }
+
+    /// Cancels an event, as a refund does. If it was granted under any spelling, it is reversed, with all items of its
+    /// bundle. Otherwise it is voided, and a later claim gets [`ClaimOutcome::Voided`].
+    ///
+    /// # Errors
+    /// [`StoreError`]. The request may have been applied; retrying is safe.
+    ///
+    /// # Cancel safety
+    /// A dropped call may or may not have cancelled the event.
+    pub async fn void(
+        &self,
+        player: impl Into<PlayerId>,
+        event: &RewardEventId,
+        reason: Reason,
+    ) -> Result<VoidOutcome, StoreError> {
+        self.store
+            .void(Void::new(player.into(), event, self.now(), reason))
+            .await
+    }
+
     fn batch(&self, claims: Vec<Claim>) -> Result<BatchRequest, ClaimError> {
-        if claims.len() > BATCH_CLAIMS_MAX {
-            return Err(ClaimError::BatchTooLarge {
-                max: BATCH_CLAIMS_MAX,
-                len: claims.len(),
-            });
-        }
+        check_batch(&claims)?;
         for claim in &claims {
             self.check_authority(claim)?;
         }
@@ -321,5 +364,15 @@ impl Ledger {
     /// Safe: the ledger still closes.
     pub async fn close(&self) -> Result<(), StoreError> {
         self.store.close().await
+    }
+}
+
+const fn check_batch(claims: &[Claim]) -> Result<(), ClaimError> {
+    match claims.len() {
+        len if len > BATCH_CLAIMS_MAX => Err(ClaimError::BatchTooLarge {
+            max: BATCH_CLAIMS_MAX,
+            len,
+        }),
+        _ => Ok(()),
     }
 }

@@ -1,9 +1,12 @@
 //! Payment attempts as their users see them.
 
 use super::Ledger;
+use super::search::EMPTY_PAGES_MAX;
 use crate::core::{PaymentOutcome, PaymentReport, ReportOutcome};
 use crate::error::StoreError;
-use crate::types::{OrderId, PaymentAttempt, PaymentStart};
+use crate::limits::QUERY_ROWS_MAX;
+use crate::store::{PaymentQuery, Payments};
+use crate::types::{AttemptId, OrderId, PaymentAttempt, PaymentStart};
 
 impl Ledger {
     /// Starts a payment attempt, unless another attempt of the order is active or contradicted. Call the gateway
@@ -41,6 +44,40 @@ impl Ledger {
             );
         }
         Ok(outcome)
+    }
+
+    /// Returns a page of at most `rows_max` attempts with a status, capped at [`QUERY_ROWS_MAX`]. Pass the page's `next`
+    /// as `after` until it is `None`; a short or empty page need not be the last.
+    ///
+    /// # Errors
+    /// [`StoreError`]. Nothing is modified.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn find_payments(
+        &self,
+        query: PaymentQuery,
+        after: Option<AttemptId>,
+        rows_max: usize,
+    ) -> Result<Payments, StoreError> {
+        let mut page = Payments {
+            attempts: Vec::new(),
+            next: after,
+        };
+        for _ in 0..EMPTY_PAGES_MAX {
+            page = self
+                .store()
+                .find_payments(query, page.next, QUERY_ROWS_MAX)
+                .await?;
+            if !page.attempts.is_empty() || page.next.is_none() {
+                break;
+            }
+        }
+        if page.attempts.len() > rows_max.max(1) {
+            page.attempts.truncate(rows_max.max(1));
+            page.next = page.attempts.last().map(|last| last.attempt.clone());
+        }
+        Ok(page)
     }
 
     /// Returns all attempts of an order in any spelling, oldest first.

@@ -289,7 +289,7 @@ fn body(delivery: &Delivery) -> String {
         Authority::Fenced(fence) => Some(String::from_utf8_lossy(fence.resource.as_bytes()).into_owned()),
         Authority::Unfenced => None,
     };
-    json!({
+    let mut body = json!({
         "kind": kind,
         "delivery_id": delivery.id.to_string(),
         "claim_id": receipt.claim_id().to_string(),
@@ -300,8 +300,27 @@ fn body(delivery: &Delivery) -> String {
         "resource": resource,
         "fence_token": receipt.token().map(|token| token.get().to_string()),
         "reason": delivery.reversal.as_ref().map(|reversal| reversal.reason.as_str().to_owned()),
-    })
-    .to_string()
+    });
+    let optional = [
+        ("source_key", receipt.source_key().map(|key| json!(key))),
+        (
+            "metadata",
+            (!receipt.metadata().is_empty()).then(|| json!(receipt.metadata())),
+        ),
+        (
+            "bundle_position",
+            receipt.bundle().map(|(position, _)| json!(position)),
+        ),
+        ("bundle_size", receipt.bundle().map(|(_, size)| json!(size))),
+    ];
+    if let Some(fields) = body.as_object_mut() {
+        fields.extend(
+            optional
+                .into_iter()
+                .filter_map(|(name, value)| Some((name.to_owned(), value?))),
+        );
+    }
+    body.to_string()
 }
 
 /// The start of an answer, in words. Reading it to its end lets the connection be used again.

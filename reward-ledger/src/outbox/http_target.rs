@@ -163,21 +163,11 @@ impl HttpTargetBuilder {
     }
 
     fn client(&self, url: &Url) -> Result<Client, String> {
-        // Another part of the process may have chosen one already; then that one is used.
-        let _chosen = rustls::crypto::ring::default_provider().install_default();
-        let client = Client::builder()
-            .redirect(redirect::Policy::none())
-            .connect_timeout(CONNECT_TIMEOUT)
-            .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
         let roots = self.roots.as_deref().map(parse_roots).transpose();
         let roots = roots
             .map_err(|why| format!("target CA bundle: {why}"))?
             .unwrap_or_default();
-        let client = match url.scheme() {
-            "https" => client.tls_certs_merge(roots),
-            // Nobody is to be vouched for; a machine without any authorities is no trouble.
-            _ => client.tls_certs_only(roots),
-        };
+        let client = http_client(url, roots);
         let failed = |error| format!("cannot set up TLS for the target: {}", with_causes(error));
         client.build().map_err(failed)
     }
@@ -197,6 +187,21 @@ impl HttpTargetBuilder {
             secrets.add(proxy.password().unwrap_or_default());
         }
         secrets
+    }
+}
+
+/// A client for `url` that trusts `roots` besides the system's authorities, and follows no redirect.
+pub(crate) fn http_client(url: &Url, roots: Vec<Certificate>) -> reqwest::ClientBuilder {
+    // Another part of the process may have chosen one already; then that one is used.
+    let _chosen = rustls::crypto::ring::default_provider().install_default();
+    let client = Client::builder()
+        .redirect(redirect::Policy::none())
+        .connect_timeout(CONNECT_TIMEOUT)
+        .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
+    match url.scheme() {
+        "https" => client.tls_certs_merge(roots),
+        // Plain HTTP must work on a host without any authorities.
+        _ => client.tls_certs_only(roots),
     }
 }
 

@@ -321,7 +321,7 @@ impl Task {
         let mut players: BTreeMap<_, Vec<Delivery>> = BTreeMap::new();
         for delivery in leased.deliveries {
             players
-                .entry(delivery.receipt.player())
+                .entry(delivery.receipt.player().key())
                 .or_default()
                 .push(delivery);
         }

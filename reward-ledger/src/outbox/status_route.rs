@@ -16,21 +16,25 @@ const SHAPES_MAX: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Shape {
     kind: String,
-    /// One bit for each ASCII character of the event id that a router or decoder may treat specially.
+    /// One bit for each ASCII character that a router or decoder may treat specially, and bit 0 for a player id that is
+    /// not a number.
     punctuation: u128,
     limits_exceeded: usize,
 }
 
 impl Shape {
     fn of(key: &str) -> Self {
-        let (kind, _, event) = parts(key);
+        let (kind, player, event) = parts(key);
         let special = |byte: &u8| byte.is_ascii_punctuation() && !b"-_:".contains(byte);
         Self {
             kind: kind.to_owned(),
             punctuation: event
                 .bytes()
+                .chain(player.bytes())
                 .filter(special)
-                .fold(0, |bits, byte| bits | (1 << byte)),
+                .fold(player.parse::<i64>().is_err().into(), |bits, byte| {
+                    bits | (1 << byte)
+                }),
             limits_exceeded: LENGTH_LIMITS.iter().filter(|limit| key.len() > **limit).count(),
         }
     }
@@ -148,6 +152,7 @@ mod tests {
         let long = format!("grant/2/{}", "a".repeat(100));
         for (key, is_similar) in [
             ("grant/-2/s34:player-2:rank_3", true),
+            ("grant/D5A3F0C19B7E2468/s34:rank_3", false),
             ("grant/2/v1.2", true),
             ("grant/2/a/b", false),
             ("grant/2/a+b", false),

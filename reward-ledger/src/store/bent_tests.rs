@@ -27,7 +27,8 @@ fn stored<R: Record + PartialEq + Debug>(row: &R) -> R {
 
 fn say_the_same(row: &Archived) -> Result<(), TestCaseError> {
     match row {
-        Archived::Claim(claim) => {
+        Archived::Claim(super::ArchivedClaim::Voided(_)) => unreachable!("the strategy has no voids"),
+        Archived::Claim(super::ArchivedClaim::Granted(claim)) => {
             stored(&LedgerRow::of(&claim.receipt));
             let row = stored(&OutboxRow::of_grant(&claim.receipt, &claim.progress));
             prop_assert_eq!(&row.progress(), &claim.progress);

@@ -11,7 +11,8 @@ use super::keys;
 use super::outbox_records::{DoubtRow, OutboxRow, ReversalRow, StateRow, SubjectRow};
 use super::payment_records::{ContradictionRow, FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
 use super::records::{
-    AnswerRow, AttemptRow, FenceRow, HeadRow, ImportRow, LedgerRow, ReceiptShown, ResetRow,
+    AnswerRow, AttemptRow, FenceRow, HeadRow, ImportRow, LedgerRow, ReceiptShown, ResetRow, SourceRow,
+    VoidRow,
 };
 use crate::event_id::RewardEventId;
 use crate::limits::RECORD_BYTES_MAX;
@@ -359,4 +360,40 @@ fn bytes_that_are_not_the_records_are_refused() {
         codec::decode::<LedgerRow>(&bytes),
         Err(CodecError::Decode(_))
     ));
+}
+
+#[test]
+fn text_players_and_purchases_are_stored_as_they_were() {
+    let (player, event) = (
+        PlayerId::parse("D5A3F0C19B7E2468").unwrap(),
+        RewardEventId::parse("pack").unwrap(),
+    );
+    let claim = Claim::unfenced_builder(player, event, 500)
+        .item("gold")
+        .attempt("a");
+    let claim = claim.source_key("GPA.1").metadata("sku", "starter");
+    let more = (crate::Item::new("key").unwrap(), crate::Amount::new(1).unwrap());
+    let bundle = claim.build_bundle([more]).unwrap();
+    let receipt = Receipt::issue(&bundle.claims()[0], ClaimId::new(7), UnixMillis::new(9));
+    matches_golden("receipt-v2", receipt.as_bytes());
+    assert_eq!(
+        format!("{:?}", Receipt::from_bytes(receipt.as_bytes()).unwrap()),
+        format!("{receipt:?}")
+    );
+    record(
+        "source-v1",
+        &SourceRow {
+            claim_id: 7,
+            player: "p".into(),
+        },
+    );
+    record(
+        "void-v1",
+        &VoidRow {
+            player: "p".into(),
+            event: "pack".into(),
+            at_ms: 9,
+            reason: "refund".into(),
+        },
+    );
 }

@@ -20,8 +20,11 @@
 //! | `n` | payment attempt, by order | length of the canonical order id (1 byte), that id, attempt id |
 //! | `x` | payment attempt with an unsettled contradiction | attempt id |
 //! | `s` | first spelling of an event, unless it is canonical | player, canonical event |
+//! | `u` | redeemed source key | source key |
+//! | `y` | void | player, canonical event |
+//! | `k` | payment attempt that is ready or unknown | attempt id |
 //!
-//! Numbers are 8 bytes, big-endian; players with the sign bit turned, so that they sort as numbers.
+//! Numbers are 8 bytes, big-endian. Players are their keys, with the sign bit turned, so that they sort as numbers.
 
 use lease_core::{FenceToken, LeaseName};
 
@@ -51,6 +54,9 @@ const BY_TOKEN: &[u8] = b"t";
 const BY_ORDER: &[u8] = b"n";
 pub(crate) const CONTRADICTED: &[u8] = b"x";
 const SPELLINGS: &[u8] = b"s";
+pub(crate) const SOURCES: &[u8] = b"u";
+pub(crate) const VOIDS: &[u8] = b"y";
+pub(crate) const UNRESOLVED: &[u8] = b"k";
 
 const SIGN_BIT: u64 = 1 << 63;
 
@@ -66,10 +72,36 @@ pub(crate) fn spelling(player: PlayerId, event: &RewardEventId) -> Vec<u8> {
     [SPELLINGS, &player_bytes(player), event.canonical().as_bytes()].concat()
 }
 
-/// Player and canonical event of a [`spelling`] key.
+pub(crate) fn void(player: PlayerId, canonical_event: &str) -> Vec<u8> {
+    [VOIDS, &player_bytes(player), canonical_event.as_bytes()].concat()
+}
+
+pub(crate) fn source(source_key: &str) -> Vec<u8> {
+    [SOURCES, source_key.as_bytes()].concat()
+}
+
+pub(crate) fn unresolved(attempt: &AttemptId) -> Vec<u8> {
+    [UNRESOLVED, attempt.as_str().as_bytes()].concat()
+}
+
+/// What the claims of all events with this prefix begin with.
+pub(crate) fn by_event_prefix(prefix: &str) -> Vec<u8> {
+    [BY_EVENT, prefix.as_bytes()].concat()
+}
+
+/// The event in a key of [`by_event`] that goes on to its claim.
+#[cfg(feature = "postgres")]
+pub(crate) fn read_by_event(key: &[u8]) -> Option<&str> {
+    let (event, _) = key.strip_prefix(BY_EVENT)?.split_last_chunk::<9>()?;
+    std::str::from_utf8(event)
+        .ok()
+        .filter(|event| !event.contains('\0'))
+}
+
+/// Player and canonical event of a [`spelling`] or [`void`] key.
 #[cfg(feature = "postgres")]
 pub(crate) fn read_spelling(key: &[u8]) -> Option<(PlayerId, &str)> {
-    let (player, event) = key.strip_prefix(SPELLINGS)?.split_first_chunk()?;
+    let (player, event) = key.get(1..)?.split_first_chunk()?;
     Some((player_of(*player), std::str::from_utf8(event).ok()?))
 }
 
@@ -234,6 +266,9 @@ pub(crate) enum ScanOf {
     /// By the partition's number.
     Heads(u16),
     ByEvent(RewardEventId),
+    ByEventPrefix(String),
+    Voids,
+    UnresolvedPayments,
     ByToken(LeaseName, Option<FenceToken>),
     ByTime,
     Payments,
@@ -257,6 +292,11 @@ pub(crate) fn read_scan(prefix: &[u8]) -> Option<ScanOf> {
         (b'd', true) => Some(ScanOf::Dead),
         (b'w', true) => Some(ScanOf::ByTime),
         (b'p', true) => Some(ScanOf::Payments),
+        (b'k', true) => Some(ScanOf::UnresolvedPayments),
+        (b'y', true) => Some(ScanOf::Voids),
+        (b'e', _) if !rest.ends_with(&[0]) => {
+            Some(ScanOf::ByEventPrefix(String::from_utf8(rest.to_vec()).ok()?))
+        }
         (b'q', false) => Some(ScanOf::Open(player()?)),
         (b'h', false) => Some(ScanOf::Heads(u16::from_be_bytes(rest.try_into().ok()?))),
         (b'e', false) => {
@@ -309,9 +349,10 @@ pub(crate) fn read_fence(key: &[u8]) -> Option<LeaseName> {
     LeaseName::new(key.strip_prefix(FENCES)?).ok()
 }
 
-/// Attempt of a payment's key.
+/// Attempt of a [`payment`] or [`unresolved`] key.
 pub(crate) fn read_payment(key: &[u8]) -> Option<AttemptId> {
-    AttemptId::new(std::str::from_utf8(key.strip_prefix(PAYMENTS)?).ok()?).ok()
+    AttemptId::new(std::str::from_utf8(key.strip_prefix(PAYMENTS).or(key.strip_prefix(UNRESOLVED))?).ok()?)
+        .ok()
 }
 
 /// The last part of the key of a payment attempt in its order's list.
@@ -363,7 +404,7 @@ fn read_attempt_and_token(text: &[u8], token: &[u8]) -> Option<(AttemptId, Optio
 }
 
 fn player_bytes(player: PlayerId) -> [u8; 8] {
-    (player.get().cast_unsigned() ^ SIGN_BIT).to_be_bytes()
+    (player.key().cast_unsigned() ^ SIGN_BIT).to_be_bytes()
 }
 
 fn player_of(bytes: [u8; 8]) -> PlayerId {

@@ -45,12 +45,13 @@ pub use self::postgres::PostgresStage;
 #[cfg(feature = "postgres")]
 pub use self::postgres::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder, PostgresStore};
 pub(crate) use self::requests::{
-    AmendRequest, Amendment, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, BatchRequest, ClaimRequest,
-    LeaseRequest, LeasedRows, ResetRequest, Restored, ReversalRequest, SettleRequest, Share, Shown,
+    AmendRequest, Amendment, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, ArchivedGrant, BatchRequest,
+    ClaimRequest, LeaseRequest, LeasedRows, ResetRequest, Restored, ReversalRequest, SettleRequest, Share,
+    Shown,
 };
 pub use self::requests::{
-    Amended, ArchivePage, ArchiveTable, Archived, ClaimRecord, Deliveries, ImportStart, OutboxQuery, Query,
-    Records, Standing,
+    Amended, ArchivePage, ArchiveTable, Archived, ClaimRecord, Deliveries, ImportStart, OutboxQuery,
+    PaymentQuery, Payments, Query, Records, Standing,
 };
 #[cfg(all(feature = "sled", any(test, feature = "test-util")))]
 pub use self::simulated::SimulatedStore;
@@ -61,13 +62,13 @@ pub(crate) use self::sled::corrupt_tests::tamper;
 #[cfg(feature = "sled")]
 pub use self::sled::{SledConfig, SledConfigBuilder, SledStore};
 use crate::core::{
-    BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
+    BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome, VoidOutcome,
 };
 use crate::error::{StorageFailure, StoreError};
 use crate::event_id::RewardEventId;
 use crate::types::{
-    AttemptId, ClaimBody, ClaimId, Delivery, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId,
-    Receipt, Reversal, Settled, UnixMillis,
+    AttemptId, Claim, ClaimBody, ClaimId, Delivery, FenceState, OrderId, PaymentAttempt, PaymentStart,
+    PlayerId, Receipt, Reversal, Settled, UnixMillis, Void,
 };
 
 /// The answer of a store, later.
@@ -91,6 +92,22 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
 
     /// Reverses a grant, writing its ledger row and outbox row atomically.
     fn reverse(&self, request: ReversalRequest) -> StoreFuture<'_, ReversalOutcome>;
+
+    /// Returns the result that each claim would get by itself, or `None` if it would be granted.
+    #[doc(hidden)]
+    fn preview(&self, claims: Vec<Claim>) -> StoreFuture<'_, Vec<Option<ClaimOutcome>>>;
+
+    /// Reverses grants in one transaction.
+    #[doc(hidden)]
+    fn reverse_each(&self, requests: Vec<ReversalRequest>) -> StoreFuture<'_, Vec<ReversalOutcome>>;
+
+    /// Reverses an event if it was granted, and otherwise prevents its grant.
+    #[doc(hidden)]
+    fn void(&self, void: Void) -> StoreFuture<'_, VoidOutcome>;
+
+    /// Returns the player who has redeemed a source key.
+    #[doc(hidden)]
+    fn redeemer(&self, source_key: String) -> StoreFuture<'_, Option<PlayerId>>;
 
     /// Returns a claim with its delivery and reversal. The event id may have any spelling.
     fn record(&self, player: PlayerId, event: RewardEventId) -> StoreFuture<'_, Option<ClaimRecord>>;
@@ -136,6 +153,15 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
 
     /// Returns all attempts of an order, oldest first.
     fn payments(&self, order: OrderId) -> StoreFuture<'_, Vec<PaymentAttempt>>;
+
+    /// Returns the matches among the next `rows_max` attempts.
+    #[doc(hidden)]
+    fn find_payments(
+        &self,
+        query: PaymentQuery,
+        after: Option<AttemptId>,
+        rows_max: usize,
+    ) -> StoreFuture<'_, Payments>;
 
     // The whole of it.
 
@@ -250,6 +276,7 @@ pub struct Page {
 
 /// One row of a table, joined with the rows that it should match, all read at one moment.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "only a page of entries is in memory")]
 pub(crate) enum Entry {
     Claim(ClaimEntry),
     Ledger(LedgerEntry),
@@ -287,6 +314,10 @@ pub(crate) struct ClaimEntry {
     pub(crate) reversal: Option<ReversalEntry>,
     /// Whether the answer to the attempt that made the claim is stored.
     pub(crate) has_answer: bool,
+    /// The player to whom its source key is bound.
+    pub(crate) redeemer: Option<PlayerId>,
+    /// A void of its event, which only an older version can have ignored.
+    pub(crate) void: Option<Void>,
 }
 
 impl ClaimEntry {

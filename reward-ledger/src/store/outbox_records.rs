@@ -96,7 +96,7 @@ impl OutboxRow {
 
     fn new(receipt: &Receipt, subject: SubjectRow, progress: &DeliveryProgress) -> Self {
         Self {
-            player: receipt.player().get(),
+            player: receipt.player().key(),
             event: receipt.event().as_str().to_owned(),
             subject,
             state: StateRow::of(progress.state()),
@@ -211,7 +211,7 @@ impl ReversalRow {
     pub(crate) fn of(reversal: &Reversal) -> Self {
         Self {
             id: reversal.id.get(),
-            player: reversal.player.get(),
+            player: reversal.player.key(),
             event: reversal.event.as_str().to_owned(),
             at_ms: reversal.recorded_at.get(),
             reason: reversal.reason.as_str().to_owned(),

@@ -6,7 +6,7 @@ use super::records::{AttemptRow, LedgerRow};
 use super::rows::Rows;
 use super::transaction::{
     has_answer, join_delivery, read, read_fence_state, read_payment, read_payments, read_receipt,
-    read_reversal,
+    read_redeemer, read_reversal, read_void,
 };
 use super::{
     AttemptEntry, ClaimEntry, Cursor, Entry, LedgerEntry, LedgerLine, Listing, OutboxEntry, Page,
@@ -81,7 +81,7 @@ fn claim(rows: &dyn Rows, key: &[u8], value: &[u8]) -> Result<Entry, Problem> {
         Authority::Fenced(fence) => read_fence_state(rows, &fence.resource)?,
         Authority::Unfenced => None,
     };
-    let reversal = match read_reversal(rows, receipt.claim_id())? {
+    let reversal = match read_reversal(rows, &receipt)? {
         Some(reversal) => Some(ReversalEntry {
             ledger: read::<LedgerRow>(rows, &keys::ledger(reversal.player, reversal.id))?.map(line),
             outbox: read::<OutboxRow>(rows, &keys::outbox(reversal.id))?.map(|row| row.claim_id(reversal.id)),
@@ -93,6 +93,8 @@ fn claim(rows: &dyn Rows, key: &[u8], value: &[u8]) -> Result<Entry, Problem> {
         player,
         event,
         reversal,
+        redeemer: read_redeemer(rows, receipt.source_key())?,
+        void: read_void(rows, receipt.player(), receipt.event())?,
         has_answer: has_answer(rows, &receipt)?,
         receipt,
         ledger: ledger.map(line),
@@ -107,7 +109,7 @@ fn ledger(rows: &dyn Rows, key: &[u8], value: &[u8]) -> Result<Entry, Problem> {
     let event = RewardEventId::stored(&row.event).map_err(|error| bad_value(key, &error))?;
     let claim = read_receipt(rows, player, &event)?;
     let reversal = match &claim {
-        Some(claim) => read_reversal(rows, claim.claim_id())?,
+        Some(claim) => read_reversal(rows, claim)?,
         None => None,
     };
     Ok(Entry::Ledger(LedgerEntry {
@@ -125,13 +127,13 @@ fn outbox(rows: &dyn Rows, key: &[u8], value: &[u8]) -> Result<Entry, Problem> {
     let about = row.claim_id(id);
     let event = row.event().map_err(|error| bad_value(key, &error))?;
     let claim = read_receipt(rows, row.player(), &event)?;
-    let is_there = claim.is_some_and(|claim| claim.claim_id() == about)
-        && match row.subject {
-            SubjectRow::Grant => true,
-            SubjectRow::Reversal { .. } => {
-                read_reversal(rows, about)?.is_some_and(|reversal| reversal.id == id)
-            }
-        };
+    let is_there = match (claim.filter(|claim| claim.claim_id() == about), row.subject) {
+        (None, _) => false,
+        (Some(_), SubjectRow::Grant) => true,
+        (Some(claim), SubjectRow::Reversal { .. }) => {
+            read_reversal(rows, &claim)?.is_some_and(|reversal| reversal.id == id)
+        }
+    };
     let delivery = if is_there {
         Some(join_delivery(rows, id, &row)?)
     } else {

@@ -3,10 +3,10 @@
 use super::outbox_records::{OutboxRow, SubjectRow};
 use super::records::LedgerRow;
 use super::rows::{Row, Rows};
-use super::transaction::{corrupt, decode, join_delivery, join_record, read, read_receipt};
-use super::{ClaimRecord, Cursor, Deliveries, OutboxQuery, Query, Records, keys};
+use super::transaction::{corrupt, decode, join_delivery, join_record, read, read_payment, read_receipt};
+use super::{ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Query, Records, keys};
 use crate::error::StorageFailure;
-use crate::types::ClaimId;
+use crate::types::{AttemptId, ClaimId};
 
 /// The next claims of a query. A page may be short, or empty, and not be the last.
 pub(crate) fn find(
@@ -19,13 +19,25 @@ pub(crate) fn find(
         Query::All => keys::OUTBOX.to_vec(),
         Query::Player(player) => keys::ledger_of(*player),
         Query::Event(event) => keys::by_event(event),
+        Query::EventPrefix(prefix) if prefix.contains('\0') => {
+            return Ok(Records {
+                records: Vec::new(),
+                next: None,
+            });
+        }
+        Query::EventPrefix(prefix) => keys::by_event_prefix(prefix),
         Query::Resource(resource) => keys::by_token(resource, None),
         Query::Token(fence) => keys::by_token(&fence.resource, Some(fence.token)),
         Query::Time { .. } => keys::BY_TIME.to_vec(),
     };
     let start = match query {
         Query::Time { from, .. } => Some(keys::by_time(*from)),
-        Query::All | Query::Player(_) | Query::Event(_) | Query::Resource(_) | Query::Token(_) => None,
+        Query::All
+        | Query::Player(_)
+        | Query::Event(_)
+        | Query::Resource(_)
+        | Query::Token(_)
+        | Query::EventPrefix(_) => None,
     };
     // A cursor of another query must not lead out of this one's rows.
     let after = after
@@ -50,7 +62,41 @@ pub(crate) fn find(
             records.push(record(rows, &row.0)?);
         }
     }
+    if let Query::Player(player) = query {
+        records.retain(|record| record.receipt.player().is(*player));
+    }
     Ok(Records { records, next })
+}
+
+/// The matches among the next `rows_max` payment attempts. Ready and unknown ones have an index.
+pub(crate) fn payments(
+    rows: &dyn Rows,
+    query: PaymentQuery,
+    after: Option<&AttemptId>,
+    rows_max: usize,
+) -> Result<Payments, StorageFailure> {
+    let (prefix, after) = match query {
+        PaymentQuery::Ready | PaymentQuery::Unknown => (keys::UNRESOLVED, after.map(keys::unresolved)),
+        PaymentQuery::All | PaymentQuery::Approved | PaymentQuery::Failed => {
+            (keys::PAYMENTS, after.map(keys::payment))
+        }
+    };
+    let mut attempts = Vec::new();
+    for (key, _) in rows.scan(prefix, after.as_deref(), rows_max)? {
+        let missing = || corrupt("list of payments", &key, "its attempt is missing");
+        let id = keys::read_payment(&key).ok_or_else(missing)?;
+        attempts.push(read_payment(rows, &id)?.ok_or_else(missing)?);
+    }
+    let next = attempts
+        .last()
+        .filter(|_| attempts.len() == rows_max)
+        .map(|last| last.attempt.clone());
+    attempts.retain(|attempt| {
+        query
+            .status()
+            .is_none_or(|status| status == attempt.status.name())
+    });
+    Ok(Payments { attempts, next })
 }
 
 /// Whether a row stands for a claim; ledger and outbox hold rows of reversals as well.
@@ -58,7 +104,11 @@ fn is_of_a_claim(query: &Query, (key, value): &Row) -> Result<bool, StorageFailu
     Ok(match query {
         Query::All => decode::<OutboxRow>(key, value)?.subject == SubjectRow::Grant,
         Query::Player(_) => decode::<LedgerRow>(key, value)?.amount > 0,
-        Query::Event(_) | Query::Resource(_) | Query::Token(_) | Query::Time { .. } => true,
+        Query::Event(_)
+        | Query::Resource(_)
+        | Query::Token(_)
+        | Query::Time { .. }
+        | Query::EventPrefix(_) => true,
     })
 }
 
@@ -98,5 +148,8 @@ pub(crate) fn deliveries(
         Some(last) if found.len() == rows_max => Some(last.id),
         Some(_) | None => None,
     };
+    if let OutboxQuery::OpenOf(player) = query {
+        deliveries.retain(|delivery| delivery.receipt.player().is(player));
+    }
     Ok(Deliveries { deliveries, next })
 }

@@ -13,7 +13,8 @@ use super::{ArchivedAnswer, ArchivedAttempt, AttemptStanding, Shown};
 use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::event_id::RewardEventId;
 use crate::types::{
-    Amount, ClaimBody, ClaimField, FenceReset, FenceState, InvalidField, Item, PlayerId, Receipt, UnixMillis,
+    Amount, ClaimBody, ClaimField, FenceReset, FenceState, InvalidField, Item, PlayerId, Reason, Receipt,
+    UnixMillis, Void,
 };
 
 /// Where the ledger stands: one row.
@@ -113,6 +114,56 @@ impl Record for AttemptRow {
     const VERSION: u8 = 1;
 }
 
+/// The first claim with a source key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SourceRow {
+    pub(crate) claim_id: u64,
+    pub(crate) player: String,
+}
+
+impl Record for SourceRow {
+    const NAME: &'static str = "source key";
+    const VERSION: u8 = 1;
+}
+
+/// An event that must not be granted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct VoidRow {
+    pub(crate) player: String,
+    pub(crate) event: String,
+    pub(crate) at_ms: u64,
+    pub(crate) reason: String,
+}
+
+impl Record for VoidRow {
+    const NAME: &'static str = "void";
+    const VERSION: u8 = 1;
+}
+
+impl VoidRow {
+    pub(crate) fn of(void: &Void) -> Self {
+        Self {
+            player: void.player.to_string(),
+            event: void.event.to_string(),
+            at_ms: void.recorded_at.get(),
+            reason: void.reason.to_string(),
+        }
+    }
+
+    pub(crate) fn void(&self) -> Result<Void, InvalidField> {
+        let (player, event) = (
+            PlayerId::stored(&self.player)?,
+            RewardEventId::stored(&self.event)?,
+        );
+        Ok(Void::new(
+            player,
+            &event,
+            UnixMillis::new(self.at_ms),
+            Reason::new(&self.reason)?,
+        ))
+    }
+}
+
 /// A row that decodes and makes no sense.
 #[derive(Debug, Error)]
 pub(crate) enum InvalidRow {
@@ -123,15 +174,6 @@ pub(crate) enum InvalidRow {
     #[error("it refers to a missing claim")]
     ClaimMissing,
 }
-
-/// Every field with its bit in [`AnswerRow::EventConflict`]; bits are never used again.
-const FIELD_BITS: [(ClaimField, u8); 5] = [
-    (ClaimField::Resource, 1),
-    (ClaimField::Player, 2),
-    (ClaimField::Event, 4),
-    (ClaimField::Item, 8),
-    (ClaimField::Amount, 16),
-];
 
 impl FenceRow {
     pub(crate) fn state(&self) -> Result<FenceState, InvalidRow> {
@@ -189,14 +231,15 @@ impl AttemptRow {
             },
             // The stored body decides it anew each time, to the same answer.
             ClaimOutcome::Conflict {
-                subject: ConflictSubject::Attempt,
+                subject: ConflictSubject::Attempt | ConflictSubject::SourceKey,
                 ..
             }
+            | ClaimOutcome::Voided(_)
             | ClaimOutcome::SpellingConflict { .. } => return None,
         };
         Some(Self {
             resource: body.resource.as_ref().map(|name| name.as_bytes().to_vec()),
-            player: body.player.get(),
+            player: body.player.key(),
             event: body.event.as_str().to_owned(),
             item: body.item.as_str().to_owned(),
             amount: body.amount.get(),
@@ -210,7 +253,7 @@ impl AttemptRow {
         let body = &archived.body;
         Self {
             resource: body.resource.as_ref().map(|name| name.as_bytes().to_vec()),
-            player: body.player.get(),
+            player: body.player.key(),
             event: body.event.as_str().to_owned(),
             item: body.item.as_str().to_owned(),
             amount: body.amount.get(),
@@ -304,15 +347,15 @@ impl AttemptRow {
 }
 
 fn field_bits(fields: &[ClaimField]) -> u8 {
-    FIELD_BITS
-        .iter()
-        .filter(|(field, _)| fields.contains(field))
-        .fold(0, |bits, (_, bit)| bits | bit)
+    let bits = (0..)
+        .zip(ClaimField::ALL)
+        .filter(|(_, field)| fields.contains(field));
+    bits.fold(0, |bits, (bit, _)| bits | 1 << bit)
 }
 
 fn fields_of(bits: u8) -> Vec<ClaimField> {
-    FIELD_BITS
-        .iter()
-        .filter_map(|&(field, bit)| (bits & bit != 0).then_some(field))
+    let fields = (0..).zip(ClaimField::ALL);
+    fields
+        .filter_map(|(bit, field)| (bits & 1 << bit != 0).then_some(field))
         .collect()
 }

@@ -8,7 +8,7 @@ use super::Cursor;
 use crate::event_id::RewardEventId;
 use crate::types::{
     AttemptId, Claim, ClaimBody, ClaimField, ClaimId, Delivery, DeliveryProgress, FenceState, Partition,
-    PaymentAttempt, PlayerId, PublisherId, Reason, Receipt, Reversal, Settlement, UnixMillis,
+    PaymentAttempt, PlayerId, PublisherId, Reason, Receipt, Reversal, Settlement, UnixMillis, Void,
 };
 
 /// A claim with the times that its transaction needs.
@@ -162,6 +162,8 @@ pub enum Query {
         /// The last millisecond.
         to: UnixMillis,
     },
+    /// Claims whose event id starts with this text, by event id.
+    EventPrefix(String),
 }
 
 /// A claim with its delivery and reversal.
@@ -200,6 +202,54 @@ pub struct Records {
     pub next: Option<Cursor>,
 }
 
+/// Selects payment attempts by their status.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PaymentQuery {
+    /// All attempts.
+    All,
+    /// Started, and not reported.
+    Ready,
+    /// Reported as unknown.
+    Unknown,
+    /// Paid.
+    Approved,
+    /// Not paid.
+    Failed,
+}
+
+impl PaymentQuery {
+    /// The name of the status.
+    pub(crate) const fn status(self) -> Option<&'static str> {
+        match self {
+            Self::All => None,
+            Self::Ready => Some("ready"),
+            Self::Unknown => Some("unknown"),
+            Self::Approved => Some("approved"),
+            Self::Failed => Some("failed"),
+        }
+    }
+
+    /// The query for a status name; all attempts for any other text.
+    #[cfg(feature = "server")]
+    pub(crate) fn named(status: Option<&str>) -> Self {
+        let mut queries = [Self::Ready, Self::Unknown, Self::Approved, Self::Failed].into_iter();
+        queries
+            .find(|query| query.status() == status)
+            .unwrap_or(Self::All)
+    }
+}
+
+/// A page of payment attempts.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Payments {
+    /// The attempts, by attempt id.
+    pub attempts: Vec<PaymentAttempt>,
+    /// The start of the next page; `None` on the last page.
+    pub next: Option<AttemptId>,
+}
+
 /// Selects outbox rows, by id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -227,7 +277,7 @@ pub struct Deliveries {
 pub enum ArchiveTable {
     /// Fences.
     Fences,
-    /// Claims with their ledger rows, outbox rows and reversals, by claim id.
+    /// Claims with their ledger rows, outbox rows and reversals, by claim id, and then voids.
     Claims,
     /// Stored results of claim attempts.
     Attempts,
@@ -243,7 +293,7 @@ impl ArchiveTable {
 /// One row of an export.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Archived {
-    /// A claim.
+    /// A claim or a void.
     Claim(ArchivedClaim),
     /// The stored result of a claim attempt.
     Attempt(ArchivedAttempt),
@@ -253,9 +303,20 @@ pub enum Archived {
     Fence(LeaseName, FenceState),
 }
 
+/// An event that cannot be granted again.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "nearly all rows are grants")]
+pub enum ArchivedClaim {
+    /// It was granted.
+    Granted(ArchivedGrant),
+    /// It was voided.
+    Voided(Void),
+}
+
 /// A claim with all its rows.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ArchivedClaim {
+pub struct ArchivedGrant {
     pub(crate) receipt: Receipt,
     pub(crate) progress: DeliveryProgress,
     /// The reversal, and how far its own delivery has come.

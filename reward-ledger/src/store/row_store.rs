@@ -7,21 +7,23 @@ use std::pin::Pin;
 use lease_core::LeaseName;
 
 use super::transaction::{
-    Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt,
+    Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt, read_redeemer,
 };
 use super::{
     AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Deliveries, Health,
-    ImportStart, LeaseRequest, LeasedRows, OutboxQuery, Page, Query, Records, ResetRequest, Restored,
-    ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture, Table, pages, queries,
+    ImportStart, LeaseRequest, LeasedRows, OutboxQuery, Page, PaymentQuery, Payments, Query, Records,
+    ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture,
+    Table, pages, queries,
 };
 use crate::core::{
-    BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
+    BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome, VoidOutcome,
 };
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
 use crate::limits::PAGE_ROWS_MAX;
 use crate::types::{
-    Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, Receipt, Settled, UnixMillis,
+    AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, Receipt, Settled,
+    UnixMillis, Void,
 };
 
 /// What a job touches: a store that runs several transactions at once keeps those apart that would only meet.
@@ -128,6 +130,44 @@ impl<S: RowStore> Store for S {
 
     fn reverse(&self, request: ReversalRequest) -> StoreFuture<'_, ReversalOutcome> {
         self.serve(Scope::Rest, move |transaction| transaction.reverse(&request))
+    }
+
+    fn preview(&self, claims: Vec<Claim>) -> StoreFuture<'_, Vec<Option<ClaimOutcome>>> {
+        self.serve(Scope::Read, move |transaction| {
+            // All are tried before an error counts, so that a database fetches their rows together.
+            let outcomes: Vec<_> = claims.iter().map(|claim| transaction.preview(claim)).collect();
+            outcomes.into_iter().collect()
+        })
+    }
+
+    fn reverse_each(&self, requests: Vec<ReversalRequest>) -> StoreFuture<'_, Vec<ReversalOutcome>> {
+        self.serve(Scope::Rest, move |transaction| {
+            requests
+                .iter()
+                .map(|request| transaction.reverse(request))
+                .collect()
+        })
+    }
+
+    fn void(&self, void: Void) -> StoreFuture<'_, VoidOutcome> {
+        self.serve(Scope::Rest, move |transaction| transaction.void(&void))
+    }
+
+    fn redeemer(&self, source_key: String) -> StoreFuture<'_, Option<PlayerId>> {
+        self.serve(Scope::Read, move |transaction| {
+            read_redeemer(transaction.rows(), Some(&source_key))
+        })
+    }
+
+    fn find_payments(
+        &self,
+        query: PaymentQuery,
+        after: Option<AttemptId>,
+        rows_max: usize,
+    ) -> StoreFuture<'_, Payments> {
+        self.serve(Scope::Read, move |transaction| {
+            queries::payments(transaction.rows(), query, after.as_ref(), rows_max)
+        })
     }
 
     fn record(&self, player: PlayerId, event: RewardEventId) -> StoreFuture<'_, Option<ClaimRecord>> {

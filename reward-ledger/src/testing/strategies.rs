@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use proptest::sample::subsequence;
 
 use crate::event_id::RewardEventId;
-use crate::store::{Archived, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, Shown};
+use crate::store::{Archived, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Shown};
 use crate::types::{
     Amount, AttemptId, Authority, ClaimBody, ClaimField, ClaimId, DeliveryProgress, DeliveryState, Doubt,
     FenceReset, FenceState, Finding, FoundBy, Grant, Item, Note, OrderId, PaymentAttempt, PaymentStatus,
@@ -14,7 +14,7 @@ use crate::types::{
 
 pub(crate) fn archived() -> impl Strategy<Value = Archived> {
     prop_oneof![
-        claim().prop_map(Archived::Claim),
+        claim().prop_map(ArchivedClaim::Granted).prop_map(Archived::Claim),
         attempt().prop_map(Archived::Attempt),
         payment().prop_map(Archived::Payment),
         (resource(), fence_state()).prop_map(|(resource, state)| Archived::Fence(resource, state)),
@@ -91,6 +91,7 @@ fn receipt() -> impl Strategy<Value = Receipt> {
             item: body.item,
             amount: body.amount,
             attempt,
+            extras: Default::default(),
         })
     })
 }
@@ -122,7 +123,7 @@ fn progress() -> impl Strategy<Value = DeliveryProgress> {
     })
 }
 
-fn claim() -> impl Strategy<Value = ArchivedClaim> {
+fn claim() -> impl Strategy<Value = ArchivedGrant> {
     let reversal = prop::option::of((any::<u64>(), time(), reason(), progress()));
     (receipt(), progress(), reversal).prop_map(|(receipt, progress, reversal)| {
         let reversal = reversal.map(|(id, recorded_at, reason, told)| {
@@ -136,7 +137,7 @@ fn claim() -> impl Strategy<Value = ArchivedClaim> {
             };
             (reversal, told)
         });
-        ArchivedClaim {
+        ArchivedGrant {
             receipt,
             progress,
             reversal,

@@ -1,7 +1,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::{InvalidClaim, InvalidField, check_text};
+use super::{InvalidField, check_text};
 use crate::limits::ATTEMPT_ID_BYTES_MAX;
 
 /// The idempotency key of a claim attempt. A retry with the same id returns the original result. A message id is a good
@@ -22,10 +22,14 @@ impl AttemptId {
     }
 
     /// A fresh one that no other attempt has: 128 random bits as 32 hex digits.
-    pub(crate) fn fresh() -> Result<Self, InvalidClaim> {
+    pub(crate) fn fresh() -> Option<Self> {
         let mut bits = [0_u8; 16];
-        getrandom::fill(&mut bits).map_err(|_| InvalidClaim::NoRandomness)?;
-        Ok(Self(Arc::from(format!("{:032x}", u128::from_be_bytes(bits)))))
+        getrandom::fill(&mut bits).ok()?;
+        Some(Self::of_bits(bits))
+    }
+
+    pub(crate) fn of_bits(bits: [u8; 16]) -> Self {
+        Self(Arc::from(hex::encode(bits)))
     }
 
     /// Returns the id as a string.

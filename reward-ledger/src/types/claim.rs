@@ -2,7 +2,7 @@ use std::fmt;
 
 use lease_core::{Fence, FenceToken, LeaseName};
 
-use super::{Amount, AttemptId, ClaimBuilder, Item, PlayerId};
+use super::{Amount, AttemptId, ClaimBuilder, Extras, Item, PlayerId};
 use crate::event_id::RewardEventId;
 use crate::types::InvalidField;
 
@@ -21,12 +21,13 @@ pub enum Authority {
 /// is unknown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claim {
-    pub(super) authority: Authority,
-    pub(super) player: PlayerId,
-    pub(super) event: RewardEventId,
-    pub(super) item: Item,
-    pub(super) amount: Amount,
-    pub(super) attempt: AttemptId,
+    pub(crate) authority: Authority,
+    pub(crate) player: PlayerId,
+    pub(crate) event: RewardEventId,
+    pub(crate) item: Item,
+    pub(crate) amount: Amount,
+    pub(crate) attempt: AttemptId,
+    pub(crate) extras: Extras,
 }
 
 impl Claim {
@@ -118,7 +119,7 @@ impl Claim {
     pub(crate) fn body(&self) -> ClaimBody {
         ClaimBody {
             resource: self.resource().cloned(),
-            player: self.player,
+            player: self.player.keyed(),
             event: self.event.clone(),
             item: self.item.clone(),
             amount: self.amount,
@@ -130,6 +131,7 @@ impl Claim {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ClaimBody {
     pub(crate) resource: Option<LeaseName>,
+    /// Only its key.
     pub(crate) player: PlayerId,
     pub(crate) event: RewardEventId,
     pub(crate) item: Item,
@@ -166,9 +168,24 @@ pub enum ClaimField {
     Item,
     /// The amount.
     Amount,
+    /// The source key.
+    SourceKey,
+    /// The size of the bundle, or the claim's position in it.
+    Bundle,
 }
 
 impl ClaimField {
+    /// A field's position is its bit in stored conflicts, so this list is append-only.
+    pub(crate) const ALL: [Self; 7] = [
+        Self::Resource,
+        Self::Player,
+        Self::Event,
+        Self::Item,
+        Self::Amount,
+        Self::SourceKey,
+        Self::Bundle,
+    ];
+
     /// The field's name in JSON and SQL.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -178,6 +195,8 @@ impl ClaimField {
             Self::Event => "reward_event_id",
             Self::Item => "item",
             Self::Amount => "amount",
+            Self::SourceKey => "source_key",
+            Self::Bundle => "items",
         }
     }
 }

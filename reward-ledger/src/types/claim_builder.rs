@@ -1,4 +1,7 @@
-use super::{Amount, AttemptId, Authority, Claim, InvalidClaim, InvalidField, Item, PlayerId, check_length};
+use super::{
+    Amount, AttemptId, Authority, Bundle, Claim, Extras, InvalidClaim, InvalidField, Item, PlayerId,
+    check_length,
+};
 use crate::event_id::RewardEventId;
 use crate::limits::RESOURCE_BYTES_MAX;
 
@@ -12,6 +15,7 @@ pub struct ClaimBuilder {
     amount: Result<Amount, InvalidField>,
     item: Result<Item, InvalidField>,
     attempt: Option<Result<AttemptId, InvalidField>>,
+    extras: Extras,
 }
 
 impl ClaimBuilder {
@@ -28,6 +32,7 @@ impl ClaimBuilder {
             amount,
             item: Ok(Item::none()),
             attempt: None,
+            extras: Extras::default(),
         }
     }
 
@@ -48,19 +53,52 @@ impl ClaimBuilder {
         self
     }
 
+    /// Sets what paid for the reward, such as a store's transaction id: 1 to 512 visible ASCII characters. The first
+    /// grant binds the key to its player, and claims of other players with that key are refused.
+    pub fn source_key(mut self, key: impl Into<String>) -> Self {
+        self.extras.source_key = Some(key.into());
+        self
+    }
+
+    /// Adds an entry to the metadata, which the receipt keeps: at most 16 entries and 1,024 bytes in all. A repeated
+    /// claim may have other metadata, and gets the original receipt.
+    pub fn metadata(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.extras.metadata.insert(key.into(), value.into());
+        self
+    }
+
+    /// Builds a bundle of this claim's item and `more`, for [`Ledger::claim_bundle`](crate::Ledger::claim_bundle).
+    ///
+    /// # Errors
+    /// As [`ClaimBuilder::build`], and if an item is repeated or there are more than 32.
+    #[expect(
+        clippy::result_large_err,
+        reason = "the error holds two player ids, which are Copy"
+    )]
+    pub fn build_bundle(
+        self,
+        more: impl IntoIterator<Item = (Item, Amount)>,
+    ) -> Result<Bundle, InvalidClaim> {
+        Ok(Bundle::new(&self.build()?, more.into_iter().collect())?)
+    }
+
     /// Builds the claim.
     ///
     /// # Errors
     /// [`InvalidClaim`] if a value is invalid or a typed event id names a different player. Nothing was applied.
+    #[expect(
+        clippy::result_large_err,
+        reason = "the error holds two player ids, which are Copy"
+    )]
     pub fn build(self) -> Result<Claim, InvalidClaim> {
         let amount = self.amount?;
         let item = self.item?;
         if let Authority::Fenced(fence) = &self.authority {
             check_length("resource", 1, RESOURCE_BYTES_MAX, fence.resource.as_bytes().len())?;
         }
-        if let Some(named) = self.event.parts().map(|parts| parts.player)
-            && named != self.player
-        {
+        self.extras.check()?;
+        let event = self.event.of(self.player);
+        if let Some(named) = event.other_player(self.player) {
             return Err(InvalidClaim::OtherPlayer {
                 named,
                 claimed: self.player,
@@ -68,15 +106,16 @@ impl ClaimBuilder {
         }
         let attempt = match self.attempt {
             Some(attempt) => attempt?,
-            None => AttemptId::fresh()?,
+            None => AttemptId::fresh().ok_or(InvalidClaim::NoRandomness)?,
         };
         Ok(Claim {
             authority: self.authority,
             player: self.player,
-            event: self.event,
+            event,
             item,
             amount,
             attempt,
+            extras: self.extras,
         })
     }
 }

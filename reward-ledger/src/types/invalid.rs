@@ -36,6 +36,38 @@ pub enum InvalidField {
         /// Value found.
         value: i64,
     },
+    /// A collection is too large.
+    #[error("{what} must have at most {max} entries, not {count}")]
+    Count {
+        /// The name of the value.
+        what: &'static str,
+        /// The maximum number of entries.
+        max: usize,
+        /// The actual number.
+        count: usize,
+    },
+    /// The value breaks another rule.
+    #[error("{what} {problem}")]
+    Format {
+        /// The name of the value.
+        what: &'static str,
+        /// The rule and the remedy.
+        problem: &'static str,
+    },
+}
+
+impl InvalidField {
+    /// Returns the name of the value.
+    #[must_use]
+    pub const fn what(&self) -> &'static str {
+        match self {
+            Self::Length { what, .. }
+            | Self::Character { what, .. }
+            | Self::NotPositive { what, .. }
+            | Self::Count { what, .. }
+            | Self::Format { what, .. } => what,
+        }
+    }
 }
 
 impl From<Infallible> for InvalidField {

@@ -2,10 +2,12 @@
 
 mod amount;
 mod attempt_id;
+mod bundle;
 mod claim;
 mod claim_builder;
 mod claim_id;
 mod delivery;
+mod extras;
 mod fence_state;
 mod invalid;
 mod item;
@@ -21,9 +23,11 @@ pub(crate) mod spelling;
 #[cfg(test)]
 mod tests;
 mod unix_millis;
+mod void;
 
 pub use amount::Amount;
 pub use attempt_id::AttemptId;
+pub use bundle::Bundle;
 pub(crate) use claim::ClaimBody;
 pub use claim::{Authority, Claim, ClaimField};
 pub use claim_builder::ClaimBuilder;
@@ -31,6 +35,7 @@ pub use claim_id::ClaimId;
 pub use delivery::{
     Delivery, DeliveryProgress, DeliveryState, Doubt, PublisherId, Settled, Settlement, Verdict,
 };
+pub(crate) use extras::{Extras, check_source_key};
 pub use fence_state::{FenceReset, FenceState};
 pub use invalid::{InvalidClaim, InvalidField};
 pub(crate) use invalid::{check_length, check_text};
@@ -42,8 +47,10 @@ pub use payment::{
     Contradiction, Finding, FoundBy, PaymentAttempt, PaymentResult, PaymentStart, PaymentStatus,
 };
 pub use player_id::PlayerId;
+pub(crate) use player_id::is_hex_id;
 pub(crate) use receipt::Grant;
 pub use receipt::Receipt;
 pub use receipt_bytes::InvalidReceipt;
 pub use reversal::Reversal;
 pub use unix_millis::UnixMillis;
+pub use void::Void;

@@ -25,7 +25,7 @@ impl Partition {
     /// Returns a player's partition. The mapping is part of the storage format and never changes.
     #[must_use]
     pub fn of(player: PlayerId) -> Self {
-        let spread = player.get().cast_unsigned().wrapping_mul(SPREAD);
+        let spread = player.key().cast_unsigned().wrapping_mul(SPREAD);
         let high = u16::try_from(spread >> 48).unwrap_or_default();
         Self(high % PARTITIONS)
     }

@@ -41,6 +41,11 @@ impl PaymentAttempt {
         !matches!(self.status, PaymentStatus::Failed(_))
     }
 
+    /// Whether it is neither approved nor failed.
+    pub(crate) const fn is_unresolved(&self) -> bool {
+        matches!(self.status, PaymentStatus::Ready | PaymentStatus::Unknown(_))
+    }
+
     /// Returns whether the attempt has an unsettled contradiction.
     #[must_use]
     pub fn is_contradicted(&self) -> bool {

@@ -1,10 +1,12 @@
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use lease_core::FenceToken;
 
 use super::{
-    Amount, AttemptId, Authority, Claim, ClaimId, InvalidReceipt, Item, PlayerId, UnixMillis, receipt_bytes,
+    Amount, AttemptId, Authority, Claim, ClaimId, Extras, InvalidReceipt, Item, PlayerId, UnixMillis,
+    receipt_bytes,
 };
 use crate::event_id::RewardEventId;
 
@@ -31,6 +33,7 @@ pub(crate) struct Grant {
     pub(crate) item: Item,
     pub(crate) amount: Amount,
     pub(crate) attempt: AttemptId,
+    pub(crate) extras: Extras,
 }
 
 impl Receipt {
@@ -45,10 +48,12 @@ impl Receipt {
             item: claim.item().clone(),
             amount: claim.amount(),
             attempt: claim.attempt().clone(),
+            extras: claim.extras.clone(),
         })
     }
 
-    pub(crate) fn seal(grant: Grant) -> Self {
+    pub(crate) fn seal(mut grant: Grant) -> Self {
+        grant.event = grant.event.of(grant.player);
         let bytes = receipt_bytes::encode(&grant).into_boxed_slice();
         Self(Arc::new(Sealed { grant, bytes }))
     }
@@ -127,6 +132,28 @@ impl Receipt {
     #[must_use]
     pub fn attempt(&self) -> &AttemptId {
         &self.0.grant.attempt
+    }
+
+    /// The [source key](crate::ClaimBuilder::source_key), if any.
+    #[must_use]
+    pub fn source_key(&self) -> Option<&str> {
+        self.extras().source_key.as_deref()
+    }
+
+    /// The metadata of the claim that was granted.
+    #[must_use]
+    pub fn metadata(&self) -> &BTreeMap<String, String> {
+        &self.extras().metadata
+    }
+
+    /// The item's position in its [bundle](crate::Bundle), from 1, and the bundle's size.
+    #[must_use]
+    pub fn bundle(&self) -> Option<(u8, u8)> {
+        self.extras().bundle
+    }
+
+    pub(crate) fn extras(&self) -> &Extras {
+        &self.0.grant.extras
     }
 }
 

@@ -1,17 +1,28 @@
-//! The bytes of a receipt, version 1.
+//! The bytes of a receipt.
 //!
 //! They are kept and handed out for ever, so they follow a layout of their own that no library can change:
 //! version (1 byte); claim id, time in milliseconds, player, amount, token (8 bytes each, big-endian, token 0 for an
 //! unfenced claim); then resource, event, item, attempt, each with its length in 2 bytes before it.
+//!
+//! The player is its key. A receipt that needs more is version 2, which continues with optional fields in the order of
+//! their tags: a tag (1 byte), then one or two values with their lengths as above.
 
 use lease_core::{Fence, FenceToken, LeaseName};
 use thiserror::Error;
 
-use super::{Amount, AttemptId, Authority, ClaimId, Grant, InvalidField, Item, PlayerId, UnixMillis};
+use super::{Amount, AttemptId, Authority, ClaimId, Extras, Grant, InvalidField, Item, PlayerId, UnixMillis};
 use crate::event_id::RewardEventId;
 use crate::limits::RECORD_BYTES_MAX;
 
 const VERSION: u8 = 1;
+const VERSION_WITH_TAGS: u8 = 2;
+/// The player id, unless it is the key in decimal.
+const PLAYER: u8 = 1;
+const SOURCE_KEY: u8 = 2;
+/// Position and size, a byte each.
+const BUNDLE: u8 = 3;
+/// Key and value, repeated for each entry.
+const METADATA: u8 = 4;
 /// What stands in the token's place where there is none: no issuer gives out token 0.
 const NO_TOKEN: u64 = 0;
 
@@ -62,10 +73,15 @@ pub(super) fn encode(grant: &Grant) -> Vec<u8> {
         Authority::Unfenced => (&[], NO_TOKEN),
     };
     let mut out = Vec::with_capacity(256);
-    out.push(VERSION);
+    let tagged = tagged(grant);
+    out.push(if tagged.is_empty() {
+        VERSION
+    } else {
+        VERSION_WITH_TAGS
+    });
     out.extend_from_slice(&grant.claim_id.get().to_be_bytes());
     out.extend_from_slice(&grant.recorded_at.get().to_be_bytes());
-    out.extend_from_slice(&grant.player.get().to_be_bytes());
+    out.extend_from_slice(&grant.player.key().to_be_bytes());
     out.extend_from_slice(&grant.amount.get().to_be_bytes());
     out.extend_from_slice(&token.to_be_bytes());
     for text in [
@@ -74,16 +90,42 @@ pub(super) fn encode(grant: &Grant) -> Vec<u8> {
         grant.item.as_str().as_bytes(),
         grant.attempt.as_str().as_bytes(),
     ] {
-        let len = u16::try_from(text.len()).unwrap_or(u16::MAX);
-        debug_assert_eq!(
-            usize::from(len),
-            text.len(),
-            "the limits keep every field below 64 KiB"
-        );
-        out.extend_from_slice(&len.to_be_bytes());
-        out.extend_from_slice(text);
+        put_counted(&mut out, text);
+    }
+    out.extend(tagged);
+    out
+}
+
+fn tagged(grant: &Grant) -> Vec<u8> {
+    let mut out = Vec::new();
+    let mut put = |tag, values: &[&[u8]]| {
+        out.push(tag);
+        values.iter().for_each(|value| put_counted(&mut out, value));
+    };
+    if let Some(text) = grant.player.text() {
+        put(PLAYER, &[text.as_bytes()]);
+    }
+    if let Some(key) = &grant.extras.source_key {
+        put(SOURCE_KEY, &[key.as_bytes()]);
+    }
+    if let Some((position, size)) = grant.extras.bundle {
+        put(BUNDLE, &[&[position, size]]);
+    }
+    for (key, value) in &grant.extras.metadata {
+        put(METADATA, &[key.as_bytes(), value.as_bytes()]);
     }
     out
+}
+
+fn put_counted(out: &mut Vec<u8>, value: &[u8]) {
+    let len = u16::try_from(value.len()).unwrap_or(u16::MAX);
+    debug_assert_eq!(
+        usize::from(len),
+        value.len(),
+        "the limits keep every field below 64 KiB"
+    );
+    out.extend_from_slice(&len.to_be_bytes());
+    out.extend_from_slice(value);
 }
 
 pub(super) fn decode(bytes: &[u8]) -> Result<Grant, InvalidReceipt> {
@@ -95,28 +137,33 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Grant, InvalidReceipt> {
     }
     let mut rest = Rest(bytes);
     let [version] = rest.array()?;
-    if version != VERSION {
+    if version != VERSION && version != VERSION_WITH_TAGS {
         return Err(InvalidReceipt::Version { found: version });
     }
     let claim_id = ClaimId::new(u64::from_be_bytes(rest.array()?));
     let recorded_at = UnixMillis::new(u64::from_be_bytes(rest.array()?));
-    let player = PlayerId::new(i64::from_be_bytes(rest.array()?));
+    let mut player = PlayerId::new(i64::from_be_bytes(rest.array()?));
     let amount = Amount::new(i64::from_be_bytes(rest.array()?))?;
     let token = u64::from_be_bytes(rest.array()?);
     let authority = authority(rest.counted()?, token)?;
     let event = RewardEventId::stored(rest.text("event")?)?;
     let item = Item::new(rest.text("item")?)?;
     let attempt = AttemptId::new(rest.text("attempt")?)?;
+    let extras = match version {
+        VERSION => Extras::default(),
+        _ => rest.tagged(&mut player)?,
+    };
     match rest.0.len() {
         0 => Ok(Grant {
             claim_id,
             recorded_at,
             authority,
             player,
-            event,
+            event: event.of(player),
             item,
             amount,
             attempt,
+            extras,
         }),
         bytes => Err(InvalidReceipt::Trailing { bytes }),
     }
@@ -149,6 +196,42 @@ impl<'a> Rest<'a> {
             .ok_or(InvalidReceipt::Short)?;
         self.0 = tail;
         Ok(head)
+    }
+
+    fn has_tag(&mut self, tag: u8) -> bool {
+        self.0.strip_prefix(&[tag]).map(|rest| self.0 = rest).is_some()
+    }
+
+    fn tagged(&mut self, player: &mut PlayerId) -> Result<Extras, InvalidReceipt> {
+        if self.0.is_empty() {
+            return Err(InvalidReceipt::Short);
+        }
+        let mut extras = Extras::default();
+        if self.has_tag(PLAYER) {
+            let key = std::mem::replace(player, PlayerId::stored(self.text("player")?)?);
+            if player.keyed() != key {
+                return Err(InvalidField::Format {
+                    what: "player id",
+                    problem: "does not match its key",
+                }
+                .into());
+            }
+        }
+        if self.has_tag(SOURCE_KEY) {
+            extras.source_key = Some(self.text("source key")?.to_owned());
+        }
+        if self.has_tag(BUNDLE) {
+            let part: [u8; 2] = self.counted()?.try_into().map_err(|_| InvalidReceipt::Short)?;
+            extras.bundle = Some(part.into());
+        }
+        while self.has_tag(METADATA) {
+            extras.metadata.insert(
+                self.text("metadata")?.to_owned(),
+                self.text("metadata")?.to_owned(),
+            );
+        }
+        extras.check()?;
+        Ok(extras)
     }
 
     fn text(&mut self, what: &'static str) -> Result<&'a str, InvalidReceipt> {

@@ -37,6 +37,7 @@ fn an_amount_is_above_zero() {
 }
 
 #[test]
+#[expect(clippy::result_large_err, reason = "InvalidClaim holds two player ids")]
 fn texts_are_bounded_and_free_of_control_characters() {
     let build = |item: &str, attempt: &str| {
         Claim::builder(fence(), 1, event("e"), 1)
@@ -72,6 +73,7 @@ fn a_resource_is_a_lease_name_not_any_redis_key() {
 }
 
 #[test]
+#[expect(clippy::result_large_err, reason = "InvalidClaim holds two player ids")]
 fn a_typed_event_id_must_name_the_claims_player() {
     let build = |player: i64, id: &str| Claim::builder(fence(), player, event(id), 1).build();
     assert!(build(42, "s:player-42:rank-3").is_ok());
@@ -118,10 +120,10 @@ fn a_receipt_that_is_not_one_is_refused() {
         Err(InvalidReceipt::Trailing { bytes: 1 })
     );
     let mut newer = bytes.to_vec();
-    newer[0] = 2;
+    newer[0] = 3;
     assert_eq!(
         Receipt::from_bytes(newer),
-        Err(InvalidReceipt::Version { found: 2 })
+        Err(InvalidReceipt::Version { found: 3 })
     );
     assert!(matches!(
         Receipt::from_bytes(vec![1; 5_000]),

@@ -121,6 +121,39 @@ async fn a_sled_ledger_is_converted_and_can_be_moved_to_any_store() {
     }
 }
 
+/// The 0.1.0 fixture after the build of sled format 3 and export format 3 had opened it.
+#[tokio::test]
+async fn a_sled_ledger_and_an_export_of_format_3_open_whole() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut unpack = Command::new("tar");
+    unpack
+        .arg("-xzf")
+        .arg(fixture("../format-3/sled.tar.gz"))
+        .current_dir(&dir);
+    assert!(unpack.status().unwrap().success());
+    let is_whole = |store: &str| {
+        has_double_payments(store);
+        let ready = run(store, &["payments", "--status", "ready"]).stdout;
+        assert_eq!(
+            Vec::from_iter(ready.lines().map(|line| &line[..5])),
+            ["pay-1", "pay-2"]
+        );
+        old_rows_are_protected(&Serving::start(store));
+    };
+    let store = format!("sled:{}", dir.path().display());
+    has_all_of(&store, "../format-3/sled.jsonl");
+    is_whole(&store);
+    on_each_store(|store| {
+        let file = fixture("../format-3/sled.jsonl");
+        assert_eq!(
+            run(store, &["import", "--from", file.to_str().unwrap()]).code,
+            Some(0)
+        );
+        is_whole(store);
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn a_database_is_migrated_by_its_owner_and_served_without_new_grants() {
     let owner = old_database().await;
@@ -144,6 +177,13 @@ async fn a_database_is_migrated_by_its_owner_and_served_without_new_grants() {
     old_rows_are_protected(&service);
     assert_eq!(claim(&service, 42, "s34:player-42:Rank-4").0, 201);
     assert_eq!(pay(&service, "order-4", "pay-5").0, 201);
+    assert_eq!(
+        service
+            .post("/v1/claims/42/refunded/void", r#"{"reason": "refund"}"#)
+            .0,
+        200
+    );
+    assert_eq!(claim(&service, 42, "refunded").0, 422);
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use crate::core::{ClaimOutcome, PaymentOutcome, PaymentReport, ReversalOutcome};
 use crate::error::{ClaimError, StorageFailure, StoreError};
 use crate::ledger::Ledger;
 use crate::store::{
-    ArchiveTable, Archived, ArchivedClaim, ImportStart, OutboxQuery, Query, Restored, Snapshot,
+    ArchiveTable, Archived, ArchivedClaim, ArchivedGrant, ImportStart, OutboxQuery, Query, Restored, Snapshot,
 };
 use crate::types::{
     Amount, AttemptId, Doubt, Item, Note, OrderId, PaymentResult, PaymentStart, PlayerId, Reason, Receipt,
@@ -94,7 +94,7 @@ async fn read_table(snapshot: &mut dyn Snapshot, table: ArchiveTable) -> Vec<Arc
 }
 
 #[expect(clippy::expect_used, reason = "a suite fails by panicking")]
-async fn export(ledger: &Ledger) -> Vec<Archived> {
+pub(super) async fn export(ledger: &Ledger) -> Vec<Archived> {
     let mut snapshot = ledger.store().snapshot().await.expect("the store answers");
     let mut rows = Vec::new();
     for table in ArchiveTable::ALL {
@@ -104,12 +104,12 @@ async fn export(ledger: &Ledger) -> Vec<Archived> {
 }
 
 /// Begins the import of an export that was made at 70 ms.
-async fn begin(ledger: &Ledger, expected: ImportStart) {
+pub(super) async fn begin(ledger: &Ledger, expected: ImportStart) {
     let start = ledger.store().begin_import(EXPORTED_AT).await;
     assert_eq!(start.ok(), Some(expected));
 }
 
-async fn put_in(ledger: &Ledger, rows: &[Archived]) -> Option<Restored> {
+pub(super) async fn put_in(ledger: &Ledger, rows: &[Archived]) -> Option<Restored> {
     ledger.store().restore(rows.to_vec(), EXPORTED_AT).await.ok()
 }
 
@@ -336,19 +336,21 @@ pub(super) async fn an_import_that_differs_is_refused_whole(from: LedgerBuilder,
     let rows = export(&from).await;
     begin(&into, ImportStart::GoOn).await;
     assert_eq!(put_in(&into, &other).await, Some(Restored::Done));
-    let as_gold = |claim: &ArchivedClaim| {
+    let as_gold = |claim: &ArchivedGrant| {
         let Ok(claimed) = gold(1, 2, "a").build() else {
             unreachable!("it is valid");
         };
         let receipt = &claim.receipt;
         let receipt = Receipt::issue(&claimed, receipt.claim_id(), receipt.recorded_at());
-        Archived::Claim(ArchivedClaim {
+        Archived::Claim(ArchivedClaim::Granted(ArchivedGrant {
             receipt,
             ..claim.clone()
-        })
+        }))
     };
     let claims = rows.iter().rev().filter_map(|row| match row {
-        Archived::Claim(claim) if claim.receipt.player() == PlayerId::new(2) => Some(as_gold(claim)),
+        Archived::Claim(ArchivedClaim::Granted(claim)) if claim.receipt.player() == PlayerId::new(2) => {
+            Some(as_gold(claim))
+        }
         Archived::Claim(_) => Some(row.clone()),
         Archived::Fence(..) | Archived::Attempt(_) | Archived::Payment(_) => None,
     });

@@ -210,7 +210,7 @@ pub(super) async fn extreme_values_are_kept(open: LedgerBuilder) {
             ClaimOutcome::Replayed(receipt.clone())
         );
         assert_eq!(
-            (receipt.player().get(), receipt.amount().get(), receipt.token()),
+            (receipt.player().key(), receipt.amount().get(), receipt.token()),
             (player, i64::MAX, Some(token(highest)))
         );
     }

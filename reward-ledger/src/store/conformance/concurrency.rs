@@ -10,7 +10,7 @@ use crate::core::ClaimOutcome;
 use crate::ledger::Ledger;
 
 /// Runs all of them beside each other on this task, so that the suite needs no runtime of its own.
-async fn together<T>(works: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
+pub(super) async fn together<T>(works: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
     enum Slot<'a, T> {
         Waits(Pin<Box<dyn Future<Output = T> + 'a>>),
         Done(T),
@@ -109,7 +109,9 @@ async fn one_event_each(ledger: &Ledger, number: u64) -> Option<(u64, u64)> {
     match claim(ledger, gold(number, 42, &format!("week-{number}"))).await {
         ClaimOutcome::Applied(receipt) => Some((receipt.claim_id().get(), number)),
         ClaimOutcome::Replayed(_) | ClaimOutcome::Stale { .. } => None,
-        other @ (ClaimOutcome::Conflict { .. } | ClaimOutcome::SpellingConflict { .. }) => {
+        other @ (ClaimOutcome::Conflict { .. }
+        | ClaimOutcome::SpellingConflict { .. }
+        | ClaimOutcome::Voided(_)) => {
             unreachable!("all claims agree, yet {other:?}")
         }
     }

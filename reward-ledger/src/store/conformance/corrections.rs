@@ -60,7 +60,9 @@ fn kind(outcome: &ClaimOutcome) -> &'static str {
         ClaimOutcome::Applied(_) => "applied",
         ClaimOutcome::Replayed(_) => "replayed",
         ClaimOutcome::Stale { .. } => "stale",
-        ClaimOutcome::Conflict { .. } | ClaimOutcome::SpellingConflict { .. } => "conflict",
+        ClaimOutcome::Conflict { .. } | ClaimOutcome::SpellingConflict { .. } | ClaimOutcome::Voided(_) => {
+            "conflict"
+        }
     }
 }
 

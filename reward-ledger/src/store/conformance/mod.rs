@@ -13,6 +13,8 @@ mod dead_letters;
 mod operations;
 mod outbox;
 mod payments;
+mod purchases;
+mod support;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -87,8 +89,21 @@ pub async fn check<F: AsyncFn(Protections) -> LedgerBuilder>(open: F) {
     concurrency::accepted_tokens_never_fall(fresh().await).await;
     concurrency::an_audit_beside_claims_finds_nothing(fresh().await).await;
 
+    Box::pin(check_support_and_purchases(&fresh)).await;
+
     controls::without_fencing_a_stale_holder_is_paid(&open).await;
     controls::without_the_unique_key_an_event_is_paid_twice_and_the_audit_says_so(&open).await;
+}
+
+async fn check_support_and_purchases(fresh: &impl AsyncFn() -> LedgerBuilder) {
+    support::spellings_of_a_player_collect_once(fresh().await).await;
+    support::players_with_one_key_never_get_each_others_claims(fresh().await).await;
+    support::filters_combine_and_reversals_follow_them(fresh().await).await;
+    support::payments_are_listed_by_status(fresh().await).await;
+    purchases::a_source_key_pays_one_player(fresh().await).await;
+    purchases::a_void_and_a_grant_never_both_stand(fresh().await).await;
+    purchases::a_bundle_is_granted_and_cancelled_whole(fresh().await).await;
+    purchases::an_import_keeps_voids_and_source_keys(fresh().await, fresh().await).await;
 }
 
 /// A wall clock that stands until it is moved.
@@ -147,6 +162,7 @@ fn applied(outcome: ClaimOutcome) -> Receipt {
         other @ (ClaimOutcome::Replayed(_)
         | ClaimOutcome::Stale { .. }
         | ClaimOutcome::Conflict { .. }
+        | ClaimOutcome::Voided(_)
         | ClaimOutcome::SpellingConflict { .. }) => {
             unreachable!("expected a claim to be applied, it was {other:?}")
         }

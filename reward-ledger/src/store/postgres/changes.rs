@@ -8,6 +8,7 @@ use super::columns::{
 use super::fetch::corrupt;
 use super::link::{Link, Params};
 use super::payments::Payments;
+use super::purchases::write_voids;
 use super::rows::LoadedRows;
 use super::statements as sql;
 use super::trouble::Trouble;
@@ -16,7 +17,7 @@ use crate::error::StorageFailure;
 use crate::store::codec::{self, Record};
 use crate::store::keys;
 use crate::store::outbox_records::{OutboxRow, ReversalRow};
-use crate::store::records::{AttemptRow, ImportRow, LedgerRow};
+use crate::store::records::{AttemptRow, ImportRow, LedgerRow, SourceRow, VoidRow};
 use crate::store::rows::{Rows as _, Writes};
 use crate::types::{AttemptId, ClaimId, Receipt};
 
@@ -32,6 +33,7 @@ pub(super) struct Changes {
     attempts: Attempts,
     answers: Answers,
     payments: Payments,
+    voids: Vec<(Vec<u8>, VoidRow)>,
     import: Option<ImportRow>,
     forgotten: Forgotten,
     /// When each claim and reversal of this group was made.
@@ -77,12 +79,19 @@ impl Changes {
                     rows.is_bound(attempt, &gone) || !bound.insert(attempt.clone())
                 })?,
                 (Some(b'p'), Some(value)) => changes.payments.push(&key, decode(&key, &value)?)?,
+                (Some(b'y'), Some(value)) => changes.voids.push((key.clone(), decode(&key, &value)?)),
                 (Some(b'a'), None) => {}
                 (Some(b'm'), Some(value)) if key == keys::IMPORT => {
                     changes.import = Some(decode(&key, &value)?);
                 }
                 // Lists are read out of the tables, and numbers are drawn from a sequence.
-                (Some(b'r' | b'm' | b'q' | b'h' | b'd' | b'e' | b't' | b'w' | b'n' | b's' | b'x'), _) => {}
+                (
+                    Some(
+                        b'r' | b'm' | b'q' | b'h' | b'd' | b'e' | b't' | b'w' | b'n' | b's' | b'x' | b'u'
+                        | b'k',
+                    ),
+                    _,
+                ) => {}
                 _ => {
                     return Err(corrupt(
                         "written",
@@ -109,8 +118,15 @@ impl Changes {
         let spelling = keys::spelling(receipt.player(), receipt.event());
         let first = writes.get(&spelling).cloned().flatten().or(rows.get(&spelling)?);
         let canonical = receipt.event().canonical().as_bytes();
+        let mut redeemed = None;
+        if let Some(source_key) = receipt.source_key()
+            && let Some(Some(row)) = writes.get(&keys::source(source_key))
+            && decode::<SourceRow>(key, row)?.claim_id == receipt.claim_id().get()
+        {
+            redeemed = Some(source_key);
+        }
         self.claims
-            .push(&receipt, at_ms, first.as_deref().unwrap_or(canonical));
+            .push(&receipt, at_ms, first.as_deref().unwrap_or(canonical), redeemed);
         Ok(())
     }
 
@@ -169,6 +185,7 @@ impl Changes {
     /// Writes all of it, in one round trip; tables in one order, so that sessions do not wait in a circle. Only a group that
     /// both makes and moves outbox rows locks heads twice; where that closes a circle, the server ends one side, which is run again.
     pub(super) async fn write(&self, link: &Link, insert_claims: &'static str) -> Result<(), Trouble> {
+        write_voids(link, &self.voids).await?;
         self.forgotten.write(link).await?;
         if let Some(import) = &self.import {
             let params: Params<'_> = &[&clamped(import.exported_ms), &import.is_finished];

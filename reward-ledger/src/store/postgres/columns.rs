@@ -72,10 +72,12 @@ pub(super) struct Claims {
     receipt: Vec<Vec<u8>>,
     event_key: Vec<String>,
     is_duplicate: Vec<bool>,
+    player_text: Vec<Option<String>>,
+    redeemed_source: Vec<Option<String>>,
 }
 
 impl Claims {
-    pub(super) fn columns(&self) -> Columns<'_, 12> {
+    pub(super) fn columns(&self) -> Columns<'_, 14> {
         Columns {
             rows: self.claim_id.len(),
             params: [
@@ -91,12 +93,20 @@ impl Claims {
                 &self.receipt,
                 &self.event_key,
                 &self.is_duplicate,
+                &self.player_text,
+                &self.redeemed_source,
             ],
         }
     }
 
     /// `first` is the spelling under which the event was first granted.
-    pub(super) fn push(&mut self, receipt: &Receipt, at_ms: i64, first: &[u8]) {
+    pub(super) fn push(
+        &mut self,
+        receipt: &Receipt,
+        at_ms: i64,
+        first: &[u8],
+        redeemed_source: Option<&str>,
+    ) {
         let (resource, token) = match receipt.authority() {
             Authority::Fenced(fence) => (
                 Some(fence.resource.as_bytes().to_vec()),
@@ -105,7 +115,7 @@ impl Claims {
             Authority::Unfenced => (None, None),
         };
         self.claim_id.push(signed(receipt.claim_id().get()));
-        self.player.push(receipt.player().get());
+        self.player.push(receipt.player().key());
         self.event.push(receipt.event().as_str().to_owned());
         self.resource.push(resource);
         self.token.push(token);
@@ -115,6 +125,8 @@ impl Claims {
         self.at_ms.push(at_ms);
         self.receipt.push(receipt.as_bytes().to_vec());
         self.event_key.push(receipt.event().canonical().to_owned());
+        self.player_text.push(receipt.player().text().map(str::to_owned));
+        self.redeemed_source.push(redeemed_source.map(str::to_owned));
         self.is_duplicate
             .push(receipt.event().as_str().as_bytes() != first);
     }
@@ -147,7 +159,7 @@ impl Ledger {
 
     pub(super) fn push(&mut self, id: ClaimId, player: PlayerId, at_ms: i64, row: LedgerRow) {
         self.id.push(signed(id.get()));
-        self.player.push(player.get());
+        self.player.push(player.key());
         self.event.push(row.event);
         self.item.push(row.item);
         self.amount.push(row.amount);

@@ -64,7 +64,8 @@ async fn claim_for_ever(url: &str, worker: u64) {
                     } => acknowledge(player, &event, receipt.as_bytes()),
                     ClaimOutcome::Stale { .. }
                     | ClaimOutcome::Conflict { .. }
-                    | ClaimOutcome::SpellingConflict { .. } => {
+                    | ClaimOutcome::SpellingConflict { .. }
+                    | ClaimOutcome::Voided(_) => {
                         say(&format!("broken {player} {event}"));
                     }
                 }

@@ -1,10 +1,12 @@
 //! Reads what a run has missed, many units by one statement, and shows it as rows.
 
 use tokio_postgres::Row;
+use tokio_postgres::types::ToSql;
 
-use super::link::Link;
+use super::link::{Link, Params};
 use super::number;
 use super::payments::{self, put_payment};
+use super::purchases::{self, put_source, put_void};
 use super::rows::{LoadedRows, Misses, Unit};
 use super::scans;
 use super::trouble::{Trouble, failed};
@@ -14,7 +16,7 @@ use crate::store::codec::{self, Record};
 use crate::store::keys;
 use crate::store::outbox_records::{DoubtRow, OutboxRow, ReversalRow, StateRow, SubjectRow};
 use crate::store::records::{AnswerRow, AttemptRow, FenceRow, LedgerRow, ReceiptShown, ResetRow};
-use crate::types::{AttemptId, ClaimId, PlayerId, UnixMillis};
+use crate::types::{AttemptId, ClaimId, PlayerId, Receipt, UnixMillis};
 
 /// Makes the fences that are missing, so that there is a row to lock: `SELECT .. FOR UPDATE` locks nothing where no row
 /// is. Where another session makes the same row, this waits for it. In order, so that sessions never wait in a circle.
@@ -62,6 +64,8 @@ pub(super) const PREPARED: &[&str] = &[
     ANSWERS,
     SPELLINGS,
     payments::BY_ID,
+    purchases::SOURCES,
+    purchases::VOIDS,
 ];
 
 /// Steps in which one reading brings up another at the most: rows, what they are about, and the row of its reversal.
@@ -78,14 +82,15 @@ pub(super) enum Hold {
 #[derive(Debug, Default)]
 struct Wanted {
     fences: Vec<Vec<u8>>,
-    players: Vec<i64>,
-    events: Vec<String>,
+    claims: (Vec<i64>, Vec<String>),
     spellings: Vec<String>,
     ledger: Vec<i64>,
     outbox: Vec<i64>,
     reversals: Vec<i64>,
     attempts: Vec<String>,
     payments: Vec<String>,
+    sources: Vec<String>,
+    voids: (Vec<i64>, Vec<String>),
 }
 
 impl Wanted {
@@ -97,16 +102,15 @@ impl Wanted {
             }
             match &unit {
                 Unit::Fence(name) => wanted.fences.push(name.clone()),
-                Unit::Claim(player, event) => {
-                    wanted.players.push(*player);
-                    wanted.events.push(event.clone());
-                }
+                Unit::Claim(player, event) => wanted.claims.extend([(*player, event.clone())]),
                 Unit::Spelling(player, event) => wanted.spellings.push(format!("{player} {event}")),
                 Unit::Ledger(_, id) => wanted.ledger.push(*id),
                 Unit::Outbox(id) => wanted.outbox.push(*id),
                 Unit::Reversal(id) => wanted.reversals.push(*id),
                 Unit::Attempt(attempt) => wanted.attempts.push(attempt.clone()),
                 Unit::Payment(attempt) => wanted.payments.push(attempt.clone()),
+                Unit::Source(key) => wanted.sources.push(key.clone()),
+                Unit::Void(player, event) => wanted.voids.extend([(*player, event.clone())]),
             }
             rows.know(unit);
         }
@@ -124,7 +128,7 @@ pub(super) async fn fetch(
     let wanted = Wanted::of(misses.units, rows);
     let (found, mut units) = tokio::try_join!(
         biased;
-        read_units(link, &wanted, hold),
+        Box::pin(read_units(link, &wanted, hold)),
         scans::fetch(link, rows, misses.spans),
     )?;
     units.extend(found.put(rows)?);
@@ -133,7 +137,7 @@ pub(super) async fn fetch(
             break;
         }
         let wanted = Wanted::of(std::mem::take(&mut units), rows);
-        units = read_units(link, &wanted, hold).await?.put(rows)?;
+        units = Box::pin(read_units(link, &wanted, hold)).await?.put(rows)?;
     }
     Ok(())
 }
@@ -148,48 +152,57 @@ struct Found {
     outbox: Vec<Row>,
     reversals: Vec<Row>,
     payments: Vec<Row>,
+    sources: Vec<Row>,
+    voids: Vec<Row>,
+}
+
+/// Runs a statement over `keys`, unless there are none.
+async fn read<T: ToSql + Sync>(
+    link: &Link,
+    action: &'static str,
+    text: &'static str,
+    keys: &Vec<T>,
+) -> Result<Vec<Row>, Trouble> {
+    match keys.is_empty() {
+        true => Ok(Vec::new()),
+        false => link.rows(action, text, &[keys]).await,
+    }
+}
+
+/// Like [`read`], for pairs of player and event.
+async fn read_events(
+    link: &Link,
+    action: &'static str,
+    text: &'static str,
+    keys: &(Vec<i64>, Vec<String>),
+) -> Result<Vec<Row>, Trouble> {
+    let params: Params<'_> = &[&keys.0, &keys.1];
+    match keys.0.is_empty() {
+        true => Ok(Vec::new()),
+        false => link.rows(action, text, params).await,
+    }
 }
 
 async fn read_units(link: &Link, wanted: &Wanted, hold: Hold) -> Result<Found, Trouble> {
-    let w = wanted;
-    let fences = async {
-        if w.fences.is_empty() {
-            return Ok(Vec::new());
-        }
-        if hold == Hold::No {
-            return link.rows("read the fences", READ_FENCES, &[&w.fences]).await;
-        }
-        let (_, fences) = tokio::try_join!(
-            biased;
-            async { link.write("make the fences", MAKE_FENCES, &[&w.fences]).await },
-            async { link.rows("lock the fences", LOCK_FENCES, &[&w.fences]).await },
-        )?;
-        Ok(fences)
+    let (no_fences, no_attempts) = (Vec::new(), Vec::new());
+    let (made, fences, locked) = match hold {
+        Hold::Yes => (&wanted.fences, LOCK_FENCES, &wanted.attempts),
+        Hold::No => (&no_fences, READ_FENCES, &no_attempts),
     };
-    let attempts = async {
-        if w.attempts.is_empty() {
-            return Ok(Vec::new());
-        }
-        if hold == Hold::No {
-            return link.rows("read the answers", ANSWERS, &[&w.attempts]).await;
-        }
-        let (_, answers) = tokio::try_join!(
-            biased;
-            async { link.rows("lock the attempts", LOCK_ATTEMPTS, &[&w.attempts]).await },
-            async { link.rows("read the answers", ANSWERS, &[&w.attempts]).await },
-        )?;
-        Ok(answers)
-    };
-    let (fences, attempts, claims, spellings, ledger, outbox, reversals, payments) = tokio::try_join!(
+    let (_, fences, _, attempts, claims, spellings, sources, voids, ledger, outbox, reversals, payments) = tokio::try_join!(
         biased;
-        fences,
-        attempts,
-        async { if w.events.is_empty() { return Ok(Vec::new()); } link.rows("read the claims", CLAIMS, &[&w.players, &w.events]).await },
-        async { if w.spellings.is_empty() { return Ok(Vec::new()); } link.rows("read the spellings", SPELLINGS, &[&w.spellings]).await },
-        async { if w.ledger.is_empty() { return Ok(Vec::new()); } link.rows("read the ledger", LEDGER, &[&w.ledger]).await },
-        async { if w.outbox.is_empty() { return Ok(Vec::new()); } link.rows("read the outbox", OUTBOX, &[&w.outbox]).await },
-        async { if w.reversals.is_empty() { return Ok(Vec::new()); } link.rows("read reversals", REVERSALS, &[&w.reversals]).await },
-        async { if w.payments.is_empty() { return Ok(Vec::new()); } link.rows("read payments", payments::BY_ID, &[&w.payments]).await },
+        read(link, "make the fences", MAKE_FENCES, made),
+        read(link, "read the fences", fences, &wanted.fences),
+        read(link, "lock the attempts", LOCK_ATTEMPTS, locked),
+        read(link, "read the answers", ANSWERS, &wanted.attempts),
+        read_events(link, "read the claims", CLAIMS, &wanted.claims),
+        read(link, "read the spellings", SPELLINGS, &wanted.spellings),
+        read(link, "read source keys", purchases::SOURCES, &wanted.sources),
+        read_events(link, "read voids", purchases::VOIDS, &wanted.voids),
+        read(link, "read the ledger", LEDGER, &wanted.ledger),
+        read(link, "read the outbox", OUTBOX, &wanted.outbox),
+        read(link, "read reversals", REVERSALS, &wanted.reversals),
+        read(link, "read payments", payments::BY_ID, &wanted.payments),
     )?;
     Ok(Found {
         fences,
@@ -200,6 +213,8 @@ async fn read_units(link: &Link, wanted: &Wanted, hold: Hold) -> Result<Found, T
         outbox,
         reversals,
         payments,
+        sources,
+        voids,
     })
 }
 
@@ -215,6 +230,8 @@ impl Found {
         }
         for row in &self.spellings {
             let claim = keys::read_claim(&put_claim(rows, row, 0)?);
+            let receipt = Receipt::from_bytes(column::<&[u8]>(row, 2)?);
+            let claim = receipt.map_or(claim, |receipt| Some((receipt.player(), receipt.event().clone())));
             if let Some((player, event)) = claim.filter(|(_, event)| !event.is_canonical()) {
                 rows.put(keys::spelling(player, &event), event.as_str().into());
             }
@@ -233,6 +250,12 @@ impl Found {
         }
         for row in &self.payments {
             put_payment(rows, row)?;
+        }
+        for row in &self.sources {
+            put_source(rows, row)?;
+        }
+        for row in &self.voids {
+            put_void(rows, row)?;
         }
         Ok(further)
     }

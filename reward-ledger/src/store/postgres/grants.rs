@@ -72,7 +72,7 @@ pub(super) async fn check(
 fn privileges(table: &str) -> &'static [&'static str] {
     match table {
         "reward_migration" | "reward_import" => &["SELECT"],
-        "reward_claim" | "reward_ledger" | "reward_reversal" => &["SELECT", "INSERT"],
+        "reward_claim" | "reward_ledger" | "reward_reversal" | "reward_void" => &["SELECT", "INSERT"],
         "resource_fence" | "reward_outbox" | "payment_attempt" => &["SELECT", "INSERT", "UPDATE"],
         "claim_answer" => &["SELECT", "INSERT", "DELETE"],
         _ => &["SELECT", "INSERT", "UPDATE", "DELETE"],

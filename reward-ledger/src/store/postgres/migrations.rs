@@ -34,6 +34,11 @@ pub(super) const MIGRATIONS: &[Migration] = &[
         name: "canonical ids",
         text: include_str!("../../../migrations/0003_canonical_ids.sql"),
     },
+    Migration {
+        version: 4,
+        name: "players and purchases",
+        text: include_str!("../../../migrations/0004_players_and_purchases.sql"),
+    },
 ];
 
 /// Taken for as long as tables are changed.

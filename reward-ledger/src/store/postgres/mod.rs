@@ -44,6 +44,7 @@ mod open_error;
 mod payments;
 mod pooler;
 mod preflight;
+mod purchases;
 #[cfg(test)]
 mod queue_tests;
 mod queues;

@@ -27,6 +27,8 @@ macro_rules! select {
 
 pub(super) const BY_ID: &str = select!("WHERE attempt_id = ANY($1::text[])");
 pub(super) const PAGE: &str = select!("WHERE attempt_id > $1 ORDER BY attempt_id LIMIT $2");
+pub(super) const UNRESOLVED: &str =
+    select!("WHERE status IN ('READY', 'unknown') AND attempt_id > $1 ORDER BY attempt_id LIMIT $2");
 /// Includes every row without a key, which the caller must filter.
 pub(super) const BY_ORDER: &str = concat!(
     select!("WHERE order_key = $1 UNION ALL "),

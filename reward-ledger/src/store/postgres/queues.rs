@@ -74,7 +74,7 @@ pub(super) async fn open(
     if wanted.is_empty() {
         return Ok(());
     }
-    let players: Vec<i64> = wanted.iter().map(|wanted| wanted.of.get()).collect();
+    let players: Vec<i64> = wanted.iter().map(|wanted| wanted.of.key()).collect();
     let parts: Vec<i16> = wanted.iter().map(|wanted| part_of(wanted.of)).collect();
     let afters = wanted
         .iter()

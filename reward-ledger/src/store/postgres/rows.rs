@@ -28,6 +28,9 @@ pub(super) enum Unit {
     /// By the claim.
     Reversal(i64),
     Payment(String),
+    Source(String),
+    /// By player and canonical event id.
+    Void(i64, String),
 }
 
 /// Rows in a row: those of a prefix, after a key.
@@ -196,13 +199,17 @@ fn unit_of(key: &[u8]) -> Option<Unit> {
     match key.first()? {
         b'f' => keys::read_fence(key).map(|name| Unit::Fence(name.as_bytes().to_vec())),
         b'c' => {
-            keys::read_claim(key).map(|(player, event)| Unit::Claim(player.get(), event.as_str().to_owned()))
+            keys::read_claim(key).map(|(player, event)| Unit::Claim(player.key(), event.as_str().to_owned()))
         }
         b's' => {
-            keys::read_spelling(key).map(|(player, event)| Unit::Spelling(player.get(), event.to_owned()))
+            keys::read_spelling(key).map(|(player, event)| Unit::Spelling(player.key(), event.to_owned()))
         }
+        b'y' => keys::read_spelling(key).map(|(player, event)| Unit::Void(player.key(), event.to_owned())),
+        b'u' => String::from_utf8(key.strip_prefix(keys::SOURCES)?.to_vec())
+            .ok()
+            .map(Unit::Source),
         b'l' => {
-            keys::read_ledger(key).map(|(player, id)| Unit::Ledger(player.get(), super::signed(id.get())))
+            keys::read_ledger(key).map(|(player, id)| Unit::Ledger(player.key(), super::signed(id.get())))
         }
         b'o' | b'd' | b'q' => number(key).map(Unit::Outbox),
         b'v' => number(key).map(Unit::Reversal),

@@ -10,6 +10,7 @@ use tokio_postgres::Row;
 use super::fetch::{column, corrupt, put_answer, put_claim, put_fence, put_ledger, time};
 use super::link::{Link, Params};
 use super::payments::{self, put_payment};
+use super::purchases::{self, put_void};
 use super::queues::{self, Wanted};
 use super::rows::{LoadedRows, Span, Unit};
 use super::trouble::Trouble;
@@ -27,6 +28,8 @@ const DEAD: &str =
     "SELECT claim_id FROM reward_outbox WHERE state = 'dead' AND claim_id > $1 ORDER BY claim_id LIMIT $2";
 const BY_EVENT: &str = "SELECT claim_id FROM reward_claim WHERE reward_event_id = $1 AND claim_id > $2 \
      ORDER BY claim_id LIMIT $3";
+const FROM_EVENT: &str = "SELECT reward_event_id, claim_id FROM reward_claim \
+     WHERE (reward_event_id, claim_id) > ($1, $2) ORDER BY reward_event_id, claim_id LIMIT $3";
 const BY_TOKEN: &str = "SELECT fence_token, claim_id FROM reward_claim \
      WHERE resource = $1 AND (fence_token, claim_id) > ($2, $3) AND fence_token <= $4 \
      ORDER BY fence_token, claim_id LIMIT $5";
@@ -52,7 +55,10 @@ pub(super) const PREPARED: &[&str] = &[
     ANSWERS,
     REFUSALS,
     FENCES,
+    FROM_EVENT,
+    purchases::VOID_PAGE,
     payments::PAGE,
+    payments::UNRESOLVED,
     payments::BY_ORDER,
 ];
 
@@ -105,7 +111,13 @@ impl Reader<'_> {
             ScanOf::Ledger(of) => self.ledger(*of, after, limit).await,
             ScanOf::Attempts => self.answers(after, limit).await,
             ScanOf::Fences => self.fences(after, limit).await,
-            ScanOf::Payments => self.payments(after, limit).await,
+            ScanOf::Payments => self.payments(payments::PAGE, keys::PAYMENTS, after, limit).await,
+            ScanOf::UnresolvedPayments => {
+                self.payments(payments::UNRESOLVED, keys::UNRESOLVED, after, limit)
+                    .await
+            }
+            ScanOf::Voids => self.voids(after, limit).await,
+            ScanOf::ByEventPrefix(prefix) => self.by_event_prefix(prefix, after, limit).await,
             ScanOf::PaymentsOf(order) => self.payments_of(order).await,
             ScanOf::Refusals => {
                 let found = self.link.rows(ACTION, REFUSALS, &[&limit]).await?;
@@ -134,17 +146,17 @@ impl Reader<'_> {
         let after = after.and_then(keys::read_claim);
         let (player, event) = after
             .as_ref()
-            .map_or((i64::MIN, ""), |(player, event)| (player.get(), event.as_str()));
+            .map_or((i64::MIN, ""), |(player, event)| (player.key(), event.as_str()));
         let found = self.link.rows(ACTION, CLAIMS, &[&player, &event, &limit]).await?;
         let keys = found.iter().map(|row| put_claim(self.rows, row, 0));
         Ok(keys.collect::<Result<_, _>>()?)
     }
 
     async fn ledger(&mut self, of: Option<PlayerId>, after: Option<&[u8]>, limit: i64) -> Keys {
-        let (first, last) = of.map_or((i64::MIN, i64::MAX), |player| (player.get(), player.get()));
+        let (first, last) = of.map_or((i64::MIN, i64::MAX), |player| (player.key(), player.key()));
         let (player, id) = after
             .and_then(keys::read_ledger)
-            .map_or((first, 0), |(player, id)| (player.get(), signed(id.get())));
+            .map_or((first, 0), |(player, id)| (player.key(), signed(id.get())));
         let params: Params<'_> = &[&player, &id, &last, &limit];
         let found = self.link.rows(ACTION, LEDGER, params).await?;
         if of.is_some() {
@@ -180,15 +192,42 @@ impl Reader<'_> {
         Ok(keys.collect::<Result<_, _>>()?)
     }
 
-    async fn payments(&mut self, after: Option<&[u8]>, limit: i64) -> Keys {
+    async fn payments(
+        &mut self,
+        text: &'static str,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: i64,
+    ) -> Keys {
         let after = after.and_then(keys::read_payment);
         let attempt = after.as_ref().map_or("", |attempt| attempt.as_str());
+        let mut keys = Vec::new();
+        for row in &self.link.rows(ACTION, text, &[&attempt, &limit]).await? {
+            put_payment(self.rows, row)?;
+            keys.push([prefix, column::<&str>(row, 0)?.as_bytes()].concat());
+        }
+        Ok(keys)
+    }
+
+    async fn voids(&mut self, after: Option<&[u8]>, limit: i64) -> Keys {
+        let after = after.and_then(keys::read_spelling);
+        let (player, event) = after.map_or((i64::MIN, ""), |(player, event)| (player.key(), event));
         let found = self
             .link
-            .rows(ACTION, payments::PAGE, &[&attempt, &limit])
+            .rows(ACTION, purchases::VOID_PAGE, &[&player, &event, &limit])
             .await?;
-        let keys = found.iter().map(|row| put_payment(self.rows, row));
+        let keys = found.iter().map(|row| put_void(self.rows, row));
         Ok(keys.collect::<Result<_, _>>()?)
+    }
+
+    async fn by_event_prefix(&mut self, prefix: &str, after: Option<&[u8]>, limit: i64) -> Keys {
+        let after = after.and_then(|key| keys::read_by_event(key).zip(keys::read_number(key)));
+        let (from, id) = after.map_or((prefix, 0), |(event, id)| (event, signed(id.get())));
+        let mut found = self.link.rows(ACTION, FROM_EVENT, &[&from, &id, &limit]).await?;
+        found.retain(|row| column::<&str>(row, 0).is_ok_and(|event| event.starts_with(prefix)));
+        self.listed(&found, 1, |row| {
+            Ok([keys::by_event_prefix(column(row, 0)?), vec![0]].concat())
+        })
     }
 
     /// All attempts of an order, by its canonical id.

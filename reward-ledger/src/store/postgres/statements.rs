@@ -57,24 +57,26 @@ pub(super) const RAISE_FENCES: &str = "UPDATE resource_fence f \
 /// transaction is decided anew over what that one wrote.
 pub(super) const INSERT_CLAIMS: &str = "INSERT INTO reward_claim \
      (claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id, recorded_at_ms, updated_at, \
-       receipt, event_key, is_duplicate) \
+       receipt, event_key, is_duplicate, player_text, redeemed_source) \
      SELECT claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id, at_ms, \
-       timestamptz 'epoch' + at_ms * interval '1 millisecond', receipt, event_key, is_duplicate \
+       timestamptz 'epoch' + at_ms * interval '1 millisecond', receipt, event_key, is_duplicate, player_text, redeemed_source \
      FROM unnest($1::bigint[], $2::bigint[], $3::text[], $4::bytea[], $5::bigint[], $6::text[], $7::bigint[], \
-       $8::text[], $9::bigint[], $10::bytea[], $11::text[], $12::boolean[]) AS n (claim_id, player_id, reward_event_id, \
-       resource, fence_token, item, amount, attempt_id, at_ms, receipt, event_key, is_duplicate) \
+       $8::text[], $9::bigint[], $10::bytea[], $11::text[], $12::boolean[], $13::text[], $14::text[]) \
+       AS n (claim_id, player_id, reward_event_id, \
+       resource, fence_token, item, amount, attempt_id, at_ms, receipt, event_key, is_duplicate, player_text, redeemed_source) \
      ORDER BY player_id, event_key COLLATE \"C\" ON CONFLICT DO NOTHING";
 
 /// As [`INSERT_CLAIMS`] in a database whose unique keys were taken away: the second grant takes the place of the first.
 #[cfg(any(test, feature = "test-util"))]
 pub(super) const REPLACE_CLAIMS: &str = "INSERT INTO reward_claim \
      (claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id, recorded_at_ms, updated_at, \
-       receipt, event_key, is_duplicate) \
+       receipt, event_key, is_duplicate, player_text, redeemed_source) \
      SELECT claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id, at_ms, \
-       timestamptz 'epoch' + at_ms * interval '1 millisecond', receipt, event_key, is_duplicate \
+       timestamptz 'epoch' + at_ms * interval '1 millisecond', receipt, event_key, is_duplicate, player_text, redeemed_source \
      FROM unnest($1::bigint[], $2::bigint[], $3::text[], $4::bytea[], $5::bigint[], $6::text[], $7::bigint[], \
-       $8::text[], $9::bigint[], $10::bytea[], $11::text[], $12::boolean[]) AS n (claim_id, player_id, reward_event_id, \
-       resource, fence_token, item, amount, attempt_id, at_ms, receipt, event_key, is_duplicate) \
+       $8::text[], $9::bigint[], $10::bytea[], $11::text[], $12::boolean[], $13::text[], $14::text[]) \
+       AS n (claim_id, player_id, reward_event_id, \
+       resource, fence_token, item, amount, attempt_id, at_ms, receipt, event_key, is_duplicate, player_text, redeemed_source) \
      ON CONFLICT (player_id, reward_event_id) DO UPDATE SET claim_id = excluded.claim_id, \
        fence_token = excluded.fence_token, attempt_id = excluded.attempt_id, receipt = excluded.receipt";
 

@@ -1,4 +1,4 @@
-//! Converts format 2 to format 3, which finds events and orders by their canonical ids.
+//! Converts formats 2 and 3 to format 4, by adding the indexes of canonical ids and of unresolved payments.
 //!
 //! The new format number is written first, with a marker, so that an older build cannot add rows in between. Every step can
 //! be repeated, and the marker is removed last.
@@ -22,7 +22,7 @@ pub(super) fn finish(rows: &SledRows, barrier: &mut Barrier) -> Result<(), Stora
     if rows.get(keys::CONVERTING)?.is_none() {
         return Ok(());
     }
-    tracing::info!("converting the ledger to format 3");
+    tracing::info!("converting the ledger to format 4");
     let mut hold = LogHold::new(rows.db(), Protections::ALL);
     let steps: [(&[u8], Convert); 3] = [
         (keys::CLAIMS, index_spelling),
@@ -75,6 +75,9 @@ fn index_spelling(rows: &mut Overlay<'_>, key: &[u8]) -> Result<(), StorageFailu
 
 fn index_order(rows: &mut Overlay<'_>, key: &[u8]) -> Result<(), StorageFailure> {
     let attempt = keys::read_payment(key).map_or(Ok(None), |attempt| read_payment(rows, &attempt))?;
+    if let Some(found) = attempt.as_ref().filter(|found| found.is_unresolved()) {
+        rows.put(keys::unresolved(&found.attempt), Vec::new());
+    }
     if let Some(found) = attempt.filter(|found| found.order.canonical() != found.order.as_str()) {
         rows.remove(
             [

@@ -22,9 +22,9 @@ use crate::store::transaction::read_head;
 /// The folder of the database, within that of the ledger.
 pub(super) const DATABASE: &str = "sled";
 /// The format of the rows: their keys and which there are. Each record has a version of its own besides.
-const FORMAT: u32 = 3;
-/// The format that is converted when it is opened.
-const PREVIOUS_FORMAT: u32 = 2;
+const FORMAT: u32 = 4;
+/// The oldest format that is converted when it is opened.
+const OLDEST_FORMAT: u32 = 2;
 /// sled's own threads may hold its file for a moment after the ledger that used it is closed.
 const SLED_LOCK_TRIES: u32 = 200;
 const SLED_LOCK_PAUSE: Duration = Duration::from_millis(10);
@@ -124,7 +124,7 @@ fn check_and_sync(
     barrier
         .wait(rows.db(), |_| Ok(()))
         .map_err(files(dir, "sync the database"))?;
-    conversion::finish(rows, &mut barrier).map_err(files(dir, "convert the ledger to format 3"))?;
+    conversion::finish(rows, &mut barrier).map_err(files(dir, "convert the ledger"))?;
     Ok(barrier)
 }
 
@@ -190,7 +190,7 @@ pub(super) fn panic_text(panic: &(dyn Any + Send)) -> String {
         .unwrap_or_else(|| "a panic without a message".to_owned())
 }
 
-/// Marks an empty database with the format, begins the conversion of the previous one, and refuses any other.
+/// Marks an empty database with the format, begins the conversion of an older one, and refuses any other.
 fn check_format(dir: &Path, rows: &SledRows) -> Result<(), OpenError> {
     let current = (keys::FORMAT.to_vec(), Some(FORMAT.to_be_bytes().to_vec()));
     match rows.get(keys::FORMAT).map_err(corrupt(dir))? {
@@ -200,7 +200,7 @@ fn check_format(dir: &Path, rows: &SledRows) -> Result<(), OpenError> {
                 .map_err(|_| corrupt(dir)("the format row is not a number"))?;
             match u32::from_be_bytes(bytes) {
                 FORMAT => Ok(()),
-                PREVIOUS_FORMAT => rows
+                OLDEST_FORMAT..FORMAT => rows
                     .apply([current, (keys::CONVERTING.to_vec(), Some(Vec::new()))].into())
                     .map_err(files(dir, "write the format")),
                 found => Err(OpenError::Format {

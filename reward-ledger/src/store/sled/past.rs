@@ -22,7 +22,7 @@ use crate::store::{ArchivePage, ArchiveTable, Cursor};
 /// Bytes of the copies that are kept in memory.
 const CACHE_BYTES: u64 = 16 * 1_024 * 1_024;
 /// The first bytes of the keys that an export reads.
-const EXPORTED: &[u8] = b"lfcovap";
+const EXPORTED: &[u8] = b"lfcovapy";
 /// Before a copy stands whether there was a row at all.
 const WAS_MISSING: u8 = 0;
 const WAS_THERE: u8 = 1;

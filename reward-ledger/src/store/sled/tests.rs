@@ -50,7 +50,8 @@ pub(super) async fn grant(ledger: &Ledger, name: &str) -> Receipt {
         other @ (ClaimOutcome::Replayed(_)
         | ClaimOutcome::Stale { .. }
         | ClaimOutcome::Conflict { .. }
-        | ClaimOutcome::SpellingConflict { .. }) => {
+        | ClaimOutcome::SpellingConflict { .. }
+        | ClaimOutcome::Voided(_)) => {
             panic!("{other:?}")
         }
     }

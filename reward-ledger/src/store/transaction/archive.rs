@@ -7,9 +7,11 @@ use super::read::{corrupt, decode, read, read_fence_state, read_receipt, read_re
 use crate::error::StorageFailure;
 use crate::store::codec::Record;
 use crate::store::outbox_records::{OutboxRow, SubjectRow};
-use crate::store::records::{AttemptRow, LedgerRow};
+use crate::store::records::{AttemptRow, LedgerRow, VoidRow};
 use crate::store::rows::{Row, Rows};
-use crate::store::{ArchivePage, ArchiveTable, Archived, ArchivedAttempt, ArchivedClaim, Cursor, keys};
+use crate::store::{
+    ArchivePage, ArchiveTable, Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Cursor, keys,
+};
 use crate::types::{Authority, ClaimId, PlayerId, Receipt, UnixMillis};
 
 /// Turns a stored row into an exported one, or only checks it.
@@ -30,7 +32,8 @@ pub(crate) fn archive(
     let (prefix, export, then): (_, Export, _) = match table {
         ArchiveTable::Claims if is_in(keys::LEDGER) => (keys::LEDGER, check_ledger, None),
         ArchiveTable::Claims if is_in(keys::CLAIMS) => (keys::CLAIMS, check_claim, Some(keys::LEDGER)),
-        ArchiveTable::Claims => (keys::OUTBOX, claim, Some(keys::CLAIMS)),
+        ArchiveTable::Claims if is_in(keys::VOIDS) => (keys::VOIDS, void, Some(keys::CLAIMS)),
+        ArchiveTable::Claims => (keys::OUTBOX, claim, Some(keys::VOIDS)),
         ArchiveTable::Attempts => (keys::ATTEMPTS, attempt, None),
         ArchiveTable::Payments => (keys::PAYMENTS, payment, None),
         ArchiveTable::Fences => (keys::FENCES, fence, None),
@@ -74,7 +77,7 @@ fn check_outbox(
     (player, event): (PlayerId, &str),
 ) -> Result<(), StorageFailure> {
     match read::<OutboxRow>(rows, &keys::outbox(id))? {
-        Some(row) if row.player() == player && row.event == event => Ok(()),
+        Some(row) if row.player() == player.keyed() && row.event == event => Ok(()),
         Some(_) | None => Err(missing(record, id, "outbox row")),
     }
 }
@@ -89,7 +92,7 @@ fn claim(rows: &dyn Rows, (key, value): &Row) -> Result<Option<Archived>, Storag
     let about = row.claim_id(id);
     let receipt = read_receipt(rows, row.player(), &event)?.filter(|receipt| receipt.claim_id() == about);
     let receipt = receipt.ok_or_else(|| missing(OutboxRow::NAME, id, "claim"))?;
-    let reversal = read_reversal(rows, about)?;
+    let reversal = read_reversal(rows, &receipt)?;
     if row.subject != SubjectRow::Grant {
         return match reversal {
             Some(reversal) if reversal.id == id => Ok(None),
@@ -114,11 +117,17 @@ fn claim(rows: &dyn Rows, (key, value): &Row) -> Result<Option<Archived>, Storag
         }
         None => None,
     };
-    Ok(Some(Archived::Claim(ArchivedClaim {
+    Ok(Some(Archived::Claim(ArchivedClaim::Granted(ArchivedGrant {
         receipt,
         progress: row.progress(),
         reversal,
-    })))
+    }))))
+}
+
+fn void(_: &dyn Rows, (key, value): &Row) -> Result<Option<Archived>, StorageFailure> {
+    let void = decode::<VoidRow>(key, value)?.void();
+    let void = void.map_err(|source| corrupt(VoidRow::NAME, key, source))?;
+    Ok(Some(Archived::Claim(ArchivedClaim::Voided(void))))
 }
 
 /// Whether the answer to the attempt that made a claim is stored. Accepted attempts are never forgotten.
@@ -134,7 +143,7 @@ pub(crate) fn has_answer(rows: &dyn Rows, receipt: &Receipt) -> Result<bool, Sto
     // One that does not decode is reported with its own table.
     Ok(decode::<AttemptRow>(&key, &value).ok().is_none_or(|row| {
         !row.is_refusal()
-            && row.player == receipt.player().get()
+            && row.player == receipt.player().key()
             && row.event == receipt.event().as_str()
             && row.resource.as_deref() == fence.map(|fence| fence.resource.as_bytes())
     }))

@@ -4,7 +4,8 @@ use lease_core::FenceToken;
 
 use super::Transaction;
 use super::read::{
-    corrupt, decode, fence_state, read, read_fence, read_first_spelling, read_receipt, read_reversal,
+    corrupt, decode, read, read_fence_state, read_first_spelling, read_receipt, read_redeemer, read_reversal,
+    read_void,
 };
 use crate::core::{
     Attempt, BatchOutcome, ClaimOutcome, Decision, NextClaim, RefusedClaim, ReversalOutcome, View, decide,
@@ -13,7 +14,7 @@ use crate::core::{
 use crate::error::StorageFailure;
 use crate::store::codec::Record;
 use crate::store::outbox_records::{OutboxRow, ReversalRow};
-use crate::store::records::{AttemptRow, FenceRow, LedgerRow};
+use crate::store::records::{AttemptRow, LedgerRow, SourceRow};
 use crate::store::rows::Rows;
 use crate::store::{BatchRequest, ReversalRequest, keys};
 use crate::types::{AttemptId, Claim, ClaimId, DeliveryProgress, Receipt, Reversal, UnixMillis};
@@ -21,11 +22,7 @@ use crate::types::{AttemptId, Claim, ClaimId, DeliveryProgress, Receipt, Reversa
 impl Transaction<'_> {
     /// Answers one claim.
     pub(crate) fn claim(&mut self, claim: &Claim, at: UnixMillis) -> Result<ClaimOutcome, StorageFailure> {
-        let fence = match claim.resource() {
-            Some(resource) => read_fence(&self.rows, resource)?,
-            None => None,
-        };
-        let view = self.view(claim, fence.as_ref(), at)?;
+        let view = self.view(claim, at)?;
         let decision = decide(&view, claim, self.protections);
         for _ in 1..self.protections.decide_rounds() {
             let again = decide(&view.clone(), claim, self.protections);
@@ -36,6 +33,12 @@ impl Transaction<'_> {
         }
         self.write(claim, &decision, at)?;
         Ok(decision.outcome)
+    }
+
+    /// The answer that a claim would get, or `None` if it would be granted. Nothing is written.
+    pub(crate) fn preview(&self, claim: &Claim) -> Result<Option<ClaimOutcome>, StorageFailure> {
+        let decision = decide(&self.view(claim, UnixMillis::new(0))?, claim, self.protections);
+        Ok(decision.effects.insert.is_none().then_some(decision.outcome))
     }
 
     /// Answers claims, all of which are granted or nothing is written.
@@ -66,8 +69,9 @@ impl Transaction<'_> {
     /// Takes a grant back.
     pub(crate) fn reverse(&mut self, request: &ReversalRequest) -> Result<ReversalOutcome, StorageFailure> {
         let claim = read_receipt(&self.rows, request.player, &request.event)?;
+        let claim = claim.filter(|claim| claim.player().is(request.player));
         let reversed = match &claim {
-            Some(claim) => self.reversal_of(claim.claim_id())?,
+            Some(claim) => read_reversal(&self.rows, claim)?,
             None => None,
         };
         let outcome = reversal::reverse(claim.as_ref(), reversed, &request.reason, self.next(request.at));
@@ -107,6 +111,15 @@ impl Transaction<'_> {
         }
         self.rows
             .put(keys::claim(player, event), receipt.as_bytes().to_vec());
+        if let Some(source_key) = receipt.source_key()
+            && read_redeemer(&self.rows, Some(source_key))?.is_none()
+        {
+            let row = SourceRow {
+                claim_id: claim_id.get(),
+                player: player.to_string(),
+            };
+            self.put(keys::source(source_key), &row)?;
+        }
         self.put(keys::ledger(player, claim_id), &LedgerRow::of(receipt))?;
         self.insert_outbox(claim_id, &OutboxRow::of_grant(receipt, progress))?;
         for key in keys::indexes(receipt) {
@@ -116,10 +129,6 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    pub(crate) fn reversal_of(&self, claim_id: ClaimId) -> Result<Option<Reversal>, StorageFailure> {
-        read_reversal(&self.rows, claim_id)
-    }
-
     fn next(&self, at: UnixMillis) -> NextClaim {
         NextClaim {
             claim_id: ClaimId::new(self.head.last_claim).next(),
@@ -127,11 +136,11 @@ impl Transaction<'_> {
         }
     }
 
-    fn view(&self, claim: &Claim, fence: Option<&FenceRow>, at: UnixMillis) -> Result<View, StorageFailure> {
+    fn view(&self, claim: &Claim, at: UnixMillis) -> Result<View, StorageFailure> {
         let applied = read_receipt(&self.rows, claim.player(), claim.event())?;
-        let seen = match (claim.resource(), fence) {
-            (Some(resource), Some(row)) => fence_state(resource, row)?.seen,
-            (None, _) | (_, None) => None,
+        let seen = match claim.resource() {
+            Some(resource) => read_fence_state(&self.rows, resource)?.and_then(|fence| fence.seen),
+            None => None,
         };
         Ok(View {
             attempt: self.attempt(claim, applied.as_ref())?,
@@ -140,6 +149,11 @@ impl Transaction<'_> {
                 Some(_) => None,
                 None => read_first_spelling(&self.rows, claim.player(), claim.event())?,
             },
+            void: match applied {
+                Some(_) => None,
+                None => read_void(&self.rows, claim.player(), claim.event())?,
+            },
+            redeemer: read_redeemer(&self.rows, claim.extras.source_key.as_deref())?,
             applied,
             next: self.next(at),
         })
@@ -164,7 +178,7 @@ impl Transaction<'_> {
         };
         let body = row.body().map_err(invalid)?;
         // Of another event this claim's receipt says nothing, and the bodies differ: the answer is not asked for.
-        if body.player != claim.player() || body.event != *claim.event() {
+        if body.player != claim.player().keyed() || body.event != *claim.event() {
             return Ok(Attempt::Bound(body));
         }
         let first = row.outcome(claim.token(), applied).map_err(invalid)?;

@@ -54,7 +54,13 @@ impl Transaction<'_> {
     }
 
     fn is_empty(&self) -> Result<bool, StorageFailure> {
-        for prefix in [keys::OUTBOX, keys::FENCES, keys::ATTEMPTS, keys::PAYMENTS] {
+        for prefix in [
+            keys::OUTBOX,
+            keys::FENCES,
+            keys::ATTEMPTS,
+            keys::PAYMENTS,
+            keys::VOIDS,
+        ] {
             if !self.rows.scan(prefix, None, 1)?.is_empty() {
                 return Ok(false);
             }

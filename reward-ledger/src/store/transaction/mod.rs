@@ -10,6 +10,7 @@ mod outbox;
 mod payments;
 mod read;
 mod restore;
+mod voids;
 
 pub(crate) use archive::{archive, has_answer};
 pub(crate) use payments::{read_payment, read_payments};
@@ -18,7 +19,7 @@ use read::read_fence;
 pub(crate) use read::read_first_spelling;
 pub(crate) use read::{
     corrupt, decode, find_receipt, join_delivery, join_record, read, read_fence_state, read_head,
-    read_receipt, read_reversal,
+    read_receipt, read_redeemer, read_reversal, read_void,
 };
 
 use super::codec::{self, Record};

@@ -9,7 +9,7 @@ use crate::core::delivery;
 use crate::core::reversal::{self, Gate};
 use crate::error::StorageFailure;
 use crate::store::codec::Record;
-use crate::store::outbox_records::{OutboxRow, StateRow, SubjectRow};
+use crate::store::outbox_records::{OutboxRow, ReversalRow, StateRow, SubjectRow};
 use crate::store::rows::Rows;
 use crate::store::{AmendRequest, Amended, Amendment, SettleRequest, keys};
 use crate::types::{ClaimId, DeliveryProgress, PlayerId, Settled, UnixMillis};
@@ -92,9 +92,10 @@ impl Transaction<'_> {
         if row.subject != SubjectRow::Grant {
             return Ok(None);
         }
-        let reversal = self.reversal_of(id)?;
+        let reversal = read::<ReversalRow>(&self.rows, &keys::reversal(id))?;
         reversal
-            .map(|reversal| Ok((reversal.id, self.outbox_row(reversal.id)?)))
+            .map(|reversal| ClaimId::new(reversal.id))
+            .map(|id| Ok((id, self.outbox_row(id)?)))
             .transpose()
     }
 

@@ -96,6 +96,10 @@ impl Transaction<'_> {
         } else if attempt.contradiction.is_some() {
             self.rows.remove(keys::contradicted(&attempt.attempt));
         }
+        match attempt.is_unresolved() {
+            true => self.rows.put(keys::unresolved(&attempt.attempt), Vec::new()),
+            false => self.rows.remove(keys::unresolved(&attempt.attempt)),
+        }
         self.put(keys::payment(&attempt.attempt), &PaymentRow::of(attempt))
     }
 }

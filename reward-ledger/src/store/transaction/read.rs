@@ -6,17 +6,17 @@ use crate::error::{Cause, StorageFailure};
 use crate::event_id::RewardEventId;
 use crate::store::codec::{self, Record};
 use crate::store::outbox_records::{OutboxRow, ReversalRow, SubjectRow};
-use crate::store::records::{FenceRow, HeadRow, InvalidRow};
+use crate::store::records::{FenceRow, HeadRow, InvalidRow, SourceRow, VoidRow};
 use crate::store::rows::Rows;
 use crate::store::{ClaimRecord, keys};
-use crate::types::{ClaimId, Delivery, FenceState, PlayerId, Receipt, Reversal};
+use crate::types::{ClaimId, Delivery, FenceState, PlayerId, Receipt, Reversal, Void};
 
 /// Where the ledger stands.
 pub(crate) fn read_head(rows: &dyn Rows) -> Result<HeadRow, StorageFailure> {
     Ok(read(rows, keys::HEAD)?.unwrap_or_default())
 }
 
-/// The receipt of a player's event.
+/// The receipt under a player's key and event. It can be that of another player with the same key.
 pub(crate) fn read_receipt(
     rows: &dyn Rows,
     player: PlayerId,
@@ -44,19 +44,44 @@ pub(crate) fn read_first_spelling(
     Ok(rows.get(&keys::claim(player, &canonical))?.map(|_| canonical))
 }
 
-/// The receipt of a player's event under this spelling, or else under the first one.
+/// The player's own receipt of an event under this spelling, or else under the first one.
 pub(crate) fn find_receipt(
     rows: &dyn Rows,
     player: PlayerId,
     event: &RewardEventId,
 ) -> Result<Option<Receipt>, StorageFailure> {
-    if let Some(receipt) = read_receipt(rows, player, event)? {
-        return Ok(Some(receipt));
+    let mut receipt = read_receipt(rows, player, event)?;
+    if receipt.is_none()
+        && let Some(first) = read_first_spelling(rows, player, &event.of(player))?
+    {
+        receipt = read_receipt(rows, player, &first)?;
     }
-    match read_first_spelling(rows, player, event)? {
-        Some(first) => read_receipt(rows, player, &first),
-        None => Ok(None),
-    }
+    Ok(receipt.filter(|receipt| receipt.player().is(player)))
+}
+
+/// The void under a player's key and event.
+pub(crate) fn read_void(
+    rows: &dyn Rows,
+    player: PlayerId,
+    event: &RewardEventId,
+) -> Result<Option<Void>, StorageFailure> {
+    let key = keys::void(player, event.canonical());
+    let row = read::<VoidRow>(rows, &key)?;
+    row.map(|row| row.void().map_err(|source| corrupt(VoidRow::NAME, &key, source)))
+        .transpose()
+}
+
+/// The player who has redeemed a source key.
+pub(crate) fn read_redeemer(
+    rows: &dyn Rows,
+    source_key: Option<&str>,
+) -> Result<Option<PlayerId>, StorageFailure> {
+    let Some(key) = source_key.map(keys::source) else {
+        return Ok(None);
+    };
+    let row = read::<SourceRow>(rows, &key)?;
+    row.map(|row| PlayerId::stored(&row.player).map_err(|source| corrupt(SourceRow::NAME, &key, source)))
+        .transpose()
 }
 
 /// What is known of a resource's tokens.
@@ -96,14 +121,19 @@ pub(crate) fn corrupt(record: &'static str, key: &[u8], source: impl Into<Cause>
 }
 
 /// The reversal of a claim.
-pub(crate) fn read_reversal(rows: &dyn Rows, claim_id: ClaimId) -> Result<Option<Reversal>, StorageFailure> {
-    let key = keys::reversal(claim_id);
-    read::<ReversalRow>(rows, &key)?
-        .map(|row| {
-            row.reversal(claim_id)
-                .map_err(|source| corrupt(ReversalRow::NAME, &key, source))
-        })
-        .transpose()
+pub(crate) fn read_reversal(rows: &dyn Rows, claim: &Receipt) -> Result<Option<Reversal>, StorageFailure> {
+    let key = keys::reversal(claim.claim_id());
+    let Some(row) = read::<ReversalRow>(rows, &key)? else {
+        return Ok(None);
+    };
+    let mut reversal = row
+        .reversal(claim.claim_id())
+        .map_err(|source| corrupt(ReversalRow::NAME, &key, source))?;
+    // The row has only the player's key.
+    if reversal.player == claim.player().keyed() {
+        reversal.player = claim.player();
+    }
+    Ok(Some(reversal))
 }
 
 /// An outbox row with what it is about.
@@ -119,7 +149,7 @@ pub(crate) fn join_delivery(
     let reversal = match row.subject {
         SubjectRow::Grant => None,
         SubjectRow::Reversal { claim_id } => {
-            let reversal = read_reversal(rows, ClaimId::new(claim_id))?;
+            let reversal = read_reversal(rows, &receipt)?.filter(|it| it.claim_id.get() == claim_id);
             Some(reversal.ok_or_else(|| bad(InvalidRow::ClaimMissing))?)
         }
     };
@@ -132,9 +162,6 @@ pub(crate) fn join_record(rows: &dyn Rows, receipt: Receipt) -> Result<ClaimReco
     let key = keys::outbox(claim_id);
     let row: OutboxRow = read(rows, &key)?
         .ok_or_else(|| corrupt(OutboxRow::NAME, &key, "its claim exists, but the row is missing"))?;
-    Ok(ClaimRecord::new(
-        receipt,
-        row.progress(),
-        read_reversal(rows, claim_id)?,
-    ))
+    let reversal = read_reversal(rows, &receipt)?;
+    Ok(ClaimRecord::new(receipt, row.progress(), reversal))
 }

@@ -4,12 +4,12 @@ use lease_core::LeaseName;
 
 use super::Transaction;
 use super::payments::{read_payment, read_payments};
-use super::read::{read, read_fence_state, read_receipt};
+use super::read::{read, read_fence_state, read_receipt, read_reversal};
 use crate::core::delivery;
 use crate::error::StorageFailure;
 use crate::store::records::{AttemptRow, FenceRow, ResetRow};
 use crate::store::rows::Rows;
-use crate::store::{Archived, ArchivedAttempt, ArchivedClaim, Restored, keys};
+use crate::store::{Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Restored, keys};
 use crate::types::{ClaimId, FenceState, PaymentAttempt, UnixMillis};
 
 /// Why a row cannot be put in.
@@ -25,7 +25,10 @@ impl Transaction<'_> {
         let answer = self.all_or_nothing(|inner| {
             for (index, row) in archived.iter().enumerate() {
                 let problem = match row {
-                    Archived::Claim(claim) => inner.restore_claim(claim, exported_at)?,
+                    Archived::Claim(ArchivedClaim::Granted(claim)) => {
+                        inner.restore_claim(claim, exported_at)?
+                    }
+                    Archived::Claim(ArchivedClaim::Voided(void)) => inner.restore_void(void).map(Ok)?,
                     Archived::Attempt(attempt) => inner.restore_attempt(attempt)?,
                     Archived::Payment(payment) => inner.restore_payment(payment)?,
                     Archived::Fence(resource, state) => inner.restore_fence(resource, state)?,
@@ -47,7 +50,7 @@ impl Transaction<'_> {
 
     fn restore_claim(
         &mut self,
-        claim: &ArchivedClaim,
+        claim: &ArchivedGrant,
         exported_at: UnixMillis,
     ) -> Result<Problem, StorageFailure> {
         let receipt = &claim.receipt;
@@ -67,7 +70,7 @@ impl Transaction<'_> {
         let Some((reversal, progress)) = &claim.reversal else {
             return Ok(Ok(()));
         };
-        match self.reversal_of(id)? {
+        match read_reversal(&self.rows, receipt)? {
             Some(there) if there != *reversal => Ok(Err(format!(
                 "claim {id} already has a different reversal, {}",
                 there.id

@@ -84,7 +84,7 @@ fn outbox_row(row: &Delivery) -> OutboxRow {
     OutboxRow {
         id: row.id.get(),
         key: row.idempotency_key(),
-        player: row.receipt.player().get(),
+        player: row.receipt.player().as_i64().unwrap_or_default(),
         amount: if row.reversal.is_some() { -amount } else { amount },
         state: state.unwrap_or_else(|| panic!("harness: the books do not know {:?}", row.progress)),
     }
@@ -100,7 +100,7 @@ pub(super) fn receipt(receipt: &Receipt) -> books::Receipt {
             attempt_id: receipt.attempt().as_str().to_owned(),
             resource: String::from_utf8_lossy(fence.resource.as_bytes()).into_owned(),
             token: fence.token.get(),
-            player: receipt.player().get(),
+            player: receipt.player().as_i64().unwrap_or_default(),
             event: receipt.event().as_str().to_owned(),
             amount: receipt.amount().get(),
         },

@@ -1,0 +1,279 @@
+//! The operations of the commands, on a ledger that this process has opened or on a service.
+
+use lease_core::{FenceToken, LeaseName};
+use serde_json::{Value, json};
+
+use super::Failure;
+use super::remote::Remote;
+use crate::core::{BatchOutcome, ClaimOutcome};
+use crate::event_id::RewardEventId;
+use crate::json::{self, Fields, Response};
+use crate::ledger::{ClaimFilter, Ledger, Reversals};
+use crate::limits::QUERY_ROWS_MAX;
+use crate::payout::Payer;
+use crate::store::{Amended, ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Records};
+use crate::types::{AttemptId, Bundle, Claim, ClaimId, Delivery, FenceState, PlayerId, Reason};
+
+pub(super) enum Backend {
+    Local(Ledger),
+    Remote(Remote),
+}
+
+/// Passes a call on to a local ledger, or evaluates to the service.
+macro_rules! remote {
+    ($backend:expr, $ledger:ident => $local:expr) => {
+        match $backend {
+            Backend::Local($ledger) => return Ok($local),
+            Backend::Remote(remote) => remote,
+        }
+    };
+}
+
+impl Payer for Backend {
+    type Error = Failure;
+
+    async fn preview(&self, claims: Vec<Claim>) -> Result<Vec<Option<ClaimOutcome>>, Failure> {
+        let remote = remote!(self, ledger => ledger.preview(claims).await?);
+        batch(remote, &claims, Some(true)).await
+    }
+
+    async fn claim_each(&self, claims: Vec<Claim>) -> Result<Vec<ClaimOutcome>, Failure> {
+        let remote = remote!(self, ledger => ledger.claim_each(claims).await?);
+        Ok(batch(remote, &claims, None)
+            .await?
+            .into_iter()
+            .flatten()
+            .collect())
+    }
+}
+
+async fn batch(
+    remote: &Remote,
+    claims: &[Claim],
+    dry_run: Option<bool>,
+) -> Result<Vec<Option<ClaimOutcome>>, Failure> {
+    let claims = Vec::from_iter(claims.iter().map(json::claim_request));
+    let body = json!({ "mode": "each", "claims": claims, "dry_run": dry_run });
+    Ok(remote
+        .ask(remote.post(&["claims", "batch"], &body))
+        .await?
+        .objects("results")?)
+}
+
+/// `object` with the fields of `more`.
+fn merged(mut object: Value, more: Value) -> Value {
+    if let (Some(fields), Value::Object(more)) = (object.as_object_mut(), more) {
+        fields.extend(more);
+    }
+    object
+}
+
+/// Gets one object; `None` if the service has no such `what`.
+async fn get<T: Response>(remote: &Remote, path: &[&str], what: &str) -> Result<Option<T>, Failure> {
+    match remote.try_ask(remote.get(path, &Value::Null)).await? {
+        Err(problem) if problem.is_missing(what) => Ok(None),
+        found => Ok(Some(T::read(&mut found?)?)),
+    }
+}
+
+impl Backend {
+    /// The outcomes of all items, or the first refusal.
+    pub(super) async fn claim_bundle(&self, bundle: &Bundle) -> Result<Vec<ClaimOutcome>, Failure> {
+        let remote = remote!(self, ledger => match ledger.claim_bundle(bundle).await? {
+            BatchOutcome::Accepted(outcomes) => outcomes,
+            BatchOutcome::Refused(refused) => refused.into_iter().take(1).map(|it| it.outcome).collect(),
+        });
+        let item =
+            |claim: &Claim| json!({ "item": claim.item().as_str(), "amount": claim.amount().to_string() });
+        let mut fields = Fields::of(
+            bundle
+                .claims()
+                .first()
+                .map(json::claim_request)
+                .unwrap_or_default(),
+        )?;
+        let _of_first = (fields.take("item"), fields.take("amount"));
+        let body = merged(
+            fields.into_value(),
+            json!({ "items": Vec::from_iter(bundle.claims().iter().map(item)) }),
+        );
+        match remote.try_ask(remote.post(&["bundles"], &body)).await? {
+            Ok(mut granted) => {
+                let is_new = granted.get::<String>("outcome")? == "applied";
+                let outcome = if is_new {
+                    ClaimOutcome::Applied
+                } else {
+                    ClaimOutcome::Replayed
+                };
+                Ok(granted.objects("receipts")?.into_iter().map(outcome).collect())
+            }
+            Err(problem) => {
+                let mut result = Fields::of(json!({ "outcome": problem.kind, "refusal": problem.body }))?;
+                Ok(Vec::from_iter(
+                    Option::<ClaimOutcome>::read(&mut result).map_err(|_| problem)?,
+                ))
+            }
+        }
+    }
+
+    pub(super) async fn record(
+        &self,
+        player: PlayerId,
+        event: &RewardEventId,
+    ) -> Result<Option<ClaimRecord>, Failure> {
+        let remote = remote!(self, ledger => ledger.record(player, event).await?);
+        get(remote, &["claims", &player.to_string(), event.as_str()], "claim").await
+    }
+
+    pub(super) async fn search(
+        &self,
+        filter: &ClaimFilter,
+        after: Option<Cursor>,
+    ) -> Result<Records, Failure> {
+        let remote = remote!(self, ledger => ledger.search(filter, after, QUERY_ROWS_MAX).await?);
+        let paging = json!({ "after": after.map(json::Cursor), "limit": json::Limit(QUERY_ROWS_MAX) });
+        let query = merged(json!(json::ClaimFilter::of(filter.clone())?), paging);
+        let mut page = remote.ask(remote.get(&["claims"], &query)).await?;
+        Ok(Records {
+            records: page.objects("claims")?,
+            next: page.get::<Option<json::Cursor>>("next")?.map(|it| it.0),
+        })
+    }
+
+    pub(super) async fn reverse(
+        &self,
+        filter: &ClaimFilter,
+        reason: Option<&Reason>,
+        after: Option<Cursor>,
+    ) -> Result<Reversals, Failure> {
+        let remote = remote!(self, ledger => ledger.reverse_matching(filter, reason, after).await?);
+        let body = json!({
+            "filter": json::ClaimFilter::of(filter.clone())?,
+            "reason": reason.map(Reason::as_str),
+            "dry_run": reason.is_none(),
+            "after": after.map(json::Cursor),
+        });
+        let mut page = remote.ask(remote.post(&["reversals"], &body)).await?;
+        Ok(Reversals {
+            claims: page.objects("claims")?,
+            next: page.get::<Option<json::Cursor>>("next")?.map(|it| it.0),
+        })
+    }
+
+    /// A [`json::VoidResult`].
+    pub(super) async fn void(
+        &self,
+        player: PlayerId,
+        event: &RewardEventId,
+        reason: Reason,
+    ) -> Result<Value, Failure> {
+        let remote = remote!(self, ledger => json!(json::VoidResult::from(&ledger.void(player, event, reason).await?)));
+        let request = remote.post(
+            &["claims", &player.to_string(), event.as_str(), "void"],
+            &json!({ "reason": reason.as_str() }),
+        );
+        Ok(remote.ask(request).await?.into_value())
+    }
+
+    /// A [`json::Totals`].
+    pub(super) async fn totals(&self, player: PlayerId) -> Result<Value, Failure> {
+        let remote = remote!(self, ledger => json!(json::Totals::new(player, &ledger.totals(player).await?)));
+        let request = remote.get(&["players", &player.to_string(), "totals"], &Value::Null);
+        Ok(remote.ask(request).await?.into_value())
+    }
+
+    pub(super) async fn payments(
+        &self,
+        query: PaymentQuery,
+        after: Option<AttemptId>,
+    ) -> Result<Payments, Failure> {
+        let remote = remote!(self, ledger => ledger.find_payments(query, after, QUERY_ROWS_MAX).await?);
+        let query = json!({ "status": query.status(), "after": after.map(json::Attempt), "limit": json::Limit(QUERY_ROWS_MAX) });
+        let mut page = remote.ask(remote.get(&["payments"], &query)).await?;
+        Ok(Payments {
+            attempts: page.objects("attempts")?,
+            next: page.get::<Option<json::Attempt>>("next")?.map(|it| it.0),
+        })
+    }
+
+    pub(super) async fn fence(&self, resource: &str) -> Result<Option<FenceState>, Failure> {
+        let remote = remote!(self, ledger => ledger.fence(&LeaseName::new(resource)?).await?);
+        get(remote, &["fences", resource], "resource").await
+    }
+
+    pub(super) async fn reset_fence(
+        &self,
+        resource: &str,
+        to: Option<FenceToken>,
+        reason: &str,
+    ) -> Result<FenceState, Failure> {
+        let remote =
+            remote!(self, ledger => ledger.reset_fence(&LeaseName::new(resource)?, to, reason).await?);
+        let body = json!({ "fence_token": to.map(json::Token), "reason": reason });
+        Ok(FenceState::read(
+            &mut remote
+                .ask(remote.post(&["fences", resource, "reset"], &body))
+                .await?,
+        )?)
+    }
+
+    pub(super) async fn deliveries(
+        &self,
+        query: OutboxQuery,
+        after: Option<ClaimId>,
+    ) -> Result<Deliveries, Failure> {
+        let remote = remote!(self, ledger => ledger.deliveries(query, after, QUERY_ROWS_MAX).await?);
+        let selected = match query {
+            OutboxQuery::All => json!({ "state": "all" }),
+            OutboxQuery::Dead => json!({ "state": "dead" }),
+            OutboxQuery::OpenOf(player) => json!({ "player_id": json::Player(player) }),
+        };
+        let query = merged(
+            selected,
+            json!({ "after": after.map(json::Id), "limit": json::Limit(QUERY_ROWS_MAX) }),
+        );
+        let mut page = remote.ask(remote.get(&["outbox"], &query)).await?;
+        Ok(Deliveries {
+            deliveries: page.objects("deliveries")?,
+            next: page.get::<Option<json::Id>>("next")?.map(|it| it.0),
+        })
+    }
+
+    pub(super) async fn retry(&self, id: ClaimId, reason: Option<Reason>) -> Result<Amended, Failure> {
+        let remote = remote!(self, ledger => match reason {
+            None => ledger.retry_delivery(id).await?,
+            Some(reason) => ledger.resend_delivery(id, reason).await?,
+        });
+        amend(remote, id, "retry", reason).await
+    }
+
+    pub(super) async fn discard(&self, id: ClaimId, reason: Reason) -> Result<Amended, Failure> {
+        let remote = remote!(self, ledger => ledger.discard_delivery(id, reason).await?);
+        amend(remote, id, "discard", Some(reason)).await
+    }
+}
+
+async fn amend(
+    remote: &Remote,
+    id: ClaimId,
+    action: &str,
+    reason: Option<Reason>,
+) -> Result<Amended, Failure> {
+    let request = remote.post(
+        &["outbox", &id.to_string(), action],
+        &json!({ "reason": reason.map(json::Reason) }),
+    );
+    let problem = match remote.try_ask(request).await? {
+        Ok(mut row) => return Ok(Amended::Done(Delivery::read(&mut row)?)),
+        Err(problem) => problem,
+    };
+    let rejected = match problem.kind.as_str() {
+        "delivery-state" => Amended::Refused,
+        "delivery-taken-back" => Amended::TakenBack,
+        "delivery-discarded" => Amended::Unexplained,
+        "delivery-held" => Amended::Held,
+        _ if problem.is_missing("delivery") => return Ok(Amended::NotFound),
+        _ => return Err(problem.into()),
+    };
+    Ok(rejected(Delivery::read(&mut Fields::of(problem.body)?)?))
+}

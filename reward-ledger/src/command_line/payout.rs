@@ -1,0 +1,163 @@
+//! `payout`.
+
+use std::fs::{self, File};
+use std::io::{self, IsTerminal as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use lease_core::{Fence, FenceToken, LeaseName};
+use serde_json::{Value, json};
+
+use super::backend::Backend;
+use super::opening::Intent;
+use super::output::{list, progress_every, say_progress, text};
+use super::{BadArguments, Common, Ended, Failure, of_file, with_intent};
+use crate::json::PayoutSummary;
+use crate::payout::{Payout, PayoutOptions};
+
+/// Rows between two lines of progress where there is no terminal for a bar.
+const PROGRESS_ROWS: u64 = 25_600;
+/// Refused rows that are printed. The results file has all.
+const REFUSED_SHOWN_MAX: usize = 20;
+
+#[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
+pub(super) struct PayoutArgs {
+    #[command(flatten)]
+    common: Common,
+    /// CSV file with the columns player_id, reward_event_id, item and amount
+    file: PathBuf,
+    /// Name of the lease that fences the payout
+    #[arg(long, env = "LEASE_NAME", required_unless_present = "dry_run")]
+    resource: Option<String>,
+    /// Fencing token of the lease
+    #[arg(long, env = "FENCE_TOKEN", required_unless_present = "dry_run")]
+    fence_token: Option<u64>,
+    /// Check the file against the ledger, show the totals, and pay nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// CSV file for the result of each row; it is replaced [default: FILE.results.csv, or none with --dry-run]
+    #[arg(long, value_name = "FILE")]
+    results: Option<PathBuf>,
+    /// Encoding of a file that is neither UTF-8 nor UTF-16, such as cp949
+    #[arg(long, value_name = "NAME")]
+    encoding: Option<String>,
+    /// Accept event ids that look random; every run must use the same ids, or they are paid again
+    #[arg(long)]
+    allow_random_event_id: bool,
+}
+
+pub(super) async fn payout(args: PayoutArgs) -> Result<Ended, Failure> {
+    let fence = match args.resource.as_ref().zip(args.fence_token) {
+        Some((resource, token)) => Some(Fence::new(LeaseName::new(resource)?, FenceToken::new(token)?)),
+        None => None,
+    };
+    let options = PayoutOptions {
+        encoding: args.encoding.clone(),
+        allow_random_event_id: args.allow_random_event_id,
+    };
+    let read = Payout::read(&fs::read(&args.file).map_err(of_file(&args.file))?, &options);
+    let mut payout = read.map_err(|error| {
+        format!(
+            "nothing was paid, because {} cannot be used:\n{error}",
+            args.file.display()
+        )
+    })?;
+    for warning in payout.warnings() {
+        say_progress(&format!("warning: {warning}"));
+    }
+    let path = args
+        .results
+        .clone()
+        .or((!args.dry_run).then(|| args.file.with_added_extension("results.csv")));
+    let intent = if args.dry_run {
+        Intent::Preview
+    } else {
+        Intent::Create
+    };
+    with_intent(&args.common, intent, async |backend| {
+        // Created before anything is paid, and written only if every outcome is known.
+        let results = path.as_deref().map(|path| create(path, &args.file)).transpose()?;
+        payout
+            .check_with(backend, fence.as_ref(), progress("checking", &payout))
+            .await?;
+        if let Some(fence) = fence.as_ref().filter(|_| !args.dry_run) {
+            pay(&mut payout, backend, fence).await?;
+        }
+        let ended = report(&payout, &args)?;
+        if let Some((path, file)) = path.as_deref().zip(results) {
+            payout.write_results(file).map_err(of_file(path))?;
+            say_progress(&format!("results are in {}", path.display()));
+        }
+        Ok(ended)
+    })
+    .await
+}
+
+async fn pay(payout: &mut Payout, backend: &Backend, fence: &Fence) -> Result<(), Failure> {
+    let paid = payout.pay_with(backend, fence, progress("paying", payout)).await;
+    paid.inspect_err(|_| say_progress("the payout is incomplete; run it again to pay the remaining rows"))
+}
+
+fn create(path: &Path, input: &Path) -> Result<File, Failure> {
+    let identity = |path| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
+    if identity(path).is_some_and(|file| Some(file) == identity(input)) {
+        return Err(BadArguments("--results would overwrite the payout file; choose another name").into());
+    }
+    let file = File::options()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(path);
+    file.map_err(|error| {
+        format!(
+            "cannot create {}: {error}; choose another file with --results",
+            path.display()
+        )
+        .into()
+    })
+}
+
+/// A bar on a terminal, and occasional lines elsewhere.
+fn progress(action: &'static str, payout: &Payout) -> impl FnMut(u64) + use<> {
+    let style = ProgressStyle::with_template("{msg} {wide_bar} {pos}/{len} rows, {eta} left");
+    let bar = ProgressBar::new(payout.rows().len() as u64)
+        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
+        .with_message(action)
+        .with_finish(ProgressFinish::AndClear);
+    let mut lines = progress_every(PROGRESS_ROWS);
+    move |rows| match io::stderr().is_terminal() {
+        true => bar.set_position(rows),
+        false => lines(rows),
+    }
+}
+
+fn report(payout: &Payout, args: &PayoutArgs) -> Result<Ended, Failure> {
+    for row in payout.refused().take(REFUSED_SHOWN_MAX) {
+        say_progress(&format!(
+            "row {}: {} of player {}: {}",
+            row.number,
+            row.event,
+            row.player,
+            row.detail()
+        ));
+    }
+    let summary = json!(PayoutSummary::from(payout));
+    let line = |total: &Value| {
+        let [result, amount, item, rows] =
+            ["result", "amount", "item", "rows"].map(|field| text(total, field));
+        format!("\n{result}: {amount} {item} in {rows} rows")
+    };
+    let words = format!(
+        "{}{} rows for {} players{}",
+        if args.dry_run { "dry run: " } else { "" },
+        text(&summary, "rows"),
+        text(&summary, "players"),
+        String::from_iter(list(&summary, "totals").map(line)),
+    );
+    args.common.format().say(&words, &summary)?;
+    Ok(payout.refused().next().map_or(Ended::Done, |_| Ended::Refused))
+}

@@ -1,0 +1,241 @@
+//! `find`, `totals`, `reverse`, `void` and `payments`.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use lease_core::{FenceToken, LeaseName};
+use serde_json::json;
+
+use super::claims::say_record;
+use super::opening::Intent;
+use super::output::{list, say_progress, text};
+use super::{BadArguments, Common, Ended, Failure, with_intent, with_ledger, with_ledger_read_only};
+use crate::event_id::RewardEventId;
+use crate::json;
+use crate::ledger::ClaimFilter;
+use crate::store::PaymentQuery;
+use crate::types::{Item, PlayerId, Reason, UnixMillis};
+
+#[derive(Debug, Args)]
+struct Filter {
+    /// Only claims of this player
+    #[arg(long, allow_negative_numbers = true, value_parser = super::player)]
+    player: Option<PlayerId>,
+    /// Only claims of this event: in any spelling together with --player, otherwise in its stored one
+    #[arg(long)]
+    event: Option<String>,
+    /// Only claims whose event id starts with this text
+    #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    event_prefix: Option<String>,
+    /// Only claims of this item
+    #[arg(long)]
+    item: Option<String>,
+    /// Only claims with this source key
+    #[arg(long, value_name = "KEY")]
+    source_key: Option<String>,
+    /// Only claims fenced by this resource
+    #[arg(long)]
+    resource: Option<String>,
+    /// Only claims with this fencing token
+    #[arg(long, requires = "resource")]
+    fence_token: Option<u64>,
+    /// Only claims recorded at or after this Unix time in milliseconds
+    #[arg(long, value_name = "MS")]
+    from_ms: Option<u64>,
+    /// Only claims recorded at or before this Unix time in milliseconds
+    #[arg(long, value_name = "MS")]
+    to_ms: Option<u64>,
+}
+
+impl Filter {
+    fn checked(self) -> Result<ClaimFilter, Failure> {
+        Ok(ClaimFilter {
+            player: self.player,
+            event: self
+                .event
+                .map(RewardEventId::parse_allowing_random_look)
+                .transpose()?,
+            event_prefix: self.event_prefix,
+            item: self.item.map(Item::new).transpose()?,
+            source_key: self.source_key,
+            resource: self.resource.as_deref().map(LeaseName::new).transpose()?,
+            token: self.fence_token.map(FenceToken::new).transpose()?,
+            from: self.from_ms.map(UnixMillis::new),
+            to: self.to_ms.map(UnixMillis::new),
+        })
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct FindArgs {
+    #[command(flatten)]
+    common: Common,
+    #[command(flatten)]
+    filter: Filter,
+}
+
+pub(super) async fn find(FindArgs { common, filter }: FindArgs) -> Result<Ended, Failure> {
+    let (filter, mut after) = (filter.checked()?, None);
+    with_ledger_read_only(&common, async |ledger| {
+        loop {
+            let page = ledger.search(&filter, after.take()).await?;
+            page.records
+                .iter()
+                .try_for_each(|record| say_record(common.format(), record))?;
+            after = page.next;
+            if after.is_none() {
+                return Ok(Ended::Done);
+            }
+        }
+    })
+    .await
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ReverseArgs {
+    #[command(flatten)]
+    common: Common,
+    #[command(flatten)]
+    filter: Filter,
+    /// Why the claims are reversed; stored and delivered with each reversal
+    #[arg(long, required_unless_present = "dry_run")]
+    reason: Option<String>,
+    /// List the claims and their totals, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub(super) async fn reverse(args: ReverseArgs) -> Result<Ended, Failure> {
+    let (filter, format) = (args.filter.checked()?, args.common.format());
+    if filter == ClaimFilter::default() {
+        return Err(
+            BadArguments("select the claims, as with --player and --event, or --event-prefix").into(),
+        );
+    }
+    let reason = args
+        .reason
+        .map(Reason::new)
+        .transpose()?
+        .filter(|_| !args.dry_run);
+    let intent = if args.dry_run { Intent::Read } else { Intent::Write };
+    with_intent(&args.common, intent, async |ledger| {
+        let (mut totals, mut after) = (BTreeMap::<_, (u64, i128)>::new(), None);
+        loop {
+            let page = ledger.reverse(&filter, reason.as_ref(), after).await?;
+            for claim in &page.claims {
+                format.say(
+                    &format!("{}: {}", claim.outcome(), claim.receipt),
+                    &json!(json::Selected::from(claim)),
+                )?;
+                let (claims, amount) = totals
+                    .entry((claim.outcome(), claim.receipt.item().clone()))
+                    .or_default();
+                *claims += 1;
+                *amount += i128::from(claim.receipt.amount().get());
+            }
+            after = page.next;
+            if after.is_none() {
+                break;
+            }
+        }
+        for ((outcome, item), (claims, amount)) in &totals {
+            say_progress(&format!("total {outcome}: {amount} {item} in {claims} claims"));
+        }
+        if totals.is_empty() {
+            say_progress("no claim matches");
+            return Ok(Ended::Refused);
+        }
+        Ok(Ended::Done)
+    })
+    .await
+}
+
+#[derive(Debug, Args)]
+pub(super) struct VoidArgs {
+    #[command(flatten)]
+    common: Common,
+    /// Player id
+    #[arg(allow_negative_numbers = true, value_parser = super::player)]
+    player: PlayerId,
+    /// Reward event id, in any spelling
+    event: String,
+    /// Why the event is cancelled; stored with the void or the reversal
+    #[arg(long)]
+    reason: String,
+}
+
+pub(super) async fn void(args: VoidArgs) -> Result<Ended, Failure> {
+    let (event, reason) = (
+        RewardEventId::parse_allowing_random_look(&args.event)?,
+        Reason::new(&args.reason)?,
+    );
+    with_ledger(&args.common, async |ledger| {
+        let result = ledger.void(args.player, &event, reason).await?;
+        let words = format!("{}: {event} of player {}", text(&result, "outcome"), args.player);
+        args.common.format().say(&words, &result)?;
+        Ok(Ended::Done)
+    })
+    .await
+}
+
+#[derive(Debug, Args)]
+pub(super) struct TotalsArgs {
+    #[command(flatten)]
+    common: Common,
+    /// Player id
+    #[arg(allow_negative_numbers = true, value_parser = super::player)]
+    player: PlayerId,
+}
+
+pub(super) async fn totals(args: TotalsArgs) -> Result<Ended, Failure> {
+    with_ledger_read_only(&args.common, async |ledger| {
+        let totals = ledger.totals(args.player).await?;
+        let lines = list(&totals, "totals").map(|total| {
+            let [net, item, granted, reversed] =
+                ["net", "item", "granted", "reversed"].map(|field| text(total, field));
+            format!("{net} {item} ({granted} granted, {reversed} reversed)")
+        });
+        let words = lines.reduce(|all, line| format!("{all}\n{line}"));
+        args.common
+            .format()
+            .say(words.as_deref().unwrap_or("no claims"), &totals)?;
+        Ok(Ended::Done)
+    })
+    .await
+}
+
+#[derive(Debug, Args)]
+pub(super) struct PaymentsArgs {
+    #[command(flatten)]
+    common: Common,
+    /// Only attempts with this status
+    #[arg(long, value_parser = ["ready", "unknown", "approved", "failed"])]
+    status: Option<String>,
+}
+
+pub(super) async fn payments(args: PaymentsArgs) -> Result<Ended, Failure> {
+    let (query, mut after) = (PaymentQuery::named(args.status.as_deref()), None);
+    with_ledger_read_only(&args.common, async |ledger| {
+        loop {
+            let page = ledger.payments(query, after.take()).await?;
+            for it in &page.attempts {
+                let words = format!(
+                    "{}: {} {} for order {}; {}",
+                    it.attempt,
+                    it.amount,
+                    it.currency,
+                    it.order,
+                    it.status.name()
+                );
+                args.common
+                    .format()
+                    .say(&words, &json!(json::PaymentAttempt::from(it)))?;
+            }
+            after = page.next;
+            if after.is_none() {
+                return Ok(Ended::Done);
+            }
+        }
+    })
+    .await
+}

@@ -1,0 +1,95 @@
+//! A payout from a CSV file in the request body.
+#![expect(
+    unused_qualifications,
+    reason = "in the code that utoipa generates for params"
+)]
+
+use axum::body::Body;
+use axum::extract::State as Shared;
+use axum::http::StatusCode;
+use axum::response::Response;
+use lease_core::Fence;
+use serde::Deserialize;
+use serde_json::json;
+use utoipa::IntoParams;
+
+use super::State;
+use super::audits::BOOKS_BYTES_MAX;
+use super::problem::Problem;
+use super::request::{Params, answer, read_body};
+use crate::json::{self, BadField};
+use crate::payout::{Payout, PayoutOptions};
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct PayoutParams {
+    /// Fenced resource
+    resource: json::Resource,
+    /// Fencing token
+    fence_token: json::Token,
+    /// Check the file against the ledger and pay nothing
+    #[param(value_type = Option<bool>)]
+    dry_run: Option<Flag>,
+    /// Accept event ids that look random
+    #[param(value_type = Option<bool>)]
+    allow_random_event_id: Option<Flag>,
+    /// Encoding of a file that is neither UTF-8 nor UTF-16, such as cp949
+    encoding: Option<String>,
+}
+
+#[derive(Deserialize, PartialEq)]
+#[serde(rename_all = "lowercase")]
+enum Flag {
+    True,
+    False,
+}
+
+/// Pay the rows of a CSV file, each at most once
+///
+/// Nothing is paid unless every row passes the check. If the response is lost, send the same file again.
+#[utoipa::path(
+    post, path = "/v1/payouts", operation_id = "payOut", params(PayoutParams),
+    request_body(content = String, content_type = "text/csv"),
+    responses(
+        (status = 200, description = "The summary, and a result for each row", body = json::PayoutReport),
+        (status = 422, description = "Rows were refused (payout-refused); the problem has the summary and results"),
+    ),
+)]
+pub(super) async fn pay(
+    Shared(state): Shared<State>,
+    Params(params): Params,
+    body: Body,
+) -> Result<Response, Problem> {
+    let params: PayoutParams = params.read()?;
+    let file = read_body(body, BOOKS_BYTES_MAX).await?;
+    let options = PayoutOptions {
+        encoding: params.encoding,
+        allow_random_event_id: params.allow_random_event_id == Some(Flag::True),
+    };
+    let read = tokio::task::spawn_blocking(move || Payout::read(&file, &options)).await;
+    let mut payout = read
+        .map_err(|error| BadField::new("body", error.to_string()))?
+        .map_err(|error| BadField::new("body", error.to_string()))?;
+    let fence = Fence::new(params.resource.0, params.fence_token.0);
+    match params.dry_run {
+        Some(Flag::True) => payout.check(&state.ledger, Some(&fence), |_| {}).await?,
+        Some(Flag::False) | None => {
+            payout.pay(&state.ledger, &fence, |_| {}).await?;
+            payout
+                .rows()
+                .iter()
+                .filter_map(|row| row.outcome())
+                .for_each(|outcome| state.metrics.note(outcome));
+        }
+    }
+    let report = json::PayoutReport::from(&payout);
+    match payout.refused().count() {
+        0 => Ok(answer(StatusCode::OK, report)),
+        rows => Err(Problem::new(
+            StatusCode::UNPROCESSABLE_ENTITY,
+            "payout-refused",
+            format!("{rows} rows were refused; see results"),
+        )
+        .with(json!(report))),
+    }
+}

@@ -1,0 +1,149 @@
+//! The client's side of the API: writes claims and reads responses.
+
+use serde_json::{Value, json};
+
+use super::archive::{fence, payment, progress, reversal};
+use super::fields::REQUIRED;
+use super::{BadField, Fields, Id, Raw, Receipt, StoredEvent, Token, Void, resource};
+use crate::core::{ClaimOutcome, ConflictSubject};
+use crate::ledger::Selected;
+use crate::store::ClaimRecord;
+use crate::types::{self, Claim, ClaimField, Delivery, FenceState, PaymentAttempt};
+
+/// The request for a claim whose event id has been checked.
+pub(crate) fn claim_request(claim: &Claim) -> Value {
+    let (resource, resource_hex) = claim.resource().map_or((None, None), resource);
+    let mut request = json!({
+        "resource": resource,
+        "resource_hex": resource_hex,
+        "fence_token": claim.token().map(Token),
+        "unfenced": claim.token().is_none(),
+        "player_id": claim.player().to_string(),
+        "reward_event_id": claim.event().as_str(),
+        "allow_random_event_id": true,
+        "item": claim.item().as_str(),
+        "amount": claim.amount().to_string(),
+        "attempt_id": claim.attempt().as_str(),
+        "source_key": claim.extras.source_key,
+        "metadata": claim.extras.metadata,
+    });
+    if let Some(fields) = request.as_object_mut() {
+        fields.retain(|_, value| !value.is_null());
+    }
+    request
+}
+
+/// An object in a response.
+pub(crate) trait Response: Sized {
+    fn read(fields: &mut Fields) -> Result<Self, BadField>;
+}
+
+impl Fields {
+    /// Takes an object that may be missing.
+    pub(crate) fn object<T: Response>(&mut self, field: &str) -> Result<Option<T>, BadField> {
+        self.take(field)
+            .map(|value| T::read(&mut Self::of(value)?))
+            .transpose()
+    }
+
+    /// Takes an array of objects.
+    pub(crate) fn objects<T: Response>(&mut self, field: &str) -> Result<Vec<T>, BadField> {
+        let values = self.get::<Vec<Raw>>(field)?.into_iter();
+        values.map(|Raw(value)| T::read(&mut Self::of(value)?)).collect()
+    }
+
+    fn receipt(&mut self) -> Result<types::Receipt, BadField> {
+        self.object("receipt")?
+            .ok_or_else(|| BadField::new("receipt", REQUIRED))
+    }
+
+    fn reversal(&mut self, receipt: &types::Receipt) -> Result<Option<types::Reversal>, BadField> {
+        self.get::<Option<_>>("reversal")?
+            .map(|row| reversal(row, receipt))
+            .transpose()
+    }
+}
+
+impl Response for types::Receipt {
+    fn read(fields: &mut Fields) -> Result<Self, BadField> {
+        Receipt::read(std::mem::take(fields))
+    }
+}
+
+/// A result in a batch; `None` if a dry run would apply the claim.
+impl Response for Option<ClaimOutcome> {
+    fn read(fields: &mut Fields) -> Result<Self, BadField> {
+        let outcome: String = fields.get("outcome")?;
+        let mut refusal = Fields::of(fields.take("refusal").unwrap_or(json!({})))?;
+        Ok(Some(match outcome.as_str() {
+            "would-apply" => return Ok(None),
+            "applied" => ClaimOutcome::Applied(fields.receipt()?),
+            "replayed" => ClaimOutcome::Replayed(fields.receipt()?),
+            "stale-token" => ClaimOutcome::Stale {
+                presented: refusal.get::<Token>("fence_token")?.0,
+                seen: refusal.get::<Token>("highest_fence_token")?.0,
+                applied: refusal.object("applied")?,
+            },
+            "voided" => ClaimOutcome::Voided(refusal.get::<Void>("void")?.into()),
+            "conflict" => conflict(&mut refusal)?,
+            _ => return Err(BadField::new("outcome", "is unknown to this version")),
+        }))
+    }
+}
+
+fn conflict(refusal: &mut Fields) -> Result<ClaimOutcome, BadField> {
+    if let Some(StoredEvent(earlier)) = refusal.get("earlier_reward_event_id")? {
+        return Ok(ClaimOutcome::SpellingConflict { earlier });
+    }
+    let (name, names): (String, Vec<String>) = (refusal.get("subject")?, refusal.get("fields")?);
+    let mut subjects = [ConflictSubject::Attempt, ConflictSubject::SourceKey].into_iter();
+    let is_named = |field: &ClaimField| names.iter().any(|name| name == field.name());
+    Ok(ClaimOutcome::Conflict {
+        subject: subjects
+            .find(|subject| subject.name() == name)
+            .unwrap_or(ConflictSubject::Event),
+        fields: ClaimField::ALL.into_iter().filter(is_named).collect(),
+    })
+}
+
+impl Response for ClaimRecord {
+    fn read(fields: &mut Fields) -> Result<Self, BadField> {
+        let receipt = fields.receipt()?;
+        let reversal = fields.reversal(&receipt)?;
+        Ok(Self::new(
+            receipt,
+            progress(fields.get("delivery")?, "delivery")?,
+            reversal,
+        ))
+    }
+}
+
+impl Response for Delivery {
+    fn read(fields: &mut Fields) -> Result<Self, BadField> {
+        let (Id(id), record) = (fields.get("delivery_id")?, ClaimRecord::read(fields)?);
+        Ok(Self::new(id, record.receipt, record.reversal, record.progress))
+    }
+}
+
+impl Response for Selected {
+    fn read(fields: &mut Fields) -> Result<Self, BadField> {
+        let receipt = fields.receipt()?;
+        Ok(Self {
+            was_reversed: fields.get::<String>("outcome")? == "already-reversed",
+            reversal: fields.reversal(&receipt)?,
+            receipt,
+        })
+    }
+}
+
+impl Response for FenceState {
+    fn read(fields: &mut Fields) -> Result<Self, BadField> {
+        fence(fields.part()?).map(|(_, state)| state)
+    }
+}
+
+impl Response for PaymentAttempt {
+    fn read(fields: &mut Fields) -> Result<Self, BadField> {
+        payment(fields.part()?)
+    }
+}

@@ -1,0 +1,258 @@
+//! Searches, totals and corrections for support and incident work.
+
+use std::collections::BTreeMap;
+
+use lease_core::{Fence, FenceToken, LeaseName};
+
+use super::Ledger;
+use crate::core::ReversalOutcome;
+use crate::error::StoreError;
+use crate::event_id::RewardEventId;
+use crate::limits::QUERY_ROWS_MAX;
+use crate::store::{ClaimRecord, Cursor, Query, Records, ReversalRequest};
+use crate::types::{Authority, Item, PlayerId, Reason, Receipt, Reversal, UnixMillis, check_source_key};
+
+/// Pages without a match after which a search returns an empty page, which bounds the time of one call.
+pub(super) const EMPTY_PAGES_MAX: usize = 32;
+
+/// Selects the claims that match every field that is set.
+///
+/// ```
+/// let mut filter = reward_ledger::ClaimFilter::default();
+/// filter.player = Some(42.into());
+/// filter.event_prefix = Some("season-34:".to_owned());
+/// ```
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClaimFilter {
+    /// The player.
+    pub player: Option<PlayerId>,
+    /// The event id: in any spelling together with `player`, otherwise in its stored one.
+    pub event: Option<RewardEventId>,
+    /// The start of the event id in its stored spelling.
+    pub event_prefix: Option<String>,
+    /// The item.
+    pub item: Option<Item>,
+    /// The source key.
+    pub source_key: Option<String>,
+    /// The fenced resource.
+    pub resource: Option<LeaseName>,
+    /// The fencing token.
+    pub token: Option<FenceToken>,
+    /// The first millisecond.
+    pub from: Option<UnixMillis>,
+    /// The last millisecond.
+    pub to: Option<UnixMillis>,
+}
+
+impl ClaimFilter {
+    /// The index that probably has the fewest claims to examine.
+    fn index(&self, player: Option<PlayerId>) -> Query {
+        let token = self.resource.clone().zip(self.token);
+        let time = self.from.or(self.to).map(|_| Query::Time {
+            from: self.from.unwrap_or(UnixMillis::new(0)),
+            to: self.to.unwrap_or(UnixMillis::new(u64::MAX)),
+        });
+        let indexes = [
+            player.map(Query::Player),
+            self.event.clone().map(Query::Event),
+            token.map(|(resource, token)| Query::Token(Fence::new(resource, token))),
+            self.event_prefix.clone().map(Query::EventPrefix),
+            self.resource.clone().map(Query::Resource),
+            time,
+        ];
+        indexes.into_iter().flatten().next().unwrap_or(Query::All)
+    }
+
+    /// Whether a claim matches the fields other than player and event, which the lookup has applied.
+    fn matches(&self, receipt: &Receipt) -> bool {
+        let resource = match receipt.authority() {
+            Authority::Fenced(fence) => Some(&fence.resource),
+            Authority::Unfenced => None,
+        };
+        self.event_prefix
+            .as_ref()
+            .is_none_or(|prefix| receipt.event().as_str().starts_with(prefix))
+            && self.item.as_ref().is_none_or(|item| item == receipt.item())
+            && (self.source_key.is_none() || self.source_key.as_deref() == receipt.source_key())
+            && (self.resource.is_none() || self.resource.as_ref() == resource)
+            && (self.token.is_none() || self.token == receipt.token())
+            && self.from.is_none_or(|from| from <= receipt.recorded_at())
+            && self.to.is_none_or(|to| receipt.recorded_at() <= to)
+    }
+}
+
+/// What a player has been granted of one item.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ItemTotal {
+    /// The item.
+    pub item: Item,
+    /// The sum of all grants, including reversed ones.
+    pub granted: i128,
+    /// The sum of the reversed grants.
+    pub reversed: i128,
+}
+
+impl ItemTotal {
+    /// Returns what was granted and not reversed.
+    #[must_use]
+    pub const fn net(&self) -> i128 {
+        self.granted - self.reversed
+    }
+}
+
+/// A page of [`Ledger::reverse_matching`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Reversals {
+    /// The matching claims.
+    pub claims: Vec<Selected>,
+    /// The start of the next page; `None` on the last page.
+    pub next: Option<Cursor>,
+}
+
+/// A claim that matched the filter of a reversal.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Selected {
+    /// The receipt.
+    pub receipt: Receipt,
+    /// Its reversal; `None` if a dry run would have made it.
+    pub reversal: Option<Reversal>,
+    /// Whether it was already reversed before this call.
+    pub was_reversed: bool,
+}
+
+impl Selected {
+    /// Returns `reversed`, `already-reversed` or `would-reverse`, as in JSON.
+    #[must_use]
+    pub const fn outcome(&self) -> &'static str {
+        match (self.was_reversed, &self.reversal) {
+            (true, _) => "already-reversed",
+            (false, Some(_)) => "reversed",
+            (false, None) => "would-reverse",
+        }
+    }
+}
+
+impl From<ClaimRecord> for Selected {
+    fn from(record: ClaimRecord) -> Self {
+        Self {
+            receipt: record.receipt,
+            was_reversed: record.reversal.is_some(),
+            reversal: record.reversal,
+        }
+    }
+}
+
+impl Ledger {
+    /// Like [`Ledger::find`], for a combination of filters.
+    ///
+    /// # Errors
+    /// [`StoreError`]. Nothing is modified.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn search(
+        &self,
+        filter: &ClaimFilter,
+        after: Option<Cursor>,
+        rows_max: usize,
+    ) -> Result<Records, StoreError> {
+        let mut page = Records {
+            records: Vec::new(),
+            next: after,
+        };
+        let mut player = filter.player;
+        if let (None, Some(key)) = (player, &filter.source_key) {
+            if check_source_key(key).is_ok() {
+                player = self.store.redeemer(key.clone()).await?;
+            }
+            if player.is_none() {
+                return Ok(Records { next: None, ..page });
+            }
+        }
+        for _ in 0..EMPTY_PAGES_MAX {
+            page = match (player, &filter.event) {
+                (Some(player), Some(event)) => Records {
+                    records: Vec::from_iter(self.record(player, event).await?),
+                    next: None,
+                },
+                _ => self.find(filter.index(player), page.next, rows_max).await?,
+            };
+            page.records.retain(|record| filter.matches(&record.receipt));
+            if !page.records.is_empty() || page.next.is_none() {
+                break;
+            }
+        }
+        Ok(page)
+    }
+
+    /// Returns a player's totals, by item name. They cover claims, whether or not those have been delivered.
+    ///
+    /// # Errors
+    /// [`StoreError`]. Nothing is modified.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn totals(&self, player: impl Into<PlayerId>) -> Result<Vec<ItemTotal>, StoreError> {
+        let (query, mut after) = (Query::Player(player.into()), None);
+        let mut totals = BTreeMap::<Item, (i128, i128)>::new();
+        loop {
+            let page = self.find(query.clone(), after, QUERY_ROWS_MAX).await?;
+            for record in page.records {
+                let amount = i128::from(record.receipt.amount().get());
+                let (granted, reversed) = totals.entry(record.receipt.item().clone()).or_default();
+                *granted += amount;
+                *reversed += record.reversal.map_or(0, |_| amount);
+            }
+            after = page.next;
+            if after.is_none() {
+                let total = |(item, (granted, reversed))| ItemTotal {
+                    item,
+                    granted,
+                    reversed,
+                };
+                return Ok(totals.into_iter().map(total).collect());
+            }
+        }
+    }
+
+    /// Reverses one page of matching claims in one commit. Without a `reason` it is a dry run, which changes nothing. Pass
+    /// the page's `next` as `after` until it is `None`. An empty filter matches every claim.
+    ///
+    /// # Errors
+    /// [`StoreError`]. The page may have been reversed; retrying is safe.
+    ///
+    /// # Cancel safety
+    /// A dropped call may or may not have reversed the page.
+    pub async fn reverse_matching(
+        &self,
+        filter: &ClaimFilter,
+        reason: Option<&Reason>,
+        after: Option<Cursor>,
+    ) -> Result<Reversals, StoreError> {
+        let Records { records, next } = self.search(filter, after, QUERY_ROWS_MAX).await?;
+        let mut claims: Vec<Selected> = records.into_iter().map(Into::into).collect();
+        if let Some(reason) = reason {
+            let request = |claim: &Selected| ReversalRequest {
+                player: claim.receipt.player(),
+                event: claim.receipt.event().clone(),
+                reason: reason.clone(),
+                at: self.now(),
+            };
+            let outcomes = self
+                .store
+                .reverse_each(claims.iter().map(request).collect())
+                .await?;
+            for (claim, outcome) in claims.iter_mut().zip(outcomes) {
+                claim.was_reversed = matches!(outcome, ReversalOutcome::Replayed(_));
+                if let ReversalOutcome::Reversed(reversal) | ReversalOutcome::Replayed(reversal) = outcome {
+                    claim.reversal = Some(reversal);
+                }
+            }
+        }
+        Ok(Reversals { claims, next })
+    }
+}

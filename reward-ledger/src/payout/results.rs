@@ -1,0 +1,58 @@
+//! Writes the result of each row as CSV.
+
+use std::io::{self, Write};
+
+use csv::WriterBuilder;
+
+use super::Payout;
+
+impl Payout {
+    /// Writes one line for each row, with the file's delimiter, as UTF-8 with a byte-order mark. Text that a spreadsheet
+    /// would evaluate gets a leading apostrophe.
+    ///
+    /// # Errors
+    /// Any error of `out`.
+    pub fn write_results(&self, mut out: impl Write) -> io::Result<()> {
+        out.write_all("\u{feff}".as_bytes())?;
+        let mut writer = WriterBuilder::new().delimiter(self.delimiter).from_writer(out);
+        writer.write_record([
+            "row",
+            "player_id",
+            "reward_event_id",
+            "item",
+            "amount",
+            "result",
+            "claim_id",
+            "detail",
+        ])?;
+        for row in &self.rows {
+            let cells = [
+                row.number.to_string(),
+                row.player.to_string(),
+                row.event.to_string(),
+                row.item.to_string(),
+                row.amount.to_string(),
+                row.result().to_owned(),
+                row.claim_id().map(|id| id.to_string()).unwrap_or_default(),
+                row.detail(),
+            ];
+            writer.write_record(cells.map(inert))?;
+        }
+        writer.flush()
+    }
+}
+
+/// A spreadsheet in another locale splits at another delimiter, so the text after each of them is guarded too.
+fn inert(cell: String) -> String {
+    if cell.parse::<i64>().is_ok() {
+        return cell;
+    }
+    let guarded = cell.split_inclusive([',', ';', '\t']).map(|part| {
+        let start = crate::types::spelling::fold(part);
+        let is_formula = start
+            .trim_start_matches([' ', '"'])
+            .starts_with(['=', '+', '-', '@']);
+        format!("{}{part}", if is_formula { "'" } else { "" })
+    });
+    guarded.collect()
+}

@@ -1,0 +1,75 @@
+//! Source keys and voids in the database.
+
+use tokio_postgres::Row;
+
+use super::columns::{bad_key, clamped};
+use super::fetch::{column, encode};
+use super::link::{Link, Params};
+use super::rows::LoadedRows;
+use super::trouble::{Trouble, failed};
+use super::{READERS_LOCK, number, statements as sql};
+use crate::error::StorageFailure;
+use crate::store::keys;
+use crate::store::records::{SourceRow, VoidRow};
+use crate::types::PlayerId;
+
+pub(super) const SOURCES: &str = "SELECT redeemed_source, claim_id, coalesce(player_text, player_id::text) \
+     FROM reward_claim WHERE redeemed_source = ANY($1::text[])";
+pub(super) const VOIDS: &str = "SELECT player_id, event_key, player_text, reward_event_id, at_ms, reason \
+     FROM unnest($1::bigint[], $2::text[]) AS wanted (player_id, event_key) JOIN reward_void USING (player_id, event_key)";
+pub(super) const VOID_PAGE: &str = "SELECT player_id, event_key, player_text, reward_event_id, at_ms, reason \
+     FROM reward_void WHERE (player_id, event_key) > ($1, $2) ORDER BY player_id, event_key LIMIT $3";
+const INSERT_VOID: &str = "INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason) \
+     SELECT $1::bigint, $2::text, $3::text, $4::text, $5::bigint, $6::text WHERE NOT EXISTS (SELECT FROM reward_claim \
+       WHERE reward_claim_key(player_id, reward_event_id, event_key) = $1::bigint::text || ' ' || $2::text \
+         AND NOT is_duplicate)";
+
+/// A row of [`SOURCES`].
+pub(super) fn put_source(rows: &mut LoadedRows, row: &Row) -> Result<(), StorageFailure> {
+    let record = SourceRow {
+        claim_id: number("claim", column(row, 1)?)?,
+        player: column(row, 2)?,
+    };
+    rows.put(keys::source(column(row, 0)?), encode(&record)?);
+    Ok(())
+}
+
+/// A row of [`VOIDS`]; returns its key.
+pub(super) fn put_void(rows: &mut LoadedRows, row: &Row) -> Result<Vec<u8>, StorageFailure> {
+    let key = keys::void(PlayerId::new(column(row, 0)?), column(row, 1)?);
+    let record = VoidRow {
+        player: column(row, 2)?,
+        event: column(row, 3)?,
+        at_ms: number("void", column(row, 4)?)?,
+        reason: column(row, 5)?,
+    };
+    rows.put(key.clone(), encode(&record)?);
+    Ok(key)
+}
+
+/// Writes voids. No unique key spans claims and voids, so this first waits for the claims in progress and holds back new
+/// ones until the commit. If one of them has granted the event, the transaction is decided again.
+pub(super) async fn write_voids(link: &Link, voids: &[(Vec<u8>, VoidRow)]) -> Result<(), Trouble> {
+    let action = "write a void";
+    if !voids.is_empty() {
+        link.rows(action, sql::WAIT_FOR_WRITERS, &[&READERS_LOCK]).await?;
+    }
+    for (key, row) in voids {
+        let (player, event_key) = keys::read_spelling(key).ok_or_else(|| bad_key(key))?;
+        let params: Params<'_> = &[
+            &player.key(),
+            &event_key,
+            &row.player,
+            &row.event,
+            &clamped(row.at_ms),
+            &row.reason,
+        ];
+        if link.write(action, INSERT_VOID, params).await? == 0 {
+            return Err(Trouble::Overtaken(failed(
+                action,
+                "another session granted the event meanwhile",
+            )));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,66 @@
+//! The optional parts of a claim.
+
+use std::collections::BTreeMap;
+
+use super::{ClaimField, InvalidField, check_length, check_text};
+use crate::limits::{BUNDLE_ITEMS_MAX, METADATA_BYTES_MAX, METADATA_ENTRIES_MAX, SOURCE_KEY_BYTES_MAX};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Extras {
+    pub(crate) source_key: Option<String>,
+    pub(crate) metadata: BTreeMap<String, String>,
+    /// The claim's position in its bundle, from 1, and the bundle's size.
+    pub(crate) bundle: Option<(u8, u8)>,
+}
+
+impl Extras {
+    pub(crate) fn check(&self) -> Result<(), InvalidField> {
+        if let Some(key) = &self.source_key {
+            check_source_key(key)?;
+        }
+        if self.metadata.len() > METADATA_ENTRIES_MAX {
+            return Err(InvalidField::Count {
+                what: "metadata",
+                max: METADATA_ENTRIES_MAX,
+                count: self.metadata.len(),
+            });
+        }
+        let mut bytes = 0;
+        for (key, value) in &self.metadata {
+            check_text("metadata key", 1, METADATA_BYTES_MAX, key)?;
+            check_text("metadata value", 0, METADATA_BYTES_MAX, value)?;
+            bytes += key.len() + value.len();
+        }
+        check_length("metadata", 0, METADATA_BYTES_MAX, bytes)?;
+        match self.bundle {
+            Some((position, size)) if size > BUNDLE_ITEMS_MAX || !(1..=size).contains(&position) => {
+                Err(InvalidField::Format {
+                    what: "bundle position",
+                    problem: "is out of range",
+                })
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// The fields in which a repeated claim contradicts this grant. Metadata may differ, and the source key may be omitted.
+    pub(crate) fn contradicted_by(&self, repeat: &Self) -> impl Iterator<Item = ClaimField> + use<> {
+        let source = repeat.source_key.is_some() && repeat.source_key != self.source_key;
+        [
+            (source, ClaimField::SourceKey),
+            (repeat.bundle != self.bundle, ClaimField::Bundle),
+        ]
+        .into_iter()
+        .filter_map(|(differs, field)| differs.then_some(field))
+    }
+}
+
+/// Whitespace is refused because a padded key would be redeemed again.
+pub(crate) fn check_source_key(key: &str) -> Result<(), InvalidField> {
+    let what = "source key";
+    check_length(what, 1, SOURCE_KEY_BYTES_MAX, key.len())?;
+    match key.chars().find(|c| !c.is_ascii_graphic()) {
+        Some(found) => Err(InvalidField::Character { what, found }),
+        None => Ok(()),
+    }
+}

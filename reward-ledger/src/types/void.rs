@@ -1,0 +1,32 @@
+use super::{PlayerId, Reason, UnixMillis};
+use crate::event_id::RewardEventId;
+
+/// An event that was cancelled before it was granted. It can never be granted to this player.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Void {
+    /// The player.
+    pub player: PlayerId,
+    /// The reward event id.
+    pub event: RewardEventId,
+    /// The time, by the ledger's wall clock.
+    pub recorded_at: UnixMillis,
+    /// The operator-supplied reason.
+    pub reason: Reason,
+}
+
+impl Void {
+    pub(crate) fn new(
+        player: PlayerId,
+        event: &RewardEventId,
+        recorded_at: UnixMillis,
+        reason: Reason,
+    ) -> Self {
+        Self {
+            player,
+            event: event.of(player),
+            recorded_at,
+            reason,
+        }
+    }
+}
