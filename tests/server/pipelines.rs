@@ -192,6 +192,49 @@ fn a_script_that_is_flushed_on_its_way_keeps_its_place_in_the_pipeline() {
 }
 
 #[test]
+fn a_flushed_script_at_the_end_of_a_pipeline_is_sent_again_with_its_text() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    let eval = "EVAL return(redis.call('incr',KEYS[1])) 1 k";
+    assert_eq!(client.say(eval), ":1");
+    let commands = [
+        "SCRIPT FLUSH",
+        eval,
+        "PING",
+        "SCRIPT FLUSH",
+        eval,
+        eval,
+        "ECHO end",
+    ];
+    client.send_raw(&pipeline(commands.map(str::to_owned)));
+    assert_eq!(
+        commands.map(|_| client.hear()),
+        ["+OK", ":2", "+PONG", "+OK", ":3", ":4", "\"end\""]
+    );
+}
+
+#[test]
+fn a_script_that_stops_writing_soon_stops_taking_entries() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    let lock = |key| format!("EVAL return(redis.call('setnx',KEYS[1],'me')) 1 lock:{key}");
+    for key in 0..40 {
+        assert_eq!(client.say(&lock(key)), ":1");
+    }
+    let commits = || {
+        let metrics = tests::http::get(node.admin(), "/metrics").body;
+        let mut lines = metrics.lines();
+        let count = lines.find_map(|line| line.strip_prefix("lease_commit_seconds_count "));
+        count.unwrap().parse::<u64>().unwrap()
+    };
+    let before = commits();
+    for _ in 0..100 {
+        assert_eq!(client.say(&lock(0)), ":0");
+    }
+    assert!(commits() - before < 16);
+}
+
+#[test]
 fn a_mistake_within_a_pipeline_is_answered_in_its_place() {
     let node = Launch::in_memory().start();
     let mut client = node.client();

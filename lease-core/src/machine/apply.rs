@@ -108,7 +108,7 @@ impl LeaseMachine {
         self.prune();
         Applied {
             outcomes: Vec::with_capacity(operations),
-            effects: Vec::new(),
+            effects: Vec::with_capacity(operations),
         }
     }
 

@@ -84,13 +84,15 @@ impl<'a, K: Keyspace> Engine<'a, K> {
 
     pub(super) fn read(&mut self, keys: &[LeaseKey]) -> Result<Vec<Found>, K::Stop> {
         let now = self.keys.now();
-        let found = |key| {
-            Ok(self
-                .keys
-                .get(key)?
-                .map_or(Found::Nothing, |entry| entry.found(now)))
-        };
-        keys.iter().map(found).collect()
+        let mut found = Vec::with_capacity(keys.len());
+        for key in keys {
+            found.push(
+                self.keys
+                    .get(key)?
+                    .map_or(Found::Nothing, |entry| entry.found(now)),
+            );
+        }
+        Ok(found)
     }
 
     /// A `SET` that stores is a renewal under the same token, or a grant with a new one.

@@ -7,7 +7,7 @@ use super::key_command::{KeyCommand, Watched};
 use super::keyspace::{Keyspace, Live, NeedsLog, Probe};
 use super::outcome::{Effect, Outcome, Refusal};
 use super::slab::Slot;
-use super::{Command, LeaseMachine, Operation, Step};
+use super::{Command, LeaseKey, LeaseMachine, Operation, Step};
 use crate::limits::{
     KEYS_PER_CHANGE_MAX, MEMBER_OVERHEAD_BYTES, REPLY_VALUES_BYTES_MAX, TRANSACTION_COMMANDS_MAX,
 };
@@ -80,6 +80,30 @@ impl LeaseMachine {
         ))
     }
 
+    /// Like [`LeaseMachine::idle_outcome`], for a key command.
+    #[must_use]
+    pub fn probe_command(&self, at: Timestamp, command: &KeyCommand) -> Option<Outcome> {
+        let mut engine = Engine::new(Probe::new(self, at), Policy::Direct);
+        answered(Some(if let KeyCommand::Set(set) = command {
+            engine.set(set)
+        } else {
+            run_key(&mut engine, command)
+        }))
+    }
+
+    /// Like [`LeaseMachine::idle_outcome`], for a command on a counter or collection.
+    #[must_use]
+    pub fn probe_call(&self, at: Timestamp, call: &Call) -> Option<Outcome> {
+        answered(Some(Engine::new(Probe::new(self, at), Policy::Direct).call(call)))
+    }
+
+    /// Reads keys at a time no earlier than the last entry. Returns `None` if the log must first expire one of them.
+    #[must_use]
+    pub fn probe_read(&self, at: Timestamp, keys: &[LeaseKey]) -> Option<Outcome> {
+        let mut engine = Engine::new(Probe::new(self, at), Policy::Direct);
+        answered((keys.len() <= KEYS_PER_CHANGE_MAX).then(|| engine.read(keys).map(Outcome::Looked)))
+    }
+
     /// Like [`LeaseMachine::idle_outcome`], for any operation.
     #[must_use]
     pub fn probe(&self, at: Timestamp, operation: &Operation) -> Option<Outcome> {
@@ -128,14 +152,20 @@ fn run<K: Atomic>(engine: &mut Engine<'_, K>, command: &Command) -> Option<Resul
     Some(match command {
         Command::Set(set) => engine.set(set),
         Command::SetTtl { key, ttl, condition } => engine.set_ttl(key, *ttl, *condition),
-        Command::Key(command) if command.keys() > KEYS_PER_CHANGE_MAX => Ok(too_many_keys()),
-        Command::Key(command) => expire_overdue(engine, command)
-            .and_then(|()| K::atomically(engine, |engine| engine.execute(command))),
+        Command::Key(command) => run_key(engine, command),
         Command::Transaction { watched, commands } => {
             transaction(engine, watched, commands.iter().map(Part::Key))
         }
         _ => return None,
     })
+}
+
+fn run_key<K: Atomic>(engine: &mut Engine<'_, K>, command: &KeyCommand) -> Result<Outcome, K::Stop> {
+    if command.keys() > KEYS_PER_CHANGE_MAX {
+        return Ok(too_many_keys());
+    }
+    expire_overdue(engine, command)?;
+    K::atomically(engine, |engine| engine.execute(command))
 }
 
 fn transaction<'a, K: Atomic>(

@@ -1,5 +1,6 @@
 use crate::machine::LeaseKey;
 use crate::types::{Database, LeaseName, OwnerId, Ttl};
+use crate::wire::decimal::parse_i64;
 use crate::wire::{ErrorReply, ErrorWord};
 
 /// The context in which a command is parsed.
@@ -39,7 +40,10 @@ impl Context {
     /// # Errors
     /// The error reply for the first invalid key.
     pub fn keys(&self, all: &[&[u8]]) -> Result<Vec<LeaseKey>, ErrorReply> {
-        all.iter().map(|bytes| self.key(bytes)).collect()
+        match all {
+            [only] => Ok(vec![self.key(only)?]),
+            all => all.iter().map(|bytes| self.key(bytes)).collect(),
+        }
     }
 
     pub(super) fn value(&self, bytes: &[u8]) -> Result<OwnerId, ErrorReply> {
@@ -88,10 +92,7 @@ fn relative(millis: i64) -> When {
 /// # Errors
 /// The error reply for an invalid key.
 pub fn read_integer(number: &[u8]) -> Result<i64, ErrorReply> {
-    let read: Option<i64> = std::str::from_utf8(number)
-        .ok()
-        .and_then(|text| text.parse().ok());
-    read.filter(|read| read.to_string().as_bytes() == number)
+    parse_i64(number)
         .ok_or_else(|| ErrorReply::new(ErrorWord::Err, "value is not an integer or out of range"))
 }
 

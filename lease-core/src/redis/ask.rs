@@ -1,3 +1,5 @@
+use smallvec::SmallVec;
+
 use super::arguments::{Context, read_integer};
 use super::table::Parser;
 use super::verb::{KeyVerb, wrong_arity};
@@ -111,6 +113,18 @@ pub fn ask(verb: KeyVerb, args: &[&[u8]], context: &Context) -> Result<Asked, Er
             Ok(Asked::Look(Look { keys, reply }))
         }
     }
+}
+
+/// As [`ask`], without allocating for the arguments of a usual command.
+///
+/// # Errors
+/// The error reply for an invalid command. Nothing was applied.
+pub fn ask_from<'a>(
+    verb: KeyVerb,
+    args: impl Iterator<Item = &'a [u8]>,
+    context: &Context,
+) -> Result<Asked, ErrorReply> {
+    ask(verb, &args.collect::<SmallVec<[&[u8]; 8]>>(), context)
 }
 
 /// A command whose number of arguments has been checked.

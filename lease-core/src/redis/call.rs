@@ -94,8 +94,12 @@ impl Call {
     /// Returns the keys, in order.
     #[must_use]
     pub fn keys(&self) -> Vec<LeaseKey> {
+        self.each_key().collect()
+    }
+
+    pub(crate) fn each_key(&self) -> impl Iterator<Item = LeaseKey> {
         let names = self.names().filter_map(|name| LeaseName::redis_key(name).ok());
-        names.map(|name| LeaseKey::new(self.database, name)).collect()
+        names.map(|name| LeaseKey::new(self.database, name))
     }
 
     /// For a blocking command with a valid timeout, returns how long it waits for one of its keys to be created.

@@ -18,7 +18,7 @@ mod table;
 mod verb;
 
 pub use arguments::{Context, read_integer, shown, syntax_error};
-pub use ask::{Asked, Change, Look, ask};
+pub use ask::{Asked, Change, Look, ask, ask_from};
 pub use call::Call;
 pub(crate) use call::read_timeout;
 pub use glob::{matches, read_pattern, searched_bytes};

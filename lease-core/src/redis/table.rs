@@ -1,5 +1,10 @@
 //! The table of commands on keys. Dispatch, scripts, transactions, access checks and `COMMAND` all read it.
 
+use std::sync::LazyLock;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+
 use self::Access::{Reads, ReadsLittle, ScansAndWrites, Writes};
 use self::Parser::{Read, ReadWith, Write};
 use super::ask::{
@@ -149,7 +154,16 @@ impl Spec {
     /// Looks up the earliest row of a command by case-insensitive name.
     #[must_use]
     pub fn named(name: &[u8]) -> Option<&'static Self> {
-        Self::all().find(|spec| name.eq_ignore_ascii_case(spec.name.as_bytes()))
+        static BY_NAME: LazyLock<HashMap<&[u8], &Spec, FixedState>> = LazyLock::new(|| {
+            let rows = TABLE.iter().rev();
+            rows.map(|spec| (spec.name.as_bytes(), spec)).collect()
+        });
+        let mut lowercase = [0; NAME_BYTES_MAX];
+        let lowercase = lowercase.get_mut(..name.len())?;
+        for (lower, byte) in lowercase.iter_mut().zip(name) {
+            *lower = byte.to_ascii_lowercase();
+        }
+        BY_NAME.get(&*lowercase).copied()
     }
 
     /// Returns the row that replaces this one under a state machine version, or else this one.
@@ -229,6 +243,8 @@ impl std::fmt::Debug for Spec {
     }
 }
 
+/// The length of the longest name in the table.
+const NAME_BYTES_MAX: usize = 16;
 /// The number of rows that replace one of the first version.
 const REPLACEMENTS: usize = 3;
 pub(crate) const SADD_TAG: u8 = 28;

@@ -17,6 +17,12 @@ impl ScriptDigest {
         Self(bytes)
     }
 
+    /// Returns the bytes.
+    #[must_use]
+    pub const fn to_bytes(self) -> [u8; DIGEST_BYTES] {
+        self.0
+    }
+
     /// Parses 40 case-insensitive hexadecimal digits. Returns `None` for any other input.
     #[must_use]
     pub fn parse(text: &[u8]) -> Option<Self> {

@@ -143,6 +143,10 @@ fn general(number: f64, digits: usize) -> String {
     if number.is_infinite() {
         return (if number > 0.0 { "inf" } else { "-inf" }).to_owned();
     }
+    // The usual case, which exact formatting would make slow. Zero is left out because of its sign.
+    if number.fract() == 0.0 && (1.0..1e14).contains(&number.abs()) {
+        return integer(number).to_string();
+    }
     let last = digits.saturating_sub(1);
     let scientific = format!("{number:.last$e}");
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));

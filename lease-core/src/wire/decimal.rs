@@ -6,7 +6,7 @@ use bytes::{BufMut, BytesMut};
 const DIGITS_MAX: usize = 20;
 
 /// Reads a signed number; `None` unless the whole text is one in its only spelling.
-pub(super) fn parse_i64(text: &[u8]) -> Option<i64> {
+pub(crate) fn parse_i64(text: &[u8]) -> Option<i64> {
     match text {
         [b'-', b'0', ..] => None,
         [b'-', digits @ ..] => 0_i64.checked_sub_unsigned(parse_u64(digits)?),

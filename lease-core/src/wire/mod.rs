@@ -8,7 +8,7 @@
 //! Source: the RESP2 and RESP3 specifications of Redis; error texts and edge cases follow redis-server by behaviour.
 
 mod command_error;
-mod decimal;
+pub(crate) mod decimal;
 mod encode_request;
 mod error_word;
 mod inline;

@@ -244,9 +244,41 @@ impl RequestDecoder {
             // `*0` and `*-1` are no requests: Redis passes over them without an answer.
             self.drop_parsed();
         } else {
-            self.state = State::Length { missing: count };
+            self.read_short_arguments(count);
         }
         Ok(Step::Onward)
+    }
+
+    /// A shortcut for leading arguments of under 100 bytes that have arrived whole. It leaves the last argument, and
+    /// anything unusual, to the general steps.
+    fn read_short_arguments(&mut self, mut missing: usize) {
+        let digit = |byte: &u8| usize::from(byte.wrapping_sub(b'0'));
+        while missing > 1 {
+            let (len, body) = match self.buffer.get(self.parsed..).unwrap_or_default() {
+                [b'$', ones @ b'0'..=b'9', b'\r', b'\n', body @ ..] => (digit(ones), body),
+                [
+                    b'$',
+                    tens @ b'1'..=b'9',
+                    ones @ b'0'..=b'9',
+                    b'\r',
+                    b'\n',
+                    body @ ..,
+                ] => (digit(tens).wrapping_mul(10).wrapping_add(digit(ones)), body),
+                _ => break,
+            };
+            let start = self.buffer.len().saturating_sub(body.len());
+            let end = start.saturating_add(len);
+            let fits = len <= self.limits.bulk_bytes_max
+                && end <= self.limits.request_bytes_max
+                && start.saturating_sub(self.parsed) <= self.limits.inline_bytes_max;
+            if !fits || !matches!(body.get(len..), Some([b'\r', b'\n', ..])) {
+                break;
+            }
+            self.spans.push(start, len);
+            self.begin_after(end);
+            missing = missing.saturating_sub(1);
+        }
+        self.state = State::Length { missing };
     }
 
     fn read_length(&mut self, missing: usize) -> Result<Step, ProtocolError> {

@@ -125,11 +125,6 @@ impl<R: Rt> Store<R> {
         Ok(outcome)
     }
 
-    /// Whether a command would change nothing, as far as this node knows.
-    pub(crate) fn is_idle(&self, operation: &Operation) -> bool {
-        self.glance(|machine| machine.probe(machine.now(), operation).is_some())
-    }
-
     /// As [`Store::submit`], but that a command that changes nothing costs no entry: its outcome is read off the machine, as
     /// of a moment after the call.
     pub(crate) async fn settle(
@@ -137,7 +132,7 @@ impl<R: Rt> Store<R> {
         operation: &Operation,
         if_undelivered: IfUndelivered,
     ) -> Result<Outcome, StoreError> {
-        if self.is_idle(operation) {
+        if self.glance(|machine| machine.probe(machine.now(), operation).is_some()) {
             let at = self.proven_time().await?;
             if let Some(outcome) = self.glance(|machine| machine.probe(at, operation)) {
                 return Ok(outcome);
@@ -172,7 +167,7 @@ impl<R: Rt> Store<R> {
 
     async fn see_at_leisure(&self, key: &LeaseKey) -> Result<Option<Seen>, StoreError> {
         for _ in 0..LOOKS_MAX {
-            let at = self.parts.reader.barrier::<R>().await?;
+            let at = self.barrier().await?;
             let Some(lease) = self.parts.replica.look(|machine| machine.get(key)) else {
                 return Ok(None);
             };
@@ -192,9 +187,26 @@ impl<R: Rt> Store<R> {
         }
     }
 
+    /// The cluster time, if this node is a leader without peers. Such a node needs no ReadIndex: no other can lead or
+    /// serve reads, and it applies every write before acknowledging it.
+    pub(crate) fn standalone_time(&self) -> Option<Timestamp> {
+        let is_standalone = self.parts.node.is_running_standalone();
+        let role = is_standalone.then(|| *self.parts.role.borrow())?;
+        Some(role.leading()?.time(R::now()))
+    }
+
+    async fn barrier(&self) -> Result<Timestamp, StoreError> {
+        // A caller that polls in a loop must still let other tasks run.
+        tokio::task::coop::consume_budget().await;
+        match self.standalone_time() {
+            Some(now) => Ok(now),
+            None => self.parts.reader.barrier::<R>().await,
+        }
+    }
+
     /// The cluster's time at a moment after the call, up to which all that was acknowledged is applied here.
     pub(crate) async fn proven_time(&self) -> Result<Timestamp, StoreError> {
-        let proven = R::timeout(READ_WITHIN, self.parts.reader.barrier::<R>()).await;
+        let proven = R::timeout(READ_WITHIN, self.barrier()).await;
         proven
             .unwrap_or_else(|_| Err(self.unavailable()))
             .map_err(of_read)
@@ -213,7 +225,7 @@ impl<R: Rt> Store<R> {
 
     async fn see_all_at_leisure(&self, keys: &[LeaseKey]) -> Result<Vec<Option<Seen>>, StoreError> {
         for _ in 0..LOOKS_MAX {
-            let at = self.parts.reader.barrier::<R>().await?;
+            let at = self.barrier().await?;
             let leases: Vec<Option<LeaseInfo>> = self
                 .parts
                 .replica
@@ -247,7 +259,7 @@ impl<R: Rt> Store<R> {
 
     /// A moment after the call, once all has ended that was due at the call.
     async fn settled(&self) -> Result<Timestamp, StoreError> {
-        let called_at = self.parts.reader.barrier::<R>().await?;
+        let called_at = self.barrier().await?;
         while self
             .parts
             .replica
@@ -256,7 +268,7 @@ impl<R: Rt> Store<R> {
         {
             self.submit(&Command::Tick, IfUndelivered::Keep).await?;
         }
-        self.parts.reader.barrier::<R>().await
+        self.barrier().await
     }
 
     /// Returns state machine statistics as of the last entry applied on this node.

@@ -7,6 +7,7 @@ mod applied;
 pub mod applier;
 mod clock_drift;
 mod codec;
+mod commit_notices;
 pub mod data_dir;
 pub mod error;
 pub mod failure;

@@ -10,16 +10,19 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::Stream;
+use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
-use openraft::network::{Backoff, RPCOption};
+use openraft::network::{Backoff, RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2, Snapshot};
 use openraft_rt::Select2;
 
 use super::codec::CodecError;
+use super::commit_notices::CommitNotices;
 use super::peer_rpc::{
     SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd, decode, decode_append_answer,
     decode_transfer_answer, decode_vote_answer, encode, encode_append, encode_transfer, encode_vote,
@@ -44,16 +47,23 @@ const CHUNK_WITHIN: Duration = Duration::from_secs(5);
 /// peer that is back is not kept waiting until it stands for election.
 const PAUSES_MS: [u64; 4] = [50, 100, 200, 400];
 
+type Appended<'s, C> = BoxStream<'s, Result<StreamAppendResult<C>, RPCError<C>>>;
+
 /// Makes clients that reach their nodes over `T`.
 #[derive(Debug, Clone)]
 pub(super) struct PeerNetwork<T> {
     node: u64,
     transport: T,
+    notices: CommitNotices,
 }
 
 impl<T> PeerNetwork<T> {
-    pub(super) const fn new(node: u64, transport: T) -> Self {
-        Self { node, transport }
+    pub(super) const fn new(node: u64, transport: T, notices: CommitNotices) -> Self {
+        Self {
+            node,
+            transport,
+            notices,
+        }
     }
 }
 
@@ -63,6 +73,7 @@ pub(super) struct PeerClient<R, O, T> {
     target: u64,
     lane: Lane,
     transport: T,
+    notices: CommitNotices,
     throughput: Throughput,
     types: PhantomData<Types<R, O>>,
 }
@@ -75,6 +86,7 @@ impl<T: PeerTransport> PeerNetwork<T> {
             target,
             lane,
             transport: self.transport.clone(),
+            notices: self.notices.clone(),
             throughput: Throughput::UNKNOWN,
             types: PhantomData,
         }
@@ -243,6 +255,23 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
             }
             (answer, _) => answer,
         })
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<Appended<'s, Types<R, O>>, RPCError<Types<R, O>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types<R, O>>> + OptionalSend + Unpin + 'static,
+    {
+        if self.lane != Lane::Append {
+            return stream_append_sequential(self, requests, option);
+        }
+        let merged = self
+            .notices
+            .merge::<R, S>(self.target, requests, |request| request.entries.is_empty());
+        stream_append_sequential(self, Box::pin(merged), option)
     }
 
     async fn vote(

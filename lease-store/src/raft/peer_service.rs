@@ -44,6 +44,13 @@ impl<R: Rt, A: Applier> RaftService<R, A> {
             snapshots: PeerSnapshots::new(node),
         });
     }
+
+    /// Reports that a peer has sent a client's request.
+    pub(crate) fn peer_has_clients(&self, peer: u64) {
+        if let Some(served) = self.served.get() {
+            served.node.peer_has_clients(peer);
+        }
+    }
 }
 
 impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {

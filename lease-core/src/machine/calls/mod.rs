@@ -14,6 +14,8 @@ pub(crate) mod sorted_sets;
 use std::ops::Range;
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use super::commands::Engine;
 use super::keyspace::{Collection, Entry, Expiry, Field, Keyspace, Members, Value};
 use super::transaction::too_many_keys;
@@ -32,7 +34,7 @@ pub(crate) struct Frame<'a> {
     /// Without the command's name. Their number has been checked.
     arguments: &'a [SharedBytes],
     /// One for each key, in order.
-    entries: Vec<Option<Entry>>,
+    entries: SmallVec<[Option<Entry>; 1]>,
     /// The token that a write will draw.
     token: FenceToken,
     /// The position of the key, and its change.
@@ -97,14 +99,14 @@ impl<'a> Frame<'a> {
 
 impl<K: Keyspace> Engine<'_, K> {
     pub(super) fn call(&mut self, call: &Call) -> Result<Outcome, K::Stop> {
-        let keys = call.keys();
+        let keys: SmallVec<[LeaseKey; 1]> = call.each_key().collect();
         if keys.len() > KEYS_PER_CHANGE_MAX {
             return Ok(too_many_keys());
         }
-        let entries = keys
-            .iter()
-            .map(|key| self.keys.get(key))
-            .collect::<Result<_, _>>()?;
+        let mut entries = SmallVec::new();
+        for key in &keys {
+            entries.push(self.keys.get(key)?);
+        }
         let mut frame = Frame {
             arguments: call.arguments(),
             entries,

@@ -73,7 +73,7 @@ impl<'a> Overlay<'a> {
             return Err(refusal.clone());
         }
         let (machine, effects) = (self.machine, self.effects);
-        let mut changed: Vec<LeaseKey> = Vec::new();
+        let mut changed = Vec::with_capacity(self.changes.len());
         for (key, change) in self.changes {
             match change {
                 Change::Grant(value, token, expiry) => {

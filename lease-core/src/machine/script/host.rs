@@ -8,7 +8,7 @@ use crate::machine::keyspace::Keyspace;
 use crate::machine::transaction::too_many_keys;
 use crate::machine::{LeaseKey, Outcome, RunScript, ScriptAccess};
 use crate::redis::{
-    Asked, Call, Context, KeyVerb, Spec, ask, matches, read_integer, read_pattern, searched_bytes,
+    Asked, Call, Context, KeyVerb, Spec, ask_from, matches, read_integer, read_pattern, searched_bytes,
 };
 use crate::script::{Called, Host, ScriptReply, Verb};
 use crate::types::{Database, SharedBytes};
@@ -104,10 +104,8 @@ impl<'a, K: Keyspace> ScriptHost<'a, K> {
         arguments: &[SharedBytes],
         context: &Context,
     ) -> Result<Called, K::Stop> {
-        let args: Vec<&[u8]> = std::iter::once(verb.name().as_bytes())
-            .chain(arguments.iter().map(SharedBytes::as_slice))
-            .collect();
-        let asked = ask(verb, &args, context);
+        let args = std::iter::once(verb.name().as_bytes()).chain(arguments.iter().map(SharedBytes::as_slice));
+        let asked = ask_from(verb, args, context);
         if let (Ok(asked), Some(reach)) = (&asked, &self.script.reach)
             && reach.beyond(asked).is_some()
         {

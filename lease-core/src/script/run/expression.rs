@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::value::{TableId, Value};
+use super::value::{Results, TableId, Value};
 use super::{Halting, Host, Run};
 use crate::script::Verb;
 use crate::script::number::{self, Arithmetic};
@@ -26,7 +26,7 @@ impl<'a, H: Host> Run<'a, H> {
         let Some((last, before)) = list.split_last() else {
             return Ok(Vec::new());
         };
-        let mut values = Vec::new();
+        let mut values = Vec::with_capacity(list.len());
         for expression in before {
             values.push(self.value(expression)?);
         }
@@ -228,7 +228,7 @@ impl<'a, H: Host> Run<'a, H> {
         }
     }
 
-    pub(super) fn call(&mut self, call: &'a Call) -> Halting<Vec<Value>, H::Stop> {
+    pub(super) fn call(&mut self, call: &'a Call) -> Halting<Results, H::Stop> {
         let arguments = self.values(&call.arguments)?;
         self.line = call.line;
         match call.callee {
@@ -236,9 +236,9 @@ impl<'a, H: Host> Run<'a, H> {
                 let outer = self.frame(up);
                 let values = self.enter(usize::from(number), outer, arguments)?;
                 self.line = call.line;
-                Ok(values)
+                Ok(values.into())
             }
-            Callee::Library(library) => self.library(library, arguments),
+            Callee::Library(library) => self.library(library, arguments).map(Results::from),
             Callee::Command(verb) => self.command(Some(verb), &arguments),
             Callee::ProtectedCommand(verb) => self.protected_command(Some(verb), &arguments),
             Callee::Named => self.command(None, &arguments),

@@ -1,8 +1,10 @@
 //! What goes to commands and comes from them, and what a script answers.
 
+use smallvec::SmallVec;
+
 use super::budget::ScriptBound;
 use super::expression::command_steps;
-use super::value::{TableId, Value};
+use super::value::{Results, TableId, Value};
 use super::{Halt, Halting, Host, Run};
 use crate::limits::{SCRIPT_REPLY_BYTES_MAX, SCRIPT_REPLY_DEPTH_MAX};
 use crate::script::number;
@@ -17,14 +19,10 @@ const OTHER_FORMS: [&str; 5] = ["double", "map", "set", "big_number", "verbatim_
 
 impl<H: Host> Run<'_, H> {
     /// `redis.call`: an error ends the script.
-    pub(super) fn command(
-        &mut self,
-        verb: Option<Verb>,
-        arguments: &[Value],
-    ) -> Halting<Vec<Value>, H::Stop> {
+    pub(super) fn command(&mut self, verb: Option<Verb>, arguments: &[Value]) -> Halting<Results, H::Stop> {
         match self.ask(verb, arguments)? {
             ScriptReply::Error(text) => Err(Halt::Raised(text.as_slice().to_vec())),
-            reply => Ok(vec![self.received(&reply)?]),
+            reply => Ok(Results::from_buf([self.received(&reply)?])),
         }
     }
 
@@ -33,15 +31,15 @@ impl<H: Host> Run<'_, H> {
         &mut self,
         verb: Option<Verb>,
         arguments: &[Value],
-    ) -> Halting<Vec<Value>, H::Stop> {
+    ) -> Halting<Results, H::Stop> {
         let reply = self.ask(verb, arguments)?;
-        Ok(vec![self.received(&reply)?])
+        Ok(Results::from_buf([self.received(&reply)?]))
     }
 
     /// Without a verb, the first argument names the command.
     fn ask(&mut self, verb: Option<Verb>, arguments: &[Value]) -> Halting<ScriptReply, H::Stop> {
         self.budget.take_steps(command_steps(verb, arguments.len()))?;
-        let mut texts = Vec::with_capacity(arguments.len());
+        let mut texts = SmallVec::<[SharedBytes; 8]>::with_capacity(arguments.len());
         for argument in arguments {
             self.budget.take_steps_to_show(argument)?;
             texts.push(match argument {

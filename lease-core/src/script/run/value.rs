@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use smallvec::SmallVec;
+
 use super::budget::{Budget, ScriptBound};
 use crate::script::number;
 use crate::types::SharedBytes;
@@ -18,6 +20,9 @@ pub(super) enum Value {
     Text(SharedBytes),
     Table(TableId),
 }
+
+/// What a call returns, which is usually one value.
+pub(super) type Results = SmallVec<[Value; 1]>;
 
 /// Which table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -188,10 +193,13 @@ impl Tables {
         let Some(table) = self.tables.get_mut(id.0) else {
             return Ok(());
         };
-        let mut items = Vec::new();
+        let values = values.into_iter();
+        let mut items = Vec::with_capacity(values.size_hint().0);
         for (place, value) in (1..).zip(values) {
             budget.take_bytes(ENTRY_BYTES)?;
-            table.named.remove(&place_key(place));
+            if !table.named.is_empty() {
+                table.named.remove(&place_key(place));
+            }
             items.push(value);
         }
         items.extend(table.items.split_off(items.len().min(table.items.len())));

@@ -76,6 +76,10 @@ impl Attempt {
         };
         Self { script, text }
     }
+
+    pub(crate) const fn digest(&self) -> ScriptDigest {
+        self.script.source.digest()
+    }
 }
 
 /// The name of a script's text.

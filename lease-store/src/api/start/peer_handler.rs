@@ -59,7 +59,10 @@ impl<R: Rt> PeerHandler for NodeHandler<R> {
             Kind::FormationProbe => Ok(self.probe()),
             Kind::ClientAddresses => self.directory.answer(from, &body),
             Kind::Request => match self.requests.get() {
-                Some(requests) => requests.handle(body).await.ok_or(Refusal::Malformed),
+                Some(requests) => {
+                    self.raft.peer_has_clients(from);
+                    requests.handle(body).await.ok_or(Refusal::Malformed)
+                }
                 None => Err(Refusal::NotReady),
             },
             Kind::Append

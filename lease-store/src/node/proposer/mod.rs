@@ -55,6 +55,11 @@ const MAILBOX_DEPTH: usize = 2 * BATCH_COMMANDS_MAX;
 const BYTES_ASKED_MAX: usize = 64 * 1_024 * 1_024;
 /// Entries in flight: while one is written, the next is filled. More were measured to be slower.
 const ENTRIES_IN_FLIGHT_MAX: usize = 2;
+/// In a cluster, an entry costs every node a message and a sync, so a second one is sent only if this many commands
+/// did not fit in the first.
+const SECOND_ENTRY_COMMANDS_MIN: usize = 64;
+/// How often a busy leader lets connections read more requests before it closes an entry.
+const GATHER_TURNS_MAX: usize = 2;
 /// Batches on their way to the leader: one, since two could overtake each other, and the changes of one connection take
 /// effect in their order.
 const BATCHES_FORWARDED_MAX: usize = 1;
@@ -114,7 +119,7 @@ impl<R: Rt> Proposer<R> {
             let same_way = under_way.is_empty() || state.target == route.target();
             let sends = same_way
                 && match route {
-                    Route::Here(_) => under_way.len() < ENTRIES_IN_FLIGHT_MAX,
+                    Route::Here(_) => self.has_room(under_way.len(), inbox.len() + state.waiting.len()),
                     Route::To(_) => under_way.len() < BATCHES_FORWARDED_MAX,
                     Route::Nowhere => false,
                 };
@@ -139,6 +144,9 @@ impl<R: Rt> Proposer<R> {
                 ask = inbox.recv(), if takes => match ask {
                     None => break,
                     Some(ask) if sends => {
+                        if state.is_busy && matches!(route, Route::Here(_)) {
+                            gather(&inbox).await;
+                        }
                         let batch = Batch::fill(R::now(), &orphans, Some(ask), &mut state.waiting, &mut inbox);
                         under_way.extend(self.send(batch, route, &mut state).await);
                     }
@@ -156,6 +164,12 @@ impl<R: Rt> Proposer<R> {
         for ask in std::mem::take(&mut state.waiting).into_iter().chain(never_sent) {
             self.deliver(Whose::Caller(ask), Err(StoreError::ShutDown), &mut state);
         }
+    }
+
+    /// Whether another entry may be proposed for the commands that are `waiting`.
+    fn has_room(&self, in_flight: usize, waiting: usize) -> bool {
+        let is_worthwhile = waiting >= SECOND_ENTRY_COMMANDS_MIN || self.node.is_running_standalone();
+        in_flight == 0 || (in_flight < ENTRIES_IN_FLIGHT_MAX && is_worthwhile)
     }
 
     /// Stamps a batch, which takes no more commands now, and sends it off; or forwards it as it is.
@@ -177,6 +191,7 @@ impl<R: Rt> Proposer<R> {
         if batch.whose.is_empty() {
             return None;
         }
+        state.is_busy = batch.whose.len() > 1 && !self.node.is_running_standalone();
         let commands = encode(&mut batch, &route, state);
         let whose = batch.whose;
         match route {
@@ -243,6 +258,17 @@ impl<R: Rt> Proposer<R> {
                 completion: Completion::Forwarded(outcomes),
             }
         })
+    }
+}
+
+/// Lets the requests that have already arrived on other connections join the batch. It does not wait for new ones.
+async fn gather<T>(inbox: &mpsc::Receiver<T>) {
+    for _ in 0..GATHER_TURNS_MAX {
+        let before = inbox.len();
+        tokio::task::yield_now().await;
+        if inbox.len() == before {
+            break;
+        }
     }
 }
 

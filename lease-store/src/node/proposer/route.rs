@@ -24,6 +24,8 @@ pub(super) struct State<I> {
     /// Calls back the batch that was forwarded, when it is dropped.
     pub(super) recall: Option<oneshot::Sender<()>>,
     pub(super) numbers: Numbers,
+    /// Whether this node has peers and its last batch had several commands.
+    pub(super) is_busy: bool,
 }
 
 /// Where a batch went.
@@ -42,6 +44,7 @@ impl<I: Instant> State<I> {
             not_before: None,
             recall: None,
             numbers: Numbers::new(life),
+            is_busy: false,
         }
     }
 

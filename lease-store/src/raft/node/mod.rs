@@ -15,7 +15,7 @@ mod transfer;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use lease_core::Timestamp;
@@ -37,6 +37,7 @@ use self::storage::open_storage;
 pub use self::transfer::TransferError;
 use super::applied::AppliedMark;
 use super::applier::Applier;
+use super::commit_notices::CommitNotices;
 use super::error::{ProposeError, ReadError, Refusal, StartError};
 use super::failure::{FirstFailure, NodeFailure};
 use super::leadership::{LeadershipWatch, Started};
@@ -71,6 +72,8 @@ struct Shared<R: Rt, A: Applier> {
     droppable: Droppable,
     suspicion: Suspicion,
     stopping: AtomicBool,
+    /// Set right after the start: `None` if the node has no peers.
+    peers: OnceLock<Option<CommitNotices>>,
 }
 
 impl<R: Rt, A: Applier> RaftNode<R, A> {
@@ -84,7 +87,9 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
     /// # Cancel safety
     /// Not cancel safe: drop it only together with the process.
     pub async fn start(config: NodeConfig, applier: A) -> Result<Self, StartError> {
-        Self::start_on(config, applier, NoPeers).await
+        let node = Self::start_on(config, applier, NoPeers).await?;
+        node.shared.peers.get_or_init(|| None);
+        Ok(node)
     }
 
     /// As [`RaftNode::start`], for a node that reaches its peers over `transport`. They reach it by
@@ -100,9 +105,11 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         applier: A,
         transport: T,
     ) -> Result<Self, StartError> {
-        let network = PeerNetwork::new(config.node, transport.clone());
+        let notices = CommitNotices::default();
+        let network = PeerNetwork::new(config.node, transport.clone(), notices.clone());
         let timings = config.timings;
         let node = Self::start_on(config, applier, network).await?;
+        node.shared.peers.get_or_init(|| Some(notices));
         node.spawn_heartbeat(transport.clone(), timings.heartbeat());
         node.spawn_early_election(transport, timings);
         Ok(node)
@@ -156,6 +163,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
                 droppable,
                 suspicion: Suspicion::default(),
                 stopping: AtomicBool::new(false),
+                peers: OnceLock::new(),
             }),
         };
         if let Err(error) = node.form(&config).await {
@@ -222,6 +230,20 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
             }
             Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => Err(ReadError::NoQuorum),
             Err(RaftError::Fatal(_)) => Err(ReadError::Stopped),
+        }
+    }
+
+    /// Whether this node has no peers, and has neither failed nor begun to stop.
+    pub(crate) fn is_running_standalone(&self) -> bool {
+        matches!(self.shared.peers.get(), Some(None))
+            && !self.shared.stopping.load(Ordering::Acquire)
+            && self.failure().is_none()
+    }
+
+    /// Reports that a peer has sent a client's request, and so needs to learn of commits without delay.
+    pub(super) fn peer_has_clients(&self, peer: u64) {
+        if let Some(Some(notices)) = self.shared.peers.get() {
+            notices.expedite(peer);
         }
     }
 

@@ -89,7 +89,7 @@ impl Accounts {
 
     /// Waits until they change; for ever, if they never will. Cancel safe.
     pub(crate) async fn changed(&mut self) {
-        if self.users.changed().await.is_err() {
+        if self.users.changed().await.is_err() || self.users.has_changed().is_err() {
             pending().await
         }
         // Who renews its login sees it as seen.

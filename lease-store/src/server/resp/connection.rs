@@ -5,32 +5,32 @@
 //!
 //! It reads no further while answers wait to be written, so a client that never reads costs one batch of answers.
 
-use std::collections::VecDeque;
-use std::future::{pending, poll_fn};
+use std::future::pending;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::task::Poll;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use lease_core::limits::BUFFER_KEEP_BYTES;
-use lease_core::wire::{ErrorWord, ProtocolError, Reply, Request, RequestDecoder};
+use lease_core::wire::{ErrorWord, Protocol, Reply, RequestDecoder};
 use lease_tls::Stream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tracing::Instrument as _;
 
 use super::answer::{Answer, Unclaimed};
 use super::buffers::{NoRoom, Share};
-use super::keys::Pipeline;
 use super::listener::Flushing;
-use super::plan::{Call, Plan};
+use super::plan::Call;
 use super::pubsub::{Message, Pubsub, Subscriber};
 use super::rates::Rates;
 use super::registry::{Registration, State};
+use super::requests::Queue;
 use super::rights::dismissed;
+use super::scripts::Streaks;
 use super::sentinel::{Mode, Sentinel};
 use super::session::{Session, Standing};
 use crate::api::store::LeaseStore;
@@ -39,12 +39,8 @@ use crate::runtime::{AsyncRuntime, Tokio};
 use crate::server::access::User;
 use crate::server::access::audit::Denials;
 
-/// Changes of one connection that are under way at once.
-const PIPELINE_MAX: usize = 256;
-/// Bytes of the changes of one connection that are under way at once, unless a single one is larger.
-const PIPELINE_BYTES_MAX: usize = 32 * 1_024 * 1_024;
 /// Answers are written once they are this long, in bytes, even if more requests are there.
-const WRITE_BYTES: usize = 64 * 1_024;
+pub(super) const WRITE_BYTES: usize = 64 * 1_024;
 /// How long a client may take to read a batch of answers before it is cut off.
 const WRITE_WITHIN: Duration = Duration::from_secs(30);
 /// Bytes that a client may send ahead while it waits in a queue.
@@ -62,6 +58,10 @@ pub(super) struct Connection {
     pub(super) socket: Stream<TcpStream>,
     pub(super) decoder: RequestDecoder,
     pub(super) facts: Facts,
+    pub(super) queue: Queue,
+    pub(super) script_streaks: Streaks,
+    /// Unix time in milliseconds, read once for the requests that are planned without waiting.
+    pub(super) wall_ms: i64,
     pub(super) out: BytesMut,
     pub(super) share: Share,
     /// Grants in `out` that their caller cannot ask for again, each with where its answer ends there.
@@ -88,7 +88,7 @@ pub(super) struct Facts {
 
 /// Why a connection ends.
 #[derive(Debug)]
-enum End {
+pub(super) enum End {
     /// The client left, or cannot be written to.
     Gone,
     /// The server ends it, with what is in `out` as its last words.
@@ -97,36 +97,64 @@ enum End {
     Broken,
 }
 
+/// Something from outside that concerns a connection.
+#[derive(Debug)]
+enum Signal {
+    /// The server is stopping or has lost its quorum.
+    Stop,
+    Killed,
+    UsersChanged,
+}
+
 impl Connection {
     /// Serves the client until it leaves or `stop` is closed or set.
     pub(super) async fn run(mut self, mut stop: watch::Receiver<()>) {
+        // In this set the future stays registered, and is polled only when it is woken.
+        let mut signals = FuturesUnordered::from_iter([self.next_signal(&stop)]);
         let end = loop {
             tokio::select! {
                 biased;
-                // The server has lost its quorum, or stops.
-                _ = stop.changed() => break End::Closing,
-                () = self.registration.evicted() => break End::Gone,
-                read = read(&mut self.socket, &mut self.decoder) => match read {
-                    Ok(0) | Err(_) => break End::Gone,
-                    Ok(_) => {
-                        let span = tracing::debug_span!("requests", client = self.session.id);
-                        if let Err(end) = self.serve_all(&mut stop).instrument(span).await { break end }
+                Some(signal) = signals.next() => match signal {
+                    Signal::Stop => break End::Closing,
+                    Signal::Killed => break End::Gone,
+                    // A subscriber may have lost its permission.
+                    Signal::UsersChanged if self.session.must_leave() => break End::Closing,
+                    Signal::UsersChanged => {
+                        self.registration.update_user(&self.session);
+                        signals.push(self.next_signal(&stop));
+                        continue;
                     }
                 },
-                // Whoever listens may not be allowed to any more.
-                () = self.session.accounts.changed() => {
-                    if self.session.must_leave() {
-                        break End::Closing;
-                    }
-                    self.registration.update_user(&self.session);
-                }
-                message = heard(self.session.subscriber.as_mut()) => {
-                    if let Err(end) = self.pass_on(message).await {
-                        break end;
-                    }
-                }
+                () = self.registration.auth_timed_out() => break End::Gone,
+                read = read(&mut self.socket, &mut self.decoder) => if let Ok(0) | Err(_) = read {
+                    break End::Gone;
+                },
+                message = heard(self.session.subscriber.as_mut()) => match Box::pin(self.pass_on(message)).await {
+                    Ok(()) => continue,
+                    Err(end) => break end,
+                },
+            }
+            if let Err(end) = self.serve_all(&mut stop).await {
+                break end;
             }
         };
+        Box::pin(self.close(end, stop)).await;
+    }
+
+    fn next_signal(&self, stop: &watch::Receiver<()>) -> impl Future<Output = Signal> + use<> {
+        let (mut stop, mut accounts) = (stop.clone(), self.session.accounts.clone());
+        let client = Arc::clone(&self.registration.client);
+        async move {
+            tokio::select! {
+                biased;
+                _ = stop.changed() => Signal::Stop,
+                () = client.killed() => Signal::Killed,
+                () = accounts.changed() => Signal::UsersChanged,
+            }
+        }
+    }
+
+    async fn close(&mut self, end: End, mut stop: watch::Receiver<()>) {
         if !matches!(end, End::Gone) {
             let _ = self.flush().await;
             let _ = self.socket.shutdown().await;
@@ -144,148 +172,12 @@ impl Connection {
         }
     }
 
-    /// Answers a request that the decoder discarded. A transaction that contains it is aborted.
-    fn refuse_oversized(&mut self, longest: usize) {
-        if let Some(transaction) = &mut self.session.transaction {
-            transaction.spoil();
-        }
-        let max = self.max_value;
-        let text = if longest > max {
-            format!("an argument is {longest} bytes, but --max-value is {max}")
-        } else {
-            "the request is too large; split it, or raise --max-value".to_owned()
-        };
-        self.answer(Reply::error(ErrorWord::Limit, text).into());
-    }
-
-    /// Serves all whole requests that were read.
-    async fn serve_all(&mut self, stop: &mut watch::Receiver<()>) -> Result<(), End> {
-        let mut pipeline = Pipeline::default();
-        let mut changes = VecDeque::new();
-        let mut bytes = 0_usize;
-        loop {
-            let request = match self.decoder.next_request() {
-                Ok(Some(request)) => request,
-                Ok(None) => break,
-                Err(ProtocolError::Skipped { longest }) => {
-                    self.finish(&mut changes).await?;
-                    self.refuse_oversized(longest);
-                    continue;
-                }
-                Err(error) => {
-                    self.finish(&mut changes).await?;
-                    self.answer(error.to_reply().into());
-                    return Err(End::Broken);
-                }
-            };
-            let size = request.args().map(<[u8]>::len).sum();
-            pipeline.note_request(size);
-            bytes = bytes.saturating_add(size);
-            if bytes > PIPELINE_BYTES_MAX {
-                self.finish(&mut changes).await?;
-                bytes = 0;
-            }
-            self.serve(&request, &mut pipeline, &mut changes, stop).await?;
-            self.decoder.set_access(self.session.access);
-        }
-        self.finish(&mut changes).await?;
-        self.flush().await
-    }
-
-    async fn serve(
-        &mut self,
-        request: &Request,
-        pipeline: &mut Pipeline,
-        changes: &mut VecDeque<Call>,
-        stop: &mut watch::Receiver<()>,
-    ) -> Result<(), End> {
-        tracing::debug!(command = %request.command().escape_ascii(), "asked");
-        let protocol = self.session.protocol;
-        let plan = self.plan(request, pipeline, changes.len()).await;
-        if !matches!(plan, Plan::Now(_)) {
-            pipeline.forget_read_index();
-        }
-        if self.session.protocol != protocol {
-            // What was asked before is answered in the protocol of before.
-            let new = std::mem::replace(&mut self.session.protocol, protocol);
-            self.finish(changes).await?;
-            self.session.protocol = new;
-        }
-        match plan {
-            Plan::Now(reply) if changes.is_empty() => self.answer(reply.into()),
-            Plan::Now(reply) => changes.push_back(Box::pin(std::future::ready(Answer::from(reply)))),
-            Plan::Last(reply) => {
-                self.finish(changes).await?;
-                self.answer(reply.into());
-                return Err(End::Closing);
-            }
-            Plan::Change(call) => {
-                let delayed = self.store.proposer().delayed();
-                changes.push_back(begin(call).await);
-                // It may be waiting for a place with the proposer, and the next one could overtake it there.
-                if self.store.proposer().delayed() != delayed {
-                    self.finish(changes).await?;
-                }
-            }
-            Plan::Read(call) => {
-                self.finish(changes).await?;
-                let answer = call.await;
-                self.answer(answer);
-            }
-            Plan::Told(replies) => {
-                self.finish(changes).await?;
-                for reply in replies {
-                    self.answer(reply.into());
-                }
-            }
-            Plan::Exec { call, before } => {
-                self.finish(changes).await?;
-                let answer = call.await;
-                if !matches!(answer.reply, Reply::Array(_)) {
-                    self.session.restore(before);
-                }
-                self.answer(answer);
-            }
-            Plan::Watch(sightings) => {
-                self.finish(changes).await?;
-                let watched = sightings.await.map(|seen| self.session.watched.extend(seen));
-                self.answer(
-                    watched
-                        .map_or_else(|error| error.to_reply(), |()| Reply::OK)
-                        .into(),
-                );
-            }
-            Plan::Wait(call) => {
-                self.finish(changes).await?;
-                // Whoever waits long shall not withhold the answers before.
-                self.flush().await?;
-                let answer = self.wait(call, stop).await?;
-                self.answer(answer);
-            }
-        }
-        if changes.len() >= PIPELINE_MAX || self.out.len() >= WRITE_BYTES {
-            self.finish(changes).await?;
-            // The client may stall the write, and absolute times are computed from the time of the ReadIndex.
-            pipeline.forget_read_index();
-            self.flush().await?;
-        }
-        Ok(())
-    }
-
-    /// Waits for the changes under way, and puts their answers in order.
-    async fn finish(&mut self, changes: &mut VecDeque<Call>) -> Result<(), End> {
-        while let Some(change) = changes.pop_front() {
-            let answer = change.await;
-            self.answer(answer);
-            if self.out.len() >= WRITE_BYTES {
-                self.flush().await?;
-            }
-        }
-        Ok(())
-    }
-
     /// Waits in a queue. A client that leaves meanwhile gives its place up: the call is dropped.
-    async fn wait(&mut self, mut call: Call, stop: &mut watch::Receiver<()>) -> Result<Answer, End> {
+    pub(super) async fn wait(
+        &mut self,
+        mut call: Call,
+        stop: &mut watch::Receiver<()>,
+    ) -> Result<Answer, End> {
         self.registration.client.details().state = State::Waiting;
         let mut ahead = 0_usize;
         loop {
@@ -329,7 +221,11 @@ impl Connection {
         self.flush().await
     }
 
-    fn answer(&mut self, answer: Answer) {
+    pub(super) fn answer(&mut self, answer: Answer) {
+        self.answer_in(self.session.protocol, answer);
+    }
+
+    pub(super) fn answer_in(&mut self, protocol: Protocol, answer: Answer) {
         self.served = self.served.saturating_add(1);
         if let Reply::Error(error) = &answer.reply {
             self.failed = self.failed.saturating_add(1);
@@ -341,7 +237,7 @@ impl Connection {
                     .denied(self.session.id, user, &error.to_string());
             }
         }
-        answer.reply.encode(self.session.protocol, &mut self.out);
+        answer.reply.encode(protocol, &mut self.out);
         let end = self.out.len();
         self.unclaimed.extend(answer.unclaimed.map(|grant| (end, grant)));
     }
@@ -365,7 +261,7 @@ impl Connection {
     }
 
     /// Writes the answers. Once they are written, their grants are the caller's, who may disconnect and keep them.
-    async fn flush(&mut self) -> Result<(), End> {
+    pub(super) async fn flush(&mut self) -> Result<(), End> {
         self.registration.update(&self.session);
         self.weigh()?;
         if self.out.is_empty() {
@@ -375,12 +271,10 @@ impl Connection {
         self.store.metrics().requests_served(served, failed);
         CrashPoint::BeforeReply.pass();
         let mut written = 0_usize;
-        let ended = tokio::select! {
-            biased;
-            () = cut_off(self.session.subscriber.as_ref()) => Err(End::Gone),
-            ended = write_all(&mut self.socket, &self.out, &mut written) => ended.map_err(|_| End::Gone),
-            () = self.registration.evicted() => Err(End::Gone),
-            () = too_slow(self.session.id) => Err(End::Gone),
+        let at_once = write_all(&mut self.socket, &self.out, &mut written).now_or_never();
+        let ended = match at_once {
+            Some(ended) => ended.map_err(|_| End::Gone),
+            None => Box::pin(self.write_rest(&mut written)).await,
         };
         // Whatever was written is its reader's, also when the rest was not.
         self.unclaimed.retain(|(end, _)| *end > written);
@@ -393,17 +287,16 @@ impl Connection {
         }
         self.weigh()
     }
-}
 
-/// Asks for a change now, and gives the wait for its answer.
-///
-/// Changes must be asked for in the order in which they stand, also where tokio's budget for one poll is spent. Their waits
-/// can then be finished one after the other.
-async fn begin(mut call: Call) -> Call {
-    let asked = poll_fn(|context| Poll::Ready(call.as_mut().poll(context)));
-    match tokio::task::unconstrained(asked).await {
-        Poll::Ready(answer) => Box::pin(std::future::ready(answer)),
-        Poll::Pending => call,
+    /// Waits for a client whose socket buffer is full.
+    async fn write_rest(&mut self, written: &mut usize) -> Result<(), End> {
+        tokio::select! {
+            biased;
+            () = cut_off(self.session.subscriber.as_ref()) => Err(End::Gone),
+            ended = write_all(&mut self.socket, &self.out, written) => ended.map_err(|_| End::Gone),
+            () = self.registration.evicted() => Err(End::Gone),
+            () = too_slow(self.session.id) => Err(End::Gone),
+        }
     }
 }
 
@@ -422,7 +315,7 @@ async fn cut_off(subscriber: Option<&Subscriber>) {
     }
 }
 
-/// Ends when a client has had its time to read. A write that ends at once never polls it, and so sets no timer.
+/// Ends when a client has had its time to read.
 async fn too_slow(client: u64) {
     Tokio::sleep(WRITE_WITHIN).await;
     tracing::info!(

@@ -83,7 +83,7 @@ fn clients(connection: &Connection) -> String {
             &connection.facts.connections.load(Ordering::Relaxed),
         ),
         ("maxclients", &connection.facts.connections_max),
-        ("blocked_clients", &connection.store.parked_callers()),
+        ("blocked_clients", &connection.registration.registry.waiting()),
     ])
 }
 

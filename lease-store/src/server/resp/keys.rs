@@ -6,17 +6,17 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use lease_core::machine::{KeyCommand, LeaseKey, LeaseMachine, Operation, Outcome};
-use lease_core::redis::{Asked, Call, Change, Context, Look, Spec, ask};
+use lease_core::machine::{KeyCommand, LeaseKey, LeaseMachine, Outcome};
+use lease_core::redis::{Asked, Call, Change, Context, Look, Spec, ask_from};
 use lease_core::script::ScriptReply;
-use lease_core::wire::{ErrorReply, Protocol, Reply, Request};
+use lease_core::wire::{ErrorReply, Reply, Request};
 use lease_core::{SharedBytes, Timestamp};
 
 use super::answer::{Answer, Unclaimed};
 use super::connection::Connection;
 use super::plan::Plan;
 use super::pubsub::Pubsub;
-use crate::api::service::{CallError, Room, changed, looked};
+use crate::api::service::{CallError, Room, changed, looked, replied};
 use crate::api::store::LeaseStore;
 use crate::node::error::StoreError;
 use crate::runtime::{Tokio, unix_millis};
@@ -38,7 +38,7 @@ impl Connection {
     pub(super) fn parse(&self, spec: &'static Spec, request: &Request) -> Result<Parsed, ErrorReply> {
         let (spec, context) = (spec.as_of(self.store.version()), context(self));
         match spec.verb() {
-            Some(verb) => ask(verb, &request.args().collect::<Vec<_>>(), &context).map(Parsed::Asked),
+            Some(verb) => ask_from(verb, request.args(), &context).map(Parsed::Asked),
             None => {
                 let arguments = request.args().skip(1).map(SharedBytes::from).collect();
                 Call::new(spec, arguments, &context).map(Parsed::Call)
@@ -67,32 +67,43 @@ impl Pipeline {
         self.read_index = None;
     }
 
-    /// Plans a command that has `in_flight` unanswered changes before it.
-    pub(super) async fn plan(
-        &mut self,
-        store: &LeaseStore,
-        pubsub: &Arc<Pubsub>,
-        asked: Asked,
-        in_flight: usize,
-    ) -> Plan {
-        if in_flight == 0 {
-            let (command, writes) = match &asked {
-                Asked::Change(change) => (change.command.clone(), Writes::Maybe),
-                Asked::Look(look) => (look.command(), Writes::No),
-            };
-            match self
-                .probe(store, &Operation::Command(command.into()), writes)
-                .await
-            {
-                Ok(Some(outcome)) => return Plan::Now(reply(pubsub, &asked, outcome)),
-                Ok(None) => {}
-                Err(error) => return Plan::Now(CallError::from(error).to_reply()),
+    pub(super) fn set_read_index(&mut self, read_index: Result<Timestamp, StoreError>) {
+        self.read_index = Some(read_index);
+    }
+
+    pub(super) fn plan(&mut self, connection: &Connection, parsed: Parsed) -> Plan {
+        let store = &connection.store;
+        if !connection.has_changes_in_flight() && parsed.may_skip_log(store) {
+            if self.read_index.is_none() {
+                self.read_index = store.standalone_time().map(Ok);
+            }
+            match &self.read_index {
+                Some(Ok(at)) => {
+                    if let Some(outcome) = store.glance(|machine| parsed.probe(machine, *at)) {
+                        return Plan::Now(parsed.reply(connection, outcome));
+                    }
+                }
+                Some(Err(error)) => return Plan::Now(CallError::from(error.clone()).to_reply()),
+                None if parsed.writes()
+                    && store
+                        .glance(|machine| parsed.probe(machine, machine.now()))
+                        .is_none() => {}
+                None => return Plan::AfterReadIndex(Box::new(parsed)),
             }
         }
+        match parsed {
+            Parsed::Asked(asked) => self.plan_asked(store, &connection.facts.pubsub, asked),
+            Parsed::Call(call) => plan_call(connection, call),
+        }
+    }
+
+    fn plan_asked(&mut self, store: &LeaseStore, pubsub: &Arc<Pubsub>, asked: Asked) -> Plan {
         let store = store.clone();
         match asked {
             Asked::Change(change) => {
-                if let KeyCommand::Set(set) = &change.command {
+                if let KeyCommand::Set(set) = &change.command
+                    && !self.logged_reads.is_empty()
+                {
                     self.logged_reads.remove(&set.key);
                 }
                 let pubsub = Arc::clone(pubsub);
@@ -118,40 +129,6 @@ impl Pipeline {
         }
     }
 
-    /// As [`Pipeline::plan`], for a command on a counter or collection.
-    pub(super) async fn plan_call(
-        &mut self,
-        store: &LeaseStore,
-        call: Call,
-        protocol: Protocol,
-        in_flight: usize,
-    ) -> Plan {
-        let spec = call.spec();
-        let is_active = store.version() >= spec.since();
-        let timeout = call.blocks_for();
-        if in_flight == 0 && is_active && timeout.is_none() {
-            let writes = if spec.writes() { Writes::Maybe } else { Writes::No };
-            match self.probe(store, &Operation::Call(call.clone()), writes).await {
-                Ok(Some(Outcome::Replied(reply))) => return Plan::Now(call.reply_format(protocol)(reply)),
-                Ok(_) => {}
-                Err(error) => return Plan::Now(CallError::from(error).to_reply()),
-            }
-        }
-        let (store, format) = (store.clone(), call.reply_format(protocol));
-        let answer = move |result: Result<ScriptReply, CallError>| {
-            Answer::from(result.map_or_else(|error| error.to_reply(), format))
-        };
-        if let Some(timeout) = timeout {
-            Plan::Wait(Box::pin(async move {
-                answer(store.call_blocking(call, timeout).await)
-            }))
-        } else if is_active && (spec.writes() || spec.reads_little()) {
-            Plan::Change(Box::pin(async move { answer(store.propose_call(call).await) }))
-        } else {
-            Plan::Read(Box::pin(async move { answer(store.call(call).await) }))
-        }
-    }
-
     fn admit_to_log(&mut self, store: &LeaseStore, look: &Look) -> bool {
         let mut count = |key: &LeaseKey| {
             let reads = self.logged_reads.entry(key.clone()).or_default();
@@ -162,27 +139,60 @@ impl Pipeline {
             && store.glance(|machine| is_small(machine, look))
             && look.keys.iter().all(&mut count)
     }
+}
 
-    /// Returns the outcome of a command that needs no log entry.
-    async fn probe(
-        &mut self,
-        store: &LeaseStore,
-        operation: &Operation,
-        writes: Writes,
-    ) -> Result<Option<Outcome>, StoreError> {
-        let read_index = match &self.read_index {
-            Some(read_index) => read_index.clone(),
-            None if writes == Writes::Maybe && !store.is_idle(operation) => return Ok(None),
-            None => self.read_index.insert(store.proven_time().await).clone(),
-        };
-        read_index.map(|at| store.glance(|machine| machine.probe(at, operation)))
+impl Parsed {
+    const fn writes(&self) -> bool {
+        match self {
+            Self::Asked(asked) => matches!(asked, Asked::Change(_)),
+            Self::Call(call) => call.spec().writes(),
+        }
+    }
+
+    fn may_skip_log(&self, store: &LeaseStore) -> bool {
+        match self {
+            Self::Asked(_) => true,
+            Self::Call(call) => store.version() >= call.spec().since() && call.blocks_for().is_none(),
+        }
+    }
+
+    /// Returns the outcome, if the command changes nothing.
+    fn probe(&self, machine: &LeaseMachine, at: Timestamp) -> Option<Outcome> {
+        match self {
+            Self::Asked(Asked::Change(change)) => machine.probe_command(at, &change.command),
+            Self::Asked(Asked::Look(look)) => machine.probe_read(at, &look.keys),
+            Self::Call(call) => machine.probe_call(at, call),
+        }
+    }
+
+    fn reply(&self, connection: &Connection, outcome: Outcome) -> Reply {
+        match self {
+            Self::Asked(Asked::Change(change)) => answered(&connection.facts.pubsub, change, outcome),
+            Self::Asked(Asked::Look(look)) => looked(look, outcome, connection.wall_ms, &mut Room::whole()),
+            Self::Call(call) => replied(Ok(outcome), call.spec()).map_or_else(
+                |error| error.to_reply(),
+                call.reply_format(connection.session.protocol),
+            ),
+        }
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Writes {
-    No,
-    Maybe,
+/// Plans a command on a counter or collection that this replica cannot answer at once.
+fn plan_call(connection: &Connection, call: Call) -> Plan {
+    let (store, spec) = (connection.store.clone(), call.spec());
+    let format = call.reply_format(connection.session.protocol);
+    let answer = move |result: Result<ScriptReply, CallError>| {
+        Answer::from(result.map_or_else(|error| error.to_reply(), format))
+    };
+    if let Some(timeout) = call.blocks_for() {
+        Plan::Wait(Box::pin(async move {
+            answer(store.call_blocking(call, timeout).await)
+        }))
+    } else if store.version() >= spec.since() && (spec.writes() || spec.reads_little()) {
+        Plan::Change(Box::pin(async move { answer(store.propose_call(call).await) }))
+    } else {
+        Plan::Read(Box::pin(async move { answer(store.call(call).await) }))
+    }
 }
 
 fn is_small(machine: &LeaseMachine, look: &Look) -> bool {
@@ -191,19 +201,12 @@ fn is_small(machine: &LeaseMachine, look: &Look) -> bool {
         && leases.all(|lease| lease.owner.as_bytes().len() <= LOGGED_READ_VALUE_BYTES_MAX)
 }
 
-fn reply(pubsub: &Pubsub, asked: &Asked, outcome: Outcome) -> Reply {
-    match asked {
-        Asked::Change(change) => answered(pubsub, change, outcome),
-        Asked::Look(look) => looked(look, outcome, unix_millis::<Tokio>(), &mut Room::whole()),
-    }
-}
-
 /// What surrounds a command of this connection now.
-pub(super) fn context(connection: &Connection) -> Context {
+pub(super) const fn context(connection: &Connection) -> Context {
     Context {
         database: connection.session.database,
         value_bytes_max: connection.max_value,
-        wall_ms: Some(unix_millis::<Tokio>()),
+        wall_ms: Some(connection.wall_ms),
     }
 }
 

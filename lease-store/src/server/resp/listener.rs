@@ -22,6 +22,8 @@ use super::connection::{Connection, Facts};
 use super::pubsub::{Announcer, Pubsub};
 use super::rates::Rates;
 use super::registry::Registry;
+use super::requests::Queue;
+use super::scripts::Streaks;
 use super::sentinel::{Mode, Monitor};
 use super::session::Session;
 use crate::api::store::LeaseStore;
@@ -215,7 +217,7 @@ impl Listener {
         let stop = facts.sentinel.disconnect();
         let tls = self.config.tls.clone();
         let served = async move {
-            if let Some(connection) = connection.encrypted(tls, peer).await {
+            if let Some(connection) = Box::pin(connection.encrypted(tls, peer)).await {
                 connection.run(stop).await;
             }
             drop(open);
@@ -244,6 +246,9 @@ impl Listener {
                 .register(&session, peer, local, self.config.auth_timeout),
             session,
             facts,
+            queue: Queue::default(),
+            script_streaks: Streaks::default(),
+            wall_ms: 0,
             out: BytesMut::new(),
             share: self.buffers.share(),
             unclaimed: Vec::new(),

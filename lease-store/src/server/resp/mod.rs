@@ -20,6 +20,7 @@ mod pubsub;
 mod questions;
 mod rates;
 mod registry;
+mod requests;
 mod rights;
 mod scripts;
 mod sentinel;

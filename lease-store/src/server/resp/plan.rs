@@ -24,7 +24,7 @@ use super::session::Mark;
 use super::table::{NO_AUTH, SUBSCRIBED, Spec, command};
 use super::verb::{Question, Verb};
 use super::{keyspace, questions};
-use crate::api::service::CallError;
+use crate::api::service::{Attempt, CallError};
 use crate::api::store::LeaseStore;
 use crate::server::access::audit::forced;
 
@@ -42,6 +42,10 @@ pub(super) enum Plan {
     Last(Reply),
     /// A change: may be proposed together with its neighbours.
     Change(Call),
+    /// A script that is expected to write.
+    Script(Box<Attempt>),
+    /// A command that may need no log entry. It is planned again after a ReadIndex.
+    AfterReadIndex(Box<Parsed>),
     /// A read: the changes before it come first.
     Read(Call),
     /// May stand in a queue.
@@ -111,12 +115,7 @@ impl Connection {
     }
 
     /// Reads a request. What concerns the session takes effect here, before the next request is read.
-    pub(super) async fn plan(
-        &mut self,
-        request: &Request,
-        pipeline: &mut Pipeline,
-        in_flight: usize,
-    ) -> Plan {
+    pub(super) fn plan(&mut self, request: &Request, pipeline: &mut Pipeline) -> Plan {
         let verb = match self.admit(request) {
             Continue(verb) => verb,
             Break(plan) => return plan,
@@ -141,16 +140,7 @@ impl Connection {
             }
             Verb::Lease(verb) => self.plan_lease(verb, request),
             Verb::Key(spec) => match self.parse(spec, request) {
-                Ok(Parsed::Asked(asked)) => {
-                    pipeline
-                        .plan(&self.store, &self.facts.pubsub, asked, in_flight)
-                        .await
-                }
-                Ok(Parsed::Call(call)) => {
-                    pipeline
-                        .plan_call(&self.store, call, self.session.protocol, in_flight)
-                        .await
-                }
+                Ok(parsed) => pipeline.plan(self, parsed),
                 Err(refused) => Plan::Now(refused.into()),
             },
             Verb::Eval(naming, access) => scripts::eval(self, request, naming, access),

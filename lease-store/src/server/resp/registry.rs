@@ -1,17 +1,21 @@
 //! The open client connections of this node, and the signals that close one.
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::Notify;
+use tokio::sync::watch;
 
 use super::session::Session;
 use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
 use crate::server::access::User;
 
 type Instant = <Tokio as AsyncRuntime>::Instant;
+
+/// Longer than any process runs, and short enough to add to an instant.
+const AUTH_AGE_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 
 /// All open connections, by client id.
 #[derive(Debug, Default)]
@@ -25,7 +29,7 @@ pub(super) struct Client {
     pub(super) local: SocketAddr,
     connected_at: Instant,
     details: Mutex<Details>,
-    killed: Notify,
+    killed: watch::Sender<bool>,
 }
 
 /// A copy of the session, updated once per batch of requests.
@@ -76,7 +80,7 @@ impl Registry {
             local,
             connected_at: Tokio::now(),
             details: Mutex::default(),
-            killed: Notify::new(),
+            killed: watch::Sender::new(false),
         });
         lock(&self.0).insert(client.id, Arc::clone(&client));
         let mut registration = Registration {
@@ -93,15 +97,26 @@ impl Registry {
         lock(&self.0).values().cloned().collect()
     }
 
+    /// The number of connections that are blocked in a wait queue or in `BLPOP`.
+    pub(super) fn waiting(&self) -> usize {
+        let is_waiting = |client: &&Arc<Client>| client.details().state == State::Waiting;
+        self.clients().iter().filter(is_waiting).count()
+    }
+
     pub(super) fn kill(&self, client: &Client) {
         lock(&self.0).remove(&client.id);
-        client.killed.notify_one();
+        client.killed.send_replace(true);
     }
 }
 
 impl Client {
     pub(super) fn age(&self) -> Duration {
         Tokio::now() - self.connected_at
+    }
+
+    /// Completes on `CLIENT KILL`, or at once if that has happened. Cancel safe.
+    pub(super) async fn killed(&self) {
+        let _ = self.killed.subscribe().wait_for(|is_killed| *is_killed).await;
     }
 
     pub(super) fn details(&self) -> MutexGuard<'_, Details> {
@@ -137,19 +152,28 @@ impl Registration {
         };
     }
 
+    /// When the client must have authenticated, if it has not yet.
+    fn auth_deadline(&self) -> Option<Instant> {
+        let since = self.anonymous_since.filter(|_| !self.auth_timeout.is_zero())?;
+        let age = since.saturating_add(self.auth_timeout).min(AUTH_AGE_MAX);
+        Some(self.client.connected_at + age)
+    }
+
+    /// Completes at the authentication deadline, if there is one. Cancel safe.
+    pub(super) async fn auth_timed_out(&self) {
+        let Some(deadline) = self.auth_deadline() else {
+            return pending().await;
+        };
+        if Tokio::now() < deadline {
+            Box::pin(Tokio::sleep_until(deadline)).await;
+        }
+        let peer = self.client.address;
+        tracing::info!(%peer, "closing client connection: not authenticated within --auth-timeout");
+    }
+
     /// Completes on `CLIENT KILL` or at the authentication deadline. Cancel safe.
     pub(super) async fn evicted(&self) {
-        let killed = self.client.killed.notified();
-        let Some(since) = self.anonymous_since.filter(|_| !self.auth_timeout.is_zero()) else {
-            return killed.await;
-        };
-        let left = since
-            .saturating_add(self.auth_timeout)
-            .saturating_sub(self.client.age());
-        if left.is_zero() || Tokio::timeout(left, killed).await.is_err() {
-            let peer = self.client.address;
-            tracing::info!(%peer, "closing client connection: not authenticated within --auth-timeout");
-        }
+        Tokio::select2(self.client.killed(), self.auth_timed_out()).await;
     }
 }
 

@@ -8,7 +8,7 @@ use lease_core::wire::{ErrorWord, Reply, Request};
 
 use super::answer::Answer;
 use super::connection::Connection;
-use super::plan::Plan;
+use super::plan::{Call, Plan};
 use super::verb::{unknown_subcommand, wrong_arity};
 use crate::api::service::{Attempt, CallError, NamedScript, ScriptCall};
 use crate::api::store::LeaseStore;
@@ -23,8 +23,49 @@ pub(super) enum Naming {
     Digest,
 }
 
+/// What follows a script in its pipeline.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Position {
+    /// No change, so the script can go by its digest and be proposed again if the log does not have it.
+    Last,
+    /// A change, which would overtake a second proposal.
+    BeforeChange,
+}
+
+/// Counts the consecutive dry runs in which a connection's scripts wrote, by the first bits of their digests.
+///
+/// A dry run saves a log entry if the script writes nothing, but is wasted on one that always does, such as a release.
+#[derive(Debug, Default)]
+pub(super) struct Streaks([u8; 16]);
+
+impl Streaks {
+    /// After this many, only every `SAMPLED`th call gets a dry run.
+    const LONG: u8 = 16;
+    const SAMPLED: u8 = 16;
+
+    /// Returns whether the script is expected to write. A wrong guess changes only the cost.
+    fn guess(&mut self, digest: ScriptDigest, dry_run_writes: impl FnOnce() -> bool) -> bool {
+        let [first, ..] = digest.to_bytes();
+        let Some(streak) = self.0.get_mut(usize::from(first >> 4)) else {
+            return dry_run_writes();
+        };
+        let writes = *streak > Self::LONG || dry_run_writes();
+        *streak = match *streak {
+            _ if !writes => 0,
+            last if last == Self::LONG + Self::SAMPLED - 1 => Self::LONG,
+            streak => streak + 1,
+        };
+        writes
+    }
+}
+
 /// `EVAL script numkeys [key ..] [argument ..]`, and the like.
-pub(super) fn eval(connection: &Connection, request: &Request, naming: Naming, access: ScriptAccess) -> Plan {
+pub(super) fn eval(
+    connection: &mut Connection,
+    request: &Request,
+    naming: Naming,
+    access: ScriptAccess,
+) -> Plan {
     let call = match read_call(connection, request) {
         Ok(call) => call,
         Err(refused) => return Plan::Now(refused),
@@ -37,18 +78,25 @@ pub(super) fn eval(connection: &Connection, request: &Request, naming: Naming, a
             None => return Plan::Now(CallError::NoScript.to_reply()),
         },
     };
-    let (store, attempt) = (connection.store.clone(), Attempt::new(named, call, access));
-    if !store.would_change(&attempt) {
-        Plan::Read(Box::pin(async move { answer(store.attempt(attempt).await) }))
-    } else if connection.decoder.is_idle() {
-        // No request stands behind it that could overtake a second proposal.
-        Plan::Change(Box::pin(
-            async move { answer(store.propose_script(attempt).await) },
-        ))
-    } else {
-        Plan::Change(Box::pin(async move {
-            answer(store.propose_script_once(attempt).await)
-        }))
+    let (store, attempt) = (&connection.store, Attempt::new(named, call, access));
+    let digest = attempt.digest();
+    if access == ScriptAccess::ReadWrite
+        && store.glance(|machine| machine.holds_script(digest))
+        && connection
+            .script_streaks
+            .guess(digest, || store.would_change(&attempt))
+    {
+        return Plan::Script(Box::new(attempt));
+    }
+    let store = store.clone();
+    Plan::Read(Box::pin(async move { answer(store.attempt(attempt).await) }))
+}
+
+/// The proposal of a script that is expected to write.
+pub(super) fn call(store: LeaseStore, attempt: Attempt, position: Position) -> Call {
+    match position {
+        Position::Last => Box::pin(async move { answer(store.propose_script(attempt).await) }),
+        Position::BeforeChange => Box::pin(async move { answer(store.propose_script_once(attempt).await) }),
     }
 }
 
@@ -133,4 +181,28 @@ async fn flush(store: LeaseStore) -> Answer {
     flushed
         .map_or_else(|error| error.to_reply(), |()| Reply::OK)
         .into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_script_that_always_writes_gets_few_dry_runs_until_one_does_not_write() {
+        let (mut streaks, digest) = (Streaks::default(), ScriptDigest::new([7; 20]));
+        let mut count = |calls, writes| {
+            let mut dry_runs = 0;
+            for _ in 0..calls {
+                streaks.guess(digest, || {
+                    dry_runs += 1;
+                    writes
+                });
+            }
+            dry_runs
+        };
+        assert_eq!(count(16, true), 16);
+        assert_eq!(count(160, true), 10);
+        assert_eq!(count(5, false), 5);
+        assert_eq!(count(16, true), 16);
+    }
 }
