@@ -5,8 +5,7 @@
 //! a lease, each event is granted to a player once, and a repeated claim returns the original receipt.
 //!
 //! ```
-//! use lease_core::{Fence, FenceToken, LeaseName};
-//! use reward_ledger::{Claim, ClaimOutcome, Ledger, MemoryStore, RewardEventId};
+//! use reward_ledger::{Claim, ClaimOutcome, Fence, FenceToken, LeaseName, Ledger, MemoryStore, RewardEventId};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -95,6 +94,7 @@ pub use error::{Certainty, ClaimError, InvalidConfig, OpenError, ResetError, Sto
 pub use event_id::{EventIdBuilder, EventParts, InvalidEventId, RandomLook, RewardEventId};
 #[cfg(feature = "server")]
 pub use http::{Access, BearerTokens, Service, ServiceError};
+pub use lease_core::{Fence, FenceToken, LeaseName};
 pub use ledger::{ClaimFilter, ItemTotal, Ledger, Reversals, Selected};
 #[cfg(feature = "lease-guard")]
 pub use outbox::LeaseGuard;

@@ -24,10 +24,10 @@ pub(crate) mod records;
 mod requests;
 mod row_store;
 mod rows;
-#[cfg(all(feature = "sled", any(test, feature = "test-util")))]
-mod simulated;
 #[cfg(feature = "sled")]
 mod sled;
+#[cfg(all(feature = "sled", any(test, feature = "test-util")))]
+mod testing;
 #[cfg(test)]
 mod tests;
 mod transaction;
@@ -54,13 +54,13 @@ pub use self::requests::{
     PaymentQuery, Payments, Query, Records, Standing,
 };
 #[cfg(all(feature = "sled", any(test, feature = "test-util")))]
-pub use self::simulated::SimulatedStore;
-#[cfg(all(feature = "sled", any(test, feature = "test-util")))]
 pub use self::sled::Stage;
 #[cfg(all(test, feature = "sled"))]
 pub(crate) use self::sled::corrupt_tests::tamper;
 #[cfg(feature = "sled")]
 pub use self::sled::{SledConfig, SledConfigBuilder, SledStore};
+#[cfg(all(feature = "sled", any(test, feature = "test-util")))]
+pub use self::testing::SimulatedStore;
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome, VoidOutcome,
 };
