@@ -33,6 +33,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(400);
 /// Pause after a refused handshake: somebody must change a configuration first.
 const PAUSE_REFUSED: Duration = Duration::from_secs(2);
 
+const UNRESOLVED: &str = "its host name does not resolve";
+
 /// The task of one lane.
 pub(super) struct LaneTask {
     identity: PeerIdentity,
@@ -121,7 +123,7 @@ impl LaneTask {
     }
 
     async fn connect_endpoint(&mut self, endpoint: &Endpoint) -> Result<Stream<TcpStream>, NotSent> {
-        let mut failure = NotSent::unreachable("its host name does not resolve");
+        let mut failure = NotSent::unreachable(UNRESOLVED);
         for address in endpoint.candidates().await {
             match self.connect_address(address).await {
                 Ok(stream) => {
@@ -221,6 +223,11 @@ impl NotSent {
     fn unreachable(reason: &str) -> Self {
         let reason = reason.to_owned();
         Self::Unreachable { reason }
+    }
+
+    /// Whether the peer's host answered the attempt to connect, by refusing or closing the connection.
+    pub(crate) fn is_rejection(&self) -> bool {
+        matches!(self, Self::Unreachable { reason } if reason != UNRESOLVED && !reason.contains("timed out"))
     }
 }
 

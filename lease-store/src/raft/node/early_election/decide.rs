@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::peers::{NotSent, PeerError, Refusal};
+use crate::peers::{PeerError, Refusal};
 use crate::raft::types::{LogId, Vote};
 
 /// A node's answer to a poll.
@@ -29,17 +29,12 @@ impl Probe {
     pub(super) fn of(leadership: Vote, result: &Result<Option<Answer>, PeerError>) -> Self {
         match result {
             Ok(Some(answer)) if answer.vote == leadership => Self::Leading,
+            Err(PeerError::NotSent { reason, .. }) if reason.is_rejection() => Self::Gone,
             Ok(Some(_))
-            | Err(
-                PeerError::NotSent {
-                    reason: NotSent::Unreachable { .. },
-                    ..
-                }
-                | PeerError::Refused {
-                    refusal: Refusal::NotReady | Refusal::Stopped,
-                    ..
-                },
-            ) => Self::Gone,
+            | Err(PeerError::Refused {
+                refusal: Refusal::NotReady | Refusal::Stopped,
+                ..
+            }) => Self::Gone,
             Ok(None) | Err(_) => Self::Inconclusive,
         }
     }
@@ -76,6 +71,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::peers::NotSent;
 
     /// Node 1 leads in term 7.
     fn leadership() -> Vote {
@@ -147,11 +143,17 @@ mod tests {
             vote: Vote::new(7, 1),
             ..agrees(1, 10)
         };
-        let reason = "connection refused".to_owned();
+        let unreachable = |reason: String| not_sent(NotSent::Unreachable { reason });
+        let failed = |kind| unreachable(std::io::Error::from(kind).to_string());
         for (result, expected) in [
             (Ok(Some(agrees(1, 10))), Probe::Leading),
             (Ok(Some(restarted)), Probe::Gone),
-            (not_sent(NotSent::Unreachable { reason }), Probe::Gone),
+            (failed(std::io::ErrorKind::ConnectionRefused), Probe::Gone),
+            (failed(std::io::ErrorKind::TimedOut), Probe::Inconclusive),
+            (
+                unreachable("its host name does not resolve".into()),
+                Probe::Inconclusive,
+            ),
             (refused(Refusal::NotReady), Probe::Gone),
             (not_sent(NotSent::NoTime), Probe::Inconclusive),
             (not_sent(NotSent::Stopped), Probe::Inconclusive),
