@@ -47,11 +47,18 @@ fn respelled(text: &str, id: &str) -> String {
         forms.extend([bare, format!("{{{id}}}"), format!("urn:uuid:{id}"), id.to_owned()]);
     } else if is_hex_id(id) {
         forms.push(id.to_owned());
+        let unpadded = id.trim_start_matches('0');
+        forms.extend((unpadded.len() >= MASKED_BYTES_MIN && unpadded != id).then(|| unpadded.to_owned()));
     }
     for form in forms {
         let lower = text.to_ascii_lowercase();
         for (at, _) in lower.rmatch_indices(&form) {
-            text.replace_range(at..at + form.len(), id);
+            // After a letter or a digit, an unpadded id cannot be told from the end of a longer one.
+            let is_unpadded = form.len() < id.len() && id.ends_with(&form);
+            let before = lower.get(..at).unwrap_or_default();
+            if !(is_unpadded && before.ends_with(|c: char| c.is_ascii_alphanumeric())) {
+                text.replace_range(at..at + form.len(), id);
+            }
         }
     }
     text
@@ -100,6 +107,13 @@ mod tests {
             canonical("D5A3F0C19B7E2468", "a-D5A3F0C19B7E2468"),
             "a-d5a3f0c19b7e2468"
         );
+        for id in ["5A3F0C19B7E2468", "05a3f0c19b7e2468"] {
+            let event = format!("S:player-{id}:X");
+            assert_eq!(
+                canonical("5A3F0C19B7E2468", &event),
+                "s:player-05a3f0c19b7e2468:x"
+            );
+        }
         assert_eq!(canonical("G:aB3", "S:player-G:aB3:X"), "s:player-G:aB3:x");
     }
 

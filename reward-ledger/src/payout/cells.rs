@@ -22,12 +22,20 @@ pub(super) fn player(cell: &str) -> Result<PlayerId, String> {
     PlayerId::parse(text).map_err(|error| error.to_string())
 }
 
+/// Whether a cell has an apostrophe that a results file puts before text that looks like a formula.
+pub(super) fn is_guarded(cell: &str) -> bool {
+    let mut parts = cell.split([',', ';', '\t']);
+    parts.any(|part| part.strip_prefix('\'').is_some_and(super::results::is_formula))
+}
+
 /// Detects long ids whose last digits a spreadsheet has replaced with zeros.
 #[derive(Debug, Default)]
 pub(super) struct Rounding {
     /// Each distinct id that may be rounded, up to the number needed, and its row.
     suspects: Vec<(u64, String)>,
-    has_exact: bool,
+    /// Long ids that may be rounded, and those that cannot be.
+    round: usize,
+    exact: usize,
 }
 
 impl Rounding {
@@ -36,19 +44,22 @@ impl Rounding {
             return;
         }
         if cell.trim_matches('0').len() > EXACT_DIGITS {
-            self.has_exact = true;
-        } else if self.suspects.len() < ROUNDED_DIGITS_MIN && self.suspects.iter().all(|(_, id)| id != cell) {
+            self.exact += 1;
+            return;
+        }
+        self.round += 1;
+        if self.suspects.len() < ROUNDED_DIGITS_MIN && self.suspects.iter().all(|(_, id)| id != cell) {
             self.suspects.push((row, cell.to_owned()));
         }
     }
 
-    /// The first such id, if all long ids look rounded and there are too many for chance.
+    /// The first such id, if three quarters of the long ids look rounded and there are too many for chance.
     pub(super) fn first(&self) -> Option<&(u64, String)> {
         let lost = self
             .suspects
             .iter()
             .map(|(_, id)| id.trim_start_matches('0').len().saturating_sub(EXACT_DIGITS));
-        let is_rounded = !self.has_exact && lost.sum::<usize>() >= ROUNDED_DIGITS_MIN;
+        let is_rounded = self.exact <= self.round / 3 && lost.sum::<usize>() >= ROUNDED_DIGITS_MIN;
         self.suspects.first().filter(|_| is_rounded)
     }
 }

@@ -102,7 +102,7 @@ impl Payout {
             }
         }
         if let Some((number, id)) = rounding.first() {
-            invalid.note(format!("row {number}: player_id {id:?} and all other long ids end in zeros, so a spreadsheet has rounded them; {AS_TEXT}"));
+            invalid.note(format!("row {number}: player_id {id:?} and most other long ids end in zeros, so a spreadsheet has rounded them; {AS_TEXT}"));
         }
         compare(&mut rows, &mut invalid);
         if invalid.count > 0 {
@@ -185,6 +185,11 @@ fn row(
         ));
     }
     for (column, cell) in [("reward_event_id", event), ("item", item)] {
+        if cells::is_guarded(cell) {
+            let why =
+                "has an apostrophe that marks text in a spreadsheet; remove it, or pay the original file";
+            return Err(problem(column, cell, why));
+        }
         if is_error(cell) {
             return Err(problem(
                 column,

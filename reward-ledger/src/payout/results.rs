@@ -47,12 +47,13 @@ fn inert(cell: String) -> String {
     if cell.parse::<i64>().is_ok() {
         return cell;
     }
-    let guarded = cell.split_inclusive([',', ';', '\t']).map(|part| {
-        let start = crate::types::spelling::fold(part);
-        let is_formula = start
-            .trim_start_matches([' ', '"'])
-            .starts_with(['=', '+', '-', '@']);
-        format!("{}{part}", if is_formula { "'" } else { "" })
-    });
+    let parts = cell.split_inclusive([',', ';', '\t']);
+    let guarded = parts.map(|part| format!("{}{part}", if is_formula(part) { "'" } else { "" }));
     guarded.collect()
+}
+
+pub(super) fn is_formula(text: &str) -> bool {
+    let text = crate::types::spelling::fold(text);
+    text.trim_start_matches([' ', '"'])
+        .starts_with(['=', '+', '-', '@'])
 }

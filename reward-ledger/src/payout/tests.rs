@@ -84,8 +84,17 @@ fn anything_ambiguous_is_refused_with_its_row_and_value() {
         ),
         (
             "76561198000000100,e,a,5\n76561198000000200,e,a,5\n76561198000000300,e,a,5",
-            "row 2: player_id \"76561198000000100\" and all",
+            "row 2: player_id \"76561198000000100\" and most",
         ),
+        (
+            "76561198000000101,e,a,5\n76561198000000200,e,a,5\n76561198000000300,e,a,5\n76561198000000400,e,a,5",
+            "row 3: player_id \"76561198000000200\" and most",
+        ),
+        (
+            "1,'@launch,gold,5",
+            "row 2: reward_event_id \"'@launch\": has an apostrophe",
+        ),
+        ("1,e,'+5 sword,5", "row 2: item \"'+5 sword\": has an apostrophe"),
         ("\n\n1,e,gold,1.000", "row 4: amount \"1.000\": is ambiguous"),
         ("1,e,gold,\"1,500\"", "row 2: amount \"1,500\": is ambiguous"),
         ("1,e,gold,1,000", "row 2: the cell \"000\": is outside the header"),

@@ -7,8 +7,10 @@ use super::{InvalidField, check_length};
 use crate::event_id::starts_with_uuid;
 use crate::limits::PLAYER_ID_BYTES_MAX;
 
-/// Shorter runs of hexadecimal digits may be names, whose case matters.
+/// The hexadecimal digits of a 64-bit id.
 const HEX_ID_DIGITS_MIN: usize = 16;
+/// Such an id may be printed without its leading zeros. Shorter runs may be names, whose case matters.
+const UNPADDED_HEX_DIGITS_MIN: usize = 12;
 /// What programs print for a missing value. Accepting these would merge all players without an id.
 const MISSING_VALUES: [&str; 5] = ["null", "nil", "none", "undefined", "nan"];
 
@@ -117,8 +119,8 @@ impl PlayerId {
         (self.canonical().len == 0).then_some(self.key)
     }
 
-    /// Returns the form in which ids are compared. A UUID is hyphenated and in lower case, as are 16 or more hexadecimal
-    /// digits, and a number has no leading zeros. Other ids are case-sensitive.
+    /// Returns the form in which ids are compared. A UUID is hyphenated and in lower case, as are 12 or more hexadecimal
+    /// digits, which are padded to 16, and a number has no leading zeros. Other ids are case-sensitive.
     #[must_use]
     pub fn canonical(self) -> Self {
         match self.text().map(canonical) {
@@ -172,8 +174,16 @@ fn uuid(text: &str) -> Option<String> {
 
 /// Keys are derived from this, so a change requires a migration.
 fn canonical(text: &str) -> String {
-    uuid(text).unwrap_or_else(|| match is_hex_id(text) {
-        true => text.to_ascii_lowercase(),
+    let is_decimal = text.bytes().all(|b| b.is_ascii_digit());
+    let text = match text.trim_start_matches('0') {
+        _ if !is_decimal || uuid(text).is_some() => text,
+        "" => "0",
+        unpadded => unpadded,
+    };
+    let is_hex =
+        !is_decimal && text.len() >= UNPADDED_HEX_DIGITS_MIN && text.bytes().all(|b| b.is_ascii_hexdigit());
+    uuid(text).unwrap_or_else(|| match is_hex {
+        true => format!("{:0>HEX_ID_DIGITS_MIN$}", text.to_ascii_lowercase()),
         false => text.to_owned(),
     })
 }
@@ -217,7 +227,7 @@ mod tests {
 
     #[test]
     fn ids_keep_their_spelling_and_spellings_share_a_key() {
-        let players: [&[&str]; 7] = [
+        let players: [&[&str]; 8] = [
             &[
                 "5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11",
                 "{5F0C4A7E-8A44-4C0E-9A53-0D8F5C9B2A11}",
@@ -227,7 +237,8 @@ mod tests {
             &["d5a3f0c19b7e2468", "D5A3F0C19B7E2468"],
             &["123456789012345", "0123456789012345"],
             &["12345678e1234567", "12345678E1234567"],
-            &["18446744073709551615"],
+            &["05a3f0c19b7e2468", "5A3F0C19B7E2468", "5a3f0c19b7e2468"],
+            &["18446744073709551615", "018446744073709551615"],
             &["auth0|aB3"],
             &["auth0|Ab3"],
         ];
