@@ -64,6 +64,11 @@ pub(crate) fn unix_millis<R: Rt>() -> i64 {
     i64::try_from(unix_time::<R>().as_millis()).unwrap_or(i64::MAX)
 }
 
+/// Lets other tasks run if the caller has used up Tokio's budget, as when it loops over a call that never waits.
+pub(crate) async fn yield_sometimes() {
+    tokio::task::coop::consume_budget().await;
+}
+
 /// A task's time on its thread, for loops whose cost a client decides.
 pub(crate) struct TimeSlice<R: Rt>(R::Instant);
 

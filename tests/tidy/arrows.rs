@@ -27,7 +27,7 @@ const ARROWS: [(&str, &str, Option<&str>); 12] = [
 const BY_DEFAULT: [(&str, &str); 1] = [("reward-ledger", "lease-guard")];
 
 /// Everything below lease-core, build-time crates included: each was looked at and does no I/O.
-const BELOW_THE_CORE: [&str; 16] = [
+const BELOW_THE_CORE: [&str; 17] = [
     "bincode",
     "bytes",
     "foldhash",
@@ -38,6 +38,7 @@ const BELOW_THE_CORE: [&str; 16] = [
     "serde",
     "serde_core",
     "serde_derive",
+    "smallvec",
     "syn",
     "thiserror",
     "thiserror-impl",

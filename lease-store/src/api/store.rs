@@ -29,7 +29,7 @@ use crate::node::role::Role;
 use crate::node::supervisor::SupervisorHandle;
 use crate::node::waiters::Waiters;
 use crate::raft::failure::NodeFailure;
-use crate::runtime::{Rt, Tokio};
+use crate::runtime::{Rt, Tokio, yield_sometimes};
 
 pub use crate::raft::node::{MemberStatus, NodeStatus, PeerProgress, Standing};
 
@@ -196,8 +196,7 @@ impl<R: Rt> Store<R> {
     }
 
     async fn barrier(&self) -> Result<Timestamp, StoreError> {
-        // A caller that polls in a loop must still let other tasks run.
-        tokio::task::coop::consume_budget().await;
+        yield_sometimes().await;
         match self.standalone_time() {
             Some(now) => Ok(now),
             None => self.parts.reader.barrier::<R>().await,
