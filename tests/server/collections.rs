@@ -37,7 +37,7 @@ fn integer(client: &mut Client, command: &str) -> i64 {
 fn blpop_waits_for_any_of_its_keys_and_prefers_the_first() {
     let node = Launch::in_memory().start();
     let (mut waiter, mut client) = (blocked(&node, "BLPOP a b 0"), node.client());
-    tests::clock::wait_until("INFO counts the waiter", || {
+    wait_until("INFO counts the waiter", || {
         client
             .say("INFO clients")
             .contains("blocked_clients:1")

@@ -213,8 +213,9 @@ fn book() -> Value {
         })
     };
     let mut event = expected("reward_event_id", &schema("EventId"));
-    event["properties"]["player_id"] = schema("PlayerId");
-    event["properties"]["item"] = schema("Item");
+    let optional = |name| json!({ "anyOf": [schema(name), { "type": "null" }] });
+    event["properties"]["player_id"] = optional("PlayerId");
+    event["properties"]["item"] = optional("Item");
     event["dependentRequired"] = json!({ "item": ["player_id"] });
     json!({ "anyOf": [
         external("idempotency_key"),

@@ -171,6 +171,7 @@ async fn a_malformed_request_gets_a_problem_that_names_the_field() {
         ("amount", json!("0"), "amount"),
         ("amount", json!("9223372036854775808"), "amount"),
         ("amount", json!("5.0"), "amount"),
+        ("amount", json!(5.5), "amount"),
         ("fence_token", json!("0"), "fence_token"),
         ("fence_token", Value::Null, "fence_token"),
         ("resource", json!(""), "resource"),

@@ -96,7 +96,10 @@ impl Default for Limit {
 pub(crate) const EXACT_INTEGER_MAX: u64 = (1 << 53) - 1;
 
 fn text_or_integer(value: Value) -> Result<String, &'static str> {
-    match (value.as_i64(), value) {
+    // JSON Schema counts `5.0` as an integer.
+    let whole = value.as_f64().filter(|number| number.fract() == 0.0);
+    let whole = whole.and_then(|number| format!("{number:.0}").parse::<i64>().ok());
+    match (whole, value) {
         (Some(number), _) if number.unsigned_abs() <= EXACT_INTEGER_MAX => Ok(number.to_string()),
         (_, Value::String(text)) => Ok(text),
         (_, Value::Null) => Err(REQUIRED),

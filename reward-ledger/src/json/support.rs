@@ -20,7 +20,7 @@ pub(crate) struct ClaimFilter {
     /// Event id: in any spelling together with `player_id`, otherwise in its stored one
     reward_event_id: Option<Event>,
     /// Start of the event id, in its stored spelling
-    reward_event_prefix: Option<StoredEvent>,
+    reward_event_prefix: Option<Event>,
     /// Item
     item: Option<Item>,
     /// Source key
@@ -64,7 +64,7 @@ impl ClaimFilter {
         Ok(Self {
             player_id: filter.player.map(Player),
             reward_event_id: filter.event.map(Event),
-            reward_event_prefix: prefix.transpose()?.map(StoredEvent),
+            reward_event_prefix: prefix.transpose()?.map(Event),
             item: filter.item.map(Item),
             source_key: filter.source_key.map(SourceKey),
             resource,

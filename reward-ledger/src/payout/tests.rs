@@ -125,6 +125,10 @@ fn anything_ambiguous_is_refused_with_its_row_and_value() {
         let problem = read(format!("{HEADER}{rows}\n")).unwrap_err().to_string();
         assert!(problem.starts_with(expected), "{rows}: {problem}");
     }
+}
+
+#[test]
+fn a_file_without_a_usable_header_is_refused() {
     for (file, expected) in [
         (
             "player_id,reward_event_id,items,amount\n1,e,a,5",
