@@ -16,14 +16,27 @@ use crate::runtime::Rt;
 /// A batch that has its outcomes, or will not have them.
 pub(super) struct Done<I> {
     pub(super) whose: Vec<Whose<I>>,
-    pub(super) completion: Completion,
+    pub(super) completion: Completion<I>,
+}
+
+impl<I: Copy> Done<I> {
+    /// When the batch was proposed, if that was here and only for callers here. A follower forwards one batch at a time, so
+    /// its callers cannot be waited for.
+    pub(super) fn proposed_at(&self) -> Option<I> {
+        let is_of_peer = |whose: &Whose<I>| matches!(whose, Whose::Caller(ask) if ask.origin == Origin::Peer);
+        match self.completion {
+            Completion::Proposed { at, .. } => (!self.whose.iter().any(is_of_peer)).then_some(at),
+            Completion::Forwarded(_) => None,
+        }
+    }
 }
 
 /// What became of a batch.
-pub(super) enum Completion {
+pub(super) enum Completion<I> {
     /// Proposed here.
     Proposed {
         id: LeadershipId,
+        at: I,
         result: Result<Vec<Outcome>, ProposeError>,
     },
     /// Forwarded.
@@ -48,6 +61,7 @@ impl<R: Rt> Proposer<R> {
             Completion::Proposed {
                 id,
                 result: Err(error),
+                ..
             } => {
                 tracing::debug!(%error, commands = whose.len(), "proposal failed or has an unknown outcome");
                 if error.is_retryable() {

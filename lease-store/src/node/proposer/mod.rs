@@ -15,6 +15,7 @@
 //! takes over in time.
 
 mod batch;
+mod commit_delay;
 mod completion;
 mod handle;
 mod route;
@@ -58,8 +59,6 @@ const ENTRIES_IN_FLIGHT_MAX: usize = 2;
 /// In a cluster, an entry costs every node a message and a sync, so a second one is sent only if this many commands
 /// did not fit in the first.
 const SECOND_ENTRY_COMMANDS_MIN: usize = 64;
-/// How often a busy leader lets connections read more requests before it closes an entry.
-const GATHER_TURNS_MAX: usize = 2;
 /// Batches on their way to the leader: one, since two could overtake each other, and the changes of one connection take
 /// effect in their order.
 const BATCHES_FORWARDED_MAX: usize = 1;
@@ -119,7 +118,7 @@ impl<R: Rt> Proposer<R> {
             let same_way = under_way.is_empty() || state.target == route.target();
             let sends = same_way
                 && match route {
-                    Route::Here(_) => self.has_room(under_way.len(), inbox.len() + state.waiting.len()),
+                    Route::Here(_) => self.has_room(under_way.len(), inbox.len(), &state),
                     Route::To(_) => under_way.len() < BATCHES_FORWARDED_MAX,
                     Route::Nowhere => false,
                 };
@@ -135,7 +134,11 @@ impl<R: Rt> Proposer<R> {
             let wakes_at = state.wakes_at();
             tokio::select! {
                 biased;
-                Some(done) = under_way.next() => self.on_done(done, &mut state),
+                Some(done) = under_way.next() => {
+                    let callers = done.whose.len() + inbox.len() + state.waiting.len();
+                    state.delay.committed(done.proposed_at(), R::now(), callers);
+                    self.on_done(done, &mut state);
+                }
                 changed = self.role.changed() => if changed.is_err() { break },
                 () = orphans_ready::<R>(&orphans), if sends => {
                     let batch = Batch::fill(R::now(), &orphans, None, &mut state.waiting, &mut inbox);
@@ -144,10 +147,13 @@ impl<R: Rt> Proposer<R> {
                 ask = inbox.recv(), if takes => match ask {
                     None => break,
                     Some(ask) if sends => {
-                        if state.is_busy && matches!(route, Route::Here(_)) {
-                            gather(&inbox).await;
+                        let may_wait = under_way.is_empty() && ask.origin == Origin::Here;
+                        state.waiting.push_back(ask);
+                        if may_wait {
+                            state.delay.wait::<R, _>(&mut inbox, &mut state.waiting).await;
                         }
-                        let batch = Batch::fill(R::now(), &orphans, Some(ask), &mut state.waiting, &mut inbox);
+                        let first = state.waiting.pop_front();
+                        let batch = Batch::fill(R::now(), &orphans, first, &mut state.waiting, &mut inbox);
                         under_way.extend(self.send(batch, route, &mut state).await);
                     }
                     Some(ask) => self.put_aside(ask, &mut state),
@@ -166,10 +172,14 @@ impl<R: Rt> Proposer<R> {
         }
     }
 
-    /// Whether another entry may be proposed for the commands that are `waiting`.
-    fn has_room(&self, in_flight: usize, waiting: usize) -> bool {
-        let is_worthwhile = waiting >= SECOND_ENTRY_COMMANDS_MIN || self.node.is_running_standalone();
-        in_flight == 0 || (in_flight < ENTRIES_IN_FLIGHT_MAX && is_worthwhile)
+    /// Whether another entry may be proposed, with `asked` commands in the mailbox.
+    fn has_room(&self, in_flight: usize, asked: usize, state: &State<R::Instant>) -> bool {
+        let commands_min = match state.delay.is_planned() {
+            true => BATCH_COMMANDS_MAX,
+            false if self.node.is_running_standalone() => 0,
+            false => SECOND_ENTRY_COMMANDS_MIN,
+        };
+        in_flight == 0 || (in_flight < ENTRIES_IN_FLIGHT_MAX && asked + state.waiting.len() >= commands_min)
     }
 
     /// Stamps a batch, which takes no more commands now, and sends it off; or forwards it as it is.
@@ -191,7 +201,6 @@ impl<R: Rt> Proposer<R> {
         if batch.whose.is_empty() {
             return None;
         }
-        state.is_busy = batch.whose.len() > 1 && !self.node.is_running_standalone();
         let commands = encode(&mut batch, &route, state);
         let whose = batch.whose;
         match route {
@@ -208,7 +217,7 @@ impl<R: Rt> Proposer<R> {
         whose: Vec<Whose<R::Instant>>,
     ) -> OnItsWay<R::Instant> {
         self.metrics.entry_proposed(commands.len());
-        let id = leading.id;
+        let (id, at) = (leading.id, R::now());
         let body = if self.replica.version() >= MachineVersion::COLLECTIONS {
             codec::join_timed(unix_millis::<R>(), commands)
         } else {
@@ -227,7 +236,7 @@ impl<R: Rt> Proposer<R> {
             };
             Done {
                 whose,
-                completion: Completion::Proposed { id, result },
+                completion: Completion::Proposed { id, at, result },
             }
         })
     }
@@ -258,17 +267,6 @@ impl<R: Rt> Proposer<R> {
                 completion: Completion::Forwarded(outcomes),
             }
         })
-    }
-}
-
-/// Lets the requests that have already arrived on other connections join the batch. It does not wait for new ones.
-async fn gather<T>(inbox: &mpsc::Receiver<T>) {
-    for _ in 0..GATHER_TURNS_MAX {
-        let before = inbox.len();
-        tokio::task::yield_now().await;
-        if inbox.len() == before {
-            break;
-        }
     }
 }
 

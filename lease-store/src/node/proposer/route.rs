@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use tokio::sync::oneshot;
 
 use super::batch::Ask;
+use super::commit_delay::CommitDelay;
 use super::sequence::{Life, Numbers};
 use super::{Proposer, Route};
 use crate::node::role::{Leading, Role};
@@ -24,8 +25,7 @@ pub(super) struct State<I> {
     /// Calls back the batch that was forwarded, when it is dropped.
     pub(super) recall: Option<oneshot::Sender<()>>,
     pub(super) numbers: Numbers,
-    /// Whether this node has peers and its last batch had several commands.
-    pub(super) is_busy: bool,
+    pub(super) delay: CommitDelay<I>,
 }
 
 /// Where a batch went.
@@ -44,7 +44,7 @@ impl<I: Instant> State<I> {
             not_before: None,
             recall: None,
             numbers: Numbers::new(life),
-            is_busy: false,
+            delay: CommitDelay::NONE,
         }
     }
 

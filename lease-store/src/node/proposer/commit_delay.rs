@@ -1,0 +1,102 @@
+//! Delays a commit briefly, so that it serves more callers.
+//!
+//! Callers that have just been answered usually send their next command soon. If the next entry is closed without them,
+//! they split into two groups that take turns, and each command waits for two syncs.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use lease_core::limits::BATCH_COMMANDS_MAX;
+use tokio::sync::mpsc;
+
+use crate::runtime::{Instant, Rt};
+
+/// Fewer concurrent callers are never delayed.
+const CALLERS_MIN: usize = 8;
+/// Timers are too coarse to pay off for a faster commit.
+const COMMIT_MIN: Duration = Duration::from_micros(500);
+const DELAY_MAX: Duration = Duration::from_millis(2);
+/// Commits without a delay after one whose callers did not return. Independent callers then seldom pay for it.
+const COMMITS_SKIPPED: u8 = 8;
+
+#[derive(Debug)]
+pub(super) struct CommitDelay<I> {
+    /// How many commands the next entry waits for, and until when.
+    plan: Option<(usize, I)>,
+    skipped: u8,
+}
+
+impl<I: Instant> CommitDelay<I> {
+    pub(super) const NONE: Self = Self {
+        plan: None,
+        skipped: 0,
+    };
+
+    pub(super) const fn is_planned(&self) -> bool {
+        self.plan.is_some()
+    }
+
+    /// Plans the next delay after a commit that `began` here, with `callers` answered or waiting.
+    pub(super) fn committed(&mut self, began: Option<I>, now: I, callers: usize) {
+        let commit = began.map_or(Duration::ZERO, |began| now - began);
+        let pays = callers >= CALLERS_MIN && commit >= COMMIT_MIN && self.skipped == 0;
+        self.plan = pays.then(|| (callers.min(BATCH_COMMANDS_MAX), now + commit.min(DELAY_MAX)));
+        self.skipped = self.skipped.saturating_sub(1);
+    }
+
+    /// Moves commands into `waiting` until all callers are back or the time is over.
+    pub(super) async fn wait<R: Rt<Instant = I>, T: Send>(
+        &mut self,
+        inbox: &mut mpsc::Receiver<T>,
+        waiting: &mut VecDeque<T>,
+    ) {
+        let Some((callers, until)) = self.plan.filter(|(_, until)| R::now() < *until) else {
+            return;
+        };
+        let arrivals = async {
+            while waiting.len() + inbox.len() < callers
+                && let Some(ask) = inbox.recv().await
+            {
+                waiting.push_back(ask);
+            }
+        };
+        if R::timeout_at(until, arrivals).await.is_err() && waiting.len() < callers - callers / 4 {
+            self.skipped = COMMITS_SKIPPED;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::{AsyncRuntime as _, Tokio};
+
+    #[tokio::test(start_paused = true)]
+    async fn an_entry_waits_for_the_callers_of_a_slow_commit_unless_they_did_not_return() {
+        let ms = Duration::from_millis;
+        let (mut delay, now) = (CommitDelay::NONE, Tokio::now());
+        for (began, callers) in [(Some(now - ms(9)), 7), (Some(now - ms(1) / 4), 64), (None, 64)] {
+            delay.committed(began, now, callers);
+            assert!(!delay.is_planned());
+        }
+        let skipped = std::iter::repeat_n((8, 0), COMMITS_SKIPPED.into());
+        for (arriving, waited) in [(8, 1), (7, 2), (5, 2)]
+            .into_iter()
+            .chain(skipped)
+            .chain([(8, 1)])
+        {
+            let now = Tokio::now();
+            delay.committed(Some(now - ms(9)), now, 8);
+            let ((mailbox, mut inbox), mut waiting) = (mpsc::channel(8), VecDeque::new());
+            let wait = async {
+                delay.wait::<Tokio, _>(&mut inbox, &mut waiting).await;
+                Tokio::now() - now
+            };
+            let (elapsed, ()) = tokio::join!(wait, async {
+                Tokio::sleep(ms(1)).await;
+                (0..arriving).for_each(|ask| mailbox.try_send(ask).unwrap());
+            });
+            assert_eq!((waiting.len() + inbox.len(), elapsed), (arriving, ms(waited)));
+        }
+    }
+}
