@@ -108,7 +108,7 @@ pub use outbox::{HttpTarget, HttpTargetBuilder};
 pub use payout::{InvalidPayout, Payout, PayoutOptions, PayoutRow};
 pub use store::{
     Amended, ArchivePage, ArchiveTable, Archived, ClaimRecord, Cursor, Deliveries, Health, ImportStart,
-    MemoryStore, OutboxQuery, PaymentQuery, Payments, Query, Records, Snapshot, Standing, Store,
+    MemoryStore, OutboxQuery, PaymentQuery, Payments, Pruned, Query, Records, Snapshot, Standing, Store,
 };
 #[cfg(feature = "postgres")]
 pub use store::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder, PostgresStore};

@@ -65,12 +65,20 @@ impl Sums {
 
 fn add_checksum(object: &mut Value, initial: u32) -> u32 {
     let mut hasher = crc32fast::Hasher::new_with_initial(initial);
-    hasher.update(object.to_string().as_bytes());
+    let mut text = Vec::with_capacity(1_024);
+    write_json(&mut text, object);
+    hasher.update(&text);
     let crc = hasher.finalize();
     if let Some(fields) = object.as_object_mut() {
         fields.insert(CHECKSUM.to_owned(), hex(crc).into());
     }
     crc
+}
+
+/// Appends compact JSON, much faster than `to_string`.
+pub(super) fn write_json(text: &mut Vec<u8>, value: &Value) {
+    // Neither a `Value` nor a `Vec` can fail.
+    let _ = serde_json::to_writer(text, value);
 }
 
 fn remove_checksum(object: &mut Value) {

@@ -3,12 +3,12 @@
 use serde_json::json;
 
 use super::FORMAT;
-use super::checksum::Sums;
+use super::checksum::{Sums, write_json};
 use super::order::AttemptOrder;
 use crate::error::StoreError;
 use crate::json::write_archived;
 use crate::ledger::Ledger;
-use crate::store::{ArchiveTable, Cursor, Snapshot};
+use crate::store::{ArchiveTable, Archived, Cursor, Snapshot};
 
 /// Exports a consistent snapshot of a ledger as JSON lines, one page at a time.
 #[derive(Debug)]
@@ -19,6 +19,8 @@ pub struct Exporter {
     tables: std::slice::Iter<'static, ArchiveTable>,
     table: Option<ArchiveTable>,
     after: Option<Cursor>,
+    /// Read, and not yet returned.
+    ahead: Vec<Archived>,
     rows: u64,
     sums: Sums,
 }
@@ -35,6 +37,7 @@ impl Exporter {
             tables,
             table,
             after: None,
+            ahead: Vec::new(),
             rows: 0,
             sums: Sums::default(),
         }
@@ -56,22 +59,25 @@ impl Exporter {
         let Some(snapshot) = &mut self.snapshot else {
             return self.begin().await.map(Some);
         };
-        let page = snapshot.archive(table, self.after.clone()).await?;
-        let mut lines: Vec<_> = page
-            .rows
-            .iter()
-            .map(|row| self.sums.seal(write_archived(row)))
-            .collect();
-        self.rows += page.rows.len() as u64;
+        // The store reads the next page while the previous one is formatted.
+        let mut sums = self.sums;
+        let (page, mut text) = tokio::join!(biased; snapshot.archive(table, self.after.clone()), async {
+            lines(&self.ahead, &mut sums)
+        });
+        let page = page?;
+        self.rows += std::mem::replace(&mut self.ahead, page.rows).len() as u64;
         self.after = page.next;
         if self.after.is_none() {
             self.table = self.tables.next().copied();
         }
         if self.table.is_none() {
             self.snapshot = None;
-            lines.push(self.sums.seal(self.sums.end(self.rows + 1)));
+            self.rows += self.ahead.len() as u64;
+            text += &lines(&self.ahead, &mut sums);
+            text += &format!("{}\n", sums.seal(sums.end(self.rows + 1)));
         }
-        Ok(Some(lines.iter().map(|line| line.to_string() + "\n").collect()))
+        self.sums = sums;
+        Ok(Some(text))
     }
 
     async fn begin(&mut self) -> Result<String, StoreError> {
@@ -96,4 +102,13 @@ impl Exporter {
     pub const fn rows(&self) -> u64 {
         self.rows
     }
+}
+
+fn lines(rows: &[Archived], sums: &mut Sums) -> String {
+    let mut text = Vec::new();
+    for row in rows {
+        write_json(&mut text, &sums.seal(write_archived(row)));
+        text.push(b'\n');
+    }
+    String::from_utf8(text).unwrap_or_default()
 }

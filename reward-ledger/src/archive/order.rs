@@ -1,7 +1,8 @@
 //! The order of an export's rows: by table, then strictly ascending by key.
 
 use crate::json::BadField;
-use crate::store::{Archived, ArchivedClaim, keys};
+use crate::store::schema::Key;
+use crate::store::{Archived, ArchivedClaim};
 
 /// How a store sorts attempts. Every other table has the same order in all stores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,9 +30,12 @@ impl AttemptOrder {
             Archived::Claim(ArchivedClaim::Granted(claim)) => {
                 (1, 0, Vec::new(), claim.receipt.claim_id().get())
             }
-            Archived::Claim(ArchivedClaim::Voided(void)) => {
-                (1, 0, keys::void(void.player, void.event.canonical()), 0)
-            }
+            Archived::Claim(ArchivedClaim::Voided(void)) => (
+                1,
+                0,
+                Key::Void(void.player.key(), void.event.canonical().to_owned()).encode(),
+                0,
+            ),
             Archived::Attempt(attempt) => {
                 let id = attempt.attempt.as_str();
                 let length = if self == Self::Length { id.len() } else { 0 };

@@ -102,6 +102,11 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         }
     }
 
+    /// Counts attempts that were checked with their claims.
+    pub(super) const fn derived_attempts(&mut self, count: u64) {
+        self.report.attempts += count;
+    }
+
     /// One player's sums.
     pub(super) fn player(&mut self, player: PlayerId, granted: i128, held: i128) {
         self.report.players += 1;

@@ -57,6 +57,7 @@ pub(crate) async fn audit(
         while let Some(entry) = walk.next().await? {
             checker.entry(&entry);
         }
+        checker.derived_attempts(walk.derived);
     }
     Ok(checker.finish())
 }
@@ -114,6 +115,7 @@ struct Walk<'a> {
     table: Table,
     read: VecDeque<Entry>,
     from: From,
+    derived: u64,
 }
 
 /// Where the next page starts.
@@ -130,6 +132,7 @@ impl<'a> Walk<'a> {
             table,
             read: VecDeque::new(),
             from: From::Start,
+            derived: 0,
         }
     }
 
@@ -174,6 +177,7 @@ impl<'a> Walk<'a> {
             From::End => return Ok(None),
         };
         let page = self.store.page(self.table, after).await?;
+        self.derived += page.derived;
         self.from = page.next.map_or(From::End, From::After);
         Ok(Some(page.entries))
     }

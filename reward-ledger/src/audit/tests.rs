@@ -10,10 +10,10 @@ use crate::core::ClaimOutcome;
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::store::codec::{decode, encode};
-use crate::store::keys;
 use crate::store::outbox_records::{OutboxRow, ReversalRow, StateRow};
 use crate::store::payment_records::{FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
 use crate::store::records::{FenceRow, LedgerRow};
+use crate::store::schema::{Index, Key};
 use crate::store::{ClaimRequest, MemoryStore, Store};
 use crate::types::{Amount, AttemptId, Claim, ClaimId, OrderId, PlayerId, UnixMillis};
 
@@ -106,14 +106,14 @@ async fn on_sled(change: impl Fn(&mut Rows)) -> Vec<&'static str> {
 }
 
 fn claim_key() -> Vec<u8> {
-    keys::claim(PLAYER, &event("week-1"))
+    Key::claim(PLAYER, &event("week-1")).encode()
 }
 
 #[tokio::test]
 async fn a_claim_under_another_key_is_found() {
     let checks = complaints(|rows| {
         let claim = rows.remove(&claim_key()).unwrap();
-        rows.insert(keys::claim(PlayerId::new(9), &event("week-1")), claim);
+        rows.insert(Key::claim(PlayerId::new(9), &event("week-1")).encode(), claim);
     });
     // The claim, the rows that now have none, the attempt, and the sums of two players.
     assert_eq!(checks.await, ["C1", "C2", "C4", "C7"]);
@@ -122,8 +122,8 @@ async fn a_claim_under_another_key_is_found() {
 #[tokio::test]
 async fn an_event_that_was_granted_twice_is_found() {
     let checks = complaints(|rows| {
-        let line = rows[&keys::ledger(PLAYER, ClaimId::new(1))].clone();
-        rows.insert(keys::ledger(PLAYER, ClaimId::new(2)), line);
+        let line = rows[&Key::Ledger(PLAYER.key(), ClaimId::new(1)).encode()].clone();
+        rows.insert(Key::Ledger(PLAYER.key(), ClaimId::new(2)).encode(), line);
     });
     // Line 2 now says week-1, which is claim 1.
     assert_eq!(checks.await, ["C1", "C4"]);
@@ -141,7 +141,8 @@ async fn a_missing_claim_is_found() {
 #[tokio::test]
 async fn a_missing_ledger_row_is_found() {
     let checks = complaints(|rows| {
-        rows.remove(&keys::ledger(PLAYER, ClaimId::new(1))).unwrap();
+        rows.remove(&Key::Ledger(PLAYER.key(), ClaimId::new(1)).encode())
+            .unwrap();
     });
     assert_eq!(checks.await, ["C4", "C7"]);
 }
@@ -149,7 +150,9 @@ async fn a_missing_ledger_row_is_found() {
 #[tokio::test]
 async fn a_changed_amount_is_found() {
     let checks = complaints(|rows| {
-        let line = rows.get_mut(&keys::ledger(PLAYER, ClaimId::new(1))).unwrap();
+        let line = rows
+            .get_mut(&Key::Ledger(PLAYER.key(), ClaimId::new(1)).encode())
+            .unwrap();
         let mut row: LedgerRow = decode(line).unwrap();
         row.amount += 1;
         *line = encode(&row).unwrap();
@@ -160,12 +163,9 @@ async fn a_changed_amount_is_found() {
 #[tokio::test]
 async fn a_ledger_row_of_nothing_is_found() {
     let checks = complaints(|rows| {
-        let mut row: LedgerRow = decode(&rows[&keys::ledger(PLAYER, ClaimId::new(1))]).unwrap();
+        let mut row: LedgerRow = decode(&rows[&Key::Ledger(PLAYER.key(), ClaimId::new(1)).encode()]).unwrap();
         row.event = "week-9".to_owned();
-        rows.insert(
-            keys::ledger(PlayerId::new(77), ClaimId::new(3)),
-            encode(&row).unwrap(),
-        );
+        rows.insert(Key::Ledger(77, ClaimId::new(3)).encode(), encode(&row).unwrap());
     });
     assert_eq!(checks.await, ["C4", "C7"]);
 }
@@ -173,7 +173,7 @@ async fn a_ledger_row_of_nothing_is_found() {
 #[tokio::test]
 async fn a_missing_outbox_row_is_found() {
     let checks = complaints(|rows| {
-        rows.remove(&keys::outbox(ClaimId::new(2))).unwrap();
+        rows.remove(&Key::Outbox(ClaimId::new(2)).encode()).unwrap();
     });
     assert_eq!(checks.await, ["C4"]);
 }
@@ -181,8 +181,8 @@ async fn a_missing_outbox_row_is_found() {
 #[tokio::test]
 async fn an_outbox_row_of_nothing_is_found() {
     let checks = complaints(|rows| {
-        let row = rows[&keys::outbox(ClaimId::new(2))].clone();
-        rows.insert(keys::outbox(ClaimId::new(99)), row);
+        let row = rows[&Key::Outbox(ClaimId::new(2)).encode()].clone();
+        rows.insert(Key::Outbox(ClaimId::new(99)).encode(), row);
     });
     assert_eq!(checks.await, ["C4", "C8"]);
 }
@@ -190,7 +190,7 @@ async fn an_outbox_row_of_nothing_is_found() {
 #[tokio::test]
 async fn an_outbox_row_for_somebody_else_is_found() {
     let checks = complaints(|rows| {
-        let stored = rows.get_mut(&keys::outbox(ClaimId::new(2))).unwrap();
+        let stored = rows.get_mut(&Key::Outbox(ClaimId::new(2)).encode()).unwrap();
         let mut row: OutboxRow = decode(stored).unwrap();
         row.player = 2;
         *stored = encode(&row).unwrap();
@@ -202,13 +202,13 @@ async fn an_outbox_row_for_somebody_else_is_found() {
 async fn a_fallen_fence_is_found() {
     for row in [None, Some(6)] {
         let checks = complaints(|rows| {
-            rows.remove(&keys::fence(&lock(2))).unwrap();
+            rows.remove(&Key::Fence(lock(2)).encode()).unwrap();
             if let Some(token) = row {
                 let row = FenceRow {
                     token,
                     last_reset: None,
                 };
-                rows.insert(keys::fence(&lock(2)), encode(&row).unwrap());
+                rows.insert(Key::Fence(lock(2)).encode(), encode(&row).unwrap());
             }
         });
         assert_eq!(checks.await, ["F1"], "{row:?}");
@@ -220,7 +220,7 @@ async fn an_accepted_attempt_that_would_be_answered_otherwise_is_found() {
     let checks = complaints(|rows| {
         let attempt = AttemptId::new("2-week-1").unwrap();
         let token = FenceToken::new(7).unwrap();
-        let key = keys::attempt(&attempt, Some(token));
+        let key = Key::Attempt(attempt.clone(), Some(token)).encode();
         let mut row: crate::store::records::AttemptRow = decode(&rows[&key]).unwrap();
         row.amount = 6;
         rows.insert(key, encode(&row).unwrap());
@@ -250,7 +250,7 @@ async fn an_audit_lists_a_bounded_number_of_violations_and_counts_all() {
     let store = sound_store().await;
     store.tamper(|rows| {
         for number in 0..1_500_u64 {
-            rows.insert(keys::outbox(ClaimId::new(1_000 + number)), vec![0]);
+            rows.insert(Key::Outbox(ClaimId::new(1_000 + number)).encode(), vec![0]);
         }
     });
     let mut handed_over = 0;
@@ -313,15 +313,22 @@ async fn two_amounts_for_one_event_are_reported_even_if_the_last_is_right() {
 #[tokio::test]
 async fn an_outbox_row_that_nobody_would_find_is_found() {
     let unlisted = complaints(|rows| {
-        rows.remove(&keys::open(PLAYER, ClaimId::new(2))).unwrap();
+        rows.remove(&Key::Index(Index::Open(PLAYER.key(), ClaimId::new(2))).encode())
+            .unwrap();
     });
     assert_eq!(unlisted.await, ["C8"]);
-    let headless = complaints(|rows| {
-        rows.remove(&keys::head(PLAYER, UnixMillis::new(0))).unwrap();
+    // sled does not store this index.
+    let headless = sound_store().await;
+    headless.tamper(|rows| {
+        rows.remove(&Key::Index(Index::Due(UnixMillis::new(0), PLAYER.key())).encode())
+            .unwrap();
     });
-    assert_eq!(headless.await, ["C8"]);
+    assert_eq!(
+        checks_of(&report(&headless, &Expectations::default()).await),
+        ["C8"]
+    );
     let dead = complaints(|rows| {
-        let stored = rows.get_mut(&keys::outbox(ClaimId::new(1))).unwrap();
+        let stored = rows.get_mut(&Key::Outbox(ClaimId::new(1)).encode()).unwrap();
         let mut row: OutboxRow = decode(stored).unwrap();
         row.state = StateRow::Dead { at_ms: 1 };
         *stored = encode(&row).unwrap();
@@ -339,7 +346,7 @@ async fn a_reversal_without_its_rows_is_found() {
             at_ms: 0,
             reason: "a chargeback".to_owned(),
         };
-        rows.insert(keys::reversal(ClaimId::new(1)), encode(&row).unwrap());
+        rows.insert(Key::Reversal(ClaimId::new(1)).encode(), encode(&row).unwrap());
     });
     assert_eq!(checks.await, ["C4", "C7"]);
 }
@@ -348,9 +355,12 @@ async fn a_reversal_without_its_rows_is_found() {
 #[tokio::test]
 async fn a_ledger_row_that_takes_back_without_a_reversal_is_found() {
     let checks = complaints(|rows| {
-        let mut row: LedgerRow = decode(&rows[&keys::ledger(PLAYER, ClaimId::new(1))]).unwrap();
+        let mut row: LedgerRow = decode(&rows[&Key::Ledger(PLAYER.key(), ClaimId::new(1)).encode()]).unwrap();
         row.amount = -row.amount;
-        rows.insert(keys::ledger(PLAYER, ClaimId::new(9)), encode(&row).unwrap());
+        rows.insert(
+            Key::Ledger(PLAYER.key(), ClaimId::new(9)).encode(),
+            encode(&row).unwrap(),
+        );
     });
     assert_eq!(checks.await, ["C7"]);
 }
@@ -366,13 +376,13 @@ async fn the_outsides_books_are_compared_key_by_key() {
             (2, StateRow::Delivered { at_ms: 1 }),
             (3, StateRow::Dead { at_ms: 1 }),
         ] {
-            let stored = rows.get_mut(&keys::outbox(ClaimId::new(id))).unwrap();
+            let stored = rows.get_mut(&Key::Outbox(ClaimId::new(id)).encode()).unwrap();
             let mut row: OutboxRow = decode(stored).unwrap();
             row.state = state;
             *stored = encode(&row).unwrap();
         }
         rows.retain(|key, _| !matches!(key[0], b'q' | b'h'));
-        rows.insert(keys::dead(ClaimId::new(3)), Vec::new());
+        rows.insert(Key::Index(Index::Dead(ClaimId::new(3))).encode(), Vec::new());
     });
     let books = async |keys: &[&str]| {
         let mut outside = OutsideRecords::new();
@@ -453,8 +463,11 @@ async fn two_active_payments_of_an_order_are_found() {
                 started_at_ms: 0,
                 status,
             };
-            rows.insert(keys::payment(&attempt), encode(&row).unwrap());
-            rows.insert(keys::payment_of(&order, &attempt), Vec::new());
+            rows.insert(Key::Payment(attempt.clone()).encode(), encode(&row).unwrap());
+            rows.insert(
+                Key::Index(Index::ByOrder(order.canonical(), attempt.clone())).encode(),
+                Vec::new(),
+            );
         }
     });
     // Their fence was not written either.

@@ -1,5 +1,7 @@
 //! The operations of the commands, on a ledger that this process has opened or on a service.
 
+use std::time::Duration;
+
 use lease_core::{FenceToken, LeaseName};
 use serde_json::{Value, json};
 
@@ -11,7 +13,9 @@ use crate::json::{self, Fields, Response};
 use crate::ledger::{ClaimFilter, Ledger, Reversals};
 use crate::limits::QUERY_ROWS_MAX;
 use crate::payout::Payer;
-use crate::store::{Amended, ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Records};
+use crate::store::{
+    Amended, ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Pruned, Records,
+};
 use crate::types::{AttemptId, Bundle, Claim, ClaimId, Delivery, FenceState, PlayerId, Reason};
 
 pub(super) enum Backend {
@@ -245,6 +249,29 @@ impl Backend {
             Some(reason) => ledger.resend_delivery(id, reason).await?,
         });
         amend(remote, id, "retry", reason).await
+    }
+
+    /// Prunes the whole outbox, and returns the number of rows.
+    pub(super) async fn prune(&self, age: Duration) -> Result<u64, Failure> {
+        let (mut rows, mut after) = (0, None);
+        loop {
+            let step = self.prune_step(age, after).await?;
+            rows += step.rows as u64;
+            after = step.next;
+            if after.is_none() {
+                return Ok(rows);
+            }
+        }
+    }
+
+    async fn prune_step(&self, age: Duration, after: Option<ClaimId>) -> Result<Pruned, Failure> {
+        let remote = remote!(self, ledger => ledger.prune_outbox(age, after).await?);
+        let body = json!({ "older_than_ms": age.as_millis().to_string(), "after": after.map(json::Id) });
+        let mut step = remote.ask(remote.post(&["outbox", "prune"], &body)).await?;
+        Ok(Pruned {
+            rows: step.get::<json::Count>("pruned")?.0.try_into()?,
+            next: step.get::<Option<json::Id>>("next")?.map(|it| it.0),
+        })
     }
 
     pub(super) async fn discard(&self, id: ClaimId, reason: Reason) -> Result<Amended, Failure> {

@@ -288,6 +288,7 @@ mod tests {
                 "reward-ledger outbox list",
                 "reward-ledger outbox retry",
                 "reward-ledger outbox discard",
+                "reward-ledger outbox prune",
                 "reward-ledger export",
                 "reward-ledger import",
                 "reward-ledger fence get",

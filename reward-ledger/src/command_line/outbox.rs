@@ -1,4 +1,6 @@
-//! `outbox list|retry|discard`.
+//! `outbox list|retry|discard|prune`.
+
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -18,6 +20,17 @@ pub(super) enum OutboxCommand {
     Retry(RetryArgs),
     /// Close a dead letter without delivering it; the row and the reason are kept
     Discard(DiscardArgs),
+    /// Remove the delivery details of old delivered grants; claims are kept
+    Prune(PruneArgs),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct PruneArgs {
+    #[command(flatten)]
+    common: Common,
+    /// Prune grants that were delivered longer ago than this, such as 30d or 12h
+    #[arg(long, value_name = "AGE", value_parser = humantime::parse_duration)]
+    older_than: Duration,
 }
 
 #[derive(Debug, Args)]
@@ -128,6 +141,18 @@ pub(super) async fn outbox(command: OutboxCommand) -> Result<Ended, Failure> {
             with_ledger(&args.common, async |ledger| match args.delivery {
                 Some(id) => answer(format, &ledger.retry(ClaimId::new(id), reason).await?),
                 None => retry_all(ledger, &args.filter, reason, format).await,
+            })
+            .await
+        }
+        OutboxCommand::Prune(args) => {
+            with_ledger(&args.common, async |ledger| {
+                let rows = ledger.prune(args.older_than).await?;
+                let format = args.common.format();
+                format.say(
+                    &format!("{rows} rows pruned"),
+                    &json!({ "pruned": json::Count(rows) }),
+                )?;
+                Ok(Ended::Done)
             })
             .await
         }

@@ -9,15 +9,19 @@ use lease_tls::Identity;
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use super::backend::Backend;
 use super::publishing::PublishArgs;
 use super::watched::{Watched, token_forms};
 use super::{Common, Ended, Failure};
 use crate::http::{Access, BearerTokens, Service};
+use crate::ledger::Ledger;
 use crate::outbox::spawn;
 use crate::store::Health;
 
 /// How often token, header and CA files are checked for changes.
 const RELOAD_EVERY: Duration = Duration::from_millis(500);
+/// The outbox is pruned as often as its retention period, within these bounds.
+const PRUNE_EVERY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(24 * 60 * 60));
 
 #[derive(Debug, Args)]
 #[expect(
@@ -55,6 +59,9 @@ pub(super) struct ServeArgs {
     /// Accept claims without a fencing token; only the unique event id protects them
     #[arg(long)]
     allow_unfenced: bool,
+    /// Regularly prune grants that were delivered longer ago than this, such as 30d [default: keep them]
+    #[arg(long, env = "REWARD_LEDGER_OUTBOX_RETENTION", value_name = "AGE", value_parser = humantime::parse_duration)]
+    outbox_retention: Option<Duration>,
     #[command(flatten)]
     publish: PublishArgs,
 }
@@ -100,6 +107,9 @@ pub(super) async fn serve(args: ServeArgs) -> Result<Ended, Failure> {
             target.reload();
         }
     }));
+    if let Some(age) = args.outbox_retention {
+        spawn(keep_pruning(ledger.clone(), age));
+    }
     let address = service.address();
     args.common.format().say(
         &format!("ready http={scheme}://{address}"),
@@ -131,6 +141,22 @@ fn open_tls(args: &ServeArgs) -> Result<Option<lease_tls::Server>, Failure> {
         return Ok(None);
     };
     Ok(Some(lease_tls::Server::open(&Identity { certificate, key })?))
+}
+
+/// Prunes the outbox now and then regularly, until the runtime ends.
+async fn keep_pruning(ledger: Ledger, age: Duration) {
+    let ledger = Backend::Local(ledger);
+    loop {
+        match ledger.prune(age).await {
+            Ok(0) => {}
+            Ok(rows) => tracing::info!(rows, "pruned the outbox"),
+            Err(error) => tracing::warn!(
+                cause = lease_core::error_chain(&*error),
+                "cannot prune the outbox"
+            ),
+        }
+        tokio::time::sleep(age.clamp(PRUNE_EVERY.0, PRUNE_EVERY.1)).await;
+    }
 }
 
 /// Runs `reload` regularly and on SIGHUP, until the runtime ends.

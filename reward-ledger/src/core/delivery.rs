@@ -18,6 +18,34 @@ pub(crate) fn begin(at: UnixMillis) -> DeliveryProgress {
     }
 }
 
+/// The note of a pruned row.
+const PRUNED: &str = "pruned";
+
+/// What remains of a row that was delivered no later than `by`.
+pub(crate) fn pruned(by: UnixMillis) -> DeliveryProgress {
+    DeliveryProgress {
+        state: DeliveryState::Delivered { at: by },
+        note: Note::new(PRUNED),
+        ..begin(by)
+    }
+}
+
+/// The inverse of [`pruned`]; `None` for any other row.
+pub(crate) fn pruned_by(row: &DeliveryProgress) -> Option<UnixMillis> {
+    let DeliveryState::Delivered { at } = row.state else {
+        return None;
+    };
+    (row.tries == 0 && *row == pruned(at)).then_some(at)
+}
+
+/// When the row was delivered, if that was before `before` and it is not pruned yet.
+pub(crate) fn prunable(row: &DeliveryProgress, before: UnixMillis) -> Option<UnixMillis> {
+    let DeliveryState::Delivered { at } = row.state else {
+        return None;
+    };
+    (at < before && pruned_by(row).is_none()).then_some(at)
+}
+
 /// When a publisher may take the row; `None` for one that is not to be delivered any more.
 pub(crate) const fn due(row: &DeliveryProgress) -> Option<UnixMillis> {
     match row.state {

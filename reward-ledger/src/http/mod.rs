@@ -186,6 +186,7 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .routes(routes!(outbox::list))
         .routes(routes!(outbox::retry))
         .routes(routes!(outbox::discard))
+        .routes(routes!(outbox::prune))
         .routes(routes!(payments::start, payments::find))
         .routes(routes!(payments::list))
         .routes(routes!(payments::report))

@@ -4,6 +4,8 @@
     reason = "in the code that utoipa generates for params"
 )]
 
+use std::time::Duration;
+
 use axum::extract::State as Shared;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -112,6 +114,35 @@ pub(super) async fn discard(
     let json::Id(id) = path.get("delivery_id")?;
     let ReasonRequest { reason } = body.read()?;
     amendment(&state.ledger.discard_delivery(id, reason.0).await?)
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct PruneRequest {
+    /// Prune grants that were delivered more than this many milliseconds ago
+    older_than_ms: json::Count,
+    /// The next value of the previous response
+    after: Option<json::Id>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct PruneResult {
+    pruned: json::Count,
+    #[schema(required)]
+    next: Option<json::Id>,
+}
+
+/// Prune the delivered grants among the next 500 outbox rows
+#[utoipa::path(
+    post, path = "/v1/outbox/prune", operation_id = "pruneOutbox", request_body = PruneRequest,
+    responses((status = 200, description = "The number of rows pruned; repeat with next as after", body = PruneResult)),
+)]
+pub(super) async fn prune(Shared(state): Shared<State>, Json(body): Json) -> Result<Response, Problem> {
+    let PruneRequest { older_than_ms, after } = body.read()?;
+    let age = Duration::from_millis(older_than_ms.0);
+    let step = state.ledger.prune_outbox(age, after.map(|id| id.0)).await?;
+    let (pruned, next) = (json::Count(step.rows as u64), step.next.map(json::Id));
+    Ok(answer(StatusCode::OK, PruneResult { pruned, next }))
 }
 
 fn amendment(amended: &Amended) -> Result<Response, Problem> {

@@ -1,9 +1,11 @@
 //! The outbox as its users see it: what is still to be delivered, and what a person does about what cannot be.
 
+use std::time::Duration;
+
 use super::Ledger;
 use crate::error::StoreError;
 use crate::limits::QUERY_ROWS_MAX;
-use crate::store::{AmendRequest, Amended, Amendment, Deliveries, OutboxQuery};
+use crate::store::{AmendRequest, Amended, Amendment, Deliveries, OutboxQuery, PruneRequest, Pruned};
 use crate::types::{ClaimId, Reason};
 
 impl Ledger {
@@ -64,6 +66,22 @@ impl Ledger {
     /// As for [`Ledger::retry_delivery`].
     pub async fn discard_delivery(&self, id: ClaimId, reason: Reason) -> Result<Amended, StoreError> {
         self.amend(id, Amendment::Discard(reason)).await
+    }
+
+    /// Prunes the grants that were delivered more than `age` ago, among the next [`QUERY_ROWS_MAX`] outbox rows. Call it
+    /// with [`Pruned::next`] until that is `None`.
+    ///
+    /// A pruned row still reads as delivered, with the note `pruned`, no tries, and a time no earlier than its delivery.
+    /// Reversals and undelivered rows are kept.
+    ///
+    /// # Errors
+    /// [`StoreError`]. It is safe to repeat the call.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn prune_outbox(&self, age: Duration, after: Option<ClaimId>) -> Result<Pruned, StoreError> {
+        let before = self.now().before(age);
+        self.store().prune_outbox(PruneRequest { before, after }).await
     }
 
     async fn amend(&self, id: ClaimId, amendment: Amendment) -> Result<Amended, StoreError> {

@@ -7,15 +7,15 @@ use std::path::PathBuf;
 use lease_core::{FenceToken, LeaseName};
 use proptest::prelude::*;
 
+use super::Archived;
 use super::codec::{Record, decode, encode};
 use super::outbox_records::{OutboxRow, ReversalRow};
 use super::payment_records::PaymentRow;
 use super::records::{AttemptRow, FenceRow, HeadRow, ImportRow, LedgerRow};
-use super::{Archived, keys};
-use crate::event_id::RewardEventId;
+use super::schema::{Index, Key};
 use crate::testing::mutation::{LENGTHS, bent, cases};
 use crate::testing::strategies::archived;
-use crate::types::{AttemptId, ClaimId, PlayerId, UnixMillis};
+use crate::types::{AttemptId, ClaimId, UnixMillis};
 
 /// The row as it is read back.
 #[track_caller]
@@ -47,7 +47,10 @@ fn say_the_same(row: &Archived) -> Result<(), TestCaseError> {
             prop_assert_eq!(&row.attempt(payment.attempt.clone()).unwrap(), payment);
         }
         Archived::Fence(resource, _) => {
-            prop_assert_eq!(keys::read_fence(&keys::fence(resource)), Some(resource.clone()));
+            prop_assert_eq!(
+                Key::decode(&Key::Fence(resource.clone()).encode()),
+                Key::Fence(resource.clone())
+            );
         }
     }
     Ok(())
@@ -74,34 +77,50 @@ fn settled<R: Record + PartialEq + Debug>(bytes: &[u8]) -> Option<R> {
     Some(stored(&row))
 }
 
-fn known_keys() -> Vec<Vec<u8>> {
-    let (player, id, at) = (PlayerId::new(-42), ClaimId::new(7), UnixMillis::new(5));
-    let event = RewardEventId::parse("week-34:player--42:rank-3").unwrap();
-    let attempt = AttemptId::new("try-1").unwrap();
-    let token = FenceToken::new(101).ok();
-    vec![
-        keys::fence(&LeaseName::new("lock:reward").unwrap()),
-        keys::claim(player, &event),
-        keys::ledger(player, id),
-        keys::outbox(id),
-        keys::attempt(&attempt, token),
-        keys::attempt(&attempt, None),
-        keys::refusal(at, &attempt, token),
-        keys::payment(&attempt),
-    ]
+/// One of each kind.
+fn known_keys() -> Vec<Key> {
+    let (player, id, at) = (-42, ClaimId::new(7), UnixMillis::new(5));
+    let event = || "week-34:player--42:rank-3".to_owned();
+    let attempt = || AttemptId::new("try-1").unwrap();
+    let (token, resource) = (
+        FenceToken::new(101).unwrap(),
+        LeaseName::new("lock:reward").unwrap(),
+    );
+    let rows = [
+        Key::Head(),
+        Key::Import(),
+        Key::Fence(resource.clone()),
+        Key::Claim(player, event()),
+        Key::Spelling(player, event()),
+        Key::Void(player, event()),
+        Key::Source(event()),
+        Key::Ledger(player, id),
+        Key::Outbox(id),
+        Key::Reversal(id),
+        Key::Attempt(attempt(), Some(token)),
+        Key::Attempt(attempt(), None),
+        Key::Payment(attempt()),
+    ];
+    let entries = [
+        Index::Refusal(at, attempt(), Some(token)),
+        Index::Open(player, id),
+        Index::Due(at, player),
+        Index::Dead(id),
+        Index::ByEvent(event(), id),
+        Index::ByToken(resource, token, id),
+        Index::ByTime(at, id),
+        Index::ByOrder("o".repeat(254), attempt()),
+        Index::ByOrder("o".repeat(255), attempt()),
+        Index::Contradicted(attempt()),
+        Index::Unresolved(attempt()),
+    ];
+    rows.into_iter().chain(entries.map(Key::Index)).collect()
 }
 
-/// The key of what `key` says, if it says something.
-fn key_again(key: &[u8]) -> Option<Vec<u8>> {
-    match key.first()? {
-        b'f' => Some(keys::fence(&keys::read_fence(key)?)),
-        b'c' => keys::read_claim(key).map(|(player, event)| keys::claim(player, &event)),
-        b'l' => keys::read_ledger(key).map(|(player, id)| keys::ledger(player, id)),
-        b'o' => Some(keys::outbox(keys::read_outbox(key)?)),
-        b'a' => keys::read_attempt(key).map(|(attempt, token)| keys::attempt(&attempt, token)),
-        b'r' => keys::read_refusal(key).map(|(at, attempt, token)| keys::refusal(at, &attempt, token)),
-        b'p' => Some(keys::payment(&keys::read_payment(key)?)),
-        _ => None,
+#[test]
+fn every_kind_of_key_reads_back() {
+    for key in known_keys() {
+        assert_eq!(Key::decode(&key.encode()), key);
     }
 }
 
@@ -138,9 +157,7 @@ proptest! {
     }
 
     #[test]
-    fn a_bent_key_is_refused_or_that_of_what_it_says(key in bent(known_keys(), LENGTHS)) {
-        if let Some(again) = key_again(&key) {
-            prop_assert_eq!(again, key);
-        }
+    fn a_bent_key_is_refused_or_that_of_what_it_says(key in bent(known_keys().iter().map(Key::encode).collect(), LENGTHS)) {
+        prop_assert_eq!(Key::decode(&key).encode(), key);
     }
 }

@@ -7,13 +7,13 @@ use std::path::PathBuf;
 use lease_core::{Fence, FenceToken, LeaseName};
 
 use super::codec::{self, CodecError, Record};
-use super::keys;
 use super::outbox_records::{DoubtRow, OutboxRow, ReversalRow, StateRow, SubjectRow};
 use super::payment_records::{ContradictionRow, FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
 use super::records::{
     AnswerRow, AttemptRow, FenceRow, HeadRow, ImportRow, LedgerRow, ReceiptShown, ResetRow, SourceRow,
     VoidRow,
 };
+use super::schema::{Index, Key, Range};
 use crate::event_id::RewardEventId;
 use crate::limits::RECORD_BYTES_MAX;
 use crate::types::{AttemptId, Claim, ClaimId, PlayerId, Receipt, UnixMillis};
@@ -250,50 +250,33 @@ fn receipts_and_keys_are_stored_as_they_were() {
 
     let (player, attempt) = (PlayerId::new(-42), AttemptId::new("try-1").unwrap());
     let keys = [
-        keys::HEAD.to_vec(),
-        keys::FORMAT.to_vec(),
-        keys::IMPORT.to_vec(),
-        keys::fence(&fence.resource),
-        keys::claim(player, &event),
-        keys::ledger(player, ClaimId::new(7)),
-        keys::outbox(ClaimId::new(7)),
-        keys::attempt(&attempt, Some(fence.token)),
-        keys::attempt(&attempt, None),
-        keys::refusal(UnixMillis::new(5), &attempt, Some(fence.token)),
+        Key::Head().encode(),
+        b"mformat".to_vec(),
+        Key::Import().encode(),
+        Key::Fence(fence.resource.clone()).encode(),
+        Key::claim(player, &event).encode(),
+        Key::Ledger(player.key(), ClaimId::new(7)).encode(),
+        Key::Outbox(ClaimId::new(7)).encode(),
+        Key::Attempt(attempt.clone(), Some(fence.token)).encode(),
+        Key::Attempt(attempt.clone(), None).encode(),
+        Key::Index(Index::Refusal(
+            UnixMillis::new(5),
+            attempt.clone(),
+            Some(fence.token),
+        ))
+        .encode(),
     ];
     matches_golden("keys-v1", &keys.join(&b"\n"[..]));
 }
 
 #[test]
-fn keys_read_back_and_sort_as_their_numbers() {
-    let event = RewardEventId::parse("e").unwrap();
-    let players = [i64::MIN, -1, 0, 1, i64::MAX].map(PlayerId::new);
-    let sorted: Vec<_> = players
-        .iter()
-        .map(|&player| keys::claim(player, &event))
-        .collect();
-    assert!(sorted.is_sorted());
-    for (player, key) in players.into_iter().zip(sorted) {
-        assert_eq!(keys::read_claim(&key), Some((player, event.clone())));
-        let ledger = keys::ledger(player, ClaimId::new(9));
-        assert_eq!(keys::read_ledger(&ledger), Some((player, ClaimId::new(9))));
-    }
-    assert_eq!(
-        keys::read_outbox(&keys::outbox(ClaimId::new(9))),
-        Some(ClaimId::new(9))
+fn keys_sort_as_their_numbers_and_malformed_ones_are_recognized() {
+    let players = [i64::MIN, -1, 0, 1, i64::MAX];
+    assert!(
+        players
+            .map(|player| Key::Claim(player, "e".to_owned()).encode())
+            .is_sorted()
     );
-    let attempt = AttemptId::new("try").unwrap();
-    for token in [None, Some(FenceToken::new(5).unwrap())] {
-        assert_eq!(
-            keys::read_attempt(&keys::attempt(&attempt, token)),
-            Some((attempt.clone(), token))
-        );
-        let at = UnixMillis::new(3);
-        assert_eq!(
-            keys::read_refusal(&keys::refusal(at, &attempt, token)),
-            Some((at, attempt.clone(), token))
-        );
-    }
     for bad in [
         &b""[..],
         b"c",
@@ -304,18 +287,14 @@ fn keys_read_back_and_sort_as_their_numbers() {
         b"a\x09try",
         b"r12345678t",
     ] {
-        assert_eq!(keys::read_claim(bad), None);
-        assert_eq!(keys::read_ledger(bad), None);
-        assert_eq!(keys::read_outbox(bad), None);
-        assert_eq!(keys::read_attempt(bad), None);
-        assert_eq!(keys::read_refusal(bad), None);
+        assert_eq!(Key::decode(bad), Key::Malformed(bad.to_vec()));
     }
 }
 
 #[test]
 fn no_attempt_id_begins_another_ones_rows() {
-    let short = keys::attempts_of(&AttemptId::new("try").unwrap());
-    let long = keys::attempt(&AttemptId::new("try-1").unwrap(), None);
+    let short = Range::AttemptsOf(AttemptId::new("try").unwrap()).prefix();
+    let long = Key::Attempt(AttemptId::new("try-1").unwrap(), None).encode();
     assert!(!long.starts_with(&short));
 }
 

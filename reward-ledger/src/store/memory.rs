@@ -9,7 +9,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
 use super::row_store::{RowStore, Scope};
-use super::rows::{Row, Rows, Writes, scan_start};
+use super::rows::{Batch, Rows, encode_writes, scan_start};
+use super::schema::{Key, Range, Row};
 use super::transaction::{Transaction, archive};
 use super::{ArchivePage, ArchiveTable, Cursor, Health, Sealed, Snapshot, StoreFuture};
 use crate::core::Protections;
@@ -73,7 +74,7 @@ impl MemoryStore {
         let refused = StoreError::of_one_request;
         let mut transaction = Transaction::begin(&*rows, self.protections).map_err(refused)?;
         let answer = work(&mut transaction).map_err(refused)?;
-        let Some((writes, _)) = transaction.finish().map_err(refused)? else {
+        let Some((writes, _)) = transaction.finish() else {
             return Ok(answer);
         };
         if rows.0.len().saturating_add(writes.len()) > self.rows_max {
@@ -81,7 +82,7 @@ impl MemoryStore {
                 rows_max: self.rows_max,
             });
         }
-        rows.apply(writes);
+        rows.apply(encode_writes(writes).map_err(refused)?);
         Ok(answer)
     }
 
@@ -153,8 +154,8 @@ impl Snapshot for MemoryRows {
 pub(super) struct MemoryRows(BTreeMap<Vec<u8>, Vec<u8>>);
 
 impl MemoryRows {
-    pub(super) fn apply(&mut self, writes: Writes) {
-        for (key, value) in writes {
+    pub(super) fn apply(&mut self, batch: Batch) {
+        for (key, value) in batch {
             match value {
                 Some(value) => self.0.insert(key, value),
                 None => self.0.remove(&key),
@@ -164,17 +165,19 @@ impl MemoryRows {
 }
 
 impl Rows for MemoryRows {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFailure> {
-        Ok(self.0.get(key).cloned())
+    fn get(&self, key: &Key) -> Result<Option<Row>, StorageFailure> {
+        let key = key.encode();
+        Ok(self.0.get(&key).map(|value| Row::decode(&key, value)))
     }
 
-    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {
+    fn scan(&self, range: &Range, after: Option<&Key>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {
+        let (prefix, after) = (range.prefix(), after.map(Key::encode));
         Ok(self
             .0
-            .range::<[u8], _>((scan_start(prefix, after), Bound::Unbounded))
-            .take_while(|(key, _)| key.starts_with(prefix))
+            .range::<[u8], _>((scan_start(&prefix, after.as_deref()), Bound::Unbounded))
+            .take_while(|(key, _)| key.starts_with(&prefix))
             .take(rows_max)
-            .map(|(key, value)| (key.clone(), value.clone()))
+            .map(|(key, value)| Row::decode(key, value))
             .collect())
     }
 }

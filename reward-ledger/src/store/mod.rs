@@ -12,7 +12,7 @@ mod golden_tests;
 mod hook;
 #[cfg(any(feature = "sled", feature = "postgres"))]
 mod job;
-pub(crate) mod keys;
+mod keys;
 mod memory;
 pub(crate) mod outbox_records;
 mod pages;
@@ -24,6 +24,7 @@ pub(crate) mod records;
 mod requests;
 mod row_store;
 mod rows;
+pub(crate) mod schema;
 #[cfg(feature = "sled")]
 mod sled;
 #[cfg(all(feature = "sled", any(test, feature = "test-util")))]
@@ -46,13 +47,14 @@ pub use self::postgres::PostgresStage;
 pub use self::postgres::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder, PostgresStore};
 pub(crate) use self::requests::{
     AmendRequest, Amendment, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, ArchivedGrant, BatchRequest,
-    ClaimRequest, LeaseRequest, LeasedRows, ResetRequest, Restored, ReversalRequest, SettleRequest, Share,
-    Shown,
+    ClaimRequest, LeaseRequest, LeasedRows, PruneRequest, ResetRequest, Restored, ReversalRequest,
+    SettleRequest, Share, Shown,
 };
 pub use self::requests::{
     Amended, ArchivePage, ArchiveTable, Archived, ClaimRecord, Deliveries, ImportStart, OutboxQuery,
-    PaymentQuery, Payments, Query, Records, Standing,
+    PaymentQuery, Payments, Pruned, Query, Records, Standing,
 };
+use self::schema::{Key, Range, Row};
 #[cfg(all(feature = "sled", any(test, feature = "test-util")))]
 pub use self::sled::Stage;
 #[cfg(all(test, feature = "sled"))]
@@ -134,6 +136,10 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
 
     /// Retries or discards a dead letter.
     fn amend_outbox(&self, request: AmendRequest) -> StoreFuture<'_, Amended>;
+
+    /// Prunes the delivered grants among the next rows of the outbox.
+    #[doc(hidden)]
+    fn prune_outbox(&self, request: PruneRequest) -> StoreFuture<'_, Pruned>;
 
     /// Returns the next page of matching outbox rows, with at most `rows_max` rows.
     fn deliveries(
@@ -264,12 +270,26 @@ impl Cursor {
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
+
+    /// The cursor after a page of at most `rows_max` rows; `None` if it was the last.
+    fn after(page: &[Row], rows_max: usize) -> Option<Self> {
+        let last = page.last().filter(|_| page.len() == rows_max);
+        last.map(|row| Self(row.key().encode()))
+    }
+
+    /// The key to continue after, unless the cursor is at the start of the range or belongs to another.
+    fn key_in(&self, range: &Range) -> Option<Key> {
+        let rest = self.0.strip_prefix(range.prefix().as_slice())?;
+        (!rest.is_empty()).then(|| Key::decode(&self.0))
+    }
 }
 
 /// A page of a table.
 #[derive(Debug)]
 pub struct Page {
     pub(crate) entries: Vec<Entry>,
+    /// Rows of the table that no page lists, because they are derived from claims and checked with those.
+    pub(crate) derived: u64,
     /// Where to go on; `None` at the end.
     pub(crate) next: Option<Cursor>,
 }

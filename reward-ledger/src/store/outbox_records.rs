@@ -63,7 +63,6 @@ pub(crate) enum DoubtRow {
 }
 
 impl Record for OutboxRow {
-    const NAME: &'static str = "outbox";
     const VERSION: u8 = 3;
 }
 
@@ -78,26 +77,35 @@ pub(crate) struct ReversalRow {
 }
 
 impl Record for ReversalRow {
-    const NAME: &'static str = "reversal";
     const VERSION: u8 = 1;
 }
 
 impl OutboxRow {
     /// The row of a new claim.
     pub(crate) fn of_grant(receipt: &Receipt, progress: &DeliveryProgress) -> Self {
-        Self::new(receipt, SubjectRow::Grant, progress)
+        Self::new(
+            receipt.player().key(),
+            receipt.event().as_str(),
+            SubjectRow::Grant,
+            progress,
+        )
     }
 
     /// The row of a new reversal.
     pub(crate) fn of_reversal(receipt: &Receipt, progress: &DeliveryProgress) -> Self {
         let claim_id = receipt.claim_id().get();
-        Self::new(receipt, SubjectRow::Reversal { claim_id }, progress)
+        Self::new(
+            receipt.player().key(),
+            receipt.event().as_str(),
+            SubjectRow::Reversal { claim_id },
+            progress,
+        )
     }
 
-    fn new(receipt: &Receipt, subject: SubjectRow, progress: &DeliveryProgress) -> Self {
+    pub(crate) fn new(player: i64, event: &str, subject: SubjectRow, progress: &DeliveryProgress) -> Self {
         Self {
-            player: receipt.player().key(),
-            event: receipt.event().as_str().to_owned(),
+            player,
+            event: event.to_owned(),
             subject,
             state: StateRow::of(progress.state()),
             epoch: progress.epoch,
@@ -117,30 +125,11 @@ impl OutboxRow {
 
     /// The row with other progress.
     pub(crate) fn with(&self, progress: &DeliveryProgress) -> Self {
-        Self {
-            state: StateRow::of(progress.state()),
-            epoch: progress.epoch,
-            tries: progress.tries,
-            first_sent_ms: progress.first_sent.map(UnixMillis::get),
-            doubt: match progress.doubt {
-                Doubt::NotDone => DoubtRow::NotDone,
-                Doubt::Unknown => DoubtRow::Unknown,
-            },
-            note: progress.note.as_str().to_owned(),
-            resend_reason: progress
-                .resend_reason
-                .as_ref()
-                .map(|reason| reason.as_str().to_owned()),
-            ..self.clone()
-        }
+        Self::new(self.player, &self.event, self.subject, progress)
     }
 
     pub(crate) const fn player(&self) -> PlayerId {
         PlayerId::new(self.player)
-    }
-
-    pub(crate) fn event(&self) -> Result<RewardEventId, InvalidRow> {
-        Ok(RewardEventId::stored(&self.event)?)
     }
 
     /// The claim that the row is about; `id` is the row's own number.

@@ -1,20 +1,22 @@
 //! Pages of rows for an audit, each row joined with what it should match.
 
-use super::codec::{self, Record};
+use lease_core::FenceToken;
+
 use super::outbox_records::{OutboxRow, StateRow, SubjectRow};
 use super::records::{AttemptRow, LedgerRow};
 use super::rows::Rows;
+use super::schema::{Index, Key, PlayerKey, Range, Row, Tables as _};
 use super::transaction::{
-    has_answer, join_delivery, read, read_fence_state, read_payment, read_payments, read_receipt,
-    read_redeemer, read_reversal, read_void,
+    has_answer, join_delivery, listed_payment, read_fence_state, read_payments, read_redeemer, read_reversal,
+    read_void,
 };
 use super::{
     AttemptEntry, ClaimEntry, Cursor, Entry, LedgerEntry, LedgerLine, Listing, OutboxEntry, Page,
-    PaymentEntry, ReversalEntry, Table, keys,
+    PaymentEntry, ReversalEntry, Table,
 };
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
-use crate::types::{Authority, ClaimId, PlayerId, Receipt};
+use crate::types::{AttemptId, ClaimId, Delivery, PlayerId, Receipt};
 
 /// The next page of a table, of at most `rows_max` rows. Rows that do not read back are entries, too: an audit names them and goes on.
 pub(crate) fn page(
@@ -23,74 +25,75 @@ pub(crate) fn page(
     after: Option<&Cursor>,
     rows_max: usize,
 ) -> Result<Page, StorageFailure> {
-    let prefix = match table {
-        Table::Claims => keys::CLAIMS,
-        Table::Ledger => keys::LEDGER,
-        Table::Outbox => keys::OUTBOX,
-        Table::Attempts => keys::ATTEMPTS,
-        Table::Payments => keys::PAYMENTS,
+    let (range, derived) = match table {
+        Table::Claims => (Range::Claims, 0),
+        Table::Ledger => (Range::Ledger(None), 0),
+        Table::Outbox => (Range::Outbox, 0),
+        Table::Attempts => (
+            Range::StoredAttempts,
+            after.map_or(rows.derived_attempts(), |_| 0),
+        ),
+        Table::Payments => (Range::Payments, 0),
     };
-    let found = rows.scan(prefix, after.map(|cursor| cursor.0.as_slice()), rows_max)?;
-    let next = match found.last() {
-        Some((key, _)) if found.len() == rows_max => Some(Cursor(key.clone())),
-        Some(_) | None => None,
-    };
-    let entries = found
-        .iter()
-        .map(|(key, value)| entry(rows, table, key, value))
-        .collect::<Result<_, _>>()?;
-    Ok(Page { entries, next })
+    let after = after.and_then(|cursor| cursor.key_in(&range));
+    let found = rows.scan(&range, after.as_ref(), rows_max)?;
+    let next = Cursor::after(&found, rows_max);
+    let entries = found.into_iter().map(|row| match entry(rows, row) {
+        Err(failure) if failure.is_of_one_request() => Ok(Entry::Unreadable {
+            table,
+            problem: lease_core::error_chain(&failure),
+        }),
+        entry => entry,
+    });
+    Ok(Page {
+        entries: entries.collect::<Result<_, _>>()?,
+        derived,
+        next,
+    })
 }
 
-/// A problem of the row itself, as against one of reading at all.
-enum Problem {
-    Row(String),
-    Storage(StorageFailure),
-}
+type Joined = Result<Entry, StorageFailure>;
 
-impl From<StorageFailure> for Problem {
-    fn from(failure: StorageFailure) -> Self {
-        match failure.is_of_one_request() {
-            true => Self::Row(failure.to_string()),
-            false => Self::Storage(failure),
-        }
+fn entry(rows: &dyn Rows, row: Row) -> Joined {
+    match row {
+        Row::Claim(player, event, receipt) => claim(rows, player, event, receipt),
+        Row::Ledger(player, id, row) => ledger(rows, player, id, row),
+        Row::Outbox(id, row) => outbox(rows, id, row),
+        Row::Attempt(id, token, row) => attempt(rows, id, token, &row),
+        Row::Payment(..) => payment(rows, &row),
+        Row::Head(_)
+        | Row::Import(_)
+        | Row::Fence(..)
+        | Row::Spelling(..)
+        | Row::Void(..)
+        | Row::Source(..)
+        | Row::Reversal(..)
+        | Row::Index(_)
+        | Row::Corrupt(..) => Err(row.unreadable()),
     }
 }
 
-fn entry(rows: &dyn Rows, table: Table, key: &[u8], value: &[u8]) -> Result<Entry, StorageFailure> {
-    let entry = match table {
-        Table::Claims => claim(rows, key, value),
-        Table::Ledger => ledger(rows, key, value),
-        Table::Outbox => outbox(rows, key, value),
-        Table::Attempts => attempt(rows, key, value),
-        Table::Payments => payment(rows, key),
+fn claim(rows: &dyn Rows, player: PlayerKey, event: String, receipt: Receipt) -> Joined {
+    let event = match receipt.event() {
+        own if own.as_str() == event => own.clone(),
+        _ => RewardEventId::stored(&event).map_err(|source| Key::Claim(player, event).corrupt(source))?,
     };
-    match entry {
-        Ok(entry) => Ok(entry),
-        Err(Problem::Row(problem)) => Ok(Entry::Unreadable { table, problem }),
-        Err(Problem::Storage(failure)) => Err(failure),
-    }
-}
-
-fn claim(rows: &dyn Rows, key: &[u8], value: &[u8]) -> Result<Entry, Problem> {
-    let (player, event) = keys::read_claim(key).ok_or_else(|| bad_key(key))?;
-    let receipt = Receipt::from_bytes(value).map_err(|error| bad_value(key, &error))?;
-    let ledger = read::<LedgerRow>(rows, &keys::ledger(receipt.player(), receipt.claim_id()))?;
-    let outbox = read::<OutboxRow>(rows, &keys::outbox(receipt.claim_id()))?;
-    let fence = match receipt.authority() {
-        Authority::Fenced(fence) => read_fence_state(rows, &fence.resource)?,
-        Authority::Unfenced => None,
-    };
+    let ledger = rows.ledger(receipt.player().key(), receipt.claim_id())?;
+    let outbox = rows.outbox(receipt.claim_id())?;
+    let fence = receipt
+        .fence()
+        .map(|fence| read_fence_state(rows, &fence.resource));
+    let fence = fence.transpose()?.flatten();
     let reversal = match read_reversal(rows, &receipt)? {
         Some(reversal) => Some(ReversalEntry {
-            ledger: read::<LedgerRow>(rows, &keys::ledger(reversal.player, reversal.id))?.map(line),
-            outbox: read::<OutboxRow>(rows, &keys::outbox(reversal.id))?.map(|row| row.claim_id(reversal.id)),
+            ledger: rows.ledger(reversal.player.key(), reversal.id)?.map(line),
+            outbox: rows.outbox(reversal.id)?.map(|row| row.claim_id(reversal.id)),
             reversal,
         }),
         None => None,
     };
     Ok(Entry::Claim(ClaimEntry {
-        player,
+        player: PlayerId::new(player),
         event,
         reversal,
         redeemer: read_redeemer(rows, receipt.source_key())?,
@@ -103,44 +106,30 @@ fn claim(rows: &dyn Rows, key: &[u8], value: &[u8]) -> Result<Entry, Problem> {
     }))
 }
 
-fn ledger(rows: &dyn Rows, key: &[u8], value: &[u8]) -> Result<Entry, Problem> {
-    let (player, claim_id) = keys::read_ledger(key).ok_or_else(|| bad_key(key))?;
-    let row: LedgerRow = decode(key, value)?;
-    let event = RewardEventId::stored(&row.event).map_err(|error| bad_value(key, &error))?;
-    let claim = read_receipt(rows, player, &event)?;
-    let reversal = match &claim {
-        Some(claim) => read_reversal(rows, claim)?,
-        None => None,
-    };
+fn ledger(rows: &dyn Rows, player: PlayerKey, claim_id: ClaimId, row: LedgerRow) -> Joined {
+    let claim = rows.claim(player, row.event.clone())?;
+    let reversal = claim.as_ref().map(|claim| read_reversal(rows, claim));
     Ok(Entry::Ledger(LedgerEntry {
-        player,
+        player: PlayerId::new(player),
         claim_id,
         claim,
-        reversed_by: reversal.map(|reversal| reversal.id),
+        reversed_by: reversal.transpose()?.flatten().map(|reversal| reversal.id),
         line: line(row),
     }))
 }
 
-fn outbox(rows: &dyn Rows, key: &[u8], value: &[u8]) -> Result<Entry, Problem> {
-    let id = keys::read_outbox(key).ok_or_else(|| bad_key(key))?;
-    let row: OutboxRow = decode(key, value)?;
+fn outbox(rows: &dyn Rows, id: ClaimId, row: OutboxRow) -> Joined {
     let about = row.claim_id(id);
-    let event = row.event().map_err(|error| bad_value(key, &error))?;
-    let claim = read_receipt(rows, row.player(), &event)?;
-    let is_there = match (claim.filter(|claim| claim.claim_id() == about), row.subject) {
-        (None, _) => false,
-        (Some(_), SubjectRow::Grant) => true,
-        (Some(claim), SubjectRow::Reversal { .. }) => {
-            read_reversal(rows, &claim)?.is_some_and(|reversal| reversal.id == id)
-        }
+    let claim = rows.claim(row.player, row.event.clone())?;
+    let delivery = match (claim.filter(|claim| claim.claim_id() == about), row.subject) {
+        (None, _) => None,
+        (Some(claim), SubjectRow::Grant) => Some(Delivery::new(id, claim, None, row.progress())),
+        (Some(claim), SubjectRow::Reversal { .. }) => read_reversal(rows, &claim)?
+            .filter(|reversal| reversal.id == id)
+            .map(|reversal| Delivery::new(id, claim, Some(reversal), row.progress())),
     };
-    let delivery = if is_there {
-        Some(join_delivery(rows, id, &row)?)
-    } else {
-        None
-    };
-    let grant = match is_there && about != id {
-        true => read::<OutboxRow>(rows, &keys::outbox(about))?,
+    let grant = match delivery.is_some() && about != id {
+        true => rows.outbox(about)?,
         false => None,
     };
     let grant = grant.map(|grant| join_delivery(rows, about, &grant).map(Box::new));
@@ -155,30 +144,31 @@ fn outbox(rows: &dyn Rows, key: &[u8], value: &[u8]) -> Result<Entry, Problem> {
     }))
 }
 
-/// Whether the row stands in the lists that its state puts it in, and in no other.
-fn listing(rows: &dyn Rows, id: ClaimId, row: &OutboxRow) -> Result<Listing, Problem> {
-    let player = row.player();
-    let open = rows.get(&keys::open(player, id))?.is_some();
-    let dead = rows.get(&keys::dead(id))?.is_some();
-    let is_dead = matches!(row.state, StateRow::Dead { .. });
-    if open != row.due().is_some() || dead != is_dead {
+/// Whether the row is in the indexes that its state puts it in, and in no other.
+fn listing(rows: &dyn Rows, id: ClaimId, row: &OutboxRow) -> Result<Listing, StorageFailure> {
+    let has = |entry| Ok::<_, StorageFailure>(rows.get(&Key::Index(entry))?.is_some());
+    let (open, dead, due) = (
+        has(Index::Open(row.player, id))?,
+        has(Index::Dead(id))?,
+        row.due(),
+    );
+    if open != due.is_some() || dead != matches!(row.state, StateRow::Dead { .. }) {
         return Ok(Listing::Wrong);
     }
-    let Some(due) = row.due() else {
+    let Some(due) = due else {
         return Ok(Listing::Right);
     };
-    let first = rows.scan(&keys::open_of(player), None, 1)?.pop();
-    let is_found = match first.and_then(|(key, _)| keys::read_number(&key)) {
-        Some(first) if first == id => rows.get(&keys::head(player, due))?.is_some(),
+    let first = rows.scan(&Range::Open(row.player), None, 1)?.pop();
+    let is_found = match first.and_then(|first| first.key().last_id()) {
+        Some(first) if first == id => has(Index::Due(due, row.player))?,
         Some(first) => first < id,
         None => false,
     };
     Ok(if is_found { Listing::Right } else { Listing::Wrong })
 }
 
-fn payment(rows: &dyn Rows, key: &[u8]) -> Result<Entry, Problem> {
-    let attempt = keys::read_payment(key).ok_or_else(|| bad_key(key))?;
-    let attempt = read_payment(rows, &attempt)?.ok_or_else(|| bad_key(key))?;
+fn payment(rows: &dyn Rows, row: &Row) -> Joined {
+    let attempt = listed_payment(rows, row)?;
     let active = read_payments(rows, &attempt.order)?
         .iter()
         .filter(|attempt| attempt.is_active())
@@ -191,13 +181,13 @@ fn payment(rows: &dyn Rows, key: &[u8]) -> Result<Entry, Problem> {
     })))
 }
 
-fn attempt(rows: &dyn Rows, key: &[u8], value: &[u8]) -> Result<Entry, Problem> {
-    let (attempt, _) = keys::read_attempt(key).ok_or_else(|| bad_key(key))?;
-    let row: AttemptRow = decode(key, value)?;
-    let body = row.body().map_err(|error| bad_value(key, &error))?;
+fn attempt(rows: &dyn Rows, attempt: AttemptId, token: Option<FenceToken>, row: &AttemptRow) -> Joined {
+    let body = row
+        .body()
+        .map_err(|source| Key::Attempt(attempt.clone(), token).corrupt(source))?;
     Ok(Entry::Attempt(AttemptEntry {
         attempt,
-        claim: read_receipt(rows, body.player, &body.event)?,
+        claim: rows.claim(row.player, row.event.clone())?,
         body,
         standing: row.standing(),
     }))
@@ -209,17 +199,4 @@ fn line(row: LedgerRow) -> LedgerLine {
         item: row.item,
         amount: row.amount,
     }
-}
-
-fn decode<T: Record>(key: &[u8], value: &[u8]) -> Result<T, Problem> {
-    codec::decode(value).map_err(|error| bad_value(key, &error))
-}
-
-fn bad_key(key: &[u8]) -> Problem {
-    Problem::Row(format!("the key {} is of no known form", key.escape_ascii()))
-}
-
-fn bad_value(key: &[u8], error: &dyn std::error::Error) -> Problem {
-    let (key, cause) = (key.escape_ascii(), lease_core::error_chain(error));
-    Problem::Row(format!("the row {key} does not read back: {cause}"))
 }

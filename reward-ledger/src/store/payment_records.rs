@@ -51,7 +51,6 @@ pub(crate) enum FoundByRow {
 }
 
 impl Record for PaymentRow {
-    const NAME: &'static str = "payment attempt";
     const VERSION: u8 = 2;
 
     /// Version 1 lacks the last field. A zero byte encodes `None`.

@@ -1,10 +1,10 @@
 //! Claims and outbox rows, found by what people know of them; a bounded page at a time, going on from a key.
 
-use super::outbox_records::{OutboxRow, SubjectRow};
-use super::records::LedgerRow;
-use super::rows::{Row, Rows};
-use super::transaction::{corrupt, decode, join_delivery, join_record, read, read_payment, read_receipt};
-use super::{ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Query, Records, keys};
+use super::outbox_records::SubjectRow;
+use super::rows::Rows;
+use super::schema::{Index, Key, Range, Row, Tables as _};
+use super::transaction::{join_delivery, join_record, listed_outbox_row, listed_payment};
+use super::{ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Query, Records};
 use crate::error::StorageFailure;
 use crate::types::{AttemptId, ClaimId};
 
@@ -15,51 +15,39 @@ pub(crate) fn find(
     after: Option<&Cursor>,
     rows_max: usize,
 ) -> Result<Records, StorageFailure> {
-    let prefix = match query {
-        Query::All => keys::OUTBOX.to_vec(),
-        Query::Player(player) => keys::ledger_of(*player),
-        Query::Event(event) => keys::by_event(event),
+    let mut start = None;
+    let range = match query {
+        Query::All => Range::Outbox,
+        Query::Player(player) => Range::Ledger(Some(player.key())),
+        Query::Event(event) => Range::ByEvent(event.as_str().to_owned()),
         Query::EventPrefix(prefix) if prefix.contains('\0') => {
             return Ok(Records {
                 records: Vec::new(),
                 next: None,
             });
         }
-        Query::EventPrefix(prefix) => keys::by_event_prefix(prefix),
-        Query::Resource(resource) => keys::by_token(resource, None),
-        Query::Token(fence) => keys::by_token(&fence.resource, Some(fence.token)),
-        Query::Time { .. } => keys::BY_TIME.to_vec(),
+        Query::EventPrefix(prefix) => Range::ByEventPrefix(prefix.clone()),
+        Query::Resource(resource) => Range::ByToken(resource.clone(), None),
+        Query::Token(fence) => Range::ByToken(fence.resource.clone(), Some(fence.token)),
+        Query::Time { from, .. } => {
+            start = Some(Key::Index(Index::ByTime(*from, ClaimId::new(0))));
+            Range::ByTime
+        }
     };
-    let start = match query {
-        Query::Time { from, .. } => Some(keys::by_time(*from)),
-        Query::All
-        | Query::Player(_)
-        | Query::Event(_)
-        | Query::Resource(_)
-        | Query::Token(_)
-        | Query::EventPrefix(_) => None,
-    };
-    // A cursor of another query must not lead out of this one's rows.
-    let after = after
-        .map(Cursor::as_bytes)
-        .filter(|key| key.starts_with(&prefix))
-        .map(<[u8]>::to_vec)
-        .max(start);
-    let found = rows.scan(&prefix, after.as_deref(), rows_max)?;
-    let mut next = match found.last() {
-        Some((key, _)) if found.len() == rows_max => Some(Cursor::from_bytes(key)),
-        Some(_) | None => None,
-    };
+    let after = after.and_then(|cursor| cursor.key_in(&range));
+    let after = after.into_iter().chain(start).max_by_key(Key::encode);
+    let found = rows.scan(&range, after.as_ref(), rows_max)?;
+    let mut next = Cursor::after(&found, rows_max);
     let mut records = Vec::with_capacity(found.len());
     for row in &found {
-        if let Query::Time { to, .. } = query
-            && row.0.as_slice() >= keys::by_time(to.next()).as_slice()
-        {
+        if matches!((query, row), (Query::Time { to, .. }, Row::Index(Index::ByTime(at, _))) if at > to) {
             next = None;
             break;
         }
-        if is_of_a_claim(query, row)? {
-            records.push(record(rows, &row.0)?);
+        let is_reversal = matches!(row, Row::Outbox(_, row) if row.subject != SubjectRow::Grant)
+            || matches!(row, Row::Ledger(.., row) if row.amount <= 0);
+        if !is_reversal {
+            records.push(record(rows, row)?);
         }
     }
     if let Query::Player(player) = query {
@@ -75,17 +63,18 @@ pub(crate) fn payments(
     after: Option<&AttemptId>,
     rows_max: usize,
 ) -> Result<Payments, StorageFailure> {
-    let (prefix, after) = match query {
-        PaymentQuery::Ready | PaymentQuery::Unknown => (keys::UNRESOLVED, after.map(keys::unresolved)),
+    let after = after.cloned();
+    let (range, after) = match query {
+        PaymentQuery::Ready | PaymentQuery::Unknown => {
+            (Range::Unresolved, after.map(Index::Unresolved).map(Key::Index))
+        }
         PaymentQuery::All | PaymentQuery::Approved | PaymentQuery::Failed => {
-            (keys::PAYMENTS, after.map(keys::payment))
+            (Range::Payments, after.map(Key::Payment))
         }
     };
     let mut attempts = Vec::new();
-    for (key, _) in rows.scan(prefix, after.as_deref(), rows_max)? {
-        let missing = || corrupt("list of payments", &key, "its attempt is missing");
-        let id = keys::read_payment(&key).ok_or_else(missing)?;
-        attempts.push(read_payment(rows, &id)?.ok_or_else(missing)?);
+    for row in rows.scan(&range, after.as_ref(), rows_max)? {
+        attempts.push(listed_payment(rows, &row)?);
     }
     let next = attempts
         .last()
@@ -99,27 +88,15 @@ pub(crate) fn payments(
     Ok(Payments { attempts, next })
 }
 
-/// Whether a row stands for a claim; ledger and outbox hold rows of reversals as well.
-fn is_of_a_claim(query: &Query, (key, value): &Row) -> Result<bool, StorageFailure> {
-    Ok(match query {
-        Query::All => decode::<OutboxRow>(key, value)?.subject == SubjectRow::Grant,
-        Query::Player(_) => decode::<LedgerRow>(key, value)?.amount > 0,
-        Query::Event(_)
-        | Query::Resource(_)
-        | Query::Token(_)
-        | Query::Time { .. }
-        | Query::EventPrefix(_) => true,
-    })
-}
-
-/// The claim whose number a key ends with.
-fn record(rows: &dyn Rows, key: &[u8]) -> Result<ClaimRecord, StorageFailure> {
-    let missing = || corrupt("list of claims", key, "its claim is missing");
-    let id = keys::read_number(key).ok_or_else(missing)?;
-    let outbox: OutboxRow = read(rows, &keys::outbox(id))?.ok_or_else(missing)?;
-    let event = outbox.event().map_err(|source| corrupt("outbox", key, source))?;
-    let receipt = read_receipt(rows, outbox.player(), &event)?.ok_or_else(missing)?;
-    join_record(rows, receipt)
+/// The claim whose number a row's key ends with.
+fn record(rows: &dyn Rows, row: &Row) -> Result<ClaimRecord, StorageFailure> {
+    if let Row::Corrupt(..) = row {
+        return Err(row.unreadable());
+    }
+    let key = row.key();
+    let (_, outbox) = listed_outbox_row(rows, &key)?;
+    let receipt = rows.claim(outbox.player, outbox.event)?;
+    join_record(rows, receipt.ok_or_else(|| key.corrupt("its claim is missing"))?)
 }
 
 /// The next outbox rows of a query.
@@ -129,19 +106,23 @@ pub(crate) fn deliveries(
     after: Option<ClaimId>,
     rows_max: usize,
 ) -> Result<Deliveries, StorageFailure> {
-    let prefix = match query {
-        OutboxQuery::All => keys::OUTBOX.to_vec(),
-        OutboxQuery::Dead => keys::DEAD.to_vec(),
-        OutboxQuery::OpenOf(player) => keys::open_of(player),
+    let (range, after) = match query {
+        OutboxQuery::All => (Range::Outbox, after.map(Key::Outbox)),
+        OutboxQuery::Dead => (Range::Dead, after.map(|id| Key::Index(Index::Dead(id)))),
+        OutboxQuery::OpenOf(player) => (
+            Range::Open(player.key()),
+            after.map(|id| Key::Index(Index::Open(player.key(), id))),
+        ),
     };
-    let after = after.map(|id| [prefix.as_slice(), &id.get().to_be_bytes()].concat());
-    let found = rows.scan(&prefix, after.as_deref(), rows_max)?;
-    found.iter().for_each(|(key, _)| rows.prefetch(key));
+    let found: Vec<_> = rows
+        .scan(&range, after.as_ref(), rows_max)?
+        .iter()
+        .map(Row::key)
+        .collect();
+    found.iter().for_each(|key| rows.prefetch(key));
     let mut deliveries = Vec::with_capacity(found.len());
-    for (key, _) in &found {
-        let missing = || corrupt("list of outbox rows", key, "its row is missing");
-        let id = keys::read_number(key).ok_or_else(missing)?;
-        let row: OutboxRow = read(rows, &keys::outbox(id))?.ok_or_else(missing)?;
+    for key in &found {
+        let (id, row) = listed_outbox_row(rows, key)?;
         deliveries.push(join_delivery(rows, id, &row)?);
     }
     let next = match deliveries.last() {

@@ -31,7 +31,6 @@ pub(crate) struct HeadRow {
 }
 
 impl Record for HeadRow {
-    const NAME: &'static str = "head";
     const VERSION: u8 = 2;
 }
 
@@ -45,7 +44,6 @@ pub(crate) struct ImportRow {
 }
 
 impl Record for ImportRow {
-    const NAME: &'static str = "import";
     const VERSION: u8 = 1;
 }
 
@@ -65,7 +63,6 @@ pub(crate) struct ResetRow {
 }
 
 impl Record for FenceRow {
-    const NAME: &'static str = "fence";
     const VERSION: u8 = 1;
 }
 
@@ -78,7 +75,6 @@ pub(crate) struct LedgerRow {
 }
 
 impl Record for LedgerRow {
-    const NAME: &'static str = "ledger";
     const VERSION: u8 = 1;
 }
 
@@ -110,7 +106,6 @@ pub(crate) enum ReceiptShown {
 }
 
 impl Record for AttemptRow {
-    const NAME: &'static str = "attempt";
     const VERSION: u8 = 1;
 }
 
@@ -122,7 +117,6 @@ pub(crate) struct SourceRow {
 }
 
 impl Record for SourceRow {
-    const NAME: &'static str = "source key";
     const VERSION: u8 = 1;
 }
 
@@ -136,7 +130,6 @@ pub(crate) struct VoidRow {
 }
 
 impl Record for VoidRow {
-    const NAME: &'static str = "void";
     const VERSION: u8 = 1;
 }
 
@@ -176,6 +169,15 @@ pub(crate) enum InvalidRow {
 }
 
 impl FenceRow {
+    /// A fence that was never reset.
+    #[cfg(feature = "sled")]
+    pub(crate) const fn at(token: u64) -> Self {
+        Self {
+            token,
+            last_reset: None,
+        }
+    }
+
     pub(crate) fn state(&self) -> Result<FenceState, InvalidRow> {
         let last_reset = match &self.last_reset {
             Some(reset) => Some(FenceReset::new(
@@ -246,6 +248,20 @@ impl AttemptRow {
             at_ms: at.get(),
             answer,
         })
+    }
+
+    /// The row of the attempt that was granted `receipt`.
+    #[cfg(feature = "sled")]
+    pub(crate) fn of_grant(receipt: &Receipt) -> Self {
+        Self {
+            resource: receipt.fence().map(|fence| fence.resource.as_bytes().to_vec()),
+            player: receipt.player().key(),
+            event: receipt.event().as_str().to_owned(),
+            item: receipt.item().as_str().to_owned(),
+            amount: receipt.amount().get(),
+            at_ms: receipt.recorded_at().get(),
+            answer: AnswerRow::Accepted,
+        }
     }
 
     /// The row of an answer that was exported.

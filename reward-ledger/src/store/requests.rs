@@ -90,6 +90,24 @@ pub struct SettleRequest {
     pub(crate) at: UnixMillis,
 }
 
+/// One step of pruning the outbox.
+#[derive(Debug, Clone)]
+pub struct PruneRequest {
+    /// Rows delivered at this time or later are kept.
+    pub(crate) before: UnixMillis,
+    pub(crate) after: Option<ClaimId>,
+}
+
+/// The result of one step of pruning.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Pruned {
+    /// The number of rows pruned.
+    pub rows: usize,
+    /// The start of the next step; `None` after the last.
+    pub next: Option<ClaimId>,
+}
+
 /// What a person does about a row that the publisher gave up.
 #[derive(Debug, Clone)]
 pub struct AmendRequest {

@@ -11,9 +11,9 @@ use super::transaction::{
 };
 use super::{
     AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Deliveries, Health,
-    ImportStart, LeaseRequest, LeasedRows, OutboxQuery, Page, PaymentQuery, Payments, Query, Records,
-    ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing, Store, StoreFuture,
-    Table, pages, queries,
+    ImportStart, LeaseRequest, LeasedRows, OutboxQuery, Page, PaymentQuery, Payments, PruneRequest, Pruned,
+    Query, Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing,
+    Store, StoreFuture, Table, pages, queries,
 };
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome, VoidOutcome,
@@ -209,6 +209,10 @@ impl<S: RowStore> Store for S {
         self.serve(Scope::Rest, move |transaction| transaction.amend_outbox(&request))
     }
 
+    fn prune_outbox(&self, request: PruneRequest) -> StoreFuture<'_, Pruned> {
+        self.serve(Scope::Rest, move |transaction| transaction.prune_outbox(&request))
+    }
+
     fn deliveries(
         &self,
         query: OutboxQuery,
@@ -297,7 +301,10 @@ impl<S: RowStore> Store for S {
     }
 
     fn finish_import(&self) -> StoreFuture<'_, ()> {
-        self.run(Scope::Rest, |transaction| transaction.finish_import())
+        self.run(Scope::Rest, |transaction| {
+            transaction.finish_import();
+            Ok(())
+        })
     }
 
     fn health(&self) -> Health {

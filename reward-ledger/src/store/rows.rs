@@ -1,40 +1,88 @@
-//! An ordered key space of rows, and the writes of one transaction laid over it.
+//! Read access to a ledger's rows, and the writes of one transaction laid over it.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use super::schema::{Index, Key, Range, Row};
 use crate::error::StorageFailure;
 
-pub(crate) type Row = (Vec<u8>, Vec<u8>);
-/// What a transaction writes: a value, or nothing for a row that goes.
-pub(crate) type Writes = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+/// A change to one row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Write {
+    Put(Row),
+    Remove(Key),
+}
 
-/// Rows in the order of their keys.
+impl Write {
+    #[cfg(feature = "sled")]
+    pub(crate) fn key(&self) -> Key {
+        match self {
+            Self::Put(row) => row.key(),
+            Self::Remove(key) => key.clone(),
+        }
+    }
+
+    pub(crate) const fn row(&self) -> Option<&Row> {
+        match self {
+            Self::Put(row) => Some(row),
+            Self::Remove(_) => None,
+        }
+    }
+}
+
+/// What a transaction writes, by encoded key.
+pub(crate) type Writes = BTreeMap<Vec<u8>, Write>;
+
+/// Encoded keys with their new values; `None` removes a row.
+pub(crate) type Batch = Vec<(Vec<u8>, Option<Vec<u8>>)>;
+
+pub(crate) fn encode_writes(writes: Writes) -> Result<Batch, StorageFailure> {
+    let encode = |(key, write): (_, Write)| Ok((key, write.row().map(Row::encode).transpose()?));
+    writes.into_iter().map(encode).collect()
+}
+
+/// The rows of a ledger. [`Tables`](super::schema::Tables) reads them by table.
 pub(crate) trait Rows {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFailure>;
+    fn get(&self, key: &Key) -> Result<Option<Row>, StorageFailure>;
 
-    /// The first `rows_max` rows whose keys begin with `prefix`; those after the key `after`, where one is given.
-    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, rows_max: usize) -> Result<Vec<Row>, StorageFailure>;
+    /// The first `rows_max` rows of a range, or of its part after a key.
+    fn scan(&self, range: &Range, after: Option<&Key>, rows_max: usize) -> Result<Vec<Row>, StorageFailure>;
 
-    /// Says that the outbox row which `key` lists is about to be read. Rows that come from a server are then asked for together.
-    fn prefetch(&self, _key: &[u8]) {}
+    /// The number of attempts that [`Range::StoredAttempts`] leaves out.
+    fn derived_attempts(&self) -> u64 {
+        0
+    }
 
-    /// Whether something was asked for that a server has still to send. This run then does not count, and is made again: all
-    /// that it can still do is to find out what else is needed, and no more than that.
+    /// Announces that the outbox row which `key` lists is about to be read, so that a server is asked for many at once.
+    fn prefetch(&self, _key: &Key) {}
+
+    /// Whether a server has yet to send something that was read. This run is then repeated, and only serves to find out
+    /// what else is needed.
     fn has_missed(&self) -> bool {
         false
     }
 }
 
-/// Where a scan begins.
+/// Where a scan of encoded keys begins.
 pub(crate) fn scan_start<'a>(prefix: &'a [u8], after: Option<&'a [u8]>) -> Bound<&'a [u8]> {
     match after {
-        Some(after) => Bound::Excluded(after),
-        None => Bound::Included(prefix),
+        Some(after) if after >= prefix => Bound::Excluded(after),
+        Some(_) | None => Bound::Included(prefix),
     }
 }
 
-/// The rows as they will be once the writes are applied. Overlays may lie on overlays.
+/// The first `rows_max` rows of `base` after some are added, replaced or removed.
+pub(crate) fn merge(base: Vec<Row>, changes: Vec<(Vec<u8>, Option<Row>)>, rows_max: usize) -> Vec<Row> {
+    if changes.is_empty() {
+        return base;
+    }
+    let base = base.into_iter().map(|row| (row.key().encode(), Some(row)));
+    let mut merged: BTreeMap<_, _> = base.collect();
+    merged.extend(changes);
+    merged.into_values().flatten().take(rows_max).collect()
+}
+
+/// The rows as they will be once the writes are applied. Overlays can be nested.
 pub(crate) struct Overlay<'a> {
     base: &'a dyn Rows,
     writes: Writes,
@@ -48,12 +96,24 @@ impl<'a> Overlay<'a> {
         }
     }
 
-    pub(crate) fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
-        self.writes.insert(key, Some(value));
+    pub(crate) fn put(&mut self, row: Row) {
+        self.writes.insert(row.key().encode(), Write::Put(row));
     }
 
-    pub(crate) fn remove(&mut self, key: Vec<u8>) {
-        self.writes.insert(key, None);
+    pub(crate) fn remove(&mut self, key: Key) {
+        self.writes.insert(key.encode(), Write::Remove(key));
+    }
+
+    /// Adds or removes an index entry.
+    #[expect(
+        clippy::fn_params_excessive_bools,
+        reason = "callers compute it from a row's state"
+    )]
+    pub(crate) fn index(&mut self, entry: Index, is_present: bool) {
+        match is_present {
+            true => self.put(Row::Index(entry)),
+            false => self.remove(Key::Index(entry)),
+        }
     }
 
     /// Takes over what an overlay on this one wrote.
@@ -71,44 +131,39 @@ impl<'a> Overlay<'a> {
 }
 
 impl Rows for Overlay<'_> {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFailure> {
-        match self.writes.get(key) {
-            Some(written) => Ok(written.clone()),
+    fn get(&self, key: &Key) -> Result<Option<Row>, StorageFailure> {
+        match (!self.is_clean())
+            .then(|| self.writes.get(&key.encode()))
+            .flatten()
+        {
+            Some(write) => Ok(write.row().cloned()),
             None => self.base.get(key),
         }
     }
 
-    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {
+    fn scan(&self, range: &Range, after: Option<&Key>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {
+        let (prefix, from) = (range.prefix(), after.map(Key::encode));
         let (mut written, mut removed) = (Vec::new(), 0_usize);
-        for (key, value) in self
-            .writes
-            .range::<[u8], _>((scan_start(prefix, after), Bound::Unbounded))
-        {
-            if !key.starts_with(prefix) || written.len() - removed == rows_max {
+        let bounds = (scan_start(&prefix, from.as_deref()), Bound::Unbounded);
+        for (key, write) in self.writes.range::<[u8], _>(bounds) {
+            if !key.starts_with(&prefix) || written.len() - removed == rows_max {
                 break;
             }
-            removed += usize::from(value.is_none());
-            written.push((key, value));
+            removed += usize::from(write.row().is_none());
+            written.push((key.clone(), write.row().cloned()));
         }
         // Every removed row may hide one of the base, so that many more are read.
-        let base = self.base.scan(prefix, after, rows_max.saturating_add(removed))?;
-        if written.is_empty() {
-            return Ok(base);
-        }
-        let mut merged: BTreeMap<_, _> = base.into_iter().map(|(key, value)| (key, Some(value))).collect();
-        for (key, value) in written {
-            merged.insert(key.clone(), value.clone());
-        }
-        Ok(merged
-            .into_iter()
-            .filter_map(|(key, value)| Some((key, value?)))
-            .take(rows_max)
-            .collect())
+        let base = self.base.scan(range, after, rows_max.saturating_add(removed))?;
+        Ok(merge(base, written, rows_max))
     }
 
-    fn prefetch(&self, key: &[u8]) {
-        // A row that this transaction has made is with no server.
-        if !self.writes.contains_key(key) {
+    fn derived_attempts(&self) -> u64 {
+        self.base.derived_attempts()
+    }
+
+    fn prefetch(&self, key: &Key) {
+        // No server has a row that this transaction made.
+        if !self.writes.contains_key(&key.encode()) {
             self.base.prefetch(key);
         }
     }

@@ -10,7 +10,7 @@ use tokio::sync::{Notify, oneshot};
 
 use super::memory::MemoryRows;
 use super::row_store::{RowStore, Scope};
-use super::rows::Writes;
+use super::rows::{Batch, encode_writes};
 use super::transaction::Transaction;
 use super::{Health, Sealed, Snapshot, StoreFuture};
 use crate::core::{Protection, Protections};
@@ -29,7 +29,7 @@ struct Disk {
     visible: MemoryRows,
     durable: MemoryRows,
     /// The commits between the two, oldest first.
-    unsynced: Vec<Writes>,
+    unsynced: Vec<Batch>,
     at_barrier: Vec<oneshot::Sender<()>>,
 }
 
@@ -85,7 +85,8 @@ impl SimulatedStore {
         let mut disk = self.disk();
         let mut transaction = Transaction::begin(&disk.visible, self.protections)?;
         let answer = job(&mut transaction)?;
-        if let Some((writes, _)) = transaction.finish()? {
+        if let Some((writes, _)) = transaction.finish() {
+            let writes = encode_writes(writes)?;
             disk.visible.apply(writes.clone());
             disk.unsynced.push(writes);
             self.written.notify_one();

@@ -1,9 +1,12 @@
-use super::rows::{Overlay, Row, Rows, Writes};
+use super::memory::MemoryRows;
+use super::records::LedgerRow;
+use super::rows::{Overlay, Rows, Writes};
+use super::schema::{Index, Range, Row};
 use super::{MemoryStore, conformance};
-use crate::error::{ClaimError, StorageFailure, StoreError};
+use crate::error::{ClaimError, StoreError};
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
-use crate::types::Claim;
+use crate::types::{Claim, ClaimId};
 
 #[tokio::test]
 async fn the_memory_store_passes_the_suite() {
@@ -54,37 +57,24 @@ async fn a_full_memory_store_refuses_and_applies_nothing() {
     assert!(report.is_clean());
 }
 
-/// Plain rows under an overlay.
-struct Base(Vec<Row>);
-
-impl Rows for Base {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFailure> {
-        Ok(self.0.iter().find(|row| row.0 == key).map(|row| row.1.clone()))
-    }
-
-    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {
-        let rows = self.0.iter().filter(|(key, _)| key.starts_with(prefix));
-        Ok(rows
-            .filter(|(key, _)| after.is_none_or(|after| key.as_slice() > after))
-            .take(rows_max)
-            .cloned()
-            .collect())
-    }
-}
-
 /// An overlay scans as the rows will read once its writes are applied, wherever writes, removals and pages fall.
 #[test]
 fn an_overlay_reads_as_the_rows_will() {
-    let row = |key: u8, value: u8| (vec![b'x', key], vec![value]);
-    let base = Base((0..8).map(|key| row(key * 2, key)).collect());
+    let row = |id, amount| {
+        let (event, item) = (String::new(), String::new());
+        Row::Ledger(1, ClaimId::new(id), LedgerRow { event, item, amount })
+    };
+    let empty = MemoryRows::default();
+    let mut base = Overlay::new(&empty);
+    (0..8).for_each(|id| base.put(row(id * 2, id.cast_signed())));
     let mut overlay = Overlay::new(&base);
-    for key in [0, 4, 6, 14] {
-        overlay.remove(vec![b'x', key]);
+    for id in [0, 4, 6, 14] {
+        overlay.remove(row(id, 0).key());
     }
-    overlay.put(vec![b'x', 3], vec![33]);
-    overlay.put(vec![b'x', 4], vec![44]);
-    overlay.put(vec![b'x', 8], vec![88]);
-    overlay.put(b"y".to_vec(), vec![99]);
+    for (id, amount) in [(3, 33), (4, 44), (8, 88)] {
+        overlay.put(row(id, amount));
+    }
+    overlay.index(Index::Open(1, ClaimId::new(9)), true);
 
     let expected = vec![
         row(2, 1),
@@ -97,8 +87,10 @@ fn an_overlay_reads_as_the_rows_will() {
     for page in 1..8 {
         let mut read = Vec::new();
         loop {
-            let after = read.last().map(|row: &Row| row.0.clone());
-            let rows = overlay.scan(b"x", after.as_deref(), page).unwrap();
+            let after = read.last().map(Row::key);
+            let rows = overlay
+                .scan(&Range::Ledger(Some(1)), after.as_ref(), page)
+                .unwrap();
             assert!(rows.len() <= page);
             if rows.is_empty() {
                 break;
@@ -107,9 +99,9 @@ fn an_overlay_reads_as_the_rows_will() {
         }
         assert_eq!(read, expected, "pages of {page}");
     }
-    assert_eq!(overlay.get(b"x\x06").unwrap(), None);
-    assert_eq!(overlay.get(b"x\x08").unwrap(), Some(vec![88]));
-    assert_eq!(overlay.get(b"x\x02").unwrap(), Some(vec![1]));
+    assert_eq!(overlay.get(&row(6, 0).key()).unwrap(), None);
+    assert_eq!(overlay.get(&row(8, 0).key()).unwrap(), Some(row(8, 88)));
+    assert_eq!(overlay.get(&row(2, 0).key()).unwrap(), Some(row(2, 1)));
     let writes: Writes = overlay.into_writes();
     assert_eq!(writes.len(), 7);
 }

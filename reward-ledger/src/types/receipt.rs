@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use lease_core::FenceToken;
+use lease_core::{Fence, FenceToken};
 
 use super::{
     Amount, AttemptId, Authority, Claim, ClaimId, Extras, InvalidReceipt, Item, PlayerId, UnixMillis,
@@ -98,8 +98,12 @@ impl Receipt {
     /// The token it was granted with; `None` marks an unfenced claim.
     #[must_use]
     pub fn token(&self) -> Option<FenceToken> {
+        self.fence().map(|fence| fence.token)
+    }
+
+    pub(crate) fn fence(&self) -> Option<&Fence> {
         match self.authority() {
-            Authority::Fenced(fence) => Some(fence.token),
+            Authority::Fenced(fence) => Some(fence),
             Authority::Unfenced => None,
         }
     }

@@ -19,11 +19,6 @@ impl UnixMillis {
         self.0
     }
 
-    /// The next millisecond; stays at the last one, which no clock shows.
-    pub(crate) const fn next(self) -> Self {
-        Self(self.0.saturating_add(1))
-    }
-
     /// Adds a duration.
     #[must_use]
     pub fn after(self, span: Duration) -> Self {

@@ -168,3 +168,46 @@ fn authorities_of_a_target_that_cannot_be_read_are_an_error() {
         "{empty:#?}"
     );
 }
+
+fn delivered_rows_are_pruned(store: &str) {
+    let serving = Serving::start(store);
+    let claims = (1..=600).map(|number| {
+        serde_json::json!({
+            "resource": "lock", "fence_token": 1, "player_id": number, "reward_event_id": "daily",
+            "attempt_id": format!("try-{number}"), "amount": 5,
+        })
+    });
+    for claims in Vec::from_iter(claims).chunks(200) {
+        let batch = serde_json::json!({ "mode": "all", "claims": claims });
+        assert_eq!(serving.post("/v1/claims/batch", &batch.to_string()).0, 200);
+    }
+    let prune = |store: &str, age| outbox(store, &["prune", "--older-than", age]);
+    done(
+        &prune(&format!("http://{}", serving.address), "0s"),
+        "0 rows pruned",
+    );
+    assert_eq!(serving.stop(), Some(0));
+
+    let outside = Outside::start(Mood::Well);
+    let target = format!("http://{}/items", outside.address);
+    let serving = Serving::start_with(store, &["--target", &target]);
+    let url = format!("http://{}", serving.address);
+    let is_delivered = |_| serving.get("/v1/audit").1.contains(r#""delivered":"600""#);
+    assert!((0..LOOKS_MAX).any(is_delivered));
+    done(&prune(&url, "30d"), "0 rows pruned");
+    assert_eq!(prune(&url, "30").code, Some(2));
+    assert_eq!(prune(&url, "0s").stdout, "600 rows pruned\n");
+    assert_eq!(serving.stop(), Some(0));
+
+    let serving = Serving::start_with(store, &["--target", &target, "--outbox-retention", "1ms"]);
+    assert_eq!(serving.post("/v1/claims", &body(102)).0, 201);
+    assert!((0..LOOKS_MAX).any(|_| serving.get("/v1/outbox?state=all&after=600").1.contains("pruned")));
+    assert_eq!(serving.stop(), Some(0));
+    done(&run(store, &["audit"]), "601 claims");
+    assert_eq!(run(store, &["export"]).stdout.matches("pruned").count(), 601);
+}
+
+#[tokio::test]
+async fn delivered_rows_are_pruned_on_each_store() {
+    crate::spellings::on_each_store(delivered_rows_are_pruned).await;
+}

@@ -154,6 +154,33 @@ async fn a_sled_ledger_and_an_export_of_format_3_open_whole() {
     .await;
 }
 
+/// Both were written by `format-4/generate`: with each row stored by itself, and with packed grants.
+#[test]
+fn sled_ledgers_of_formats_4_and_5_open_whole() {
+    for format in ["../format-4", "../format-5"] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut unpack = Command::new("tar");
+        unpack
+            .arg("-xzf")
+            .arg(fixture(format).join("sled.tar.gz"))
+            .current_dir(&dir);
+        assert!(unpack.status().unwrap().success());
+        let store = format!("sled:{}", dir.path().display());
+        let export = std::fs::read_to_string(fixture(format).join("sled.jsonl")).unwrap();
+        for _restart in 0..2 {
+            let exported = run(&store, &["export"]).stdout;
+            assert_eq!(
+                Vec::from_iter(exported.lines().skip(1)),
+                Vec::from_iter(export.lines().skip(1))
+            );
+            crate::done(&run(&store, &["audit"]), "4 claims of 2 players, 1 reversals");
+        }
+        let service = Serving::start(&store);
+        is_refused_for(&service, 42, "s34:player-42:rank-1", "s34:player-42:Rank-1");
+        assert_eq!(claim(&service, 42, "s34:player-42:rank-2").0, 201);
+    }
+}
+
 #[tokio::test]
 async fn a_database_is_migrated_by_its_owner_and_served_without_new_grants() {
     let owner = old_database().await;

@@ -2,23 +2,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use lease_core::FenceToken;
+
 use super::columns::{
-    Answers, Attempts, Claims, Columns, Fences, Ledger, Outbox, OutboxMoves, Reversals, bad_key, clamped,
+    Answers, Attempts, Claims, Columns, Fences, Ledger, Outbox, OutboxMoves, Reversals, clamped,
 };
-use super::fetch::corrupt;
 use super::link::{Link, Params};
 use super::payments::Payments;
+use super::pruned::PrunedRows;
 use super::purchases::write_voids;
 use super::rows::LoadedRows;
 use super::statements as sql;
 use super::trouble::Trouble;
-use super::{millis, signed};
+use super::{millis, token_column};
+use crate::core::delivery;
 use crate::error::StorageFailure;
-use crate::store::codec::{self, Record};
-use crate::store::keys;
-use crate::store::outbox_records::{OutboxRow, ReversalRow};
-use crate::store::records::{AttemptRow, ImportRow, LedgerRow, SourceRow, VoidRow};
-use crate::store::rows::{Rows as _, Writes};
+use crate::store::outbox_records::{OutboxRow, SubjectRow};
+use crate::store::records::{ImportRow, VoidRow};
+use crate::store::rows::{Write, Writes};
+use crate::store::schema::{Key, PlayerKey, Row, Tables as _};
 use crate::types::{AttemptId, ClaimId, Receipt};
 
 /// All writes of one group.
@@ -30,10 +32,11 @@ pub(super) struct Changes {
     ledger: Ledger,
     outbox: Outbox,
     outbox_moved: OutboxMoves,
+    pruned: PrunedRows,
     attempts: Attempts,
     answers: Answers,
     payments: Payments,
-    voids: Vec<(Vec<u8>, VoidRow)>,
+    voids: Vec<(PlayerKey, String, VoidRow)>,
     import: Option<ImportRow>,
     forgotten: Forgotten,
     /// When each claim and reversal of this group was made.
@@ -51,134 +54,100 @@ impl Changes {
     /// The writes by table, over what was read.
     pub(super) fn of(writes: Writes, rows: &LoadedRows) -> Result<Self, StorageFailure> {
         let mut changes = Self::default();
+        let mut gone = BTreeSet::new();
+        for write in writes.values() {
+            changes.prepare(write, &writes, rows, &mut gone)?;
+        }
         let mut bound = BTreeSet::new();
-        // An answer that was forgotten, and given anew in the same transaction, is a row that goes as well.
-        let gone: BTreeSet<Vec<u8>> = writes
-            .iter()
-            .filter(|(key, value)| key.starts_with(keys::ATTEMPTS) && (value.is_none() || rows.has(key)))
-            .map(|(key, _)| key.clone())
-            .collect();
-        for key in &gone {
-            changes.forget(key)?;
-        }
-        // Reversals and claims first: others take their times from them.
-        for (key, value) in &writes {
-            match (key.first(), value) {
-                (Some(b'c'), Some(value)) => changes.claim(key, value, &writes, rows)?,
-                (Some(b'v'), Some(value)) => changes.reversal(key, value)?,
-                _ => {}
-            }
-        }
-        for (key, value) in writes {
-            match (key.first(), value) {
-                (Some(b'c' | b'v'), Some(_)) => {}
-                (Some(b'f'), Some(value)) => changes.fences.push(&key, decode(&key, &value)?)?,
-                (Some(b'l'), Some(value)) => changes.ledger_row(&key, &value)?,
-                (Some(b'o'), Some(value)) => changes.outbox_row(&key, &value, rows)?,
-                (Some(b'a'), Some(value)) => changes.attempt(&key, &value, |attempt| {
-                    rows.is_bound(attempt, &gone) || !bound.insert(attempt.clone())
-                })?,
-                (Some(b'p'), Some(value)) => changes.payments.push(&key, decode(&key, &value)?)?,
-                (Some(b'y'), Some(value)) => changes.voids.push((key.clone(), decode(&key, &value)?)),
-                (Some(b'a'), None) => {}
-                (Some(b'm'), Some(value)) if key == keys::IMPORT => {
-                    changes.import = Some(decode(&key, &value)?);
+        for write in writes.into_values() {
+            let row = match write {
+                Write::Put(row) => row,
+                Write::Remove(Key::Attempt(..) | Key::Index(_)) => continue,
+                Write::Remove(key) => return Err(key.corrupt("rows of this table are never removed")),
+            };
+            match row {
+                Row::Import(row) => changes.import = Some(row),
+                Row::Fence(resource, row) => changes.fences.push(&resource, row),
+                Row::Void(player, event, row) => changes.voids.push((player, event, row)),
+                Row::Ledger(player, id, row) => {
+                    let at_ms = changes.made_at.get(&id).copied().unwrap_or_default();
+                    changes.ledger.push(id, player, at_ms, row);
                 }
-                // Lists are read out of the tables, and numbers are drawn from a sequence.
-                (
-                    Some(
-                        b'r' | b'm' | b'q' | b'h' | b'd' | b'e' | b't' | b'w' | b'n' | b's' | b'x' | b'u'
-                        | b'k',
-                    ),
-                    _,
-                ) => {}
-                _ => {
-                    return Err(corrupt(
-                        "written",
-                        key.escape_ascii(),
-                        "no table keeps such a row",
-                    ));
+                Row::Outbox(id, row) => changes.outbox_row(id, row, rows)?,
+                Row::Reversal(claim, row) => changes.reversals.push(claim, clamped(row.at_ms), row),
+                Row::Attempt(attempt, token, row) => {
+                    changes
+                        .answers
+                        .push(attempt.as_str().to_owned(), token_column(token), &row);
+                    if rows.answers(&attempt).all(|(key, _)| gone.contains(key))
+                        && bound.insert(attempt.clone())
+                    {
+                        changes.attempts.push(&attempt, row);
+                    }
                 }
+                Row::Payment(attempt, row) => changes.payments.push(&attempt, *row)?,
+                // Written with their claim, derived from the tables, or drawn from a sequence.
+                Row::Claim(..) | Row::Spelling(..) | Row::Source(..) | Row::Index(_) | Row::Head(_) => {}
+                Row::Corrupt(..) => return Err(row.unreadable()),
             }
         }
         Ok(changes)
     }
 
-    fn claim(
+    /// Takes what other rows depend on: claims, the times of reversals, and the answers that are `gone`.
+    fn prepare(
         &mut self,
-        key: &[u8],
-        value: &[u8],
+        write: &Write,
         writes: &Writes,
         rows: &LoadedRows,
+        gone: &mut BTreeSet<Key>,
     ) -> Result<(), StorageFailure> {
-        let receipt =
-            Receipt::from_bytes(value).map_err(|error| corrupt("claim", key.escape_ascii(), error))?;
+        match write {
+            Write::Put(Row::Claim(.., receipt)) => self.claim(receipt, writes, rows)?,
+            Write::Put(Row::Reversal(_, row)) => {
+                self.made_at.insert(ClaimId::new(row.id), clamped(row.at_ms));
+            }
+            // An answer that was forgotten and given again in this transaction is deleted too.
+            Write::Put(Row::Attempt(attempt, token, _)) | Write::Remove(Key::Attempt(attempt, token)) => {
+                let key = Key::Attempt(attempt.clone(), *token);
+                if write.row().is_none() || rows.loaded(&key).is_some() {
+                    self.forgotten.push(attempt, *token);
+                    gone.insert(key);
+                }
+            }
+            Write::Put(_) | Write::Remove(_) => {}
+        }
+        Ok(())
+    }
+
+    fn claim(&mut self, receipt: &Receipt, writes: &Writes, rows: &LoadedRows) -> Result<(), StorageFailure> {
+        let written = |key: Key| writes.get(&key.encode()).and_then(Write::row);
         let at_ms = millis(receipt.recorded_at());
         self.made_at.insert(receipt.claim_id(), at_ms);
-        let spelling = keys::spelling(receipt.player(), receipt.event());
-        let first = writes.get(&spelling).cloned().flatten().or(rows.get(&spelling)?);
-        let canonical = receipt.event().canonical().as_bytes();
-        let mut redeemed = None;
-        if let Some(source_key) = receipt.source_key()
-            && let Some(Some(row)) = writes.get(&keys::source(source_key))
-            && decode::<SourceRow>(key, row)?.claim_id == receipt.claim_id().get()
-        {
-            redeemed = Some(source_key);
+        let (player, canonical) = (receipt.player().key(), receipt.event().canonical());
+        let first = match written(Key::Spelling(player, canonical.to_owned())) {
+            Some(Row::Spelling(.., first)) => Some(first.clone()),
+            Some(_) | None => rows.spelling(player, canonical.to_owned())?,
+        };
+        let redeemed = receipt.source_key().filter(|key| {
+            let source = written(Key::Source((*key).to_owned()));
+            matches!(source, Some(Row::Source(_, row)) if row.claim_id == receipt.claim_id().get())
+        });
+        let first = first.as_ref().map_or(canonical, |first| first.as_str());
+        self.claims.push(receipt, at_ms, first, redeemed);
+        Ok(())
+    }
+
+    fn outbox_row(&mut self, id: ClaimId, row: OutboxRow, rows: &LoadedRows) -> Result<(), StorageFailure> {
+        let pruned = delivery::pruned_by(&row.progress()).filter(|_| row.subject == SubjectRow::Grant);
+        match (pruned, rows.outbox(id)?) {
+            (Some(delivered_by), before) => {
+                self.pruned.push(id, delivered_by);
+                self.pruned.stored += u64::from(before.is_some());
+            }
+            (None, Some(before)) => self.outbox_moved.push(id, &before, row),
+            (None, None) => self.outbox.push(id, row),
         }
-        self.claims
-            .push(&receipt, at_ms, first.as_deref().unwrap_or(canonical), redeemed);
-        Ok(())
-    }
-
-    fn reversal(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageFailure> {
-        let row: ReversalRow = decode(key, value)?;
-        let claim_id = keys::read_number(key).ok_or_else(|| bad_key(key))?;
-        let at_ms = clamped(row.at_ms);
-        self.made_at.insert(ClaimId::new(row.id), at_ms);
-        self.reversals.push(claim_id, at_ms, row);
-        Ok(())
-    }
-
-    fn ledger_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageFailure> {
-        let row: LedgerRow = decode(key, value)?;
-        let (player, id) = keys::read_ledger(key).ok_or_else(|| bad_key(key))?;
-        let at_ms = self.made_at.get(&id).copied().unwrap_or_default();
-        self.ledger.push(id, player, at_ms, row);
-        Ok(())
-    }
-
-    fn outbox_row(&mut self, key: &[u8], value: &[u8], rows: &LoadedRows) -> Result<(), StorageFailure> {
-        let row: OutboxRow = decode(key, value)?;
-        let id = keys::read_outbox(key).ok_or_else(|| bad_key(key))?;
-        match rows.get(key)? {
-            Some(before) => self.outbox_moved.push(id, &decode(key, &before)?, row),
-            None => self.outbox.push(id, row),
-        }
-        Ok(())
-    }
-
-    fn attempt(
-        &mut self,
-        key: &[u8],
-        value: &[u8],
-        is_bound: impl FnOnce(&AttemptId) -> bool,
-    ) -> Result<(), StorageFailure> {
-        let row: AttemptRow = decode(key, value)?;
-        let (attempt, token) = keys::read_attempt(key).ok_or_else(|| bad_key(key))?;
-        let token = token.map_or(0, |token| signed(token.get()));
-        self.answers.push(attempt.as_str().to_owned(), token, &row);
-        if !is_bound(&attempt) {
-            self.attempts.push(&attempt, row);
-        }
-        Ok(())
-    }
-
-    fn forget(&mut self, key: &[u8]) -> Result<(), StorageFailure> {
-        let (attempt, token) = keys::read_attempt(key).ok_or_else(|| bad_key(key))?;
-        self.forgotten.attempt.push(attempt.as_str().to_owned());
-        self.forgotten
-            .token
-            .push(token.map_or(0, |token| signed(token.get())));
         Ok(())
     }
 
@@ -187,6 +156,7 @@ impl Changes {
     pub(super) async fn write(&self, link: &Link, insert_claims: &'static str) -> Result<(), Trouble> {
         write_voids(link, &self.voids).await?;
         self.forgotten.write(link).await?;
+        self.pruned.write(link).await?;
         if let Some(import) = &self.import {
             let params: Params<'_> = &[&clamped(import.exported_ms), &import.is_finished];
             link.write("note an import", sql::PUT_IMPORT, params).await?;
@@ -216,6 +186,11 @@ impl Changes {
 }
 
 impl Forgotten {
+    fn push(&mut self, attempt: &AttemptId, token: Option<FenceToken>) {
+        self.attempt.push(attempt.as_str().to_owned());
+        self.token.push(token_column(token));
+    }
+
     async fn write(&self, link: &Link) -> Result<(), Trouble> {
         if self.attempt.is_empty() {
             return Ok(());
@@ -251,8 +226,4 @@ async fn insert<const N: usize>(
         true => Written::All,
         false => Written::Fewer,
     })
-}
-
-fn decode<T: Record>(key: &[u8], value: &[u8]) -> Result<T, StorageFailure> {
-    codec::decode(value).map_err(|error| corrupt(T::NAME, key.escape_ascii(), error))
 }

@@ -1,11 +1,9 @@
 //! The tables as columns: a vector for each column, the parameters of one statement.
 
+use lease_core::LeaseName;
 use tokio_postgres::types::ToSql;
 
-use super::fetch::corrupt;
 use super::{millis, part_of, signed};
-use crate::error::StorageFailure;
-use crate::store::keys;
 use crate::store::outbox_records::{DoubtRow, OutboxRow, ReversalRow, StateRow};
 use crate::store::records::{AnswerRow, AttemptRow, FenceRow, LedgerRow, ReceiptShown};
 use crate::types::{AttemptId, Authority, ClaimId, PlayerId, Receipt, UnixMillis};
@@ -39,8 +37,7 @@ impl Fences {
         }
     }
 
-    pub(super) fn push(&mut self, key: &[u8], row: FenceRow) -> Result<(), StorageFailure> {
-        let resource = keys::read_fence(key).ok_or_else(|| bad_key(key))?;
+    pub(super) fn push(&mut self, resource: &LeaseName, row: FenceRow) {
         let (from, at_ms, reason) = match row.last_reset {
             Some(reset) => (
                 Some(signed(reset.from)),
@@ -54,7 +51,6 @@ impl Fences {
         self.reset_from.push(from);
         self.reset_at_ms.push(at_ms);
         self.reset_reason.push(reason);
-        Ok(())
     }
 }
 
@@ -100,13 +96,7 @@ impl Claims {
     }
 
     /// `first` is the spelling under which the event was first granted.
-    pub(super) fn push(
-        &mut self,
-        receipt: &Receipt,
-        at_ms: i64,
-        first: &[u8],
-        redeemed_source: Option<&str>,
-    ) {
+    pub(super) fn push(&mut self, receipt: &Receipt, at_ms: i64, first: &str, redeemed_source: Option<&str>) {
         let (resource, token) = match receipt.authority() {
             Authority::Fenced(fence) => (
                 Some(fence.resource.as_bytes().to_vec()),
@@ -127,8 +117,7 @@ impl Claims {
         self.event_key.push(receipt.event().canonical().to_owned());
         self.player_text.push(receipt.player().text().map(str::to_owned));
         self.redeemed_source.push(redeemed_source.map(str::to_owned));
-        self.is_duplicate
-            .push(receipt.event().as_str().as_bytes() != first);
+        self.is_duplicate.push(receipt.event().as_str() != first);
     }
 }
 
@@ -157,9 +146,9 @@ impl Ledger {
         }
     }
 
-    pub(super) fn push(&mut self, id: ClaimId, player: PlayerId, at_ms: i64, row: LedgerRow) {
+    pub(super) fn push(&mut self, id: ClaimId, player: i64, at_ms: i64, row: LedgerRow) {
         self.id.push(signed(id.get()));
-        self.player.push(player.key());
+        self.player.push(player);
         self.event.push(row.event);
         self.item.push(row.item);
         self.amount.push(row.amount);
@@ -388,10 +377,6 @@ impl Answers {
         self.receipt_shown.push(shown);
         self.fields.push(fields);
     }
-}
-
-pub(super) fn bad_key(key: &[u8]) -> StorageFailure {
-    corrupt("written", key.escape_ascii(), "its key is not of its kind")
 }
 
 /// A time that a column holds.

@@ -1,22 +1,20 @@
 //! Reads what a run has missed, many units by one statement, and shows it as rows.
 
-use tokio_postgres::Row;
+use tokio_postgres::Row as SqlRow;
 use tokio_postgres::types::ToSql;
 
+use super::decode::{
+    column, put_answer, put_claim, put_fence, put_ledger, put_outbox, put_pruned, put_reversal,
+};
 use super::link::{Link, Params};
-use super::number;
 use super::payments::{self, put_payment};
 use super::purchases::{self, put_source, put_void};
-use super::rows::{LoadedRows, Misses, Unit};
-use super::scans;
-use super::trouble::{Trouble, failed};
-use crate::error::{Cause, StorageFailure};
+use super::rows::{LoadedRows, Misses};
+use super::trouble::Trouble;
+use super::{id_column, pruned, scans};
+use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
-use crate::store::codec::{self, Record};
-use crate::store::keys;
-use crate::store::outbox_records::{DoubtRow, OutboxRow, ReversalRow, StateRow, SubjectRow};
-use crate::store::records::{AnswerRow, AttemptRow, FenceRow, LedgerRow, ReceiptShown, ResetRow};
-use crate::types::{AttemptId, ClaimId, PlayerId, Receipt, UnixMillis};
+use crate::store::schema::{Key, Row};
 
 /// Makes the fences that are missing, so that there is a row to lock: `SELECT .. FOR UPDATE` locks nothing where no row
 /// is. Where another session makes the same row, this waits for it. In order, so that sessions never wait in a circle.
@@ -64,6 +62,7 @@ pub(super) const PREPARED: &[&str] = &[
     ANSWERS,
     SPELLINGS,
     payments::BY_ID,
+    pruned::BY_ID,
     purchases::SOURCES,
     purchases::VOIDS,
 ];
@@ -94,23 +93,24 @@ struct Wanted {
 }
 
 impl Wanted {
-    fn of(units: impl IntoIterator<Item = Unit>, rows: &mut LoadedRows) -> Self {
+    fn of(units: impl IntoIterator<Item = Key>, rows: &mut LoadedRows) -> Self {
         let mut wanted = Self::default();
         for unit in units {
             if rows.knows(&unit) {
                 continue;
             }
             match &unit {
-                Unit::Fence(name) => wanted.fences.push(name.clone()),
-                Unit::Claim(player, event) => wanted.claims.extend([(*player, event.clone())]),
-                Unit::Spelling(player, event) => wanted.spellings.push(format!("{player} {event}")),
-                Unit::Ledger(_, id) => wanted.ledger.push(*id),
-                Unit::Outbox(id) => wanted.outbox.push(*id),
-                Unit::Reversal(id) => wanted.reversals.push(*id),
-                Unit::Attempt(attempt) => wanted.attempts.push(attempt.clone()),
-                Unit::Payment(attempt) => wanted.payments.push(attempt.clone()),
-                Unit::Source(key) => wanted.sources.push(key.clone()),
-                Unit::Void(player, event) => wanted.voids.extend([(*player, event.clone())]),
+                Key::Fence(name) => wanted.fences.push(name.as_bytes().to_vec()),
+                Key::Claim(player, event) => wanted.claims.extend([(*player, event.clone())]),
+                Key::Spelling(player, event) => wanted.spellings.push(format!("{player} {event}")),
+                Key::Ledger(_, id) => wanted.ledger.push(id_column(*id)),
+                Key::Outbox(id) => wanted.outbox.push(id_column(*id)),
+                Key::Reversal(id) => wanted.reversals.push(id_column(*id)),
+                Key::Attempt(attempt, _) => wanted.attempts.push(attempt.to_string()),
+                Key::Payment(attempt) => wanted.payments.push(attempt.to_string()),
+                Key::Source(key) => wanted.sources.push(key.clone()),
+                Key::Void(player, event) => wanted.voids.extend([(*player, event.clone())]),
+                Key::Head() | Key::Import() | Key::Index(_) | Key::Malformed(_) => {}
             }
             rows.know(unit);
         }
@@ -144,16 +144,17 @@ pub(super) async fn fetch(
 
 /// What was found of each kind.
 struct Found {
-    fences: Vec<Row>,
-    attempts: Vec<Row>,
-    claims: Vec<Row>,
-    spellings: Vec<Row>,
-    ledger: Vec<Row>,
-    outbox: Vec<Row>,
-    reversals: Vec<Row>,
-    payments: Vec<Row>,
-    sources: Vec<Row>,
-    voids: Vec<Row>,
+    fences: Vec<SqlRow>,
+    attempts: Vec<SqlRow>,
+    claims: Vec<SqlRow>,
+    spellings: Vec<SqlRow>,
+    ledger: Vec<SqlRow>,
+    outbox: Vec<SqlRow>,
+    pruned: Vec<SqlRow>,
+    reversals: Vec<SqlRow>,
+    payments: Vec<SqlRow>,
+    sources: Vec<SqlRow>,
+    voids: Vec<SqlRow>,
 }
 
 /// Runs a statement over `keys`, unless there are none.
@@ -162,7 +163,7 @@ async fn read<T: ToSql + Sync>(
     action: &'static str,
     text: &'static str,
     keys: &Vec<T>,
-) -> Result<Vec<Row>, Trouble> {
+) -> Result<Vec<SqlRow>, Trouble> {
     match keys.is_empty() {
         true => Ok(Vec::new()),
         false => link.rows(action, text, &[keys]).await,
@@ -175,7 +176,7 @@ async fn read_events(
     action: &'static str,
     text: &'static str,
     keys: &(Vec<i64>, Vec<String>),
-) -> Result<Vec<Row>, Trouble> {
+) -> Result<Vec<SqlRow>, Trouble> {
     let params: Params<'_> = &[&keys.0, &keys.1];
     match keys.0.is_empty() {
         true => Ok(Vec::new()),
@@ -189,7 +190,21 @@ async fn read_units(link: &Link, wanted: &Wanted, hold: Hold) -> Result<Found, T
         Hold::Yes => (&wanted.fences, LOCK_FENCES, &wanted.attempts),
         Hold::No => (&no_fences, READ_FENCES, &no_attempts),
     };
-    let (_, fences, _, attempts, claims, spellings, sources, voids, ledger, outbox, reversals, payments) = tokio::try_join!(
+    let (
+        _,
+        fences,
+        _,
+        attempts,
+        claims,
+        spellings,
+        sources,
+        voids,
+        ledger,
+        outbox,
+        pruned,
+        reversals,
+        payments,
+    ) = tokio::try_join!(
         biased;
         read(link, "make the fences", MAKE_FENCES, made),
         read(link, "read the fences", fences, &wanted.fences),
@@ -201,6 +216,7 @@ async fn read_units(link: &Link, wanted: &Wanted, hold: Hold) -> Result<Found, T
         read_events(link, "read voids", purchases::VOIDS, &wanted.voids),
         read(link, "read the ledger", LEDGER, &wanted.ledger),
         read(link, "read the outbox", OUTBOX, &wanted.outbox),
+        read(link, "read the outbox", pruned::BY_ID, &wanted.outbox),
         read(link, "read reversals", REVERSALS, &wanted.reversals),
         read(link, "read payments", payments::BY_ID, &wanted.payments),
     )?;
@@ -211,6 +227,7 @@ async fn read_units(link: &Link, wanted: &Wanted, hold: Hold) -> Result<Found, T
         spellings,
         ledger,
         outbox,
+        pruned,
         reversals,
         payments,
         sources,
@@ -220,20 +237,28 @@ async fn read_units(link: &Link, wanted: &Wanted, hold: Hold) -> Result<Found, T
 
 impl Found {
     /// Answers with further units that those which were found bring up.
-    fn put(&self, rows: &mut LoadedRows) -> Result<Vec<Unit>, StorageFailure> {
+    fn put(&self, rows: &mut LoadedRows) -> Result<Vec<Key>, StorageFailure> {
         let mut further = Vec::new();
         for row in &self.fences {
             put_fence(rows, row)?;
         }
         for row in &self.claims {
-            put_claim(rows, row, 0)?;
+            put_claim(rows, row, [0, 1, 2])?;
         }
         for row in &self.spellings {
-            let claim = keys::read_claim(&put_claim(rows, row, 0)?);
-            let receipt = Receipt::from_bytes(column::<&[u8]>(row, 2)?);
-            let claim = receipt.map_or(claim, |receipt| Some((receipt.player(), receipt.event().clone())));
-            if let Some((player, event)) = claim.filter(|(_, event)| !event.is_canonical()) {
-                rows.put(keys::spelling(player, &event), event.as_str().into());
+            let key = put_claim(rows, row, [0, 1, 2])?;
+            let event = match rows.loaded(&key) {
+                Some(Row::Claim(.., receipt)) => receipt.event().clone(),
+                Some(_) | None => {
+                    RewardEventId::stored(column(row, 1)?).map_err(|error| key.corrupt(error))?
+                }
+            };
+            if !event.is_canonical() {
+                rows.put(Row::Spelling(
+                    column(row, 0)?,
+                    event.canonical().to_owned(),
+                    event,
+                ));
             }
         }
         for row in &self.ledger {
@@ -241,6 +266,9 @@ impl Found {
         }
         for row in &self.outbox {
             further.extend(put_outbox(rows, row)?);
+        }
+        for row in &self.pruned {
+            further.extend(put_pruned(rows, row)?);
         }
         for row in &self.reversals {
             further.push(put_reversal(rows, row, 0)?);
@@ -259,237 +287,4 @@ impl Found {
         }
         Ok(further)
     }
-}
-
-/// A fence of `resource, token, reset_from, reset_at_ms, reset_reason`; answers with its key, if a claim or an operator
-/// has set it.
-pub(super) fn put_fence(rows: &mut LoadedRows, row: &Row) -> Result<Option<Vec<u8>>, StorageFailure> {
-    let bytes: &[u8] = column(row, 0)?;
-    let resource = lease_core::LeaseName::new(bytes)
-        .map_err(|_| corrupt("fence", bytes.escape_ascii(), "its resource is too long"))?;
-    let reset_from: Option<i64> = column(row, 2)?;
-    let last_reset = match reset_from {
-        Some(from) => Some(ResetRow {
-            from: number("fence", from)?,
-            at_ms: number("fence", column(row, 3)?)?,
-            reason: column(row, 4)?,
-        }),
-        None => None,
-    };
-    let token = number("fence", column(row, 1)?)?;
-    rows.know(Unit::Fence(bytes.to_vec()));
-    if token == 0 && last_reset.is_none() {
-        return Ok(None);
-    }
-    let key = keys::fence(&resource);
-    rows.put(key.clone(), encode(&FenceRow { token, last_reset })?);
-    Ok(Some(key))
-}
-
-/// A claim of `player_id, reward_event_id, receipt` from column `at` on.
-pub(super) fn put_claim(rows: &mut LoadedRows, row: &Row, at: usize) -> Result<Vec<u8>, StorageFailure> {
-    let (player, event): (i64, &str) = (column(row, at)?, column(row, at + 1)?);
-    let key = claim_key(player, event)?;
-    rows.know(Unit::Claim(player, event.to_owned()));
-    rows.put(key.clone(), column(row, at + 2)?);
-    Ok(key)
-}
-
-fn claim_key(player: i64, event: &str) -> Result<Vec<u8>, StorageFailure> {
-    let id = RewardEventId::stored(event).map_err(|error| corrupt("claim", event, error))?;
-    Ok(keys::claim(PlayerId::new(player), &id))
-}
-
-/// A ledger row of `player_id, id, reward_event_id, item, amount`.
-pub(super) fn put_ledger(rows: &mut LoadedRows, row: &Row) -> Result<Vec<u8>, StorageFailure> {
-    let (player, id): (i64, i64) = (column(row, 0)?, column(row, 1)?);
-    let record = LedgerRow {
-        event: column(row, 2)?,
-        item: column(row, 3)?,
-        amount: column(row, 4)?,
-    };
-    let key = keys::ledger(PlayerId::new(player), ClaimId::new(number("ledger", id)?));
-    rows.know(Unit::Ledger(player, id));
-    rows.put(key.clone(), encode(&record)?);
-    Ok(key)
-}
-
-/// An outbox row with what it is about; answers with what is to be read beside it.
-fn put_outbox(rows: &mut LoadedRows, row: &Row) -> Result<Option<Unit>, StorageFailure> {
-    let id = ClaimId::new(number("outbox", column(row, 0)?)?);
-    let (player, event): (i64, &str) = (column(row, 1)?, column(row, 2)?);
-    let about: i64 = column(row, 3)?;
-    let record = outbox_row(row, id);
-    let state = record.as_ref().ok().map(|record| (record.due(), &record.state));
-    // Publishers look for it in its player's partition.
-    let part: i16 = row.try_get("part").map_err(|error| failed("read a row", error))?;
-    if matches!(state, Some((Some(_), _))) && part == super::part_of(PlayerId::new(player)) {
-        rows.put(keys::open(PlayerId::new(player), id), Vec::new());
-    }
-    if matches!(state, Some((_, StateRow::Dead { .. }))) {
-        rows.put(keys::dead(id), Vec::new());
-    }
-    rows.put(keys::outbox(id), encode_if_whole(record)?);
-    rows.know(Unit::Claim(player, event.to_owned()));
-    if let Some(receipt) = column::<Option<Vec<u8>>>(row, 15)? {
-        rows.put(claim_key(player, event)?, receipt);
-    }
-    rows.know(Unit::Reversal(about));
-    match column::<Option<i64>>(row, 16)? {
-        // A grant and its reversal are read together: each decides whether the other may be sent.
-        Some(_) => put_reversal(rows, row, 16).map(|reversal| {
-            match reversal == Unit::Outbox(super::signed(id.get())) {
-                true => Some(Unit::Outbox(about)),
-                false => Some(reversal),
-            }
-        }),
-        None => Ok(None),
-    }
-}
-
-fn outbox_row(row: &Row, id: ClaimId) -> Result<OutboxRow, StorageFailure> {
-    let about = number("outbox", column(row, 3)?)?;
-    let state: &str = column(row, 4)?;
-    let time = |at: usize| -> Result<Option<u64>, StorageFailure> {
-        column::<Option<i64>>(row, at)?
-            .map(|at| number("outbox", at))
-            .transpose()
-    };
-    let state = match (state, time(5)?, time(7)?, time(8)?) {
-        ("pending", Some(due_ms), None, None) => StateRow::Pending { due_ms },
-        ("leased", Some(until_ms), Some(since_ms), None) => StateRow::Leased {
-            owner: column(row, 6)?,
-            since_ms,
-            until_ms,
-        },
-        ("delivered", None, None, Some(at_ms)) => StateRow::Delivered { at_ms },
-        ("dead", None, None, Some(at_ms)) => StateRow::Dead { at_ms },
-        ("discarded", None, None, Some(at_ms)) => StateRow::Discarded { at_ms },
-        _ => return Err(corrupt("outbox", id, "its columns are inconsistent")),
-    };
-    let tries = number("outbox", column(row, 10)?)?;
-    Ok(OutboxRow {
-        player: column(row, 1)?,
-        event: column(row, 2)?,
-        subject: match about == id.get() {
-            true => SubjectRow::Grant,
-            false => SubjectRow::Reversal { claim_id: about },
-        },
-        state,
-        epoch: number("outbox", column(row, 9)?)?,
-        tries: u32::try_from(tries).map_err(|error| corrupt("outbox", id, error))?,
-        first_sent_ms: time(11)?,
-        doubt: match column(row, 12)? {
-            true => DoubtRow::Unknown,
-            false => DoubtRow::NotDone,
-        },
-        note: column(row, 13)?,
-        resend_reason: column(row, 14)?,
-    })
-}
-
-/// A reversal of `claim_id, reversal_id, player_id, reward_event_id, at_ms, reason` from column `at` on; answers with its
-/// outbox row, which is to be read beside it.
-fn put_reversal(rows: &mut LoadedRows, row: &Row, at: usize) -> Result<Unit, StorageFailure> {
-    let (claim_id, id): (i64, i64) = (column(row, at)?, column(row, at + 1)?);
-    let record = ReversalRow {
-        id: number("reversal", id)?,
-        player: column(row, at + 2)?,
-        event: column(row, at + 3)?,
-        at_ms: number("reversal", column(row, at + 4)?)?,
-        reason: column(row, at + 5)?,
-    };
-    let key = keys::reversal(ClaimId::new(number("reversal", claim_id)?));
-    rows.put(key, encode(&record)?);
-    Ok(Unit::Outbox(id))
-}
-
-/// An answer and what its attempt is bound to, as [`ANSWERS`] reads them; answers with its key.
-pub(super) fn put_answer(rows: &mut LoadedRows, row: &Row) -> Result<Vec<u8>, StorageFailure> {
-    let text: &str = column(row, 0)?;
-    let attempt = AttemptId::new(text).map_err(|error| corrupt("answer", text, error))?;
-    let token = match number("answer", column(row, 1)?)? {
-        0 => None,
-        token => Some(
-            lease_core::FenceToken::new(token)
-                .map_err(|_| corrupt("answer", text, "its token is invalid"))?,
-        ),
-    };
-    let key = keys::attempt(&attempt, token);
-    rows.put(key.clone(), encode_if_whole(answer_row(row, text))?);
-    Ok(key)
-}
-
-fn answer_row(row: &Row, text: &str) -> Result<AttemptRow, StorageFailure> {
-    let outcome: &str = column(row, 2)?;
-    let seen: Option<i64> = column(row, 4)?;
-    let shown: Option<bool> = column(row, 5)?;
-    let fields: Option<i16> = column(row, 6)?;
-    let answer = match (outcome, seen, shown, fields) {
-        ("accepted", None, None, None) => AnswerRow::Accepted,
-        ("stale", Some(seen), Some(shown), None) => AnswerRow::Stale {
-            seen: number("answer", seen)?,
-            receipt: if shown {
-                ReceiptShown::Yes
-            } else {
-                ReceiptShown::No
-            },
-        },
-        ("conflict", None, None, Some(fields)) => AnswerRow::EventConflict {
-            fields: u8::try_from(fields).map_err(|error| corrupt("answer", text, error))?,
-        },
-        _ => return Err(corrupt("answer", text, "its columns are inconsistent")),
-    };
-    Ok(AttemptRow {
-        resource: column(row, 7)?,
-        player: column(row, 8)?,
-        event: column(row, 9)?,
-        item: column(row, 10)?,
-        amount: column(row, 11)?,
-        at_ms: number("answer", column(row, 3)?)?,
-        answer,
-    })
-}
-
-/// A time in a column.
-pub(super) fn time(record: &'static str, at_ms: i64) -> Result<UnixMillis, StorageFailure> {
-    Ok(UnixMillis::new(number(record, at_ms)?))
-}
-
-/// A column of the type that our own table gives it.
-pub(super) fn column<'a, T: tokio_postgres::types::FromSql<'a>>(
-    row: &'a Row,
-    at: usize,
-) -> Result<T, StorageFailure> {
-    row.try_get(at).map_err(|error| failed("read a row", error))
-}
-
-pub(super) fn corrupt(
-    record: &'static str,
-    key: impl std::fmt::Display,
-    source: impl Into<Cause>,
-) -> StorageFailure {
-    StorageFailure::CorruptRow {
-        record,
-        key: key.to_string(),
-        source: source.into(),
-    }
-}
-
-/// A row whose columns do not fit together is there all the same, and does not read back: for whoever needs it, and for nobody
-/// who only reads it beside others.
-pub(super) fn encode_if_whole<T: Record>(
-    record: Result<T, StorageFailure>,
-) -> Result<Vec<u8>, StorageFailure> {
-    match record {
-        Err(failure) if failure.is_of_one_request() => Ok(codec::UNREADABLE.to_vec()),
-        record => encode(&record?),
-    }
-}
-
-pub(super) fn encode<T: Record>(record: &T) -> Result<Vec<u8>, StorageFailure> {
-    codec::encode(record).map_err(|source| StorageFailure::Database {
-        action: "encode a row",
-        source: source.into(),
-    })
 }

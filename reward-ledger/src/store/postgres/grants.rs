@@ -1,6 +1,6 @@
 //! Checks the role's privileges on every object that the migrations create.
 
-use super::fetch::column;
+use super::decode::column;
 use super::link::{Link, Params};
 use super::migrations::MIGRATIONS;
 use super::{Access, OpenPostgresError, PostgresConfig};
@@ -72,7 +72,9 @@ pub(super) async fn check(
 fn privileges(table: &str) -> &'static [&'static str] {
     match table {
         "reward_migration" | "reward_import" => &["SELECT"],
-        "reward_claim" | "reward_ledger" | "reward_reversal" | "reward_void" => &["SELECT", "INSERT"],
+        "reward_claim" | "reward_ledger" | "reward_reversal" | "reward_void" | "reward_outbox_pruned" => {
+            &["SELECT", "INSERT"]
+        }
         "resource_fence" | "reward_outbox" | "payment_attempt" => &["SELECT", "INSERT", "UPDATE"],
         "claim_answer" => &["SELECT", "INSERT", "DELETE"],
         _ => &["SELECT", "INSERT", "UPDATE", "DELETE"],

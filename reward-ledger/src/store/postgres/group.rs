@@ -5,7 +5,8 @@
 //! fails, is the lane's business.
 
 use super::changes::Changes;
-use super::fetch::{self, Hold, column};
+use super::decode::column;
+use super::fetch::{self, Hold};
 use super::link::{Link, Params, insert_claims};
 use super::rows::{LoadedRows, OpenRows};
 use super::stage::PostgresStage;
@@ -13,11 +14,12 @@ use super::statements as sql;
 use super::trouble::{Trouble, failed};
 use super::{DRAWING_LOCK, PostgresConfig, READERS_LOCK, WRITERS_LOCK, number};
 use crate::error::StorageFailure;
+use crate::store::Standing;
 use crate::store::job::{Job, Value};
 use crate::store::records::{HeadRow, ImportRow};
 use crate::store::rows::{Rows as _, Writes};
+use crate::store::schema::Row;
 use crate::store::transaction::Transaction;
-use crate::store::{Standing, keys};
 use crate::types::ClaimId;
 
 /// Runs of one group at the most. Each one that misses something reads it, so jobs that need more than a few are wrong.
@@ -81,8 +83,10 @@ impl Session<'_> {
             self.begin(),
             fetch::fetch(self.link, &mut rows, misses, self.hold()),
         )?;
-        put_head(&mut rows, begun.last)?;
-        begun.put_import(&mut rows)?;
+        put_head(&mut rows, begun.last);
+        if let Some(import) = begun.import {
+            rows.put(Row::Import(import));
+        }
         let mut trial = self.trial(jobs, &rows)?;
         for _ in 1..RUNS_MAX {
             let misses = rows.take_misses();
@@ -112,7 +116,7 @@ impl Session<'_> {
         Ok(Trial {
             answers: jobs.iter().map(|job| job.serve(&mut transaction)).collect(),
             last: transaction.last_number().get(),
-            writes: transaction.finish()?.map(|(writes, _)| writes),
+            writes: transaction.finish().map(|(writes, _)| writes),
         })
     }
 
@@ -127,7 +131,7 @@ impl Session<'_> {
         if trial.last > base {
             let before = self.draw_numbers(trial.last - base).await?.saturating_sub(1);
             if before != base {
-                put_head(&mut rows, before)?;
+                put_head(&mut rows, before);
                 trial = self.trial(jobs, &rows)?;
             }
         }
@@ -275,23 +279,15 @@ impl Begun {
             has_synchronous_standby: false,
         })
     }
-
-    fn put_import(&self, rows: &mut LoadedRows) -> Result<(), StorageFailure> {
-        if let Some(import) = &self.import {
-            rows.put(keys::IMPORT.to_vec(), fetch::encode(import)?);
-        }
-        Ok(())
-    }
 }
 
 /// Where the ledger stands, as far as a group needs it: what is counted in the outbox is counted there.
-fn put_head(rows: &mut LoadedRows, last_claim: u64) -> Result<(), StorageFailure> {
+fn put_head(rows: &mut LoadedRows, last_claim: u64) {
     let head = HeadRow {
         last_claim,
         ..HeadRow::default()
     };
-    rows.put(keys::HEAD.to_vec(), fetch::encode(&head)?);
-    Ok(())
+    rows.put(Row::Head(head));
 }
 
 impl Session<'_> {

@@ -142,6 +142,11 @@ impl Link {
             texts.extend_from_slice(sql::PREPARED);
             texts.push(insert_claims(config.protections()));
         }
+        if purpose == Purpose::Claims {
+            // A plan for the actual arrays always looks cheaper, so the server would plan every execution again.
+            self.settings
+                .push_str("; SET LOCAL plan_cache_mode = force_generic_plan");
+        }
         self.begin(sql::BEGIN_READING).await?;
         for text in texts {
             let statement = self.parse("prepare a statement", text).await?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio_postgres::error::SqlState;
 
-use super::fetch::column;
+use super::decode::column;
 use super::link::Link;
 use super::open_error::OpenPostgresError;
 use super::trouble::{Trouble, describe, sql_state};
@@ -38,6 +38,11 @@ pub(super) const MIGRATIONS: &[Migration] = &[
         version: 4,
         name: "players and purchases",
         text: include_str!("../../../migrations/0004_players_and_purchases.sql"),
+    },
+    Migration {
+        version: 5,
+        name: "pruned outbox",
+        text: include_str!("../../../migrations/0005_pruned_outbox.sql"),
     },
 ];
 

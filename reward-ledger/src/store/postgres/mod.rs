@@ -25,6 +25,7 @@ mod connection;
 mod conninfo;
 #[cfg(test)]
 mod crash_tests;
+mod decode;
 #[cfg(test)]
 mod failover_tests;
 mod fetch;
@@ -44,6 +45,7 @@ mod open_error;
 mod payments;
 mod pooler;
 mod preflight;
+mod pruned;
 mod purchases;
 #[cfg(test)]
 mod queue_tests;
@@ -65,6 +67,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use lease_core::FenceToken;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -259,7 +262,17 @@ fn signed(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
+/// A claim id in a column.
+fn id_column(id: ClaimId) -> i64 {
+    signed(id.get())
+}
+
+/// A token in a column, where 0 stands for none.
+fn token_column(token: Option<FenceToken>) -> i64 {
+    token.map_or(0, |token| signed(token.get()))
+}
+
 /// A token or number of ours out of a column.
 fn number(record: &'static str, value: i64) -> Result<u64, StorageFailure> {
-    u64::try_from(value).map_err(|error| fetch::corrupt(record, value, error))
+    u64::try_from(value).map_err(|error| decode::corrupt(record, value, error))
 }

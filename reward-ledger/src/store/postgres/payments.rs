@@ -1,16 +1,16 @@
 //! The table of payment attempts: reading rows, and writing them as columns.
 
-use tokio_postgres::Row;
+use tokio_postgres::Row as SqlRow;
 
-use super::columns::{Columns, bad_key, clamped};
-use super::fetch::{column, corrupt, encode_if_whole};
+use super::columns::{Columns, clamped};
+use super::decode::{attempt_id, column, corrupt};
 use super::link::Link;
-use super::rows::{LoadedRows, Unit};
+use super::rows::LoadedRows;
 use super::trouble::Trouble;
 use super::{WRITERS_LOCK, number, signed, statements as sql};
 use crate::error::StorageFailure;
-use crate::store::keys;
 use crate::store::payment_records::{ContradictionRow, FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
+use crate::store::schema::{Key, Row};
 use crate::types::{AttemptId, OrderId};
 
 macro_rules! select {
@@ -63,16 +63,16 @@ pub(super) async fn fill_order_keys(link: &Link) -> Result<(), Trouble> {
 }
 
 /// A payment attempt, as every statement reads it; answers with its key.
-pub(super) fn put_payment(rows: &mut LoadedRows, row: &Row) -> Result<Vec<u8>, StorageFailure> {
-    let text: &str = column(row, 0)?;
-    let attempt = AttemptId::new(text).map_err(|error| corrupt("payment attempt", text, error))?;
-    let key = keys::payment(&attempt);
-    rows.know(Unit::Payment(text.to_owned()));
-    rows.put(key.clone(), encode_if_whole(payment_row(row, text))?);
-    Ok(key)
+pub(super) fn put_payment(rows: &mut LoadedRows, row: &SqlRow) -> Result<Key, StorageFailure> {
+    let attempt = attempt_id(column(row, 0)?)?;
+    let record = payment_row(row, attempt.as_str());
+    rows.put_checked(
+        Key::Payment(attempt.clone()),
+        record.map(|record| Row::Payment(attempt, record.into())),
+    )
 }
 
-fn payment_row(row: &Row, text: &str) -> Result<PaymentRow, StorageFailure> {
+fn payment_row(row: &SqlRow, text: &str) -> Result<PaymentRow, StorageFailure> {
     let status: &str = column(row, 2)?;
     let status = match (status, finding(row, 8, text)?) {
         ("READY", None) => PaymentStatusRow::Ready,
@@ -100,7 +100,7 @@ fn payment_row(row: &Row, text: &str) -> Result<PaymentRow, StorageFailure> {
 }
 
 /// Time, token, reason and note, from column `first` on.
-fn finding(row: &Row, first: usize, attempt: &str) -> Result<Option<FindingRow>, StorageFailure> {
+fn finding(row: &SqlRow, first: usize, attempt: &str) -> Result<Option<FindingRow>, StorageFailure> {
     let Some(at) = column::<Option<i64>>(row, first)? else {
         return Ok(None);
     };
@@ -174,11 +174,10 @@ impl Payments {
         }
     }
 
-    pub(super) fn push(&mut self, key: &[u8], row: PaymentRow) -> Result<(), StorageFailure> {
-        let attempt = keys::read_payment(key).ok_or_else(|| bad_key(key))?;
+    pub(super) fn push(&mut self, attempt: &AttemptId, row: PaymentRow) -> Result<(), StorageFailure> {
         let is_active = row
             .attempt(attempt.clone())
-            .map_err(|error| corrupt("payment attempt", &attempt, error))?
+            .map_err(|error| corrupt("payment attempt", attempt, error))?
             .is_active();
         let (status, finding) = match row.status {
             PaymentStatusRow::Ready => ("READY", None),

@@ -1,6 +1,6 @@
 //! The checks and migrations that run when a store opens.
 
-use super::fetch::column;
+use super::decode::column;
 use super::link::Link;
 use super::{Access, OpenPostgresError, PostgresConfig, grants, migrations, schema, statements as sql};
 

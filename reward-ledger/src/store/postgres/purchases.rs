@@ -1,17 +1,16 @@
 //! Source keys and voids in the database.
 
-use tokio_postgres::Row;
+use tokio_postgres::Row as SqlRow;
 
-use super::columns::{bad_key, clamped};
-use super::fetch::{column, encode};
+use super::columns::clamped;
+use super::decode::column;
 use super::link::{Link, Params};
 use super::rows::LoadedRows;
 use super::trouble::{Trouble, failed};
 use super::{READERS_LOCK, number, statements as sql};
 use crate::error::StorageFailure;
-use crate::store::keys;
 use crate::store::records::{SourceRow, VoidRow};
-use crate::types::PlayerId;
+use crate::store::schema::{Key, PlayerKey, Row};
 
 pub(super) const SOURCES: &str = "SELECT redeemed_source, claim_id, coalesce(player_text, player_id::text) \
      FROM reward_claim WHERE redeemed_source = ANY($1::text[])";
@@ -25,40 +24,36 @@ const INSERT_VOID: &str = "INSERT INTO reward_void (player_id, event_key, player
          AND NOT is_duplicate)";
 
 /// A row of [`SOURCES`].
-pub(super) fn put_source(rows: &mut LoadedRows, row: &Row) -> Result<(), StorageFailure> {
+pub(super) fn put_source(rows: &mut LoadedRows, row: &SqlRow) -> Result<Key, StorageFailure> {
     let record = SourceRow {
         claim_id: number("claim", column(row, 1)?)?,
         player: column(row, 2)?,
     };
-    rows.put(keys::source(column(row, 0)?), encode(&record)?);
-    Ok(())
+    Ok(rows.put(Row::Source(column(row, 0)?, record)))
 }
 
 /// A row of [`VOIDS`]; returns its key.
-pub(super) fn put_void(rows: &mut LoadedRows, row: &Row) -> Result<Vec<u8>, StorageFailure> {
-    let key = keys::void(PlayerId::new(column(row, 0)?), column(row, 1)?);
+pub(super) fn put_void(rows: &mut LoadedRows, row: &SqlRow) -> Result<Key, StorageFailure> {
     let record = VoidRow {
         player: column(row, 2)?,
         event: column(row, 3)?,
         at_ms: number("void", column(row, 4)?)?,
         reason: column(row, 5)?,
     };
-    rows.put(key.clone(), encode(&record)?);
-    Ok(key)
+    Ok(rows.put(Row::Void(column(row, 0)?, column(row, 1)?, record)))
 }
 
 /// Writes voids. No unique key spans claims and voids, so this first waits for the claims in progress and holds back new
 /// ones until the commit. If one of them has granted the event, the transaction is decided again.
-pub(super) async fn write_voids(link: &Link, voids: &[(Vec<u8>, VoidRow)]) -> Result<(), Trouble> {
+pub(super) async fn write_voids(link: &Link, voids: &[(PlayerKey, String, VoidRow)]) -> Result<(), Trouble> {
     let action = "write a void";
     if !voids.is_empty() {
         link.rows(action, sql::WAIT_FOR_WRITERS, &[&READERS_LOCK]).await?;
     }
-    for (key, row) in voids {
-        let (player, event_key) = keys::read_spelling(key).ok_or_else(|| bad_key(key))?;
+    for (player, event_key, row) in voids {
         let params: Params<'_> = &[
-            &player.key(),
-            &event_key,
+            player,
+            event_key,
             &row.player,
             &row.event,
             &clamped(row.at_ms),

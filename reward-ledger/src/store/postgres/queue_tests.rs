@@ -158,7 +158,7 @@ async fn rows_that_waited_before_there_were_heads_are_found() {
     let older = format!(
         "DROP FUNCTION reward_outbox_move_heads CASCADE; DROP TABLE reward_outbox_head; \
          DROP FUNCTION reward_claim_key CASCADE; ALTER TABLE reward_claim DROP event_key, DROP is_duplicate; \
-         ALTER TABLE reward_claim DROP player_text, DROP redeemed_source; DROP TABLE reward_void; \
+         ALTER TABLE reward_claim DROP player_text, DROP redeemed_source; DROP TABLE reward_void, reward_outbox_pruned; \
          DROP INDEX payment_attempt_unresolved; \
          ALTER TABLE payment_attempt DROP order_key, DROP contradicted_at_ms, DROP contradicted_by_token, \
            DROP contradicted_by_reason, DROP contradiction_note, DROP settled_at_ms, DROP settled_reason; \

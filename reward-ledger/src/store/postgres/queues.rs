@@ -5,14 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use super::fetch::{column, time};
+use super::decode::{claim_id, column, time};
 use super::link::{Link, Params};
 use super::rows::{LoadedRows, Span};
 use super::scans::limit;
 use super::trouble::Trouble;
-use super::{number, part_of, signed};
-use crate::store::keys;
-use crate::types::{ClaimId, PlayerId};
+use super::{id_column, part_of};
+use crate::store::schema::{Index, Key, PlayerKey, Row};
+use crate::types::{Partition, PlayerId};
 
 /// The players of each partition, by when their first open row is due.
 const HEADS: &str = "SELECT w.at, h.player_id, h.due_ms \
@@ -41,24 +41,27 @@ pub(super) struct Wanted<T> {
 }
 
 /// Keys by the place, from 1, of the span that they belong to.
-type Found = BTreeMap<i64, Vec<Vec<u8>>>;
+type Found = BTreeMap<i64, Vec<Key>>;
 
 /// Reads the first heads of partitions.
 pub(super) async fn heads(
     link: &Link,
     rows: &mut LoadedRows,
-    wanted: Vec<Wanted<u16>>,
+    wanted: Vec<Wanted<Partition>>,
 ) -> Result<(), Trouble> {
     if wanted.is_empty() {
         return Ok(());
     }
-    let parts: Vec<i16> = wanted.iter().map(|wanted| wanted.of.cast_signed()).collect();
+    let parts: Vec<i16> = wanted
+        .iter()
+        .map(|wanted| wanted.of.get().cast_signed())
+        .collect();
     let mut found = Found::new();
     for row in link
         .rows("read the heads", HEADS, &[&parts, &limits(&wanted)])
         .await?
     {
-        let key = keys::head(PlayerId::new(column(&row, 1)?), time("outbox", column(&row, 2)?)?);
+        let key = Key::Index(Index::Due(time("outbox", column(&row, 2)?)?, column(&row, 1)?));
         found.entry(column(&row, 0)?).or_default().push(key);
     }
     put_spans(rows, wanted, found);
@@ -69,27 +72,28 @@ pub(super) async fn heads(
 pub(super) async fn open(
     link: &Link,
     rows: &mut LoadedRows,
-    wanted: Vec<Wanted<PlayerId>>,
+    wanted: Vec<Wanted<PlayerKey>>,
 ) -> Result<(), Trouble> {
     if wanted.is_empty() {
         return Ok(());
     }
-    let players: Vec<i64> = wanted.iter().map(|wanted| wanted.of.key()).collect();
-    let parts: Vec<i16> = wanted.iter().map(|wanted| part_of(wanted.of)).collect();
-    let afters = wanted
+    let players: Vec<i64> = wanted.iter().map(|wanted| wanted.of).collect();
+    let parts: Vec<i16> = wanted
         .iter()
-        .map(|wanted| wanted.span.1.as_deref().and_then(keys::read_number));
+        .map(|wanted| part_of(PlayerId::new(wanted.of)))
+        .collect();
+    let afters = wanted.iter().map(|wanted| wanted.span.1.as_ref()?.last_id());
     let firsts: Vec<i64> = afters
-        .map(|after| after.map_or(0, |id| signed(id.get()).saturating_add(1)))
+        .map(|after| after.map_or(0, |id| id_column(id).saturating_add(1)))
         .collect();
     let params: Params<'_> = &[&players, &parts, &firsts, &limits(&wanted)];
     let mut found = Found::new();
     for row in link.rows("read the open rows", OPEN, params).await? {
-        let player = PlayerId::new(column(&row, 1)?);
-        rows.put(keys::head(player, time("outbox", column(&row, 2)?)?), Vec::new());
+        let player = column(&row, 1)?;
+        rows.put(Row::Index(Index::Due(time("outbox", column(&row, 2)?)?, player)));
         let open = found.entry(column(&row, 0)?).or_default();
         for id in column::<Vec<i64>>(&row, 3)? {
-            open.push(keys::open(player, ClaimId::new(number("outbox", id)?)));
+            open.push(Key::Index(Index::Open(player, claim_id(id)?)));
         }
     }
     put_spans(rows, wanted, found);

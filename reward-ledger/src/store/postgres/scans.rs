@@ -4,20 +4,21 @@
 
 use std::collections::BTreeMap;
 
-use lease_core::{FenceToken, LeaseName};
-use tokio_postgres::Row;
+use tokio_postgres::Row as SqlRow;
 
-use super::fetch::{column, corrupt, put_answer, put_claim, put_fence, put_ledger, time};
+use super::decode::{
+    attempt_id, claim_id, column, put_answer, put_claim, put_fence, put_ledger, time, token,
+};
 use super::link::{Link, Params};
 use super::payments::{self, put_payment};
 use super::purchases::{self, put_void};
 use super::queues::{self, Wanted};
-use super::rows::{LoadedRows, Span, Unit};
-use super::trouble::Trouble;
-use super::{number, signed};
+use super::rows::{LoadedRows, Span};
+use super::trouble::{Trouble, failed};
+use super::{id_column, millis, pruned, token_column};
 use crate::error::StorageFailure;
-use crate::store::keys::{self, ScanOf};
-use crate::types::{AttemptId, OrderId, PlayerId};
+use crate::store::schema::{Index, Key, Range};
+use crate::types::{ClaimId, OrderId};
 
 const CLAIMS: &str = "SELECT player_id, reward_event_id, receipt FROM reward_claim \
      WHERE (player_id, reward_event_id) > ($1, $2) ORDER BY player_id, reward_event_id LIMIT $3";
@@ -48,6 +49,7 @@ pub(super) const PREPARED: &[&str] = &[
     CLAIMS,
     LEDGER,
     OUTBOX,
+    pruned::ALL_IDS,
     DEAD,
     BY_EVENT,
     BY_TOKEN,
@@ -62,241 +64,170 @@ pub(super) const PREPARED: &[&str] = &[
     payments::BY_ORDER,
 ];
 
-/// Reads spans; answers with what their rows bring up.
+/// Reads spans, and returns the units that their rows refer to.
 pub(super) async fn fetch(
     link: &Link,
     rows: &mut LoadedRows,
     spans: BTreeMap<Span, usize>,
-) -> Result<Vec<Unit>, Trouble> {
-    let mut reader = Reader {
-        link,
-        rows,
-        further: Vec::new(),
-    };
-    let (mut heads, mut open) = (Vec::new(), Vec::new());
+) -> Result<Vec<Key>, Trouble> {
+    let (mut heads, mut open, mut further) = (Vec::new(), Vec::new(), Vec::new());
     for (span, rows_max) in spans {
-        match keys::read_scan(&span.0) {
-            Some(ScanOf::Heads(of)) => heads.push(Wanted { of, span, rows_max }),
-            Some(ScanOf::Open(of)) => open.push(Wanted { of, span, rows_max }),
-            Some(scan) => {
-                let found = reader.keys_of(&scan, span.1.as_deref(), limit(rows_max)).await?;
-                reader.rows.put_span(span, found, rows_max);
+        if let Range::Due(of) = span.0 {
+            heads.push(Wanted { of, span, rows_max });
+        } else if let Range::Open(of) = span.0 {
+            open.push(Wanted { of, span, rows_max });
+        } else {
+            let mut keys = Vec::new();
+            for row in &select(link, &span, limit(rows_max)).await? {
+                keys.extend(put(rows, &span.0, row, &mut further)?);
             }
-            None => return Err(corrupt("list", span.0.escape_ascii(), "no table keeps such rows").into()),
+            if let Range::ByOrder(_) = span.0 {
+                keys.sort_unstable();
+            }
+            // The outbox row of a claim leads to its receipt.
+            if !matches!(span.0, Range::Ledger(None) | Range::StoredLedger) {
+                further.extend(keys.iter().filter_map(Key::last_id).map(Key::Outbox));
+            }
+            rows.put_span(span, keys, rows_max);
         }
     }
-    queues::heads(link, reader.rows, heads).await?;
-    queues::open(link, reader.rows, open).await?;
-    Ok(reader.further)
+    queues::heads(link, rows, heads).await?;
+    queues::open(link, rows, open).await?;
+    Ok(further)
 }
 
-/// Reads spans one after another.
-struct Reader<'a> {
-    link: &'a Link,
-    rows: &'a mut LoadedRows,
-    /// What is to be read beside the rows that were found.
-    further: Vec<Unit>,
-}
-
-/// The keys of a span's rows, in order.
-type Keys = Result<Vec<Vec<u8>>, Trouble>;
-
-const ACTION: &str = "read a page";
-
-impl Reader<'_> {
-    async fn keys_of(&mut self, scan: &ScanOf, after: Option<&[u8]>, limit: i64) -> Keys {
-        let after_id = after.and_then(keys::read_number).map_or(0, |id| signed(id.get()));
-        match scan {
-            ScanOf::Claims => self.claims(after, limit).await,
-            ScanOf::Ledger(of) => self.ledger(*of, after, limit).await,
-            ScanOf::Attempts => self.answers(after, limit).await,
-            ScanOf::Fences => self.fences(after, limit).await,
-            ScanOf::Payments => self.payments(payments::PAGE, keys::PAYMENTS, after, limit).await,
-            ScanOf::UnresolvedPayments => {
-                self.payments(payments::UNRESOLVED, keys::UNRESOLVED, after, limit)
-                    .await
-            }
-            ScanOf::Voids => self.voids(after, limit).await,
-            ScanOf::ByEventPrefix(prefix) => self.by_event_prefix(prefix, after, limit).await,
-            ScanOf::PaymentsOf(order) => self.payments_of(order).await,
-            ScanOf::Refusals => {
-                let found = self.link.rows(ACTION, REFUSALS, &[&limit]).await?;
-                Ok(found.iter().map(refusal).collect::<Result<_, _>>()?)
-            }
-            ScanOf::Heads(_) | ScanOf::Open(_) => unreachable!("queues are read together"),
-            ScanOf::Outbox => {
-                let found = self.link.rows(ACTION, OUTBOX, &[&after_id, &limit]).await?;
-                self.listed(&found, 0, |_| Ok(keys::OUTBOX.to_vec()))
-            }
-            ScanOf::Dead => {
-                let found = self.link.rows(ACTION, DEAD, &[&after_id, &limit]).await?;
-                self.listed(&found, 0, |_| Ok(keys::DEAD.to_vec()))
-            }
-            ScanOf::ByEvent(event) => {
-                let params: Params<'_> = &[&event.as_str(), &after_id, &limit];
-                let found = self.link.rows(ACTION, BY_EVENT, params).await?;
-                self.listed(&found, 0, |_| Ok(keys::by_event(event)))
-            }
-            ScanOf::ByToken(resource, token) => self.by_token(resource, *token, after, limit).await,
-            ScanOf::ByTime => self.by_time(after, limit).await,
-        }
-    }
-
-    async fn claims(&mut self, after: Option<&[u8]>, limit: i64) -> Keys {
-        let after = after.and_then(keys::read_claim);
-        let (player, event) = after
-            .as_ref()
-            .map_or((i64::MIN, ""), |(player, event)| (player.key(), event.as_str()));
-        let found = self.link.rows(ACTION, CLAIMS, &[&player, &event, &limit]).await?;
-        let keys = found.iter().map(|row| put_claim(self.rows, row, 0));
-        Ok(keys.collect::<Result<_, _>>()?)
-    }
-
-    async fn ledger(&mut self, of: Option<PlayerId>, after: Option<&[u8]>, limit: i64) -> Keys {
-        let (first, last) = of.map_or((i64::MIN, i64::MAX), |player| (player.key(), player.key()));
-        let (player, id) = after
-            .and_then(keys::read_ledger)
-            .map_or((first, 0), |(player, id)| (player.key(), signed(id.get())));
-        let params: Params<'_> = &[&player, &id, &last, &limit];
-        let found = self.link.rows(ACTION, LEDGER, params).await?;
-        if of.is_some() {
-            for row in &found {
-                self.further.push(Unit::Outbox(column(row, 1)?));
-            }
-        }
-        let keys = found.iter().map(|row| put_ledger(self.rows, row));
-        Ok(keys.collect::<Result<_, _>>()?)
-    }
-
-    async fn answers(&mut self, after: Option<&[u8]>, limit: i64) -> Keys {
-        let after = after.and_then(keys::read_attempt);
-        let (attempt, token) = after.as_ref().map_or(("", -1), |(attempt, token)| {
-            (attempt.as_str(), token.map_or(0, |token| signed(token.get())))
-        });
-        let params: Params<'_> = &[&attempt, &token, &limit];
-        let found = self.link.rows(ACTION, ANSWERS, params).await?;
-        for row in &found {
-            self.further.push(Unit::Claim(column(row, 8)?, column(row, 9)?));
-        }
-        let keys = found.iter().map(|row| put_answer(self.rows, row));
-        Ok(keys.collect::<Result<_, _>>()?)
-    }
-
-    async fn fences(&mut self, after: Option<&[u8]>, limit: i64) -> Keys {
-        let after = after.and_then(keys::read_fence);
-        let resource = after.as_ref().map_or(&[][..], |name| name.as_bytes());
-        let found = self.link.rows(ACTION, FENCES, &[&resource, &limit]).await?;
-        let keys = found
-            .iter()
-            .filter_map(|row| put_fence(self.rows, row).transpose());
-        Ok(keys.collect::<Result<_, _>>()?)
-    }
-
-    async fn payments(
-        &mut self,
-        text: &'static str,
-        prefix: &[u8],
-        after: Option<&[u8]>,
-        limit: i64,
-    ) -> Keys {
-        let after = after.and_then(keys::read_payment);
-        let attempt = after.as_ref().map_or("", |attempt| attempt.as_str());
-        let mut keys = Vec::new();
-        for row in &self.link.rows(ACTION, text, &[&attempt, &limit]).await? {
-            put_payment(self.rows, row)?;
-            keys.push([prefix, column::<&str>(row, 0)?.as_bytes()].concat());
-        }
-        Ok(keys)
-    }
-
-    async fn voids(&mut self, after: Option<&[u8]>, limit: i64) -> Keys {
-        let after = after.and_then(keys::read_spelling);
-        let (player, event) = after.map_or((i64::MIN, ""), |(player, event)| (player.key(), event));
-        let found = self
-            .link
-            .rows(ACTION, purchases::VOID_PAGE, &[&player, &event, &limit])
-            .await?;
-        let keys = found.iter().map(|row| put_void(self.rows, row));
-        Ok(keys.collect::<Result<_, _>>()?)
-    }
-
-    async fn by_event_prefix(&mut self, prefix: &str, after: Option<&[u8]>, limit: i64) -> Keys {
-        let after = after.and_then(|key| keys::read_by_event(key).zip(keys::read_number(key)));
-        let (from, id) = after.map_or((prefix, 0), |(event, id)| (event, signed(id.get())));
-        let mut found = self.link.rows(ACTION, FROM_EVENT, &[&from, &id, &limit]).await?;
-        found.retain(|row| column::<&str>(row, 0).is_ok_and(|event| event.starts_with(prefix)));
-        self.listed(&found, 1, |row| {
-            Ok([keys::by_event_prefix(column(row, 0)?), vec![0]].concat())
-        })
-    }
-
-    /// All attempts of an order, by its canonical id.
-    async fn payments_of(&mut self, order: &str) -> Keys {
-        let mut keys = Vec::new();
-        for row in &self.link.rows(ACTION, payments::BY_ORDER, &[&order]).await? {
-            if OrderId::canonical_of(column(row, 1)?) == order {
-                put_payment(self.rows, row)?;
-                keys.push([keys::by_order(order), column::<&str>(row, 0)?.into()].concat());
-            }
-        }
-        keys.sort_unstable();
-        Ok(keys)
-    }
-
-    async fn by_token(
-        &mut self,
-        resource: &LeaseName,
-        token: Option<FenceToken>,
-        after: Option<&[u8]>,
-        limit: i64,
-    ) -> Keys {
-        let (first, last) = token.map_or((0, i64::MAX), |token| (signed(token.get()), signed(token.get())));
-        let after = after.and_then(|key| keys::read_by_token(resource, key).zip(keys::read_number(key)));
-        let (from, id) = after.map_or((first, 0), |(token, id)| (signed(token.get()), signed(id.get())));
-        let params: Params<'_> = &[&resource.as_bytes(), &from, &id, &last, &limit];
-        let found = self.link.rows(ACTION, BY_TOKEN, params).await?;
-        self.listed(&found, 1, |row| {
-            let token = FenceToken::new(number("claim", column(row, 0)?)?)
-                .map_err(|_| corrupt("claim", "of a token", "it is invalid"))?;
-            Ok(keys::by_token(resource, Some(token)))
-        })
-    }
-
-    async fn by_time(&mut self, after: Option<&[u8]>, limit: i64) -> Keys {
-        let (from, id) = after.and_then(keys::read_by_time).map_or((0, 0), |(at, id)| {
-            (super::millis(at), id.map_or(0, |id| signed(id.get())))
-        });
-        let found = self.link.rows(ACTION, BY_TIME, &[&from, &id, &limit]).await?;
-        self.listed(&found, 1, |row| {
-            Ok(keys::by_time(time("claim", column(row, 0)?)?))
-        })
-    }
-
-    /// The keys of a list's rows: what each begins with, and the number in column `at`, whose outbox row is read as well.
-    fn listed(
-        &mut self,
-        found: &[Row],
-        at: usize,
-        prefix: impl Fn(&Row) -> Result<Vec<u8>, StorageFailure>,
-    ) -> Keys {
-        let mut keys = Vec::with_capacity(found.len());
-        for row in found {
-            let id = number("outbox", column(row, at)?)?;
-            self.further.push(Unit::Outbox(signed(id)));
-            keys.push([prefix(row)?.as_slice(), &id.to_be_bytes()].concat());
-        }
-        Ok(keys)
-    }
-}
-
-fn refusal(row: &Row) -> Result<Vec<u8>, StorageFailure> {
-    let text: &str = column(row, 1)?;
-    let attempt = AttemptId::new(text).map_err(|error| corrupt("answer", text, error))?;
-    let token = match number("answer", column(row, 2)?)? {
-        0 => None,
-        token => Some(FenceToken::new(token).map_err(|_| corrupt("answer", text, "its token is invalid"))?),
+/// Runs the statement of a span. A key of another range starts at the beginning.
+async fn select(link: &Link, (range, after): &Span, limit: i64) -> Result<Vec<SqlRow>, Trouble> {
+    let action = "read a page";
+    let Position { number, text, id } = after.as_ref().map_or(Position::START, Position::of);
+    let name = if let Some(Key::Fence(name)) = after {
+        name.as_bytes()
+    } else {
+        &[]
     };
-    Ok(keys::refusal(time("answer", column(row, 0)?)?, &attempt, token))
+    let (statement, params): (_, Params<'_>) = match range {
+        Range::Claims | Range::StoredClaims => (CLAIMS, &[&number, &text, &limit]),
+        Range::Voids => (purchases::VOID_PAGE, &[&number, &text, &limit]),
+        Range::Ledger(None) | Range::StoredLedger => (LEDGER, &[&number, &id, &i64::MAX, &limit]),
+        Range::Ledger(Some(player)) => (LEDGER, &[player, &id, player, &limit]),
+        Range::Attempts | Range::StoredAttempts => (ANSWERS, &[&text, &number, &limit]),
+        Range::Fences => (FENCES, &[&name, &limit]),
+        Range::Payments => (payments::PAGE, &[&text, &limit]),
+        Range::Unresolved => (payments::UNRESOLVED, &[&text, &limit]),
+        Range::ByOrder(order) => (payments::BY_ORDER, &[order]),
+        Range::Refusals => (REFUSALS, &[&limit]),
+        Range::Outbox => (pruned::ALL_IDS, &[&id, &limit]),
+        Range::UnprunedOutbox => (OUTBOX, &[&id, &limit]),
+        Range::Dead => (DEAD, &[&id, &limit]),
+        Range::ByEvent(event) => (BY_EVENT, &[event, &id, &limit]),
+        Range::ByEventPrefix(prefix) => (FROM_EVENT, &[&text.max(prefix.as_str()), &id, &limit]),
+        Range::ByToken(name, None) => (BY_TOKEN, &[&name.as_bytes(), &number, &id, &i64::MAX, &limit]),
+        Range::ByToken(name, token) => (
+            BY_TOKEN,
+            &[
+                &name.as_bytes(),
+                &token_column(*token),
+                &id,
+                &token_column(*token),
+                &limit,
+            ],
+        ),
+        Range::ByTime => (BY_TIME, &[&number, &id, &limit]),
+        Range::AttemptsOf(_) | Range::Open(_) | Range::Due(_) | Range::Contradicted => {
+            return Err(failed(action, "the range is not read in pages").into());
+        }
+    };
+    link.rows(action, statement, params).await
+}
+
+/// Keeps a row of [`select`], and returns its key if it is in the range.
+fn put(
+    rows: &mut LoadedRows,
+    range: &Range,
+    row: &SqlRow,
+    further: &mut Vec<Key>,
+) -> Result<Option<Key>, StorageFailure> {
+    let id = |at| -> Result<ClaimId, StorageFailure> { claim_id(column(row, at)?) };
+    let entry = match range {
+        Range::Claims | Range::StoredClaims => return put_claim(rows, row, [0, 1, 2]).map(Some),
+        Range::Voids => return put_void(rows, row).map(Some),
+        Range::Ledger(_) | Range::StoredLedger => return put_ledger(rows, row).map(Some),
+        Range::Attempts | Range::StoredAttempts => {
+            further.push(Key::Claim(column(row, 8)?, column(row, 9)?));
+            return put_answer(rows, row).map(Some);
+        }
+        Range::Fences => return put_fence(rows, row),
+        Range::Payments => return put_payment(rows, row).map(Some),
+        Range::Outbox | Range::UnprunedOutbox => return Ok(Some(Key::Outbox(id(0)?))),
+        Range::Unresolved => Some(Index::Unresolved(put_payment(rows, row)?.payment()?.clone())),
+        Range::ByOrder(order) if OrderId::canonical_of(column(row, 1)?) == *order => Some(Index::ByOrder(
+            order.clone(),
+            put_payment(rows, row)?.payment()?.clone(),
+        )),
+        Range::Refusals => {
+            let (attempt, token) = (attempt_id(column(row, 1)?)?, token(column(row, 2)?)?);
+            Some(Index::Refusal(time("attempt", column(row, 0)?)?, attempt, token))
+        }
+        Range::Dead => Some(Index::Dead(id(0)?)),
+        Range::ByEvent(event) => Some(Index::ByEvent(event.clone(), id(0)?)),
+        Range::ByEventPrefix(prefix) if column::<&str>(row, 0)?.starts_with(prefix) => {
+            Some(Index::ByEvent(column(row, 0)?, id(1)?))
+        }
+        Range::ByToken(name, _) => token(column(row, 0)?)?
+            .zip(Some(id(1)?))
+            .map(|(token, id)| Index::ByToken(name.clone(), token, id)),
+        Range::ByTime => Some(Index::ByTime(time("claim", column(row, 0)?)?, id(1)?)),
+        Range::ByOrder(_)
+        | Range::ByEventPrefix(_)
+        | Range::AttemptsOf(_)
+        | Range::Open(_)
+        | Range::Due(_)
+        | Range::Contradicted => None,
+    };
+    Ok(entry.map(Key::Index))
+}
+
+/// The columns of the key after which a statement continues.
+struct Position<'a> {
+    /// A player, token or time.
+    number: i64,
+    /// An event or attempt id.
+    text: &'a str,
+    id: i64,
+}
+
+impl<'a> Position<'a> {
+    const START: Self = Self {
+        number: i64::MIN,
+        text: "",
+        id: 0,
+    };
+
+    fn of(key: &'a Key) -> Self {
+        let (number, text) = match key {
+            Key::Claim(player, event) | Key::Void(player, event) => (*player, event.as_str()),
+            Key::Ledger(player, _) => (*player, ""),
+            Key::Attempt(attempt, token) => (token_column(*token), attempt.as_str()),
+            Key::Payment(attempt) | Key::Index(Index::Unresolved(attempt)) => (0, attempt.as_str()),
+            Key::Index(Index::ByEvent(event, _)) => (0, event.as_str()),
+            Key::Index(Index::ByToken(_, token, _)) => (token_column(Some(*token)), ""),
+            Key::Index(Index::ByTime(at, _)) => (millis(*at), ""),
+            Key::Head()
+            | Key::Import()
+            | Key::Fence(_)
+            | Key::Spelling(..)
+            | Key::Source(_)
+            | Key::Outbox(_)
+            | Key::Reversal(_)
+            | Key::Index(_)
+            | Key::Malformed(_) => (i64::MIN, ""),
+        };
+        Self {
+            number,
+            text,
+            id: key.last_id().map_or(0, id_column),
+        }
+    }
 }
 
 pub(super) fn limit(rows_max: usize) -> i64 {

@@ -1,6 +1,6 @@
 //! Finds the schema that holds the ledger, and prevents a second ledger from being created by accident.
 
-use super::fetch::column;
+use super::decode::column;
 use super::link::Link;
 use super::{OpenPostgresError, PostgresConfig};
 

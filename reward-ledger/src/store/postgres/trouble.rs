@@ -101,6 +101,13 @@ pub(super) fn sql_state(failure: &StorageFailure) -> Option<&SqlState> {
 /// store (classes 22 and 54).
 pub(super) fn is_of_one_request(failure: &StorageFailure) -> bool {
     failure.is_of_one_request()
+        || (matches!(
+            failure,
+            StorageFailure::Database {
+                action: super::pruned::ACTION,
+                ..
+            }
+        ) && sql_state(failure) == Some(&SqlState::INSUFFICIENT_PRIVILEGE))
         || sql_state(failure)
             .filter(|code| **code != SqlState::SEQUENCE_GENERATOR_LIMIT_EXCEEDED)
             .is_some_and(|code| matches!(code.code().get(..2), Some("22" | "54")))

@@ -10,9 +10,8 @@ use crate::store::hook::Hook;
 /// Bytes of one segment of sled's log, and of its write buffer. sled moves a page of more than a quarter of this to a
 /// file of its own, and syncs neither that file nor its removal; at this size the largest page fits.
 pub(super) const SEGMENT_BYTES: usize = 2 * 1_024 * 1_024;
-/// Bytes of pages that sled keeps in memory, unless said: all pages of some 100,000 claims. Measured: where half of the
-/// pages must be read back, a group takes twice as long.
-const CACHE_BYTES: u64 = 256 * 1_024 * 1_024;
+/// Bytes of pages that sled keeps in memory, unless said. New claims only touch the newest pages.
+const CACHE_BYTES: u64 = 32 * 1_024 * 1_024;
 /// sled counts a page by its size in the log. Decoded, with an allocation for each long key and value, it takes about twice that.
 const MEMORY_PER_LOG_BYTE: u64 = 2;
 const CACHE_BYTES_MIN: u64 = 1_024 * 1_024;
@@ -27,7 +26,7 @@ const LEAF_ROWS_MAX: usize = 16 + 1 + 10;
 const INDEX_KEYS_MAX: usize = 256 + 1 + 10;
 const KEY_BYTES_MAX: usize = RESOURCE_BYTES_MAX + 32;
 const _: () = assert!(KEY_BYTES_MAX >= EVENT_ID_BYTES_MAX + ATTEMPT_ID_BYTES_MAX);
-const _: () = assert!(LEAF_ROWS_MAX * (RECORD_BYTES_MAX + KEY_BYTES_MAX + 16) < SEGMENT_BYTES / 4 - 64);
+const _: () = assert!(LEAF_ROWS_MAX * (2 * RECORD_BYTES_MAX + KEY_BYTES_MAX + 16) < SEGMENT_BYTES / 4 - 64);
 const _: () = assert!(INDEX_KEYS_MAX * (KEY_BYTES_MAX + 24) < SEGMENT_BYTES / 4 - 64);
 
 /// The configuration of a [`SledStore`](super::SledStore).
@@ -94,8 +93,7 @@ pub struct SledConfigBuilder {
 }
 
 impl SledConfigBuilder {
-    /// Sets the page cache size in bytes. Default: 256 MiB. Minimum: 1 MiB. sled's page table uses about 400 more bytes
-    /// per claim.
+    /// Sets the page cache size in bytes. Default: 32 MiB. Minimum: 1 MiB. The indexes use about 350 more bytes per claim.
     ///
     /// A smaller cache saves memory but reads old events from disk more often.
     pub const fn cache_bytes(mut self, bytes: u64) -> Self {

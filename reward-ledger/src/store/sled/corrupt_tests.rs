@@ -11,32 +11,32 @@ use super::tests::{event, open};
 use crate::error::ClaimError;
 use crate::ledger::Ledger;
 use crate::outbox::{MemoryTarget, PublishPolicy, Publisher, Territory};
-use crate::store::{Health, keys};
+use crate::store::Health;
+use crate::store::schema::Key;
 use crate::types::{Claim, ClaimId, PlayerId};
 
-/// Changes the rows of a closed ledger behind everybody's back.
-pub(crate) fn tamper(dir: &Path, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) {
+/// The database of a closed ledger.
+pub(super) fn raw(dir: &Path) -> ::sled::Db {
     let raw = ::sled::Config::new()
         .path(dir.join("sled"))
         .segment_size(super::config::SEGMENT_BYTES)
         .flush_every_ms(None);
     // sled's own threads may hold the file for a moment after the ledger is closed.
-    let db = loop {
+    loop {
         match raw.open() {
-            Ok(db) => break db,
+            Ok(db) => return db,
             Err(error) => assert!(error.to_string().contains("could not acquire lock"), "{error}"),
         }
-    };
-    let before: BTreeMap<Vec<u8>, Vec<u8>> = db
-        .iter()
-        .map(|row| row.map(|(key, value)| (key.to_vec(), value.to_vec())).unwrap())
-        .collect();
-    let mut rows = before.clone();
-    change(&mut rows);
-    for key in before.keys().filter(|key| !rows.contains_key(*key)) {
-        db.remove(key).unwrap();
     }
-    for (key, value) in rows {
+}
+
+/// Stores the rows of a closed ledger one by one, as older formats did, and changes them.
+pub(crate) fn tamper(dir: &Path, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) {
+    let mut rows = super::layout_tests::unpacked(dir);
+    change(&mut rows);
+    let db = raw(dir);
+    db.clear().unwrap();
+    for (key, value) in rows.into_iter().filter(|(key, _)| !key.starts_with(b"h")) {
         db.insert(key, value).unwrap();
     }
     db.flush().unwrap();
@@ -58,8 +58,8 @@ async fn a_row_that_does_not_read_back_hurts_whoever_needs_it_and_nobody_else() 
     }
     ledger.close().await.unwrap();
     tamper(dir.path(), |rows| {
-        let claim = keys::claim(PlayerId::new(1), &event("a"));
-        let outbox = keys::outbox(ClaimId::new(2));
+        let claim = Key::claim(PlayerId::new(1), &event("a")).encode();
+        let outbox = Key::Outbox(ClaimId::new(2)).encode();
         for key in [claim, outbox] {
             rows.get_mut(&key).unwrap()[0] = 200;
         }

@@ -11,18 +11,18 @@ use std::time::Duration;
 
 use super::barrier::Barrier;
 use super::config::SledConfig;
-use super::conversion;
 use super::rows::SledRows;
+use super::startup;
+use super::tree::Tree;
 use super::witness::Witness;
 use crate::error::{Cause, OpenError};
-use crate::store::keys;
-use crate::store::rows::Rows;
-use crate::store::transaction::read_head;
+use crate::store::schema::Tables as _;
 
 /// The folder of the database, within that of the ledger.
 pub(super) const DATABASE: &str = "sled";
 /// The format of the rows: their keys and which there are. Each record has a version of its own besides.
-const FORMAT: u32 = 4;
+const FORMAT: u32 = 5;
+pub(super) const FORMAT_KEY: &[u8] = b"mformat";
 /// The oldest format that is converted when it is opened.
 const OLDEST_FORMAT: u32 = 2;
 /// sled's own threads may hold its file for a moment after the ledger that used it is closed.
@@ -58,12 +58,12 @@ pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
     Barrier::settle(&database).map_err(files(dir, "sync the database"))?;
     let (witness, acknowledged) =
         Witness::open(&dir.join("witness")).map_err(files(dir, "open the witness"))?;
-    let rows = SledRows::new(open_sled(config, &database)?);
+    let mut rows = SledRows::new(open_sled(config, &database)?);
     #[cfg(unix)]
     if let Err(error) = restrict(dir) {
         tracing::warn!(dir = %dir.display(), %error, "cannot restrict permissions; other users may read the ledger");
     }
-    match check_and_sync(dir, &database, &rows, acknowledged) {
+    match check_and_sync(dir, &database, &mut rows, acknowledged) {
         Ok(barrier) => Ok(Opened {
             rows,
             barrier,
@@ -105,12 +105,12 @@ fn restrict(dir: &Path) -> io::Result<()> {
 fn check_and_sync(
     dir: &Path,
     database: &Path,
-    rows: &SledRows,
+    rows: &mut SledRows,
     acknowledged: u64,
 ) -> Result<Barrier, OpenError> {
     let mut barrier = Barrier::open(database).map_err(files(dir, "open the database file"))?;
-    check_format(dir, rows)?;
-    let found = read_head(rows).map_err(corrupt(dir))?.commits;
+    check_format(dir, rows.tree())?;
+    let found = rows.head().map_err(corrupt(dir))?.unwrap_or_default().commits;
     if found < acknowledged {
         return Err(OpenError::LostCommits {
             dir: dir.to_owned(),
@@ -124,7 +124,11 @@ fn check_and_sync(
     barrier
         .wait(rows.db(), |_| Ok(()))
         .map_err(files(dir, "sync the database"))?;
-    conversion::finish(rows, &mut barrier).map_err(files(dir, "convert the ledger"))?;
+    startup::convert(rows, &mut barrier).map_err(files(dir, "convert the ledger"))?;
+    startup::load(rows, &mut barrier).map_err(|failure| match failure.is_of_one_request() {
+        true => corrupt(dir)(failure),
+        false => files(dir, "read the ledger")(failure),
+    })?;
     Ok(barrier)
 }
 
@@ -191,17 +195,17 @@ pub(super) fn panic_text(panic: &(dyn Any + Send)) -> String {
 }
 
 /// Marks an empty database with the format, begins the conversion of an older one, and refuses any other.
-fn check_format(dir: &Path, rows: &SledRows) -> Result<(), OpenError> {
-    let current = (keys::FORMAT.to_vec(), Some(FORMAT.to_be_bytes().to_vec()));
-    match rows.get(keys::FORMAT).map_err(corrupt(dir))? {
+fn check_format(dir: &Path, rows: &Tree) -> Result<(), OpenError> {
+    let current = (FORMAT_KEY.to_vec(), Some(FORMAT.to_be_bytes().to_vec()));
+    match rows.get(FORMAT_KEY).map_err(corrupt(dir))? {
         Some(bytes) => {
-            let bytes = bytes
+            let bytes = (*bytes)
                 .try_into()
                 .map_err(|_| corrupt(dir)("the format row is not a number"))?;
             match u32::from_be_bytes(bytes) {
                 FORMAT => Ok(()),
                 OLDEST_FORMAT..FORMAT => rows
-                    .apply([current, (keys::CONVERTING.to_vec(), Some(Vec::new()))].into())
+                    .apply([current, (startup::CONVERTING.to_vec(), Some(Vec::new()))].into())
                     .map_err(files(dir, "write the format")),
                 found => Err(OpenError::Format {
                     dir: dir.to_owned(),

@@ -38,7 +38,7 @@ fn decide_together(
     let answers = jobs.iter().map(|job| job.serve(&mut transaction).map(Ok));
     Ok(Decided {
         answers: answers.collect::<Result<_, _>>()?,
-        writes: transaction.finish()?,
+        writes: transaction.finish(),
     })
 }
 
@@ -53,6 +53,6 @@ fn decide_apart(
         .map(|job| transaction.apart(|transaction| job.serve(transaction)));
     Ok(Decided {
         answers: answers.collect::<Result<_, _>>()?,
-        writes: transaction.finish()?,
+        writes: transaction.finish(),
     })
 }

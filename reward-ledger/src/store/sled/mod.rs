@@ -10,7 +10,6 @@
 
 mod barrier;
 mod config;
-mod conversion;
 #[cfg(test)]
 pub(crate) mod corrupt_tests;
 #[cfg(test)]
@@ -18,11 +17,15 @@ mod crash_tests;
 mod directory;
 #[cfg(all(test, feature = "server"))]
 mod export_tests;
+mod grant;
 mod group;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod growth_tests;
 mod hold;
+mod index;
+#[cfg(test)]
+mod layout_tests;
 mod mailbox;
 mod past;
 #[cfg(test)]
@@ -31,8 +34,10 @@ mod progress;
 #[cfg(test)]
 mod recovery_tests;
 mod rows;
+mod startup;
 #[cfg(test)]
 mod tests;
+mod tree;
 mod watchdog;
 mod witness;
 mod writer;
@@ -66,7 +71,7 @@ pub struct SledStore {
 }
 
 impl SledStore {
-    /// Opens the ledger in `dir`, creating it if necessary. Blocks during recovery.
+    /// Opens the ledger in `dir`, creating it if necessary. Blocks during recovery, and while it indexes the claims.
     ///
     /// # Errors
     /// [`OpenError`]: open elsewhere, not readable, corrupt, cut short, of another format. No claim was applied.

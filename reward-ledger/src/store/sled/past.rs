@@ -5,18 +5,19 @@
 //! much is claimed meanwhile, that costs room on the disk and no memory. The copies have no use for another process, so
 //! nobody syncs them; what a killed process has left is removed when the ledger is opened.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Weak;
 
 use super::rows::SledRows;
+use super::tree::Tree;
 use crate::error::{StorageFailure, StoreError};
 use crate::limits::PAGE_ROWS_MAX;
 use crate::store::job::Reply;
-use crate::store::rows::{Row, Rows, Writes};
-use crate::store::transaction::{archive, corrupt};
+use crate::store::rows::{Batch, Rows, Writes, merge};
+use crate::store::schema::{Key, Range, Row};
+use crate::store::transaction::archive;
 use crate::store::{ArchivePage, ArchiveTable, Cursor};
 
 /// Bytes of the copies that are kept in memory.
@@ -75,7 +76,7 @@ enum Trouble {
 
 #[derive(Debug)]
 struct Past {
-    copies: SledRows,
+    copies: Tree,
     reader: Weak<Reader>,
 }
 
@@ -154,7 +155,7 @@ impl Exports {
             source: source.into(),
         })?;
         self.past = Some(Past {
-            copies: SledRows::new(copies),
+            copies: Tree(copies),
             reader,
         });
         Ok(())
@@ -169,10 +170,10 @@ impl Exports {
             self.past = None;
             return Ok(());
         }
-        let mut copies = Writes::new();
-        for key in writes.keys() {
+        let mut copies = Batch::new();
+        for (key, write) in writes {
             if key.first().is_some_and(|kind| EXPORTED.contains(kind)) {
-                copies.insert(key.clone(), Some(copy_of(now.get(key)?)));
+                copies.push((key.clone(), Some(copy_of(now.get(&write.key())?.as_ref())?)));
             }
         }
         if let Err(failure) = past.keep(copies) {
@@ -185,72 +186,74 @@ impl Exports {
 
 impl Past {
     /// Only the first copy of a row is of the moment that the export is of.
-    fn keep(&self, mut copies: Writes) -> Result<(), StorageFailure> {
-        let mut known = Vec::new();
-        for key in copies.keys() {
-            if self.copies.get(key)?.is_some() {
-                known.push(key.clone());
+    fn keep(&self, copies: Batch) -> Result<(), StorageFailure> {
+        let mut first = Batch::new();
+        for (key, copy) in copies {
+            if self.copies.get(&key)?.is_none() {
+                first.push((key, copy));
             }
         }
-        for key in known {
-            copies.remove(&key);
-        }
-        self.copies.apply(copies)
+        self.copies.apply(first)
     }
 }
 
-fn copy_of(row: Option<Vec<u8>>) -> Vec<u8> {
-    match row {
-        Some(value) => [&[WAS_THERE], value.as_slice()].concat(),
+fn copy_of(row: Option<&Row>) -> Result<Vec<u8>, StorageFailure> {
+    Ok(match row {
+        Some(row) => [vec![WAS_THERE], row.encode()?].concat(),
         None => vec![WAS_MISSING],
-    }
+    })
 }
 
-fn row_of(copy: &[u8]) -> Option<Vec<u8>> {
+fn row_of(key: &[u8], copy: &[u8]) -> Option<Row> {
     match copy.split_first() {
-        Some((&WAS_THERE, value)) => Some(value.to_vec()),
+        Some((&WAS_THERE, value)) => Some(Row::decode(key, value)),
         Some(_) | None => None,
     }
 }
 
 /// What goes wrong with copies is the export's trouble, and not the ledger's.
 fn no_copy(key: &[u8]) -> impl FnOnce(StorageFailure) -> StorageFailure {
-    move |failure| corrupt("copied", key, failure)
+    move |failure| Key::decode(key).corrupt(failure)
 }
 
 /// Rows of which those that were changed since are read from their copies.
 struct AsItWas<'a> {
-    copies: &'a dyn Rows,
+    copies: &'a Tree,
     now: &'a dyn Rows,
 }
 
 impl Rows for AsItWas<'_> {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFailure> {
-        match self.copies.get(key).map_err(no_copy(key))? {
-            Some(copy) => Ok(row_of(&copy)),
+    fn get(&self, key: &Key) -> Result<Option<Row>, StorageFailure> {
+        let bytes = key.encode();
+        match self.copies.get(&bytes).map_err(no_copy(&bytes))? {
+            Some(copy) => Ok(row_of(&bytes, &copy)),
             None => self.now.get(key),
         }
     }
 
-    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {
+    fn scan(&self, range: &Range, after: Option<&Key>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {
+        let prefix = range.prefix();
         let mut found = Vec::new();
-        let mut from = after.map(<[u8]>::to_vec);
+        let mut from = after.map(Key::encode);
         loop {
-            let now = self.now.scan(prefix, from.as_deref(), rows_max)?;
-            let copies = self.copies.scan(prefix, from.as_deref(), rows_max);
-            let copies = copies.map_err(no_copy(prefix))?;
+            let now = self
+                .now
+                .scan(range, from.as_deref().map(Key::decode).as_ref(), rows_max)?;
+            let copies = self.copies.scan(&prefix, from.as_deref(), rows_max);
+            let copies = copies.map_err(no_copy(&prefix))?;
             // Past the end of a full page nothing is known of its side.
-            let known_to = [&now, &copies]
-                .into_iter()
-                .filter(|page| page.len() == rows_max)
-                .filter_map(|page| page.last().map(|(key, _)| key.clone()))
-                .min();
-            let mut merged: BTreeMap<_, _> = now.into_iter().map(|(key, value)| (key, Some(value))).collect();
-            merged.extend(copies.into_iter().map(|(key, copy)| (key, row_of(&copy))));
-            let known = merged
-                .into_iter()
-                .filter(|(key, _)| known_to.as_ref().is_none_or(|known_to| key <= known_to));
-            found.extend(known.filter_map(|(key, value)| Some((key, value?))));
+            let last = rows_max.saturating_sub(1);
+            let ends = [
+                now.get(last).map(|row| row.key().encode()),
+                copies.get(last).map(|(key, _)| key.to_vec()),
+            ];
+            let known_to = ends.into_iter().flatten().min();
+            let copies = copies.iter().map(|(key, copy)| (key.to_vec(), row_of(key, copy)));
+            let mut merged = merge(now, copies.collect(), usize::MAX);
+            if let Some(known_to) = &known_to {
+                merged.truncate(merged.partition_point(|row| row.key().encode() <= *known_to));
+            }
+            found.extend(merged);
             if found.len() >= rows_max || known_to.is_none() {
                 found.truncate(rows_max);
                 return Ok(found);
@@ -262,36 +265,33 @@ impl Rows for AsItWas<'_> {
 
 #[cfg(test)]
 mod tests {
+    use lease_core::LeaseName;
+
     use super::*;
+    use crate::store::memory::MemoryRows;
+    use crate::store::records::FenceRow;
     use crate::store::rows::Overlay;
 
-    struct Empty;
-
-    impl Rows for Empty {
-        fn get(&self, _: &[u8]) -> Result<Option<Vec<u8>>, StorageFailure> {
-            Ok(None)
-        }
-
-        fn scan(&self, _: &[u8], _: Option<&[u8]>, _: usize) -> Result<Vec<Row>, StorageFailure> {
-            Ok(Vec::new())
-        }
+    fn fence(name: u8, token: u64) -> Row {
+        Row::Fence(LeaseName::new([name]).unwrap(), FenceRow::at(token))
     }
 
     /// Whatever was changed, added and removed since, and wherever pages end: what is read is what was there.
     #[test]
     fn rows_are_read_as_they_were_whatever_became_of_them() {
-        let mut before = Overlay::new(&Empty);
-        for key in 0..40_u8 {
-            if key % 3 != 0 {
-                before.put(vec![b'f', key], vec![key]);
-            }
-        }
-        let (mut now, mut copies) = (Overlay::new(&before), Overlay::new(&Empty));
-        for key in (0..40_u8).filter(|key| key % 5 < 3) {
-            let key = vec![b'f', key];
-            copies.put(key.clone(), copy_of(before.get(&key).unwrap()));
-            match key[1] % 2 {
-                0 => now.put(key, vec![99]),
+        let empty = MemoryRows::default();
+        let mut before = Overlay::new(&empty);
+        (0..40)
+            .filter(|name| name % 3 != 0)
+            .for_each(|name| before.put(fence(name, name.into())));
+        let copies = Tree(::sled::Config::new().temporary(true).open().unwrap());
+        let mut now = Overlay::new(&before);
+        for name in (0..40).filter(|name| name % 5 < 3) {
+            let key = fence(name, 0).key();
+            let copy = copy_of(before.get(&key).unwrap().as_ref()).unwrap();
+            copies.apply(vec![(key.encode(), Some(copy))]).unwrap();
+            match name % 2 {
+                0 => now.put(fence(name, 99)),
                 _ => now.remove(key),
             }
         }
@@ -299,13 +299,13 @@ mod tests {
             copies: &copies,
             now: &now,
         };
-        let expected = before.scan(b"f", None, 100).unwrap();
-        assert_ne!(now.scan(b"f", None, 100).unwrap(), expected);
+        let expected = before.scan(&Range::Fences, None, 100).unwrap();
+        assert_ne!(now.scan(&Range::Fences, None, 100).unwrap(), expected);
         for rows_max in 1..45 {
             let mut read: Vec<Row> = Vec::new();
             loop {
-                let after = read.last().map(|(key, _)| key.clone());
-                let page = as_it_was.scan(b"f", after.as_deref(), rows_max).unwrap();
+                let after = read.last().map(Row::key);
+                let page = as_it_was.scan(&Range::Fences, after.as_ref(), rows_max).unwrap();
                 let is_last = page.len() < rows_max;
                 read.extend(page);
                 if is_last {
@@ -314,8 +314,8 @@ mod tests {
             }
             assert_eq!(read, expected, "pages of {rows_max}");
         }
-        for (key, value) in expected {
-            assert_eq!(as_it_was.get(&key).unwrap(), Some(value));
+        for row in expected {
+            assert_eq!(as_it_was.get(&row.key()).unwrap(), Some(row));
         }
     }
 }

@@ -149,7 +149,7 @@ fn config(dir: &Path) -> super::SledConfigBuilder {
     SledConfig::builder(dir).segment_bytes(SEGMENT_BYTES)
 }
 
-/// New events of the same players, and raised fences.
+/// New events of the same players, and raised fences. Source keys are scattered rows, so old pages are rewritten.
 async fn grant_group(ledger: &Ledger, number: u64) -> Vec<Receipt> {
     let claims = (0..CLAIMS_A_GROUP).map(|player| {
         let fence = Fence::new(
@@ -158,6 +158,7 @@ async fn grant_group(ledger: &Ledger, number: u64) -> Vec<Receipt> {
         );
         Claim::builder(fence, player, event(&format!("e-{number}")), 500)
             .item("i".repeat(128))
+            .source_key(format!("{player}-{number}-{}", "k".repeat(480)))
             .build()
             .unwrap()
     });
@@ -255,7 +256,7 @@ async fn a_power_cut_loses_nothing_acknowledged_and_tears_no_group() {
     assert!(fared.without_it > 0, "the cuts were real: {fared:?}");
 }
 
-/// The negative control: sled takes what it flushed for durable. Seen to break something in each of 33 runs.
+/// The negative control: sled takes what it flushed for durable.
 #[tokio::test]
 async fn without_the_hold_a_power_cut_loses_what_was_acknowledged() {
     let fared = under_cuts(Protections::all_without(Protection::LogHold), 11_030).await;

@@ -9,7 +9,6 @@ use super::SledStore;
 use super::tests::{copy_dir, event, grant, open};
 use crate::error::{OpenError, StoreError};
 use crate::ledger::Ledger;
-use crate::store::keys;
 use crate::types::{Claim, Receipt};
 
 /// sled keeps large pages in files of their own, which it neither syncs nor removes safely: none may come to be.
@@ -52,7 +51,8 @@ async fn another_format_is_refused() {
             .open()
     };
     let db = raw().unwrap();
-    db.insert(keys::FORMAT, &9_u32.to_be_bytes()).unwrap();
+    db.insert(super::directory::FORMAT_KEY, &9_u32.to_be_bytes())
+        .unwrap();
     db.flush().unwrap();
     drop(db);
     let refused = SledStore::open(dir.path()).unwrap_err();
@@ -61,7 +61,7 @@ async fn another_format_is_refused() {
             refused,
             OpenError::Format {
                 found: 9,
-                known: 4,
+                known: 5,
                 ..
             }
         ),

@@ -1,68 +1,290 @@
-use std::ops::Bound;
+//! The ledger's rows in sled.
+//!
+//! A claim has ten rows, and most have scattered keys. sled is slow at scattered writes and needs memory for each page, so
+//! a claim is stored as one [`Grant`] under its ascending id. The keys of its rows are in an in-memory index, which is rebuilt
+//! at open. All other rows, and the claims of older formats, are stored as they are, and take precedence over derived ones.
 
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use super::grant::{self, GRANTS, Grant};
+use super::index::CompactMap;
+use super::tree::Tree;
 use crate::error::StorageFailure;
-use crate::store::rows::{Row, Rows, Writes, scan_start};
+use crate::store::records::FenceRow;
+use crate::store::rows::{Batch, Rows, Write, Writes, merge};
+use crate::store::schema::{Index, Key, Range, Row};
+use crate::store::transaction::listed_outbox_row;
+use crate::types::{ClaimId, UnixMillis};
 
-/// The rows in sled's default tree: one tree, so that one batch is one transaction. For the writer's thread only: no scan
-/// ever runs beside a write.
+/// The number of packed grants. No other row would show that one is missing.
+pub(super) const GRANT_COUNT: &[u8] = b"mgrants";
+/// Decoded grants that are kept, since the rows of one are usually read together.
+const RECENT_GRANTS: usize = 4_096;
+/// Index entries that are sorted together while loading. They take about 40 MiB.
+const STAGED_MAX: usize = if cfg!(test) { 64 } else { 1 << 19 };
+
 #[derive(Debug)]
-pub(super) struct SledRows(::sled::Db);
+pub(super) struct SledRows {
+    tree: Tree,
+    /// The keys of derived rows, all [`Index::Open`] entries, and all [`Index::Due`] entries, which are never stored.
+    index: CompactMap,
+    /// Entries that are about to be added to the index.
+    staged: Vec<(Vec<u8>, u64)>,
+    /// By first byte, whether the tree may have such keys. Most lookups of a new claim then skip it.
+    stored_kinds: [bool; 256],
+    grants: u64,
+    derived_attempts: u64,
+    recent: RefCell<Vec<Option<Arc<Grant>>>>,
+}
 
 impl SledRows {
-    pub(super) const fn new(db: ::sled::Db) -> Self {
-        Self(db)
+    /// The stored rows. The others are missing until they are loaded.
+    pub(super) fn new(db: ::sled::Db) -> Self {
+        Self {
+            tree: Tree(db),
+            index: CompactMap::new(),
+            staged: Vec::new(),
+            stored_kinds: [true; 256],
+            grants: 0,
+            derived_attempts: 0,
+            recent: RefCell::new(vec![None; RECENT_GRANTS]),
+        }
+    }
+
+    pub(super) const fn tree(&self) -> &Tree {
+        &self.tree
     }
 
     pub(super) const fn db(&self) -> &::sled::Db {
-        &self.0
+        &self.tree.0
     }
 
     pub(super) fn into_db(self) -> ::sled::Db {
-        self.0
+        self.tree.0
     }
 
-    /// Applies all writes or none; they are visible at once, and not yet durable.
-    pub(super) fn apply(&self, writes: Writes) -> Result<(), StorageFailure> {
-        let mut batch = ::sled::Batch::default();
-        for (key, value) in writes {
-            match value {
-                Some(value) => batch.insert(key, value),
-                None => batch.remove(key),
+    /// Loads a stored grant. One that is corrupt is fatal, because its event could be granted again.
+    pub(super) fn load_grant(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageFailure> {
+        self.add(&Grant::decode(key, value)?);
+        Ok(())
+    }
+
+    /// Loads a stored [`Index::Open`] entry. If its row is corrupt, missing or closed, it is due at once, so that publishers
+    /// report it.
+    pub(super) fn load_open(&mut self, key: &[u8], _: &[u8]) -> Result<(), StorageFailure> {
+        let row = match listed_outbox_row(self, &Key::decode(key)) {
+            Err(failure) if failure.is_of_one_request() => None,
+            row => Some(row?.1),
+        };
+        self.stage(
+            key.to_vec(),
+            row.and_then(|row| row.due()).map_or(0, UnixMillis::get),
+        );
+        Ok(())
+    }
+
+    /// Completes the index, and checks that no grant is missing.
+    pub(super) fn finish_loading(&mut self) -> Result<(), StorageFailure> {
+        self.index.append(&mut self.staged);
+        let (mut after, mut previous) = (None, None);
+        while let open @ [.., (last, _)] = self.index.scan(b"q", after.as_deref(), RECENT_GRANTS).as_slice() {
+            for (key, due) in open {
+                if let Key::Index(Index::Open(player, _)) = Key::decode(key)
+                    && previous.replace(player) != Some(player)
+                {
+                    self.stage(Key::Index(Index::Due(UnixMillis::new(*due), player)).encode(), 0);
+                }
+            }
+            after = Some(last.clone());
+        }
+        self.index.append(&mut std::mem::take(&mut self.staged));
+        let count = self.tree.get(GRANT_COUNT)?;
+        if count.as_deref().unwrap_or(&[0; 8]) != self.grants.to_be_bytes() {
+            let cause = format!("it does not match the {} grants that were found", self.grants);
+            return Err(Key::decode(GRANT_COUNT).corrupt(cause));
+        }
+        for (kind, is_stored) in (0..=u8::MAX).zip(&mut self.stored_kinds) {
+            *is_stored = kind.is_ascii_lowercase() && !self.tree.scan(&[kind], None, 1)?.is_empty();
+        }
+        Ok(())
+    }
+
+    fn stage(&mut self, key: Vec<u8>, value: u64) {
+        self.staged.push((key, value));
+        if self.staged.len() == STAGED_MAX {
+            self.index.append(&mut self.staged);
+        }
+    }
+
+    fn add(&mut self, grant: &Grant) {
+        for (key, value) in grant.entries() {
+            self.stage(key.encode(), value);
+        }
+        self.grants += 1;
+        self.derived_attempts += u64::from(grant.has_answer());
+    }
+
+    /// Applies all writes or none. They are visible at once, and not yet durable. After an error, nothing may be read.
+    pub(super) fn apply(&mut self, mut writes: Writes) -> Result<(), StorageFailure> {
+        let mut batch = Batch::new();
+        let receipts = writes.values().filter_map(|write| {
+            let Write::Put(Row::Claim(.., receipt)) = write else {
+                return None;
+            };
+            Some(receipt.clone())
+        });
+        for receipt in Vec::from_iter(receipts) {
+            if let Some(grant) = Grant::pack(receipt, &mut writes, |key| Ok(self.stored(key)?.is_some()))? {
+                self.add(&grant);
+                batch.push(self.rewritten(grant)?);
             }
         }
-        self.0.apply_batch(batch).map_err(|source| StorageFailure::Files {
-            action: "write to the database",
-            source: source.into(),
-        })
+        self.index.append(&mut self.staged);
+        if !batch.is_empty() {
+            batch.push((GRANT_COUNT.to_vec(), Some(self.grants.to_be_bytes().to_vec())));
+        }
+        for (key, write) in writes {
+            let Write::Put(row) = write else {
+                self.index.remove(&key);
+                batch.extend(self.may_store(&key).then_some((key, None)));
+                continue;
+            };
+            if let Row::Index(Index::Open(..) | Index::Due(..)) = row {
+                self.index.insert(&key, 0);
+            }
+            let grant = if let Row::Outbox(id, _) | Row::Index(Index::Open(_, id)) = row {
+                self.grant(id)?
+            } else {
+                None
+            };
+            match (row, grant) {
+                (Row::Outbox(_, outbox), Some(grant)) => {
+                    let mut grant = Arc::unwrap_or_clone(grant);
+                    grant.outbox = outbox;
+                    batch.push(self.rewritten(grant)?);
+                }
+                (Row::Index(Index::Due(..)), _) | (_, Some(_)) => {}
+                (row, None) => {
+                    let kind = key
+                        .first()
+                        .and_then(|&kind| self.stored_kinds.get_mut(usize::from(kind)));
+                    kind.into_iter().for_each(|is_stored| *is_stored = true);
+                    batch.push((key, Some(row.encode()?)));
+                }
+            }
+        }
+        self.tree.apply(batch)
     }
+
+    fn rewritten(&self, grant: Grant) -> Result<(Vec<u8>, Option<Vec<u8>>), StorageFailure> {
+        let write = (grant::key(grant.receipt.claim_id()), Some(grant.encode()?));
+        self.remember(grant);
+        Ok(write)
+    }
+
+    fn remember(&self, grant: Grant) -> Arc<Grant> {
+        let grant = Arc::new(grant);
+        if let Some(place) = self.recent.borrow_mut().get_mut(slot(grant.receipt.claim_id())) {
+            *place = Some(Arc::clone(&grant));
+        }
+        grant
+    }
+
+    fn grant(&self, id: ClaimId) -> Result<Option<Arc<Grant>>, StorageFailure> {
+        let recent = self.recent.borrow().get(slot(id)).cloned().flatten();
+        if let Some(grant) = recent.filter(|grant| grant.receipt.claim_id() == id) {
+            return Ok(Some(grant));
+        }
+        let key = grant::key(id);
+        let grant = self.tree.get(&key)?.map(|value| Grant::decode(&key, &value));
+        Ok(grant.transpose()?.map(|grant| self.remember(grant)))
+    }
+
+    fn may_store(&self, key: &[u8]) -> bool {
+        key.first()
+            .is_some_and(|&kind| self.stored_kinds.get(usize::from(kind)) == Some(&true))
+    }
+
+    fn stored(&self, key: &[u8]) -> Result<Option<Row>, StorageFailure> {
+        let value = self.may_store(key).then(|| self.tree.get(key)).transpose()?;
+        Ok(value.flatten().map(|value| Row::decode(key, &value)))
+    }
+
+    /// The derived row with this key. `indexed` returns the key's value in the index.
+    fn derived(
+        &self,
+        key: &Key,
+        indexed: impl FnOnce() -> Option<u64>,
+    ) -> Result<Option<Row>, StorageFailure> {
+        let (id, row): (_, fn(&Grant) -> Row) = match key {
+            Key::Index(entry) => return Ok(indexed().map(|_| Row::Index(entry.clone()))),
+            Key::Fence(name) => {
+                return Ok(indexed().map(|token| Row::Fence(name.clone(), FenceRow::at(token))));
+            }
+            Key::Ledger(player, id) => {
+                let grant = self.grant(*id)?.filter(|grant| grant.outbox.player == *player);
+                return Ok(grant.map(|grant| grant.ledger()));
+            }
+            Key::Outbox(id) => (Some(*id), Grant::outbox),
+            Key::Claim(..) => (indexed().map(ClaimId::new), Grant::claim),
+            Key::Attempt(..) => (indexed().map(ClaimId::new), Grant::answer),
+            Key::Head()
+            | Key::Import()
+            | Key::Spelling(..)
+            | Key::Void(..)
+            | Key::Source(_)
+            | Key::Reversal(_)
+            | Key::Payment(_)
+            | Key::Malformed(_) => return Ok(None),
+        };
+        let grant = id.map(|id| self.grant(id)).transpose()?;
+        Ok(grant.flatten().map(|grant| row(&grant)))
+    }
+}
+
+const fn slot(id: ClaimId) -> usize {
+    let [low, high, ..] = id.get().to_le_bytes();
+    u16::from_le_bytes([low, high]) as usize % RECENT_GRANTS
 }
 
 impl Rows for SledRows {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFailure> {
-        let value = self.0.get(key).map_err(unreadable)?;
-        Ok(value.map(|value| value.to_vec()))
-    }
-
-    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {
-        let mut rows = Vec::new();
-        for row in self
-            .0
-            .range::<&[u8], _>((scan_start(prefix, after), Bound::Unbounded))
-            .take(rows_max)
-        {
-            let (key, value) = row.map_err(unreadable)?;
-            if !key.starts_with(prefix) {
-                break;
-            }
-            rows.push((key.to_vec(), value.to_vec()));
+    fn get(&self, key: &Key) -> Result<Option<Row>, StorageFailure> {
+        let bytes = key.encode();
+        match self.stored(&bytes)? {
+            Some(row) => Ok(Some(row)),
+            None => self.derived(key, || self.index.get(&bytes)),
         }
-        Ok(rows)
     }
-}
 
-fn unreadable(source: ::sled::Error) -> StorageFailure {
-    StorageFailure::Files {
-        action: "read from the database",
-        source: source.into(),
+    fn scan(&self, range: &Range, after: Option<&Key>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {
+        let (prefix, from) = (range.prefix(), after.map(Key::encode));
+        let mut derived = Vec::new();
+        if matches!(range, Range::Outbox | Range::UnprunedOutbox) {
+            let from = from
+                .as_deref()
+                .and_then(|from| from.strip_prefix(prefix.as_slice()));
+            let from = from.map(|id| [GRANTS, id].concat());
+            for (key, value) in self.tree.scan(GRANTS, from.as_deref(), rows_max)? {
+                derived.push(self.remember(Grant::decode(&key, &value)?).outbox());
+            }
+        } else if !matches!(
+            range,
+            Range::StoredClaims | Range::StoredLedger | Range::StoredAttempts
+        ) {
+            for (key, value) in self.index.scan(&prefix, from.as_deref(), rows_max) {
+                derived.extend(self.derived(&Key::decode(&key), || Some(value))?);
+            }
+        }
+        if !self.may_store(&prefix) || matches!(range, Range::Open(_)) {
+            return Ok(derived);
+        }
+        let stored = self.tree.scan(&prefix, from.as_deref(), rows_max)?.into_iter();
+        let stored = stored.map(|(key, value)| (key.to_vec(), Some(Row::decode(&key, &value))));
+        Ok(merge(derived, stored.collect(), rows_max))
+    }
+
+    fn derived_attempts(&self) -> u64 {
+        self.derived_attempts
     }
 }

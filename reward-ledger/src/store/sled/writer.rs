@@ -6,7 +6,7 @@
 //! close, and at the first storage error, after which nothing is answered any more.
 //!
 //! A row that does not make sense is no storage error: the files gave back what they were given. It is refused to whoever needs
-//! it. Where the files themselves do not read back, also where only one page of the database is damaged, the ledger stops: the
+//! it, except that a corrupt packed grant prevents opening. Where the files themselves do not read back, also where only one page of the database is damaged, the ledger stops: the
 //! database moves and merges pages while it writes others, so that no group could be sure to pass the damage by.
 
 use std::io;

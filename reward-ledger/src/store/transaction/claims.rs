@@ -4,19 +4,18 @@ use lease_core::FenceToken;
 
 use super::Transaction;
 use super::read::{
-    corrupt, decode, read, read_fence_state, read_first_spelling, read_receipt, read_redeemer, read_reversal,
-    read_void,
+    read_fence_state, read_first_spelling, read_receipt, read_redeemer, read_reversal, read_void,
 };
 use crate::core::{
     Attempt, BatchOutcome, ClaimOutcome, Decision, NextClaim, RefusedClaim, ReversalOutcome, View, decide,
     delivery, reversal,
 };
 use crate::error::StorageFailure;
-use crate::store::codec::Record;
 use crate::store::outbox_records::{OutboxRow, ReversalRow};
 use crate::store::records::{AttemptRow, LedgerRow, SourceRow};
 use crate::store::rows::Rows;
-use crate::store::{BatchRequest, ReversalRequest, keys};
+use crate::store::schema::{Index, Key, Range, Row, Tables as _};
+use crate::store::{BatchRequest, ReversalRequest};
 use crate::types::{AttemptId, Claim, ClaimId, DeliveryProgress, Receipt, Reversal, UnixMillis};
 
 impl Transaction<'_> {
@@ -87,11 +86,13 @@ impl Transaction<'_> {
         reversal: &Reversal,
         progress: &DeliveryProgress,
     ) -> Result<(), StorageFailure> {
-        self.put(keys::reversal(claim.claim_id()), &ReversalRow::of(reversal))?;
-        self.put(
-            keys::ledger(claim.player(), reversal.id),
-            &LedgerRow::of_reversal(claim),
-        )?;
+        self.rows
+            .put(Row::Reversal(claim.claim_id(), ReversalRow::of(reversal)));
+        self.rows.put(Row::Ledger(
+            claim.player().key(),
+            reversal.id,
+            LedgerRow::of_reversal(claim),
+        ));
         self.insert_outbox(reversal.id, &OutboxRow::of_reversal(claim, progress))?;
         self.head.last_claim = self.head.last_claim.max(reversal.id.get());
         Ok(())
@@ -106,11 +107,13 @@ impl Transaction<'_> {
         let event = receipt.event();
         // An import can contain several spellings of one event.
         if read_first_spelling(&self.rows, player, event)?.is_none() && !event.is_canonical() {
-            self.rows
-                .put(keys::spelling(player, event), event.as_str().into());
+            self.rows.put(Row::Spelling(
+                player.key(),
+                event.canonical().to_owned(),
+                event.clone(),
+            ));
         }
-        self.rows
-            .put(keys::claim(player, event), receipt.as_bytes().to_vec());
+        self.rows.put(Row::claim(receipt.clone()));
         if let Some(source_key) = receipt.source_key()
             && read_redeemer(&self.rows, Some(source_key))?.is_none()
         {
@@ -118,12 +121,13 @@ impl Transaction<'_> {
                 claim_id: claim_id.get(),
                 player: player.to_string(),
             };
-            self.put(keys::source(source_key), &row)?;
+            self.rows.put(Row::Source(source_key.to_owned(), row));
         }
-        self.put(keys::ledger(player, claim_id), &LedgerRow::of(receipt))?;
+        self.rows
+            .put(Row::Ledger(player.key(), claim_id, LedgerRow::of(receipt)));
         self.insert_outbox(claim_id, &OutboxRow::of_grant(receipt, progress))?;
-        for key in keys::indexes(receipt) {
-            self.rows.put(key, Vec::new());
+        for entry in Index::of_claim(receipt) {
+            self.rows.index(entry, true);
         }
         self.head.last_claim = self.head.last_claim.max(claim_id.get());
         Ok(())
@@ -161,20 +165,23 @@ impl Transaction<'_> {
 
     /// All answers to an attempt id are for one body, so that any of them tells it.
     fn attempt(&self, claim: &Claim, applied: Option<&Receipt>) -> Result<Attempt, StorageFailure> {
-        let prefix = keys::attempts_of(claim.attempt());
-        let Some((any_key, any)) = self.rows.scan(&prefix, None, 1)?.into_iter().next() else {
-            return Ok(Attempt::Unknown);
+        let (attempt, token) = (claim.attempt(), claim.token());
+        let (any_token, any) = match self
+            .rows
+            .scan(&Range::AttemptsOf(attempt.clone()), None, 1)?
+            .pop()
+        {
+            None => return Ok(Attempt::Unknown),
+            Some(Row::Attempt(_, token, row)) => (token, Ok(row)),
+            Some(other) => (None, Err(other.unreadable())),
         };
-        let key = keys::attempt(claim.attempt(), claim.token());
-        let answered = if any_key == key {
-            Some(decode(&key, &any)?)
-        } else {
-            read::<AttemptRow>(&self.rows, &key)?
-        };
-        let invalid = |source| corrupt(AttemptRow::NAME, &key, source);
-        let Some(row) = answered else {
-            let row: AttemptRow = decode(&any_key, &any)?;
-            return Ok(Attempt::Bound(row.body().map_err(invalid)?));
+        let invalid = |source| Key::Attempt(attempt.clone(), token).corrupt(source);
+        let row = match any {
+            Ok(row) if any_token == token => row,
+            any => match self.rows.attempt(attempt.clone(), token)? {
+                Some(row) => row,
+                None => return Ok(Attempt::Bound(any?.body().map_err(invalid)?)),
+            },
         };
         let body = row.body().map_err(invalid)?;
         // Of another event this claim's receipt says nothing, and the bodies differ: the answer is not asked for.
@@ -194,21 +201,18 @@ impl Transaction<'_> {
         }
         let answer = decision.effects.remember.as_ref();
         if let Some(row) = answer.and_then(|outcome| AttemptRow::of(&claim.body(), outcome, at)) {
-            self.put_attempt(claim.attempt(), claim.token(), &row)?;
+            self.put_attempt(claim.attempt(), claim.token(), row);
         }
         Ok(())
     }
 
-    pub(crate) fn put_attempt(
-        &mut self,
-        attempt: &AttemptId,
-        token: Option<FenceToken>,
-        row: &AttemptRow,
-    ) -> Result<(), StorageFailure> {
+    pub(crate) fn put_attempt(&mut self, attempt: &AttemptId, token: Option<FenceToken>, row: AttemptRow) {
         if row.is_refusal() {
-            let at = UnixMillis::new(row.at_ms);
-            self.rows.put(keys::refusal(at, attempt, token), Vec::new());
+            self.rows.index(
+                Index::Refusal(UnixMillis::new(row.at_ms), attempt.clone(), token),
+                true,
+            );
         }
-        self.put(keys::attempt(attempt, token), row)
+        self.rows.put(Row::Attempt(attempt.clone(), token, row));
     }
 }

@@ -3,9 +3,10 @@
 
 use super::Transaction;
 use crate::error::StorageFailure;
+use crate::store::ImportStart;
 use crate::store::records::ImportRow;
 use crate::store::rows::Rows as _;
-use crate::store::{ImportStart, keys};
+use crate::store::schema::{Range, Row};
 use crate::types::UnixMillis;
 
 impl Transaction<'_> {
@@ -31,37 +32,36 @@ impl Transaction<'_> {
                 self.put_import(ImportRow {
                     exported_ms,
                     is_finished: false,
-                })?;
+                });
                 Ok(ImportStart::GoOn)
             }
         }
     }
 
     /// All of it is in; the ledger serves.
-    pub(crate) fn finish_import(&mut self) -> Result<(), StorageFailure> {
-        match self.import {
-            Some(import) => self.put_import(ImportRow {
+    pub(crate) fn finish_import(&mut self) {
+        if let Some(import) = self.import {
+            self.put_import(ImportRow {
                 is_finished: true,
                 ..import
-            }),
-            None => Ok(()),
+            });
         }
     }
 
-    fn put_import(&mut self, import: ImportRow) -> Result<(), StorageFailure> {
+    fn put_import(&mut self, import: ImportRow) {
         self.import = Some(import);
-        self.put(keys::IMPORT.to_vec(), &import)
+        self.rows.put(Row::Import(import));
     }
 
     fn is_empty(&self) -> Result<bool, StorageFailure> {
-        for prefix in [
-            keys::OUTBOX,
-            keys::FENCES,
-            keys::ATTEMPTS,
-            keys::PAYMENTS,
-            keys::VOIDS,
+        for range in [
+            Range::Outbox,
+            Range::Fences,
+            Range::Attempts,
+            Range::Payments,
+            Range::Voids,
         ] {
-            if !self.rows.scan(prefix, None, 1)?.is_empty() {
+            if !self.rows.scan(&range, None, 1)?.is_empty() {
                 return Ok(false);
             }
         }

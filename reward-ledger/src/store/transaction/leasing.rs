@@ -3,15 +3,15 @@
 //! The work is bounded by the rows that are asked for, whatever waits behind them.
 
 use super::Transaction;
-use super::outbox::listed;
-use super::read::{corrupt, join_delivery, read_fence};
+use super::read::{join_delivery, listed_outbox_row};
 use crate::core::delivery;
 use crate::core::reversal::Gate;
 use crate::error::StorageFailure;
 use crate::limits::{LEASED_ROWS_MAX, LEASED_ROWS_OF_PLAYER_MAX};
-use crate::store::rows::{Row, Rows};
-use crate::store::{LeaseRequest, LeasedRows, Share, keys};
-use crate::types::{Delivery, PlayerId};
+use crate::store::rows::Rows;
+use crate::store::schema::{Index, PlayerKey, Range, Row, Tables as _};
+use crate::store::{LeaseRequest, LeasedRows, Share};
+use crate::types::Delivery;
 
 /// Who suffers from a row that does not read back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,7 +91,10 @@ impl Transaction<'_> {
         let Some(guard) = &share.guard else {
             return Ok(true);
         };
-        let seen = read_fence(&self.rows, &guard.resource)?.map_or(0, |row| row.token);
+        let seen = self
+            .rows
+            .fence(guard.resource.clone())?
+            .map_or(0, |row| row.token);
         if guard.token.get() < seen {
             return Ok(false);
         }
@@ -114,12 +117,10 @@ impl Transaction<'_> {
             // Those that are passed over stay in front of the others.
             (rows_max, Care::EachPlayer) => rows_max.max(LEASED_ROWS_MAX),
         };
-        for (key, _) in self
-            .rows
-            .scan(&keys::heads_of(share.partition), None, heads_max)?
-        {
-            let (due, player) = keys::read_head(&key)
-                .ok_or_else(|| corrupt("head of a player", &key, "its key is not that of a head"))?;
+        for head in self.rows.scan(&Range::Due(share.partition), None, heads_max)? {
+            let Row::Index(Index::Due(due, player)) = head else {
+                return Err(head.unreadable());
+            };
             if due > batch.request.at {
                 return Ok(false);
             }
@@ -133,13 +134,13 @@ impl Transaction<'_> {
 
     fn lease_player(
         &mut self,
-        player: PlayerId,
+        player: PlayerKey,
         rows_max: usize,
         batch: &mut Batch<'_>,
     ) -> Result<(), StorageFailure> {
         let rows_max = rows_max.min(LEASED_ROWS_OF_PLAYER_MAX);
-        let open = self.rows.scan(&keys::open_of(player), None, rows_max)?;
-        open.iter().for_each(|(key, _)| self.rows.prefetch(key));
+        let open = self.rows.scan(&Range::Open(player), None, rows_max)?;
+        open.iter().for_each(|row| self.rows.prefetch(&row.key()));
         if self.rows.has_missed() {
             batch.expected = batch.expected.map(|rows| rows.saturating_add(open.len()));
             return Ok(());
@@ -170,9 +171,8 @@ impl Transaction<'_> {
     /// if that will not happen, it is closed instead.
     fn lease_rows(&mut self, open: &[Row], request: &LeaseRequest) -> Result<Vec<Delivery>, StorageFailure> {
         let mut leased = Vec::with_capacity(open.len());
-        for (key, _) in open {
-            let id = listed(key)?;
-            let row = self.outbox_row(id)?;
+        for entry in open {
+            let (id, row) = listed_outbox_row(&self.rows, &entry.key())?;
             let Some(progress) = delivery::lease(&row.progress(), &request.owner, request.at, request.until)
             else {
                 break;

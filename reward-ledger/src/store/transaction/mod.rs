@@ -13,19 +13,18 @@ mod restore;
 mod voids;
 
 pub(crate) use archive::{archive, has_answer};
-pub(crate) use payments::{read_payment, read_payments};
-use read::read_fence;
+pub(crate) use payments::{listed_payment, read_payments};
 #[cfg(feature = "sled")]
 pub(crate) use read::read_first_spelling;
 pub(crate) use read::{
-    corrupt, decode, find_receipt, join_delivery, join_record, read, read_fence_state, read_head,
-    read_receipt, read_redeemer, read_reversal, read_void,
+    find_receipt, join_delivery, join_record, listed_outbox_row, read_fence_state, read_receipt,
+    read_redeemer, read_reversal, read_void,
 };
 
-use super::codec::{self, Record};
 use super::records::{FenceRow, HeadRow, ImportRow, ResetRow};
 use super::rows::{Overlay, Rows, Writes};
-use super::{ResetRequest, Standing, keys};
+use super::schema::{Index, Key, Range, Row, Tables as _};
+use super::{ResetRequest, Standing};
 use crate::core::Protections;
 use crate::error::StorageFailure;
 use crate::limits::PRUNE_ROWS_MAX;
@@ -45,8 +44,8 @@ pub(crate) struct Transaction<'a> {
 impl<'a> Transaction<'a> {
     pub(crate) fn begin(rows: &'a dyn Rows, protections: Protections) -> Result<Self, StorageFailure> {
         Ok(Self {
-            head: read_head(rows)?,
-            import: read(rows, keys::IMPORT)?,
+            head: rows.head()?.unwrap_or_default(),
+            import: rows.import()?,
             rows: Overlay::new(rows),
             protections,
             forgotten: None,
@@ -69,20 +68,18 @@ impl<'a> Transaction<'a> {
             last: self.last_number(),
             outbox_open: self.head.outbox_open,
             outbox_dead: self.head.outbox_dead,
-            payments_contradicted: self.rows.scan(keys::CONTRADICTED, None, usize::MAX)?.len() as u64,
+            payments_contradicted: self.rows.scan(&Range::Contradicted, None, usize::MAX)?.len() as u64,
         })
     }
 
     /// What is to be written, if anything is, and the number of the commit that writes it.
-    pub(crate) fn finish(mut self) -> Result<Option<(Writes, u64)>, StorageFailure> {
+    pub(crate) fn finish(mut self) -> Option<(Writes, u64)> {
         if self.rows.is_clean() {
-            return Ok(None);
+            return None;
         }
         self.head.commits = self.head.commits.saturating_add(1);
-        let commit = self.head.commits;
-        let head = self.head;
-        self.put(keys::HEAD.to_vec(), &head)?;
-        Ok(Some((self.rows.into_writes(), commit)))
+        self.rows.put(Row::Head(self.head));
+        Some((self.rows.into_writes(), self.head.commits))
     }
 
     /// Does `work` on top of what was done; what it wrote counts only if its answer is good.
@@ -121,7 +118,7 @@ impl<'a> Transaction<'a> {
 
     /// Sets a fence as an operator says.
     pub(crate) fn reset_fence(&mut self, request: &ResetRequest) -> Result<FenceState, StorageFailure> {
-        let before = read_fence(&self.rows, &request.resource)?;
+        let before = self.rows.fence(request.resource.clone())?;
         let row = FenceRow {
             token: request.to.map_or(0, |token| token.get()),
             last_reset: Some(ResetRow {
@@ -130,10 +127,9 @@ impl<'a> Transaction<'a> {
                 reason: request.reason.to_string(),
             }),
         };
-        let key = keys::fence(&request.resource);
-        self.put(key.clone(), &row)?;
+        self.rows.put(Row::Fence(request.resource.clone(), row.clone()));
         row.state()
-            .map_err(|source| corrupt(FenceRow::NAME, &key, source))
+            .map_err(|source| Key::Fence(request.resource.clone()).corrupt(source))
     }
 
     /// Forgets refused attempts from before `before`; a bounded number, so a backlog goes over several calls.
@@ -142,37 +138,18 @@ impl<'a> Transaction<'a> {
             return Ok(());
         }
         self.forgotten = Some(before);
-        if !self.refusal_is_due(before)? {
+        let is_due = |row: &Row| matches!(row, Row::Index(Index::Refusal(at, ..)) if *at < before);
+        if !self.rows.scan(&Range::Refusals, None, 1)?.iter().any(is_due) {
             return Ok(());
         }
-        for (key, _) in self.rows.scan(keys::REFUSALS, None, PRUNE_ROWS_MAX)? {
-            // No claim is refused for want of tidiness.
-            let Some((at, attempt, token)) = keys::read_refusal(&key) else {
-                continue;
-            };
-            if at >= before {
-                break;
+        for row in self.rows.scan(&Range::Refusals, None, PRUNE_ROWS_MAX)? {
+            if is_due(&row)
+                && let Row::Index(Index::Refusal(at, attempt, token)) = row
+            {
+                self.rows.remove(Key::Attempt(attempt.clone(), token));
+                self.rows.index(Index::Refusal(at, attempt, token), false);
             }
-            self.rows.remove(keys::attempt(&attempt, token));
-            self.rows.remove(key);
         }
-        Ok(())
-    }
-
-    fn refusal_is_due(&self, before: UnixMillis) -> Result<bool, StorageFailure> {
-        let oldest = self.rows.scan(keys::REFUSALS, None, 1)?;
-        Ok(oldest
-            .first()
-            .and_then(|(key, _)| keys::read_refusal(key))
-            .is_some_and(|(at, ..)| at < before))
-    }
-
-    fn put<T: Record>(&mut self, key: Vec<u8>, record: &T) -> Result<(), StorageFailure> {
-        let value = codec::encode(record).map_err(|source| StorageFailure::Files {
-            action: "encode a row",
-            source: source.into(),
-        })?;
-        self.rows.put(key, value);
         Ok(())
     }
 }

@@ -4,14 +4,15 @@
 //! So one player whose row is refused again and again never hides another.
 
 use super::Transaction;
-use super::read::{corrupt, join_delivery, read};
+use super::read::{join_delivery, listed_outbox_row};
 use crate::core::delivery;
 use crate::core::reversal::{self, Gate};
 use crate::error::StorageFailure;
-use crate::store::codec::Record;
-use crate::store::outbox_records::{OutboxRow, ReversalRow, StateRow, SubjectRow};
+use crate::limits::QUERY_ROWS_MAX;
+use crate::store::outbox_records::{OutboxRow, StateRow, SubjectRow};
 use crate::store::rows::Rows;
-use crate::store::{AmendRequest, Amended, Amendment, SettleRequest, keys};
+use crate::store::schema::{Index, Key, Range, Row, Tables as _};
+use crate::store::{AmendRequest, Amended, Amendment, PruneRequest, Pruned, SettleRequest};
 use crate::types::{ClaimId, DeliveryProgress, PlayerId, Settled, UnixMillis};
 
 impl Transaction<'_> {
@@ -19,7 +20,7 @@ impl Transaction<'_> {
     pub(crate) fn settle_outbox(&mut self, request: &SettleRequest) -> Result<Vec<Settled>, StorageFailure> {
         let mut answers = Vec::with_capacity(request.settlements.len());
         for settlement in &request.settlements {
-            let Some(row) = read::<OutboxRow>(&self.rows, &keys::outbox(settlement.id))? else {
+            let Some(row) = self.rows.outbox(settlement.id)? else {
                 answers.push(Settled::Missing);
                 continue;
             };
@@ -41,7 +42,7 @@ impl Transaction<'_> {
 
     /// Does what a person says about a row.
     pub(crate) fn amend_outbox(&mut self, request: &AmendRequest) -> Result<Amended, StorageFailure> {
-        let Some(row) = read::<OutboxRow>(&self.rows, &keys::outbox(request.id))? else {
+        let Some(row) = self.rows.outbox(request.id)? else {
             return Ok(Amended::NotFound);
         };
         let progress = row.progress();
@@ -83,6 +84,38 @@ impl Transaction<'_> {
         Ok(Amended::Done(join_delivery(&self.rows, request.id, &next)?))
     }
 
+    /// Prunes the delivered grants among the next rows.
+    pub(crate) fn prune_outbox(&mut self, request: &PruneRequest) -> Result<Pruned, StorageFailure> {
+        let after = request.after.map(Key::Outbox);
+        let found = self
+            .rows
+            .scan(&Range::UnprunedOutbox, after.as_ref(), QUERY_ROWS_MAX)?;
+        let last = found.last().filter(|_| found.len() == QUERY_ROWS_MAX);
+        let next = last.map(|row| row.key().claim_id()).transpose()?;
+        let mut old = Vec::new();
+        for row in found {
+            // A row that is corrupt or disagrees with its claim stays, for the audit to report.
+            if let Row::Outbox(id, row) = row
+                && let Some(at) = delivery::prunable(&row.progress(), request.before)
+                && let Some(Row::Claim(.., receipt)) =
+                    self.rows.get(&Key::Claim(row.player, row.event.clone()))?
+                && (receipt.claim_id(), row.subject) == (id, SubjectRow::Grant)
+            {
+                old.push((id, row, at));
+            }
+        }
+        if let Some(latest) = old.iter().map(|(.., at)| *at).max() {
+            let progress = delivery::pruned(latest);
+            for (id, row, _) in &old {
+                self.rows.put(Row::Outbox(*id, row.with(&progress)));
+            }
+        }
+        Ok(Pruned {
+            rows: old.len(),
+            next,
+        })
+    }
+
     /// The outbox row that reverses this row, if it is a grant and was reversed.
     fn reversal_row(
         &self,
@@ -92,10 +125,9 @@ impl Transaction<'_> {
         if row.subject != SubjectRow::Grant {
             return Ok(None);
         }
-        let reversal = read::<ReversalRow>(&self.rows, &keys::reversal(id))?;
+        let reversal = self.rows.reversal(id)?;
         reversal
-            .map(|reversal| ClaimId::new(reversal.id))
-            .map(|id| Ok((id, self.outbox_row(id)?)))
+            .map(|reversal| listed_outbox_row(&self.rows, &Key::Outbox(ClaimId::new(reversal.id))))
             .transpose()
     }
 
@@ -109,7 +141,7 @@ impl Transaction<'_> {
         let SubjectRow::Reversal { claim_id } = row.subject else {
             return Ok(Gate::Send);
         };
-        let grant = read::<OutboxRow>(&self.rows, &keys::outbox(ClaimId::new(claim_id)))?;
+        let grant = self.rows.outbox(ClaimId::new(claim_id))?;
         Ok(reversal::gate(
             grant.map(|grant| grant.progress()).as_ref(),
             progress,
@@ -119,7 +151,7 @@ impl Transaction<'_> {
 
     /// A new row. Where it is the player's highest, as all but restored ones are, its place is behind the others.
     pub(super) fn insert_outbox(&mut self, id: ClaimId, row: &OutboxRow) -> Result<(), StorageFailure> {
-        self.relist(row.player(), |transaction| transaction.put_outbox(id, None, row))
+        self.put_outbox(id, None, row)
     }
 
     /// A row that moves on.
@@ -129,82 +161,57 @@ impl Transaction<'_> {
         before: &OutboxRow,
         row: &OutboxRow,
     ) -> Result<(), StorageFailure> {
-        self.relist(row.player(), |transaction| {
-            transaction.put_outbox(id, Some(before), row)
-        })
-    }
-
-    /// Makes a change to a player's rows, and moves the player in the list of heads.
-    fn relist(
-        &mut self,
-        player: PlayerId,
-        change: impl FnOnce(&mut Self) -> Result<(), StorageFailure>,
-    ) -> Result<(), StorageFailure> {
-        let before = self.first_due(player)?;
-        change(self)?;
-        let after = self.first_due(player)?;
-        if before != after {
-            if let Some(due) = before {
-                self.rows.remove(keys::head(player, due));
-            }
-            if let Some(due) = after {
-                self.rows.put(keys::head(player, due), Vec::new());
-            }
-        }
-        Ok(())
+        self.put_outbox(id, Some(before), row)
     }
 
     /// When the first open row of a player is due.
     fn first_due(&self, player: PlayerId) -> Result<Option<UnixMillis>, StorageFailure> {
-        let Some((key, _)) = self.rows.scan(&keys::open_of(player), None, 1)?.pop() else {
+        let Some(first) = self.rows.scan(&Range::Open(player.key()), None, 1)?.pop() else {
             return Ok(None);
         };
+        let key = first.key();
         self.rows.prefetch(&key);
         if self.rows.has_missed() {
             return Ok(None);
         }
-        Ok(self.outbox_row(listed(&key)?)?.due())
+        Ok(listed_outbox_row(&self.rows, &key)?.1.due())
     }
 
+    /// Writes a row and updates its indexes.
     fn put_outbox(
         &mut self,
         id: ClaimId,
         before: Option<&OutboxRow>,
         row: &OutboxRow,
     ) -> Result<(), StorageFailure> {
+        let due_before = self.first_due(row.player())?;
+        let is_open = |row: &OutboxRow| row.due().is_some();
         let is_dead = |row: &OutboxRow| matches!(row.state, StateRow::Dead { .. });
-        let was = (
-            before.is_some_and(|row| row.due().is_some()),
-            before.is_some_and(is_dead),
-        );
-        let is = (row.due().is_some(), is_dead(row));
         let (open, dead) = (&mut self.head.outbox_open, &mut self.head.outbox_dead);
-        for (was, is, count, key) in [
-            (was.0, is.0, open, keys::open(row.player(), id)),
-            (was.1, is.1, dead, keys::dead(id)),
+        for (was, is, count, entry) in [
+            (
+                before.is_some_and(is_open),
+                is_open(row),
+                open,
+                Index::Open(row.player, id),
+            ),
+            (before.is_some_and(is_dead), is_dead(row), dead, Index::Dead(id)),
         ] {
-            match (was, is) {
-                (false, true) => {
-                    *count = count.saturating_add(1);
-                    self.rows.put(key, Vec::new());
-                }
-                (true, false) => {
-                    *count = count.saturating_sub(1);
-                    self.rows.remove(key);
-                }
-                (true, true) | (false, false) => {}
+            if was != is {
+                *count = count.saturating_add_signed(if is { 1 } else { -1 });
+                self.rows.index(entry, is);
             }
         }
-        self.put(keys::outbox(id), row)
+        self.rows.put(Row::Outbox(id, row.clone()));
+        let due = self.first_due(row.player())?;
+        for (due, is_present) in [(due_before, false), (due, true)]
+            .into_iter()
+            .filter(|_| due != due_before)
+        {
+            if let Some(due) = due {
+                self.rows.index(Index::Due(due, row.player), is_present);
+            }
+        }
+        Ok(())
     }
-
-    pub(super) fn outbox_row(&self, id: ClaimId) -> Result<OutboxRow, StorageFailure> {
-        let key = keys::outbox(id);
-        read(&self.rows, &key)?.ok_or_else(|| corrupt(OutboxRow::NAME, &key, "it is indexed but missing"))
-    }
-}
-
-pub(super) fn listed(key: &[u8]) -> Result<ClaimId, StorageFailure> {
-    keys::read_number(key)
-        .ok_or_else(|| corrupt("list of open rows", key, "its key does not end with a number"))
 }

@@ -3,15 +3,14 @@
 use lease_core::{Fence, FenceToken, LeaseName};
 
 use super::Transaction;
-use super::read::{corrupt, fence_state, read, read_fence};
+use super::read::read_fence_state;
 use crate::core::payment::{self, PaymentView};
 use crate::core::{PaymentOutcome, PaymentReport, PaymentWitness, ReportOutcome};
 use crate::error::StorageFailure;
-use crate::store::codec::Record;
-use crate::store::keys;
 use crate::store::payment_records::PaymentRow;
 use crate::store::records::FenceRow;
 use crate::store::rows::Rows;
+use crate::store::schema::{Index, Key, Range, Row, Tables as _};
 use crate::types::{AttemptId, OrderId, PaymentAttempt, PaymentStart, UnixMillis};
 
 impl Transaction<'_> {
@@ -58,10 +57,7 @@ impl Transaction<'_> {
     }
 
     fn highest(&self, resource: &LeaseName) -> Result<Option<FenceToken>, StorageFailure> {
-        match read_fence(&self.rows, resource)? {
-            Some(row) => Ok(fence_state(resource, &row)?.seen),
-            None => Ok(None),
-        }
+        Ok(read_fence_state(&self.rows, resource)?.and_then(|fence| fence.seen))
     }
 
     fn write_payment(
@@ -73,34 +69,32 @@ impl Transaction<'_> {
         if let Some(token) = raise {
             self.raise_fence(&Fence::new(resource.clone(), token))?;
         }
-        match attempt {
-            Some(attempt) => self.put_payment(attempt),
-            None => Ok(()),
+        if let Some(attempt) = attempt {
+            self.put_payment(attempt);
         }
+        Ok(())
     }
 
     pub(super) fn raise_fence(&mut self, fence: &Fence) -> Result<(), StorageFailure> {
-        let before = read_fence(&self.rows, &fence.resource)?;
+        let before = self.rows.fence(fence.resource.clone())?;
         let row = FenceRow {
             token: fence.token.get(),
             last_reset: before.and_then(|row| row.last_reset),
         };
-        self.put(keys::fence(&fence.resource), &row)
+        self.rows.put(Row::Fence(fence.resource.clone(), row));
+        Ok(())
     }
 
-    pub(super) fn put_payment(&mut self, attempt: &PaymentAttempt) -> Result<(), StorageFailure> {
+    pub(super) fn put_payment(&mut self, payment: &PaymentAttempt) {
+        let id = || payment.attempt.clone();
         self.rows
-            .put(keys::payment_of(&attempt.order, &attempt.attempt), Vec::new());
-        if attempt.is_contradicted() {
-            self.rows.put(keys::contradicted(&attempt.attempt), Vec::new());
-        } else if attempt.contradiction.is_some() {
-            self.rows.remove(keys::contradicted(&attempt.attempt));
+            .index(Index::ByOrder(payment.order.canonical(), id()), true);
+        if payment.contradiction.is_some() {
+            self.rows
+                .index(Index::Contradicted(id()), payment.is_contradicted());
         }
-        match attempt.is_unresolved() {
-            true => self.rows.put(keys::unresolved(&attempt.attempt), Vec::new()),
-            false => self.rows.remove(keys::unresolved(&attempt.attempt)),
-        }
-        self.put(keys::payment(&attempt.attempt), &PaymentRow::of(attempt))
+        self.rows.index(Index::Unresolved(id()), payment.is_unresolved());
+        self.rows.put(Row::Payment(id(), PaymentRow::of(payment).into()));
     }
 }
 
@@ -109,22 +103,22 @@ pub(crate) fn read_payment(
     rows: &dyn Rows,
     attempt: &AttemptId,
 ) -> Result<Option<PaymentAttempt>, StorageFailure> {
-    let key = keys::payment(attempt);
-    read::<PaymentRow>(rows, &key)?
-        .map(|row| {
-            row.attempt(attempt.clone())
-                .map_err(|source| corrupt(PaymentRow::NAME, &key, source))
-        })
-        .transpose()
+    let row = rows.payment(attempt.clone())?;
+    let payment = row.map(|row| row.attempt(attempt.clone())).transpose();
+    payment.map_err(|source| Key::Payment(attempt.clone()).corrupt(source))
+}
+
+/// The payment attempt that a row is, or lists.
+pub(crate) fn listed_payment(rows: &dyn Rows, row: &Row) -> Result<PaymentAttempt, StorageFailure> {
+    let key = row.key();
+    read_payment(rows, key.payment()?)?.ok_or_else(|| key.corrupt("its attempt is missing"))
 }
 
 /// All attempts of an order, oldest first. Spellings that were once separate orders can together exceed the limit.
 pub(crate) fn read_payments(rows: &dyn Rows, order: &OrderId) -> Result<Vec<PaymentAttempt>, StorageFailure> {
     let mut attempts = Vec::new();
-    for (key, _) in rows.scan(&keys::payments_of(order), None, usize::MAX)? {
-        let missing = || corrupt("list of payments", &key, "its attempt is missing");
-        let attempt = keys::read_payment_of(order, &key).ok_or_else(missing)?;
-        attempts.push(read_payment(rows, &attempt)?.ok_or_else(missing)?);
+    for row in rows.scan(&Range::ByOrder(order.canonical()), None, usize::MAX)? {
+        attempts.push(listed_payment(rows, &row)?);
     }
     attempts.sort_by_key(|attempt| attempt.started_at);
     Ok(attempts)

@@ -2,19 +2,14 @@
 
 use lease_core::LeaseName;
 
-use crate::error::{Cause, StorageFailure};
+use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
-use crate::store::codec::{self, Record};
-use crate::store::outbox_records::{OutboxRow, ReversalRow, SubjectRow};
-use crate::store::records::{FenceRow, HeadRow, InvalidRow, SourceRow, VoidRow};
+use crate::store::ClaimRecord;
+use crate::store::outbox_records::{OutboxRow, SubjectRow};
+use crate::store::records::InvalidRow;
 use crate::store::rows::Rows;
-use crate::store::{ClaimRecord, keys};
+use crate::store::schema::{Key, Tables as _};
 use crate::types::{ClaimId, Delivery, FenceState, PlayerId, Receipt, Reversal, Void};
-
-/// Where the ledger stands.
-pub(crate) fn read_head(rows: &dyn Rows) -> Result<HeadRow, StorageFailure> {
-    Ok(read(rows, keys::HEAD)?.unwrap_or_default())
-}
 
 /// The receipt under a player's key and event. It can be that of another player with the same key.
 pub(crate) fn read_receipt(
@@ -22,10 +17,7 @@ pub(crate) fn read_receipt(
     player: PlayerId,
     event: &RewardEventId,
 ) -> Result<Option<Receipt>, StorageFailure> {
-    let key = keys::claim(player, event);
-    rows.get(&key)?
-        .map(|value| Receipt::from_bytes(value).map_err(|source| corrupt("claim", &key, source)))
-        .transpose()
+    rows.claim(player.key(), event.as_str().to_owned())
 }
 
 /// The spelling under which a player's event was first granted.
@@ -34,14 +26,11 @@ pub(crate) fn read_first_spelling(
     player: PlayerId,
     event: &RewardEventId,
 ) -> Result<Option<RewardEventId>, StorageFailure> {
-    let key = keys::spelling(player, event);
-    if let Some(value) = rows.get(&key)? {
-        let text = std::str::from_utf8(&value).map_err(|source| corrupt("spelling", &key, source))?;
-        let first = RewardEventId::stored(text).map_err(|source| corrupt("spelling", &key, source))?;
+    if let Some(first) = rows.spelling(player.key(), event.canonical().to_owned())? {
         return Ok(Some(first));
     }
-    let canonical = event.to_canonical();
-    Ok(rows.get(&keys::claim(player, &canonical))?.map(|_| canonical))
+    let canonical = rows.get(&Key::Claim(player.key(), event.canonical().to_owned()))?;
+    Ok(canonical.map(|_| event.to_canonical()))
 }
 
 /// The player's own receipt of an event under this spelling, or else under the first one.
@@ -65,10 +54,12 @@ pub(crate) fn read_void(
     player: PlayerId,
     event: &RewardEventId,
 ) -> Result<Option<Void>, StorageFailure> {
-    let key = keys::void(player, event.canonical());
-    let row = read::<VoidRow>(rows, &key)?;
-    row.map(|row| row.void().map_err(|source| corrupt(VoidRow::NAME, &key, source)))
-        .transpose()
+    let canonical = || event.canonical().to_owned();
+    let void = rows
+        .void(player.key(), canonical())?
+        .map(|row| row.void())
+        .transpose();
+    void.map_err(|source| Key::Void(player.key(), canonical()).corrupt(source))
 }
 
 /// The player who has redeemed a source key.
@@ -76,12 +67,15 @@ pub(crate) fn read_redeemer(
     rows: &dyn Rows,
     source_key: Option<&str>,
 ) -> Result<Option<PlayerId>, StorageFailure> {
-    let Some(key) = source_key.map(keys::source) else {
+    let Some(key) = source_key else {
         return Ok(None);
     };
-    let row = read::<SourceRow>(rows, &key)?;
-    row.map(|row| PlayerId::stored(&row.player).map_err(|source| corrupt(SourceRow::NAME, &key, source)))
+    let player = rows
+        .source(key.to_owned())?
+        .map(|row| PlayerId::stored(&row.player));
+    player
         .transpose()
+        .map_err(|source| Key::Source(key.to_owned()).corrupt(source))
 }
 
 /// What is known of a resource's tokens.
@@ -89,46 +83,26 @@ pub(crate) fn read_fence_state(
     rows: &dyn Rows,
     resource: &LeaseName,
 ) -> Result<Option<FenceState>, StorageFailure> {
-    read_fence(rows, resource)?
-        .map(|row| fence_state(resource, &row))
-        .transpose()
+    let state = rows.fence(resource.clone())?.map(|row| row.state()).transpose();
+    state.map_err(|source| Key::Fence(resource.clone()).corrupt(source))
 }
 
-pub(crate) fn fence_state(resource: &LeaseName, row: &FenceRow) -> Result<FenceState, StorageFailure> {
-    row.state()
-        .map_err(|source| corrupt(FenceRow::NAME, &keys::fence(resource), source))
-}
-
-pub(crate) fn read_fence(rows: &dyn Rows, resource: &LeaseName) -> Result<Option<FenceRow>, StorageFailure> {
-    read(rows, &keys::fence(resource))
-}
-
-/// A row by its key.
-pub(crate) fn read<T: Record>(rows: &dyn Rows, key: &[u8]) -> Result<Option<T>, StorageFailure> {
-    rows.get(key)?.map(|value| decode(key, &value)).transpose()
-}
-
-pub(crate) fn decode<T: Record>(key: &[u8], value: &[u8]) -> Result<T, StorageFailure> {
-    codec::decode(value).map_err(|source| corrupt(T::NAME, key, source))
-}
-
-pub(crate) fn corrupt(record: &'static str, key: &[u8], source: impl Into<Cause>) -> StorageFailure {
-    StorageFailure::CorruptRow {
-        record,
-        key: key.escape_ascii().to_string(),
-        source: source.into(),
-    }
+/// The outbox row that a key ends with, which must exist.
+pub(crate) fn listed_outbox_row(rows: &dyn Rows, key: &Key) -> Result<(ClaimId, OutboxRow), StorageFailure> {
+    let id = key.claim_id()?;
+    let row = rows.outbox(id)?;
+    Ok((id, row.ok_or_else(|| Key::Outbox(id).corrupt("it is missing"))?))
 }
 
 /// The reversal of a claim.
 pub(crate) fn read_reversal(rows: &dyn Rows, claim: &Receipt) -> Result<Option<Reversal>, StorageFailure> {
-    let key = keys::reversal(claim.claim_id());
-    let Some(row) = read::<ReversalRow>(rows, &key)? else {
+    let id = claim.claim_id();
+    let Some(row) = rows.reversal(id)? else {
         return Ok(None);
     };
     let mut reversal = row
-        .reversal(claim.claim_id())
-        .map_err(|source| corrupt(ReversalRow::NAME, &key, source))?;
+        .reversal(id)
+        .map_err(|source| Key::Reversal(id).corrupt(source))?;
     // The row has only the player's key.
     if reversal.player == claim.player().keyed() {
         reversal.player = claim.player();
@@ -142,15 +116,13 @@ pub(crate) fn join_delivery(
     id: ClaimId,
     row: &OutboxRow,
 ) -> Result<Delivery, StorageFailure> {
-    let key = keys::outbox(id);
-    let bad = |source: InvalidRow| corrupt(OutboxRow::NAME, &key, source);
-    let event = row.event().map_err(bad)?;
-    let receipt = read_receipt(rows, row.player(), &event)?.ok_or_else(|| bad(InvalidRow::ClaimMissing))?;
+    let missing = || Key::Outbox(id).corrupt(InvalidRow::ClaimMissing);
+    let receipt = rows.claim(row.player, row.event.clone())?.ok_or_else(missing)?;
     let reversal = match row.subject {
         SubjectRow::Grant => None,
         SubjectRow::Reversal { claim_id } => {
             let reversal = read_reversal(rows, &receipt)?.filter(|it| it.claim_id.get() == claim_id);
-            Some(reversal.ok_or_else(|| bad(InvalidRow::ClaimMissing))?)
+            Some(reversal.ok_or_else(missing)?)
         }
     };
     Ok(Delivery::new(id, receipt, reversal, row.progress()))
@@ -158,10 +130,7 @@ pub(crate) fn join_delivery(
 
 /// A claim with what became of it.
 pub(crate) fn join_record(rows: &dyn Rows, receipt: Receipt) -> Result<ClaimRecord, StorageFailure> {
-    let claim_id = receipt.claim_id();
-    let key = keys::outbox(claim_id);
-    let row: OutboxRow = read(rows, &key)?
-        .ok_or_else(|| corrupt(OutboxRow::NAME, &key, "its claim exists, but the row is missing"))?;
+    let (_, row) = listed_outbox_row(rows, &Key::Outbox(receipt.claim_id()))?;
     let reversal = read_reversal(rows, &receipt)?;
     Ok(ClaimRecord::new(receipt, row.progress(), reversal))
 }

@@ -4,12 +4,13 @@ use lease_core::LeaseName;
 
 use super::Transaction;
 use super::payments::{read_payment, read_payments};
-use super::read::{read, read_fence_state, read_receipt, read_reversal};
+use super::read::{read_fence_state, read_receipt, read_reversal};
 use crate::core::delivery;
 use crate::error::StorageFailure;
 use crate::store::records::{AttemptRow, FenceRow, ResetRow};
 use crate::store::rows::Rows;
-use crate::store::{Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Restored, keys};
+use crate::store::schema::{Key, Row, Tables as _};
+use crate::store::{Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Restored};
 use crate::types::{ClaimId, FenceState, PaymentAttempt, UnixMillis};
 
 /// Why a row cannot be put in.
@@ -87,13 +88,12 @@ impl Transaction<'_> {
     }
 
     fn is_taken(&self, id: ClaimId) -> Result<bool, StorageFailure> {
-        Ok(self.rows.get(&keys::outbox(id))?.is_some())
+        Ok(self.rows.get(&Key::Outbox(id))?.is_some())
     }
 
     fn restore_attempt(&mut self, attempt: &ArchivedAttempt) -> Result<Problem, StorageFailure> {
         let row = AttemptRow::of_archived(attempt);
-        let key = keys::attempt(&attempt.attempt, attempt.token);
-        if let Some(there) = read::<AttemptRow>(&self.rows, &key)? {
+        if let Some(there) = self.rows.attempt(attempt.attempt.clone(), attempt.token)? {
             return Ok(if there == row {
                 Ok(())
             } else {
@@ -110,7 +110,7 @@ impl Transaction<'_> {
                 attempt.attempt
             )));
         }
-        self.put_attempt(&attempt.attempt, attempt.token, &row)?;
+        self.put_attempt(&attempt.attempt, attempt.token, row);
         Ok(Ok(()))
     }
 
@@ -129,7 +129,7 @@ impl Transaction<'_> {
                         payment.order
                     )));
                 }
-                self.put_payment(payment)?;
+                self.put_payment(payment);
                 Ok(Ok(()))
             }
         }
@@ -149,7 +149,7 @@ impl Transaction<'_> {
                 reason: reset.reason.to_string(),
             }),
         };
-        self.put(keys::fence(resource), &row)?;
+        self.rows.put(Row::Fence(resource.clone(), row));
         Ok(Ok(()))
     }
 }

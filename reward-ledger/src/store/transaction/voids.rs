@@ -1,11 +1,12 @@
 //! Cancels an event, whether or not it was granted.
 
 use super::Transaction;
-use super::read::{corrupt, find_receipt, read_void};
+use super::read::{find_receipt, read_void};
 use crate::core::{ReversalOutcome, VoidOutcome};
 use crate::error::StorageFailure;
+use crate::store::ReversalRequest;
 use crate::store::records::VoidRow;
-use crate::store::{ReversalRequest, keys};
+use crate::store::schema::{Key, Row};
 use crate::types::{Bundle, Receipt, Reversal, Void};
 
 impl Transaction<'_> {
@@ -17,10 +18,7 @@ impl Transaction<'_> {
         if let Some(earlier) = earlier {
             return Ok(VoidOutcome::Replayed(earlier));
         }
-        self.put(
-            keys::void(void.player, void.event.canonical()),
-            &VoidRow::of(void),
-        )?;
+        self.put_void(void);
         Ok(VoidOutcome::Voided(void.clone()))
     }
 
@@ -35,7 +33,7 @@ impl Transaction<'_> {
             let event = Bundle::event_at(first.event(), position);
             let request = ReversalRequest {
                 player: void.player,
-                event: event.map_err(|source| corrupt("claim", first.event().as_str().as_bytes(), source))?,
+                event: event.map_err(|source| Key::claim(void.player, first.event()).corrupt(source))?,
                 reason: void.reason.clone(),
                 at: void.recorded_at,
             };
@@ -50,15 +48,18 @@ impl Transaction<'_> {
 
     /// Imports a void. A grant of the event already prevents another.
     pub(super) fn restore_void(&mut self, void: &Void) -> Result<(), StorageFailure> {
-        match (
-            read_void(&self.rows, void.player, &void.event)?,
-            find_receipt(&self.rows, void.player, &void.event)?,
-        ) {
-            (None, None) => self.put(
-                keys::void(void.player, void.event.canonical()),
-                &VoidRow::of(void),
-            ),
-            (Some(_), _) | (_, Some(_)) => Ok(()),
+        let earlier = read_void(&self.rows, void.player, &void.event)?;
+        if find_receipt(&self.rows, void.player, &void.event)?.is_none() && earlier.is_none() {
+            self.put_void(void);
         }
+        Ok(())
+    }
+
+    fn put_void(&mut self, void: &Void) {
+        self.rows.put(Row::Void(
+            void.player.key(),
+            void.event.canonical().to_owned(),
+            VoidRow::of(void),
+        ));
     }
 }

@@ -114,3 +114,29 @@ async fn a_role_with_its_own_schema_uses_the_ledger_in_public() {
     done(&run(&admin, &claim(1)), "applied");
     done(&run(&user, &claim(1)), "replayed");
 }
+
+#[tokio::test]
+async fn pruning_deletes_rows_and_needs_a_privilege_that_serving_does_not() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = server.restricted_database().await;
+    let (owner, app) = (server.url(&name), server.uri(&name, &name));
+    sql(&owner, &format!("REVOKE DELETE ON reward_outbox FROM {name}")).await;
+    let service = Service::start(&app, "");
+    service.grants_all(1..6);
+    let deliver =
+        "UPDATE reward_outbox SET state = 'delivered', due_ms = NULL, ended_ms = 1 WHERE claim_id <> 3";
+    sql(&owner, deliver).await;
+    let prune = "outbox prune --older-than 1d";
+    fails(run(&app, prune), &["permission denied for table reward_outbox"]);
+    sql(&owner, &format!("GRANT DELETE ON reward_outbox TO {name}")).await;
+    done(&run(&app, prune), "4 rows pruned");
+    assert_eq!(sql(&owner, "SELECT claim_id FROM reward_outbox").await, ["3"]);
+    let runs = "SELECT first_id || '-' || last_id FROM reward_outbox_pruned ORDER BY 1";
+    assert_eq!(sql(&owner, runs).await, ["1-2", "4-5"]);
+    done(&run(&app, "audit"), "5 claims");
+    // A row that is lost between pruned ones is still found.
+    sql(&owner, "DELETE FROM reward_outbox").await;
+    assert!(run(&app, "audit").stdout.contains("claim 3 has no outbox row"));
+}
