@@ -1,7 +1,7 @@
 //! Every budget in one run: what is compared is measured in turns, side by side, and a miss fails the run.
 //!
 //! `cargo bench -p benches --bench ratios [-- --quick] [-- --only SECTION] [-- --dir DIR]`; the sections are `memory`,
-//! `machine`, `store`, `ledger`, `postgres`, `publisher`, `audit` and `stalls`. Figures go to stdout as Markdown, progress to stderr.
+//! `machine`, `store`, `ledger`, `postgres`, `publisher`, `scale`, `scale-postgres` and `stalls`. Figures go to stdout as Markdown, progress to stderr.
 #![expect(clippy::print_stdout, reason = "the figures are what this program is for")]
 
 use std::path::PathBuf;
@@ -9,7 +9,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use benches::Error;
-use benches::audits::{self, Kept};
 use benches::bare_disk::BareDisk;
 use benches::budget::{Figure, Findings};
 use benches::claims::Claims;
@@ -21,10 +20,12 @@ use benches::options::{Effort, Options};
 use benches::population::{BATCH, LEASES};
 use benches::progress::say;
 use benches::samples::{median, micros, millis};
+use benches::scale::{self, Scale};
 use benches::scratch::Scratch;
 use benches::stalls::{self, Stall};
 use benches::{decoding, host, machine_times};
 use clap::Parser as _;
+use reward_ledger::{Ledger, PostgresStore, SledStore};
 
 /// As in the server.
 #[global_allocator]
@@ -37,15 +38,12 @@ const LEASES_QUICK: u64 = 200_000;
 
 /// Callers of the claims in PostgreSQL, and connections of the transaction that they are compared with.
 const CALLERS_OF_DATABASE: u32 = 64;
-/// Claims that the budgets of an audit speak of, and those of a quick run.
-const AUDITED: (u32, u32) = (1_000_000, 20_000);
+/// Claims that the budgets of a large ledger speak of, and those of a quick run.
+const CLAIMS: (u32, u32) = (1_000_000, 100_000);
 /// Rows that a publisher delivers.
 const DELIVERED: (u32, u32) = (40_000, 4_000);
 
 fn main() -> Result<ExitCode, Error> {
-    if audits::audit_if_asked()? {
-        return Ok(ExitCode::SUCCESS);
-    }
     let options = Options::parse();
     if !options.bench {
         return Ok(ExitCode::SUCCESS);
@@ -74,7 +72,10 @@ fn main() -> Result<ExitCode, Error> {
     if options.wants("ledger") {
         run.ledger(&mut findings)?;
     }
-    if ["postgres", "publisher", "audit"]
+    if options.wants("scale") {
+        run.scale_on_sled(&options, &mut findings)?;
+    }
+    if ["postgres", "publisher", "scale-postgres"]
         .iter()
         .any(|name| options.wants(name))
     {
@@ -221,8 +222,16 @@ impl Run {
         if options.wants("publisher") {
             self.publisher(&database, findings)?;
         }
-        if options.wants("audit") {
-            self.audit(&database, findings)?;
+        if options.wants("scale-postgres") {
+            let scale = self.scale(options, "in PostgreSQL", &database.create()?)?;
+            self.note_at_full_size(
+                findings,
+                [
+                    (Figure::MemoryOfPostgres, mebibytes(scale.reading_bytes)),
+                    (Figure::AuditOfPostgres, scale.audit.as_secs_f64()),
+                    (Figure::ExportOfPostgres, scale.export.as_secs_f64()),
+                ],
+            );
         }
         Ok(())
     }
@@ -231,8 +240,10 @@ impl Run {
         let (rounds, time) = self.rounds();
         let open = |style| HandWritten::open(&database.create()?, style, CALLERS_OF_DATABASE);
         let (mut by_hand, mut in_one_call) = (open(Style::Statements)?, open(Style::OneCall)?);
-        let claims = Claims::on_postgres(&database.create()?)?;
-        let (mut hand, mut call, mut one, mut many) = (vec![], vec![], vec![], vec![]);
+        let open = || Claims::on_postgres(&database.create()?);
+        let (claims, single) = (open()?, open()?);
+        let mut alone_by_hand = HandWritten::open(&database.create()?, Style::Statements, 1)?;
+        let (mut hand, mut call, mut alone, mut one, mut many) = (vec![], vec![], vec![], vec![], vec![]);
         for round in 1..=rounds {
             say(format_args!(
                 "ledger in PostgreSQL vs. hand-written transaction, round {round} of {rounds}"
@@ -240,7 +251,8 @@ impl Run {
             hand.push(by_hand.rate(time)?);
             many.push(claims.rate(CALLERS_OF_DATABASE, time)?);
             call.push(in_one_call.rate(time)?);
-            one.push(claims.rate(1, time)?);
+            alone.push(alone_by_hand.rate(time)?);
+            one.push(single.rate(1, time)?);
         }
         println!("## Ledger in PostgreSQL: claims per second, median of {rounds} interleaved rounds\n");
         println!("| | per second | median ratio to the hand-written transaction |\n|---|---|---|");
@@ -249,10 +261,16 @@ impl Run {
             median(&hand)
         );
         ratio_line("one call of the SQL kit's function, 64 connections", &call, &hand);
-        ratio_line("the ledger, one caller", &one, &hand);
-        let ratio = ratio_line("the ledger, 64 callers", &many, &hand);
+        findings.note(
+            Figure::ClaimsInPostgres,
+            ratio_line("the ledger, 64 callers", &many, &hand),
+        );
+        ratio_line("hand-written transaction, one connection", &alone, &alone);
+        findings.note(
+            Figure::OneClaimInPostgres,
+            ratio_line("the ledger, one caller", &one, &alone),
+        );
         println!();
-        findings.note(Figure::ClaimsInPostgres, ratio);
         claims.close()
     }
 
@@ -261,21 +279,20 @@ impl Run {
         println!("## Publisher: {rows} deliveries over HTTP to the example item server\n");
         println!("| ledger | deliveries per second |\n|---|---|");
         let places = [
-            (
-                "on sled",
-                Kept::Sled(self.scratch.child("published")),
-                Figure::DeliveriesOfSled,
-            ),
+            ("on sled", None, Figure::DeliveriesOfSled),
             (
                 "in PostgreSQL",
-                Kept::Postgres(database.create()?),
+                Some(database.create()?),
                 Figure::DeliveriesOfPostgres,
             ),
         ];
-        for (what, kept, figure) in places {
+        for (what, url, figure) in places {
             say(format_args!("publisher, ledger {what}"));
             let rate = Flavour::CurrentThread.runtime()?.block_on(async {
-                let ledger = kept.open().await?;
+                let ledger = match url {
+                    Some(url) => Ledger::open(PostgresStore::open(url).await?),
+                    None => Ledger::open(SledStore::open(self.scratch.child("published"))?),
+                };
                 let rate = deliveries::rate(&ledger, rows).await?;
                 ledger.close().await?;
                 Ok::<_, Error>(rate)
@@ -287,38 +304,50 @@ impl Run {
         Ok(())
     }
 
-    fn audit(&self, database: &Database, findings: &mut Findings) -> Result<(), Error> {
-        let claims = self.effort.pick(AUDITED.0, AUDITED.1);
-        println!("## Audit, in a separate process\n");
-        println!("| ledger | claims | time | peak memory |\n|---|---|---|---|");
-        let (sled, postgres) = (
-            Kept::Sled(self.scratch.child("audited")),
-            Kept::Postgres(database.create()?),
+    fn scale_on_sled(&self, options: &Options, findings: &mut Findings) -> Result<(), Error> {
+        let dir = self.scratch.child("scale");
+        let scale = self.scale(options, "on sled", &format!("sled:{}", dir.display()))?;
+        let files = std::fs::read_dir(dir.join("sled"))?.map(|file| Ok(file?.metadata()?.len()));
+        let bytes = files.sum::<Result<u64, Error>>()? / u64::from(self.effort.pick(CLAIMS.0, CLAIMS.1));
+        println!("{bytes} bytes of disk per claim.\n");
+        self.note_at_full_size(
+            findings,
+            [
+                (Figure::BatchRate, scale.claims_per_second),
+                (Figure::CpuGrowth, scale.cpu_us.1 / scale.cpu_us.0),
+                (Figure::ClaimBytes, f64::from(u32::try_from(bytes)?)),
+                (
+                    Figure::MemoryOfSled,
+                    mebibytes(scale.filling_bytes.max(scale.reading_bytes)),
+                ),
+                (Figure::AuditOfSled, scale.audit.as_secs_f64()),
+                (Figure::ExportOfSled, scale.export.as_secs_f64()),
+            ],
         );
-        let places = [
-            ("on sled", sled, Figure::AuditOfSled, Figure::AuditBytesOfSled),
-            (
-                "in PostgreSQL",
-                postgres,
-                Figure::AuditOfPostgres,
-                Figure::AuditBytesOfPostgres,
-            ),
-        ];
-        for (what, kept, time, memory) in places {
-            say(format_args!("loading {claims} claims {what} for the audit"));
-            kept.fill(claims)?;
-            say(format_args!("audit {what}"));
-            let audit = kept.audit(claims)?;
-            let (seconds, mib) = (audit.lasted.as_secs_f64(), mebibytes(audit.bytes_at_most));
-            println!("| {what} | {claims} | {seconds:.1} s | {mib:.0} MiB |");
-            // The budgets speak of a million.
-            if claims == AUDITED.0 {
-                findings.note(time, seconds);
-                findings.note(memory, mib);
-            }
-        }
-        println!();
         Ok(())
+    }
+
+    fn scale(&self, options: &Options, what: &str, store: &str) -> Result<Scale, Error> {
+        let claims = self.effort.pick(CLAIMS.0, CLAIMS.1);
+        say(format_args!("{claims} claims {what}"));
+        let scale = scale::measure(options.ledger.as_deref(), store, claims)?;
+        let (first, last) = scale.cpu_us;
+        println!("## {claims} claims {what}\n");
+        println!("- {:.0} claims per second", scale.claims_per_second);
+        println!("- Service CPU per claim: {first:.0} us in the first tenth, {last:.0} us in the last");
+        println!(
+            "- Restart {:.1?}, audit {:.1?}, export {:.1?}",
+            scale.opening, scale.audit, scale.export
+        );
+        let (filling, reading) = (mebibytes(scale.filling_bytes), mebibytes(scale.reading_bytes));
+        println!("- Peak memory: {filling:.0} MiB while filling, {reading:.0} MiB after the restart\n");
+        Ok(scale)
+    }
+
+    fn note_at_full_size<const N: usize>(&self, findings: &mut Findings, figures: [(Figure, f64); N]) {
+        for (figure, value) in figures.into_iter().filter(|_| self.effort == Effort::Full) {
+            findings.note(figure, value);
+        }
     }
 
     fn stalls(&self, findings: &mut Findings) -> Result<(), Error> {

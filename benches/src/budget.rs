@@ -35,14 +35,26 @@ pub enum Figure {
     DeliveriesOfSled,
     /// A publisher of a ledger in PostgreSQL.
     DeliveriesOfPostgres,
+    /// One caller in PostgreSQL beside the hand-written transaction.
+    OneClaimInPostgres,
+    /// Claims per second through batch HTTP on sled.
+    BatchRate,
+    /// CPU time per claim at a million beside that at 100,000.
+    CpuGrowth,
+    /// Disk space per claim on sled.
+    ClaimBytes,
+    /// Peak memory of a service on sled.
+    MemoryOfSled,
+    /// Peak memory of a service that audits and exports PostgreSQL.
+    MemoryOfPostgres,
     /// An audit of a ledger on sled.
     AuditOfSled,
-    /// Memory of that audit's process.
-    AuditBytesOfSled,
+    /// An export of a ledger on sled.
+    ExportOfSled,
     /// An audit of a ledger in PostgreSQL.
     AuditOfPostgres,
-    /// Memory of that audit's process.
-    AuditBytesOfPostgres,
+    /// An export of a ledger in PostgreSQL.
+    ExportOfPostgres,
 }
 
 /// Which side of a number is good.
@@ -71,7 +83,7 @@ pub struct Budget {
 
 /// Bytes and times are for two cores of the kind that `docs/benchmarks.md` describes, with the server's allocator; ratios
 /// hold anywhere.
-pub const BUDGETS: [Budget; 19] = [
+pub const BUDGETS: [Budget; 25] = [
     Budget {
         figure: Figure::ApplyAcquire,
         what: "state machine: apply one acquire, 1,000,000 live leases, mixed TTLs, median",
@@ -159,9 +171,9 @@ pub const BUDGETS: [Budget; 19] = [
     Budget {
         figure: Figure::ClaimsInPostgres,
         what: "ledger in PostgreSQL: 64 callers / hand-written transaction, 64 connections",
-        bound: Bound::AtLeast(1.5),
+        bound: Bound::AtLeast(2.5),
         unit: "times",
-        source: "the ledger must be faster than the transaction it replaces",
+        source: "the ledger must be much faster than the transaction it replaces",
     },
     Budget {
         figure: Figure::DeliveriesOfSled,
@@ -178,32 +190,74 @@ pub const BUDGETS: [Budget; 19] = [
         source: "as on sled",
     },
     Budget {
-        figure: Figure::AuditOfSled,
-        what: "audit of 1,000,000 claims on sled",
-        bound: Bound::AtMost(120.0),
-        unit: "s",
-        source: "an audit after every incident, and a nightly one, must not be put off",
+        figure: Figure::OneClaimInPostgres,
+        what: "ledger in PostgreSQL: one caller / hand-written transaction, one connection",
+        bound: Bound::AtLeast(0.8),
+        unit: "times",
+        source: "a service with little traffic must not pay much for batching",
     },
     Budget {
-        figure: Figure::AuditBytesOfSled,
-        what: "audit of 1,000,000 claims on sled: peak memory",
-        bound: Bound::AtMost(768.0),
+        figure: Figure::BatchRate,
+        what: "ledger on sled: 1,000,000 claims through batch HTTP",
+        bound: Bound::AtLeast(10_000.0),
+        unit: "per second",
+        source: "a season's payout takes under two minutes",
+    },
+    Budget {
+        figure: Figure::CpuGrowth,
+        what: "ledger on sled: CPU per claim at 1,000,000 / at 100,000",
+        bound: Bound::AtMost(1.3),
+        unit: "times",
+        source: "a ledger must not slow down as it grows",
+    },
+    Budget {
+        figure: Figure::ClaimBytes,
+        what: "ledger on sled: disk per claim at 1,000,000",
+        bound: Bound::AtMost(1_500.0),
+        unit: "bytes",
+        source: "claims are kept for ever",
+    },
+    Budget {
+        figure: Figure::MemoryOfSled,
+        what: "ledger on sled: peak memory at 1,000,000 claims",
+        bound: Bound::AtMost(512.0),
         unit: "MiB",
-        source: "sled's page cache of 256 MiB, held with what sled keeps of each page, and no row more than a page of the audit",
+        source: "it fits a small container",
+    },
+    Budget {
+        figure: Figure::MemoryOfPostgres,
+        what: "ledger in PostgreSQL: peak memory of audit and export",
+        bound: Bound::AtMost(64.0),
+        unit: "MiB",
+        source: "both read one page at a time",
+    },
+    Budget {
+        figure: Figure::AuditOfSled,
+        what: "audit of 1,000,000 claims on sled",
+        bound: Bound::AtMost(30.0),
+        unit: "s",
+        source: "an audit after every incident must not be put off",
+    },
+    Budget {
+        figure: Figure::ExportOfSled,
+        what: "export of 1,000,000 claims on sled",
+        bound: Bound::AtMost(30.0),
+        unit: "s",
+        source: "a backup before every change must not be put off",
     },
     Budget {
         figure: Figure::AuditOfPostgres,
         what: "audit of 1,000,000 claims in PostgreSQL",
-        bound: Bound::AtMost(120.0),
+        bound: Bound::AtMost(30.0),
         unit: "s",
         source: "as on sled",
     },
     Budget {
-        figure: Figure::AuditBytesOfPostgres,
-        what: "audit of 1,000,000 claims in PostgreSQL: peak memory",
-        bound: Bound::AtMost(64.0),
-        unit: "MiB",
-        source: "no row more than a page of the audit",
+        figure: Figure::ExportOfPostgres,
+        what: "export of 1,000,000 claims in PostgreSQL",
+        bound: Bound::AtMost(30.0),
+        unit: "s",
+        source: "as on sled",
     },
 ];
 

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use lease_core::{Fence, FenceToken};
+use lease_core::{Fence, FenceToken, LeaseName};
 use reward_ledger::{Claim, ClaimOutcome, Ledger, PostgresStore, RewardEventId, SledStore};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
 use crate::Error;
 use crate::embedded::Flavour;
-use crate::population::name;
+use crate::rewards::Reward;
 use crate::stopwatch::Stopwatch;
 
 /// A ledger and the runtime that its callers run on.
@@ -51,19 +51,19 @@ impl Claims {
         })
     }
 
-    /// `callers` at once, each with a lease of its own, for about `time`; answers with claims per second, each durable
+    /// `callers` at once, for about `time`; answers with claims per second, each durable
     /// before it was answered.
     ///
     /// # Errors
     /// The ledger refuses.
     pub fn rate(&self, callers: u32, time: Duration) -> Result<f64, Error> {
         let watch = Stopwatch::start();
-        let callers = (0..callers).map(|caller| {
+        let callers = (0..callers).map(|_| {
             let (ledger, next) = (self.ledger.clone(), Arc::clone(&self.next));
             async move {
                 let mut claims = 0_u32;
                 while watch.elapsed() < time {
-                    apply(&ledger, claim(caller, next.fetch_add(1, Ordering::Relaxed))?).await?;
+                    apply(&ledger, claim(next.fetch_add(1, Ordering::Relaxed))?).await?;
                     claims += 1;
                 }
                 Ok::<u32, Error>(claims)
@@ -97,12 +97,10 @@ async fn apply(ledger: &Ledger, claim: Claim) -> Result<(), Error> {
     Ok(())
 }
 
-fn claim(caller: u32, n: u32) -> Result<Claim, Error> {
-    let player = i64::from(caller);
-    let fence = Fence::new(name(u64::from(caller))?, FenceToken::new(1)?);
-    let event = RewardEventId::builder("season-2026-week-34", player, format!("rank-{n}")).build()?;
-    let claim = Claim::builder(fence, player, event, 500_i64)
-        .item("gold")
-        .attempt(format!("message-{n}"));
-    Ok(claim.build()?)
+fn claim(n: u32) -> Result<Claim, Error> {
+    let reward = Reward::number(n);
+    let fence = Fence::new(LeaseName::new(reward.resource)?, FenceToken::new(1)?);
+    let event = RewardEventId::parse_for(reward.player, reward.event)?;
+    let claim = Claim::builder(fence, reward.player, event, 500_i64).item("gold");
+    Ok(claim.attempt(reward.attempt).build()?)
 }

@@ -5,16 +5,22 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use examples::outside::{Outside, Switches};
-use reward_ledger::{HttpTarget, Ledger, PublishPolicy, Publisher, Territory};
+use lease_core::{Fence, FenceToken};
+use reward_ledger::{
+    Claim, ClaimOutcome, HttpTarget, Ledger, PublishPolicy, Publisher, RewardEventId, Territory,
+};
 use tokio::net::TcpListener;
+use tokio::task::JoinSet;
 
 use crate::Error;
-use crate::audits::fill;
 use crate::embedded::Flavour;
+use crate::population::name;
 use crate::stopwatch::Stopwatch;
 
 /// Rows of one player.
 const EVENTS_EACH: u32 = 20;
+/// Batches at once while a ledger is filled.
+const FILLERS: u32 = 4;
 /// As a server that forgets its keys after a day.
 const WINDOW: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -59,4 +65,38 @@ fn serve(outside: Outside) -> Result<SocketAddr, Error> {
             })
         })?;
     Ok(told.recv()?)
+}
+
+/// Grants `claims` rewards, `events_each` to a player under a lock of its own, in batches.
+async fn fill(ledger: &Ledger, claims: u32, events_each: u32) -> Result<(), Error> {
+    let mut fillers = JoinSet::new();
+    for filler in 0..FILLERS {
+        let ledger = ledger.clone();
+        fillers.spawn(async move {
+            for player in (0..claims.div_ceil(events_each)).filter(|player| player % FILLERS == filler) {
+                let from = player * events_each;
+                let events = from..claims.min(from + events_each);
+                let batch = events
+                    .map(|event| claim(player, event))
+                    .collect::<Result<_, _>>()?;
+                let told = ledger.claim_each(batch).await?;
+                if !told.iter().all(|told| matches!(told, ClaimOutcome::Applied(_))) {
+                    return Err(format!("not all were applied: {told:?}").into());
+                }
+            }
+            Ok::<(), Error>(())
+        });
+    }
+    while let Some(ended) = fillers.join_next().await {
+        ended??;
+    }
+    Ok(())
+}
+
+fn claim(player: u32, number: u32) -> Result<Claim, Error> {
+    let fence = Fence::new(name(u64::from(player))?, FenceToken::new(1)?);
+    let player = i64::from(player);
+    let event = RewardEventId::builder("season-2026-week-34", player, format!("rank-{number}")).build()?;
+    let claim = Claim::builder(fence, player, event, 500_i64).item("gold");
+    Ok(claim.attempt(format!("message-{number}")).build()?)
 }

@@ -12,6 +12,7 @@ use tokio_postgres::{Client, NoTls, Statement};
 
 use crate::Error;
 use crate::embedded::Flavour;
+use crate::rewards::Reward;
 use crate::stopwatch::Stopwatch;
 
 const TABLES: &str = "
@@ -65,10 +66,9 @@ pub struct HandWritten {
 #[derive(Debug)]
 struct Caller {
     client: Client,
-    player: i64,
-    resource: String,
-    /// Numbers its rewards: each is granted once.
+    /// The number of its next reward. Callers count in steps of `step` from different starts.
     next: u32,
+    step: u32,
     prepared: Prepared,
 }
 
@@ -98,7 +98,7 @@ impl HandWritten {
             }
             let mut connected = Vec::new();
             for caller in 0..callers {
-                connected.push(Caller::open(url, style, i64::from(caller)).await?);
+                connected.push(Caller::open(url, style, caller, callers).await?);
             }
             Ok::<_, Error>(connected)
         })?;
@@ -141,7 +141,7 @@ impl HandWritten {
 }
 
 impl Caller {
-    async fn open(url: &str, style: Style, player: i64) -> Result<Self, Error> {
+    async fn open(url: &str, style: Style, first: u32, step: u32) -> Result<Self, Error> {
         let client = connect(url).await?;
         let prepared = match style {
             Style::Statements => Prepared::Statements {
@@ -154,9 +154,8 @@ impl Caller {
         };
         Ok(Self {
             client,
-            player,
-            resource: format!("lock:reward:{player:012}"),
-            next: 0,
+            next: first,
+            step,
             prepared,
         })
     }
@@ -171,9 +170,9 @@ impl Caller {
     }
 
     async fn claim(&mut self) -> Result<(), Error> {
-        self.next += 1;
-        let (player, resource) = (self.player, &self.resource);
-        let event = format!("season-2026-week-34:player-{player}:rank-{}", self.next);
+        let reward = Reward::number(self.next);
+        let (player, resource, event) = (reward.player, &reward.resource, &reward.event);
+        self.next += self.step;
         match &self.prepared {
             Prepared::OneCall(call) => {
                 let row = self

@@ -29,10 +29,10 @@ pub fn resident_bytes() -> u64 {
     status_bytes("self", "VmRSS:")
 }
 
-/// The most that this process has held so far.
+/// The most that a process has held so far.
 #[must_use]
-pub fn resident_bytes_at_most() -> u64 {
-    status_bytes("self", "VmHWM:")
+pub fn peak_resident_bytes_of(process: u32) -> u64 {
+    status_bytes(&process.to_string(), "VmHWM:")
 }
 
 /// The total resident memory of these processes, in bytes.

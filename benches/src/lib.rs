@@ -3,7 +3,6 @@
 //! Everything here measures real time on a real disk. The criterion benches follow one figure over time; `ratios` runs
 //! what is compared side by side and holds it to [`budget::BUDGETS`]. `docs/benchmarks.md` has the figures.
 
-pub mod audits;
 pub mod bare_disk;
 pub mod budget;
 pub mod claims;
@@ -17,8 +16,11 @@ pub mod host;
 pub mod machine_times;
 pub mod options;
 pub mod population;
+mod programs;
 pub mod progress;
+mod rewards;
 pub mod samples;
+pub mod scale;
 pub mod scratch;
 pub mod stalls;
 pub mod stopwatch;

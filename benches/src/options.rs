@@ -5,14 +5,15 @@ use std::path::PathBuf;
 use clap::builder::{BoolValueParser, TypedValueParser as _};
 use clap::{ArgAction, Parser};
 
-const SECTIONS: [&str; 8] = [
+const SECTIONS: [&str; 9] = [
     "memory",
     "machine",
     "store",
     "ledger",
     "postgres",
     "publisher",
-    "audit",
+    "scale",
+    "scale-postgres",
     "stalls",
 ];
 
@@ -30,6 +31,9 @@ pub struct Options {
     /// Directory for data files
     #[arg(long)]
     pub dir: Option<PathBuf>,
+    /// Use this reward-ledger binary instead of building one
+    #[arg(long, value_name = "FILE")]
+    pub ledger: Option<PathBuf>,
     /// Set by `cargo bench`. `cargo test --benches` omits it, and nothing is measured
     #[arg(long, hide = true)]
     pub bench: bool,
@@ -78,8 +82,8 @@ mod tests {
 
     #[test]
     fn sections_are_picked_by_name() {
-        let options = parse("--quick --only ledger --only audit --bench").unwrap();
-        assert!(options.wants("ledger") && options.wants("audit") && !options.wants("store"));
+        let options = parse("--quick --only ledger --only scale --bench").unwrap();
+        assert!(options.wants("ledger") && options.wants("scale") && !options.wants("store"));
         assert_eq!(options.effort, Effort::Quick);
         let options = parse("--bench").unwrap();
         assert!(options.bench && options.wants("store"));

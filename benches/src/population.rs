@@ -12,7 +12,7 @@ use crate::stopwatch::Stopwatch;
 
 /// Live leases that the budgets speak of.
 pub const LEASES: u64 = 1_000_000;
-/// Commands of one entry: half of 256 callers, since two entries are in flight.
+/// Commands of one entry: half of 256 callers.
 pub const BATCH: usize = 128;
 /// Leases last this long at the least, in milliseconds of cluster time: none ends while it is measured.
 const TTL_MS_MIN: u64 = 600_000;

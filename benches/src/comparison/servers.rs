@@ -16,6 +16,7 @@ use super::slow::{Relay, Speed};
 use super::systems::System;
 use super::{embedded, etcd, lease};
 use crate::Error;
+use crate::programs::build;
 use crate::scratch::Scratch;
 
 /// A started system. Dropping it kills its processes and deletes its files.
@@ -89,7 +90,7 @@ impl Starter {
                 .map_err(|error| format!("{}: {error}", path.display()))
         };
         Ok(Self {
-            server: absolute(&options.server.clone().map_or_else(build_server, Ok)?)?,
+            server: absolute(&options.server.clone().map_or_else(|| build("lease-store"), Ok)?)?,
             baseline: options.baseline.as_deref().map(absolute).transpose()?,
             directory: absolute(directory)?,
         })
@@ -283,42 +284,6 @@ impl Launch {
         }
         Ok(Target::Etcd(self.elect(etcd::leads).await?))
     }
-}
-
-/// Builds the server as cargo was told to build this program: never an old one.
-fn build_server() -> Result<PathBuf, Error> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut command = Command::new(cargo);
-    command
-        .args([
-            "build",
-            "--quiet",
-            "--locked",
-            "--package",
-            "lease-store",
-            "--bin",
-            "lease-store",
-        ])
-        .args(["--message-format", "json-render-diagnostics"])
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .stdin(Stdio::null())
-        .stderr(Stdio::inherit());
-    if !cfg!(debug_assertions) {
-        command.arg("--profile=production");
-    }
-    // What cargo told this program about its package: the build script of ring would take it for a change.
-    for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()) {
-        if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
-            command.env_remove(name);
-        }
-    }
-    let built = command.output()?;
-    let text = String::from_utf8_lossy(&built.stdout);
-    let messages = text
-        .lines()
-        .filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
-    let mut files = messages.filter_map(|message| Some(PathBuf::from(message.get("executable")?.as_str()?)));
-    files.next().ok_or_else(|| "the server could not be built".into())
 }
 
 /// Makes certificates for one node, and a client that believes it.
