@@ -60,7 +60,7 @@ pub(super) struct ServeArgs {
     #[arg(long)]
     allow_unfenced: bool,
     /// Regularly prune grants that were delivered longer ago than this, such as 30d [default: keep them]
-    #[arg(long, env = "REWARD_LEDGER_OUTBOX_RETENTION", value_name = "AGE", value_parser = humantime::parse_duration)]
+    #[arg(long, env = "REWARD_LEDGER_OUTBOX_RETENTION", value_name = "AGE", value_parser = retention)]
     outbox_retention: Option<Duration>,
     #[command(flatten)]
     publish: PublishArgs,
@@ -133,6 +133,14 @@ pub(super) async fn serve(args: ServeArgs) -> Result<Ended, Failure> {
             ledger.close().await?;
             Ok(Ended::Done)
         }
+    }
+}
+
+/// Refuses zero, which could be meant as no pruning.
+fn retention(text: &str) -> Result<Duration, String> {
+    match humantime::parse_duration(text) {
+        Ok(Duration::ZERO) => Err("must be above zero; omit the option to keep all rows".to_owned()),
+        age => age.map_err(|error| error.to_string()),
     }
 }
 

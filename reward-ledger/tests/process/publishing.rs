@@ -196,6 +196,7 @@ fn delivered_rows_are_pruned(store: &str) {
     assert!((0..LOOKS_MAX).any(is_delivered));
     done(&prune(&url, "30d"), "0 rows pruned");
     assert_eq!(prune(&url, "30").code, Some(2));
+    assert_eq!(run(store, &["serve", "--outbox-retention", "0s"]).code, Some(2));
     assert_eq!(prune(&url, "0s").stdout, "600 rows pruned\n");
     assert_eq!(serving.stop(), Some(0));
 

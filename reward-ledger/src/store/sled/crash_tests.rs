@@ -44,6 +44,8 @@ fn claim(token: u64, player: u64, event: &str, attempt: &str) -> Claim {
         500,
     )
     .item("gold")
+    // Large claims fill a disk quickly.
+    .metadata("padding", "x".repeat(1_000))
     .attempt(attempt)
     .build()
     .unwrap()

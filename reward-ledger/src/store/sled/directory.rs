@@ -63,7 +63,18 @@ pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
     if let Err(error) = restrict(dir) {
         tracing::warn!(dir = %dir.display(), %error, "cannot restrict permissions; other users may read the ledger");
     }
-    match check_and_sync(dir, &database, &mut rows, acknowledged) {
+    // sled can panic over a damaged page. The log may then be held, so that dropping sled would wait for ever.
+    let checked = catch_unwind(AssertUnwindSafe(|| {
+        check_and_sync(dir, &database, &mut rows, acknowledged)
+    }));
+    let checked = match checked {
+        Ok(checked) => checked,
+        Err(panic) => {
+            mem::forget(rows);
+            return Err(corrupt(dir)(panic_text(&*panic)));
+        }
+    };
+    match checked {
         Ok(barrier) => Ok(Opened {
             rows,
             barrier,

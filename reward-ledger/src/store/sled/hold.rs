@@ -23,6 +23,8 @@
 
 use std::mem;
 use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
 
 use crate::core::{Protection, Protections};
 use crate::error::StorageFailure;
@@ -33,6 +35,10 @@ const NO_PAGE: ::sled::PageId = ::sled::PageId::MAX - 666;
 /// Steps of one collection at the most, of some 500 pages each: many times what a group leaves. They are all taken only where
 /// another thread stays inside, as the writer of a second ledger may; then they are empty, and a later collection catches up.
 const COLLECTION_STEPS_MAX: usize = 1_024;
+
+/// What precedes the first message of a segment. Any of our messages is longer.
+const SEGMENT_HEADER_BYTES: ::sled::Lsn = 20;
+const DRAIN_PAUSE: Duration = Duration::from_micros(200);
 
 /// sled does not name the type of a claimed place.
 trait Claimed {}
@@ -92,6 +98,29 @@ impl<'a> LogHold<'a> {
     /// To be called before the database is flushed, which would else wait for ever.
     pub(super) fn let_go_of_peg(&mut self) {
         self.peg = None;
+    }
+
+    /// Lets go of the peg, and waits until the log is written. If that fails, sled does not wake a flush, so one without a
+    /// watchdog must not start earlier.
+    pub(super) fn drain(&mut self) -> Result<(), StorageFailure> {
+        self.let_go_of_peg();
+        // Ends the current buffer, so that the marker is at the start of a new one.
+        self.db
+            .apply_batch(::sled::Batch::default())
+            .map_err(unwritable)?;
+        let log = &self.db.context.pagecache.log;
+        let marker = log.reserve(
+            ::sled::LogKind::Skip,
+            NO_PAGE,
+            &::sled::BatchManifest::default(),
+            &::sled::pin(),
+        );
+        let (start, _) = marker.and_then(|marker| marker.abort()).map_err(unwritable)?;
+        while log.stable_offset() + 1 + SEGMENT_HEADER_BYTES < start {
+            self.db.context.global_error().map_err(unwritable)?;
+            thread::park_timeout(DRAIN_PAUSE);
+        }
+        Ok(())
     }
 
     /// To be called when a barrier is passed.

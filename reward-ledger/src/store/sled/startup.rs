@@ -102,7 +102,7 @@ fn held<T>(
         Err(failure) if !failure.is_of_one_request() => return Err(failure),
         done => done,
     };
-    hold.let_go_of_peg();
+    hold.drain()?;
     barrier.wait(&db, |_| Ok(()))?;
     hold.leave();
     done

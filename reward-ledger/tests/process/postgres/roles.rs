@@ -138,5 +138,5 @@ async fn pruning_deletes_rows_and_needs_a_privilege_that_serving_does_not() {
     done(&run(&app, "audit"), "5 claims");
     // A row that is lost between pruned ones is still found.
     sql(&owner, "DELETE FROM reward_outbox").await;
-    assert!(run(&app, "audit").stdout.contains("claim 3 has no outbox row"));
+    assert!(run(&app, "audit").stderr.contains("claim 3 has no outbox row"));
 }
