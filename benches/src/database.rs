@@ -33,7 +33,11 @@ impl Database {
     /// # Errors
     /// The operating system gives no runtime.
     pub fn create(&self) -> Result<String, Error> {
-        Ok(Flavour::CurrentThread.runtime()?.block_on(self.server.database()))
+        let settings = Flavour::CurrentThread.runtime()?.block_on(self.server.database());
+        let (_, name) = settings
+            .rsplit_once("dbname=")
+            .ok_or("the database has no name")?;
+        Ok(self.server.uri("postgres", name))
     }
 
     /// The name of the file system, such as `ext4`.
