@@ -43,14 +43,16 @@ mod watchdog;
 
 pub use client::FenceClient;
 pub use client::builder::ClientBuilder;
+pub use client::election::{Election, Leaders, Leadership};
 pub use client::watch::{LeaseEvent, Watch};
 pub use config::short_durations::ShortDurations;
 pub use config::unavailable::{UnavailablePolicy, UnfencedPermit};
 pub use error::loss::{LossReason, Lost};
 pub use error::{AcquireError, ConnectError, Holder, ReleaseError, RequestError};
 pub use lease::Lease;
+pub use lease::multi::MultiLease;
 pub use lease::release::Released;
-pub use lease::request::{Authority, LeaseRequest};
+pub use lease::request::{Authority, LeaseRequest, OneName, SeveralNames};
 pub use transport::error::CallError;
 pub use transport::tcp::endpoint::InvalidEndpoint;
 #[cfg(feature = "tls")]

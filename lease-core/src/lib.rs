@@ -22,6 +22,6 @@ pub mod wire;
 
 pub use error_chain::error_chain;
 pub use types::{
-    Attachment, Database, Fence, FenceToken, InvalidValue, LeaseName, Metadata, OwnerId, RequestId,
-    SharedBytes, Timestamp, Ttl,
+    Attachment, Database, Fence, FenceToken, InvalidValue, LeaseName, LeaseNames, Metadata, OwnerId,
+    RequestId, SharedBytes, Sharing, Timestamp, Ttl,
 };

@@ -48,6 +48,12 @@ pub const TTL_MS_MAX: u64 = i64::MAX as u64;
 pub const BATCH_COMMANDS_MAX: usize = 512;
 /// Maximum number of leases in a batch renewal.
 pub const RENEW_MANY_MAX: usize = 1_024;
+/// Maximum number of names that one request acquires together.
+pub const LOCK_NAMES_MAX: usize = 64;
+/// Maximum number of holders of one name. Deleting the name ends them all in one log entry.
+pub const CO_HOLDERS_MAX: u32 = 50_000;
+/// Maximum limit of a semaphore, in permits.
+pub const PERMITS_MAX: u32 = 1_000_000_000;
 /// Maximum number of keys in a write command or transaction. At about a microsecond per key, an entry applies within a
 /// few milliseconds.
 pub const KEYS_PER_CHANGE_MAX: usize = 4_096;

@@ -72,7 +72,7 @@ pub use config::{
 };
 pub use lease_tls::{Identity, TlsError};
 pub use node::error::StoreError;
-pub use node::events::{LeaseEvent, LeaseEventKind};
+pub use node::events::{Changes, LeaseEvent, LeaseEventKind};
 pub use node::metrics::{Gauges, Metrics};
 pub use peers::OtherCluster;
 pub use raft::data_dir::DataDirError;

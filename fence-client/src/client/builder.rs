@@ -7,6 +7,7 @@ use lease_core::{Database, OwnerId};
 use lease_process::dns::Resolver;
 
 use crate::client::FenceClient;
+use crate::client::election::Events;
 use crate::client::watch::Watch;
 use crate::config::Settings;
 use crate::config::unavailable::UnavailablePolicy;
@@ -187,8 +188,13 @@ impl ClientBuilder {
         let dialer = self.dialer(endpoints)?;
         let clock = dialer.clock.clone();
         let pacing = Pacing::Backoff(self.settings.backoff);
-        let tcp = Tcp::new(dialer, pacing, self.settings.waits_max.max(1));
-        self.assemble(Arc::new(tcp), clock)
+        let dialer = Arc::new(dialer);
+        let tcp = Tcp::new(Arc::clone(&dialer), pacing, self.settings.waits_max.max(1));
+        let events = Events::Tcp(dialer);
+        Ok(FenceClient {
+            events,
+            ..self.assemble(Arc::new(tcp), clock)?
+        })
     }
 
     /// Creates a watch on the lease `names`, or on a prefix if `names` ends in `*`. [`Watch::begin`] connects it.
@@ -233,10 +239,13 @@ impl ClientBuilder {
     /// A setting is invalid, or there is no tokio runtime.
     #[cfg(any(test, feature = "embedded"))]
     pub fn embedded(self, store: lease_store::LeaseStore) -> Result<FenceClient, ConnectError> {
-        let clock = self.clock();
+        let (clock, events) = (self.clock(), Events::Embedded(store.clone()));
         let embedded =
             crate::transport::embedded::Embedded::new(store, self.settings.database(), clock.clone());
-        self.assemble(Arc::new(embedded), clock)
+        Ok(FenceClient {
+            events,
+            ..self.assemble(Arc::new(embedded), clock)?
+        })
     }
 
     /// The clock that the client asks.

@@ -1,5 +1,6 @@
 pub(crate) mod builder;
 mod by_token;
+pub(crate) mod election;
 pub(crate) mod watch;
 
 use std::fmt;
@@ -14,20 +15,25 @@ use lease_core::wire::{
 use lease_core::{FenceToken, InvalidValue, LeaseName, OwnerId, RequestId, SharedBytes};
 
 use crate::client::builder::ClientBuilder;
+use crate::client::election::{Election, Events};
 use crate::error::{ConnectError, RequestError};
 use crate::lease::context::Core;
-use crate::lease::request::LeaseRequest;
+use crate::lease::request::{LeaseRequest, SeveralNames};
 use crate::transport::caller::{Failure, Read, Repeat};
 
 /// A lease-store client. Clones share the connections, the renewal watchdog and the owner id.
 #[derive(Clone)]
 pub struct FenceClient {
     core: Arc<Core>,
+    events: Events,
 }
 
 impl FenceClient {
     pub(crate) const fn new(core: Arc<Core>) -> Self {
-        Self { core }
+        Self {
+            core,
+            events: Events::None,
+        }
     }
 
     pub(crate) fn core(&self) -> &Core {
@@ -74,7 +80,18 @@ impl FenceClient {
 
     /// Starts building a lease request. An invalid name is reported on acquire.
     pub fn lease(&self, name: impl AsRef<[u8]>) -> LeaseRequest {
-        LeaseRequest::new(Arc::clone(&self.core), LeaseName::new(name))
+        LeaseRequest::new(Arc::clone(&self.core), LeaseName::new(name).map(Into::into))
+    }
+
+    /// Starts building a request for 1 to 64 different names, which [`LeaseRequest::acquire_all`] acquires together.
+    pub fn leases(&self, names: impl IntoIterator<Item = impl AsRef<[u8]>>) -> LeaseRequest<SeveralNames> {
+        let names: Result<Vec<_>, _> = names.into_iter().map(LeaseName::new).collect();
+        LeaseRequest::new(Arc::clone(&self.core), names.and_then(TryInto::try_into))
+    }
+
+    /// Returns the leader election on a name. An invalid name is reported on use.
+    pub fn election(&self, name: impl AsRef<[u8]>) -> Election {
+        Election::new(self.clone(), name.as_ref())
     }
 
     /// Returns the current lease on a name, or `None` if it is not held.

@@ -60,8 +60,20 @@ struct Subscription {
 }
 
 impl Watch {
-    pub(crate) fn new(mut dialer: Dialer, names: &[u8]) -> Self {
-        dialer.handshake.subscription = Some(subscription(names));
+    pub(crate) fn new(dialer: Dialer, names: &[u8]) -> Self {
+        Self::with(dialer, subscription(names))
+    }
+
+    /// Watches one name, even if it ends in `*`.
+    pub(super) fn of_name(dialer: Dialer, name: &LeaseName) -> Self {
+        Self::with(
+            dialer,
+            ("SUBSCRIBE", [CHANNEL_PREFIX, name.as_bytes()].concat().into()),
+        )
+    }
+
+    fn with(mut dialer: Dialer, subscription: (&'static str, SharedBytes)) -> Self {
+        dialer.handshake.subscription = Some(subscription);
         Self {
             dialer,
             listening: None,

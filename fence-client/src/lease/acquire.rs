@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lease_core::limits::WAIT_MS_MAX;
-use lease_core::wire::{AcquireCommand, AcquireReply, LeaseCommand};
-use lease_core::{Fence, FenceToken, LeaseName, Metadata, OwnerId, RequestId, Ttl};
+use lease_core::wire::{
+    AcquireCommand, AcquireReply, AnswerError, LeaseCommand, LeaseVerb, LockCommand, LockReply, LockTokens,
+};
+use lease_core::{Fence, LeaseNames, Metadata, OwnerId, RequestId, Sharing, Ttl};
 use tokio::time::Instant;
 
 use crate::error::{AcquireError, Holder};
@@ -14,8 +16,8 @@ use crate::lease::context::Core;
 use crate::lease::request::LeaseRequest;
 use crate::runtime::clock::{Moment, timer_now};
 use crate::runtime::random::random_name;
-use crate::transport::caller::{Attempts, Failure, Repeat};
-use crate::transport::{Lane, Request};
+use crate::transport::caller::{Attempts, Failure, Read, Repeat};
+use crate::transport::{Command, Lane, Request};
 use crate::watchdog::Caution;
 use crate::watchdog::hold::Hold;
 use crate::watchdog::validity::{Feeding, Terms};
@@ -27,7 +29,8 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_secs(30);
 /// One acquire under way. Dropped before it has an answer, it is given up.
 pub(crate) struct Acquiring {
     core: Arc<Core>,
-    name: LeaseName,
+    names: LeaseNames,
+    sharing: Option<Sharing>,
     owner: OwnerId,
     request: RequestId,
     metadata: Option<Metadata>,
@@ -48,7 +51,7 @@ enum Owed {
 
 /// A grant as it was answered.
 struct Grant {
-    token: FenceToken,
+    tokens: Vec<LockTokens>,
     remaining: Duration,
     waited: Duration,
     sent: Moment,
@@ -56,9 +59,10 @@ struct Grant {
 
 impl Acquiring {
     /// Checks what is asked for, before anything is sent.
-    pub(crate) fn of(asked: LeaseRequest) -> Result<Self, AcquireError> {
+    pub(crate) fn of<T>(asked: LeaseRequest<T>) -> Result<Self, AcquireError> {
         let invalid = |invalid| AcquireError::Invalid { invalid };
-        let name = asked.name.map_err(invalid)?;
+        let names = asked.names.map_err(invalid)?;
+        let sharing = asked.sharing.transpose().map_err(invalid)?;
         let metadata = asked.metadata.map(Metadata::new).transpose().map_err(invalid)?;
         let (ttl, caution) = asked.core.settings.caution(asked.ttl)?;
         let request = match asked.request {
@@ -69,7 +73,8 @@ impl Acquiring {
         };
         Ok(Self {
             core: asked.core,
-            name,
+            names,
+            sharing,
             owner: asked.owner,
             request,
             metadata,
@@ -82,8 +87,12 @@ impl Acquiring {
         })
     }
 
-    /// Asks until there is an answer, or the time for it is over.
-    pub(crate) async fn run(mut self) -> Result<Lease, AcquireError> {
+    /// Asks until there is an answer, or the time for it is over. Returns a lease for each name.
+    pub(crate) async fn run(mut self) -> Result<Vec<Lease>, AcquireError> {
+        let read: Read<LockReply> = match self.is_plain() {
+            true => |reply| AcquireReply::from_reply(reply).map(LockReply::from),
+            false => LockReply::from_reply,
+        };
         let settings = &self.core.settings;
         let mut attempts = Attempts::new(settings.operation_timeout, settings.backoff);
         let wait_until = timer_now().checked_add(self.wait);
@@ -92,12 +101,7 @@ impl Acquiring {
             let (lane, request) = self.request(wait, attempts.left());
             self.owed = Owed::Cancel;
             let asked_at = timer_now();
-            let error = match self
-                .core
-                .caller
-                .once(lane, request, AcquireReply::from_reply)
-                .await
-            {
+            let error = match self.core.caller.once(lane, request, read).await {
                 Ok((reply, sent)) => return self.on_reply(reply, sent).await,
                 Err(error) => error,
             };
@@ -111,6 +115,11 @@ impl Acquiring {
         }
     }
 
+    /// Whether `LEASE.ACQUIRE`, which every server knows, can express the request.
+    fn is_plain(&self) -> bool {
+        self.sharing.is_none() && self.names.others().is_empty()
+    }
+
     /// The next request: what is left of the wait, with the patience for it.
     fn request(&self, wait: Duration, left: Duration) -> (Lane, Request) {
         let timeout = self.core.settings.request_timeout;
@@ -122,14 +131,22 @@ impl Acquiring {
             (Lane::Wait, wait.saturating_add(timeout))
         };
         let wait_ms = wait.as_nanos().div_ceil(1_000_000);
-        let command = LeaseCommand::Acquire(AcquireCommand {
-            name: self.name.clone(),
-            owner: self.owner.clone(),
-            ttl: self.ttl,
-            wait_ms: u64::try_from(wait_ms).unwrap_or(WAIT_MS_MAX).min(WAIT_MS_MAX),
-            request: Some(self.request.clone()),
-            metadata: self.metadata.clone(),
-        });
+        let wait_ms = u64::try_from(wait_ms).unwrap_or(WAIT_MS_MAX).min(WAIT_MS_MAX);
+        let (owner, request, metadata) = (self.owner.clone(), self.request.clone(), self.metadata.clone());
+        let command = if self.is_plain() {
+            Command::Lease(LeaseCommand::Acquire(AcquireCommand {
+                name: self.names.first().clone(),
+                owner,
+                ttl: self.ttl,
+                wait_ms,
+                request: Some(request),
+                metadata,
+            }))
+        } else {
+            let mut lock = LockCommand::new(self.names.clone(), owner, self.ttl, request);
+            (lock.sharing, lock.wait_ms, lock.metadata) = (self.sharing, wait_ms, metadata);
+            Command::Lock(lock)
+        };
         let patience = if lane == Lane::Control {
             patience.min(left)
         } else {
@@ -138,15 +155,22 @@ impl Acquiring {
         (lane, Request::new(command, patience))
     }
 
-    async fn on_reply(mut self, reply: AcquireReply, sent: Moment) -> Result<Lease, AcquireError> {
-        match reply {
+    async fn on_reply(mut self, reply: LockReply, sent: Moment) -> Result<Vec<Lease>, AcquireError> {
+        match reply.result {
+            AcquireReply::Granted { .. } if reply.tokens.len() != self.names.iter().count() => {
+                let source = AnswerError::Unexpected {
+                    verb: LeaseVerb::Acquire,
+                }
+                .into();
+                Err(AcquireError::Unknown { source })
+            }
             AcquireReply::Granted {
-                token,
                 remaining_ms,
                 waited_ms,
+                ..
             } => {
                 let grant = Grant {
-                    token,
+                    tokens: reply.tokens,
                     // Without a deadline in the store the lease is renewed as it was asked for.
                     remaining: remaining_ms.map_or(self.ttl.as_duration(), Duration::from_millis),
                     waited: Duration::from_millis(waited_ms),
@@ -178,46 +202,38 @@ impl Acquiring {
         }
     }
 
-    async fn on_grant(mut self, grant: Grant) -> Result<Lease, AcquireError> {
-        let Grant {
-            token,
-            remaining,
-            waited,
-            sent,
-        } = grant;
-        let fence = Fence::new(self.name.clone(), token);
-        let window = self.caution.granted(sent, waited, remaining);
+    async fn on_grant(mut self, grant: Grant) -> Result<Vec<Lease>, AcquireError> {
+        let fences = self.names.iter().zip(&grant.tokens);
+        let fences = fences.map(|(name, tokens)| (Fence::new(name.clone(), tokens.token), tokens.fence));
+        let window = self.caution.granted(grant.sent, grant.waited, grant.remaining);
         let now = self.core.clock.now();
-        if window.deadline <= now {
+        if let Some(LockTokens { token, .. }) =
+            grant.tokens.first().copied().filter(|_| window.deadline <= now)
+        {
+            fences.for_each(|(own, _)| self.core.cleanup.release(own));
             self.owed = Owed::Nothing;
-            self.core.cleanup.release(fence);
             return Err(AcquireError::AnsweredTooLate { token });
         }
         let maximum_until = self.maximum_hold.map_or(Moment::NEVER, |hold| now.after(hold));
-        let feeding = self.fed.map(|interval| Feeding { interval, last: now });
-        let terms = Terms {
-            deadline: window.deadline,
-            maximum_until,
-            feeding,
-        };
-        let standing = (self.core.clock.clone(), terms);
-        let hold = Hold::new(
-            self.core.next_hold(),
-            fence,
-            self.owner.clone(),
-            self.ttl,
-            standing,
-        );
-        let hold = Arc::new(hold);
-        let watched = self
-            .core
-            .watchdog
-            .watch(Arc::clone(&hold), self.caution, window, maximum_until);
-        if let Err(source) = watched.await {
-            return Err(AcquireError::Unknown { source });
+        let mut leases = Vec::with_capacity(grant.tokens.len());
+        for (own, fencing_token) in Vec::from_iter(fences) {
+            let terms = Terms {
+                deadline: window.deadline,
+                maximum_until,
+                feeding: self.fed.map(|interval| Feeding { interval, last: now }),
+            };
+            let standing = (self.core.clock.clone(), terms);
+            let hold = Hold::new(self.core.next_hold(), own, self.owner.clone(), self.ttl, standing);
+            let hold = Arc::new(hold);
+            let watched = self
+                .core
+                .watchdog
+                .watch(Arc::clone(&hold), self.caution, window, maximum_until);
+            watched.await.map_err(|source| AcquireError::Unknown { source })?;
+            leases.push(Lease::new(Arc::clone(&self.core), hold, fencing_token));
         }
         self.owed = Owed::Nothing;
-        Ok(Lease::new(Arc::clone(&self.core), hold))
+        Ok(leases)
     }
 
     fn on_failure(&mut self, failure: Failure) -> AcquireError {
@@ -239,8 +255,11 @@ impl Acquiring {
 impl Drop for Acquiring {
     fn drop(&mut self) {
         if self.owed == Owed::Cancel {
-            let (name, owner, request) = (self.name.clone(), self.owner.clone(), self.request.clone());
-            self.core.cleanup.cancel(name, owner, request);
+            for name in self.names.iter() {
+                self.core
+                    .cleanup
+                    .cancel(name.clone(), self.owner.clone(), self.request.clone());
+            }
         }
     }
 }

@@ -1,13 +1,12 @@
 mod acquire;
 pub(crate) mod context;
+pub(crate) mod multi;
 pub(crate) mod release;
 pub(crate) mod request;
 
 use std::fmt;
 use std::future::Future;
-use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::Poll;
 use std::time::Duration;
 
 use lease_core::{Fence, FenceToken, LeaseName, OwnerId};
@@ -32,21 +31,31 @@ use crate::watchdog::hold::{Hold, Left, Phase};
 pub struct Lease {
     core: Arc<Core>,
     hold: Arc<Hold>,
+    /// The hold has the holder's own token, which differs from this one if the name is shared.
+    fencing_token: FenceToken,
     part: Arc<Mutex<Part>>,
 }
 
 impl Lease {
-    pub(crate) fn new(core: Arc<Core>, hold: Arc<Hold>) -> Self {
+    pub(crate) fn new(core: Arc<Core>, hold: Arc<Hold>, fencing_token: FenceToken) -> Self {
         Self {
             core,
             hold,
+            fencing_token,
             part: Arc::new(Mutex::new(Part::Open)),
         }
     }
 
-    /// The fencing token of this grant.
+    /// The fencing token of this grant. The co-holders of a shared lease or semaphore have the same one.
     #[must_use]
-    pub fn token(&self) -> FenceToken {
+    pub const fn token(&self) -> FenceToken {
+        self.fencing_token
+    }
+
+    /// The token that identifies this holder in renewals, releases, listings and history. It equals [`Lease::token`] for
+    /// an exclusive lease. Do not send it to a resource: it would fence out the co-holders.
+    #[must_use]
+    pub fn holder_token(&self) -> FenceToken {
         self.hold.fence.token
     }
 
@@ -59,7 +68,7 @@ impl Lease {
     /// Returns the lease name and token, to send with every write to the protected resource.
     #[must_use]
     pub fn fence(&self) -> Fence {
-        self.hold.fence.clone()
+        Fence::new(self.name().clone(), self.fencing_token)
     }
 
     /// Returns the owner id recorded in the store.
@@ -109,20 +118,7 @@ impl Lease {
     /// # Cancel safety
     /// Dropping the future drops the work and keeps the lease.
     pub async fn run<F: Future>(&self, work: F) -> Result<F::Output, Lost> {
-        let mut work = pin!(work);
-        let mut lost = pin!(self.hold.over());
-        std::future::poll_fn(|context| {
-            if let Err(reason) = self.hold.check() {
-                return Poll::Ready(Err(self.lost_for(reason)));
-            }
-            if let Poll::Ready(output) = work.as_mut().poll(context) {
-                return Poll::Ready(Ok(output));
-            }
-            lost.as_mut()
-                .poll(context)
-                .map(|reason| Err(self.lost_for(reason)))
-        })
-        .await
+        multi::run_under(std::slice::from_ref(self), work).await
     }
 
     /// Makes further renewals conditional on [`Lease::feed`] being called at least this often. Automatic renewal alone
@@ -151,13 +147,18 @@ impl Lease {
     /// [`Lost`] if the lease is no longer held.
     pub fn reenter(&self) -> Result<Self, Lost> {
         self.hold.enter().map_err(|reason| self.lost_for(reason))?;
-        Ok(Self::new(Arc::clone(&self.core), Arc::clone(&self.hold)))
+        Ok(Self::new(
+            Arc::clone(&self.core),
+            Arc::clone(&self.hold),
+            self.fencing_token,
+        ))
     }
 
     /// Detaches the lease from this handle, which neither renews nor releases it, so it is held until it expires. Any
     /// client with the token can renew or release it ([`FenceClient::renew`], [`FenceClient::release`]).
     ///
-    /// Other handles to the lease ([`Lease::reenter`]) are unaffected.
+    /// Other handles to the lease ([`Lease::reenter`]) are unaffected. The result has the [holder's
+    /// token](Lease::holder_token), so a co-holder must take [`Lease::fence`] for its writes first.
     ///
     /// # Errors
     /// [`Lost`] if the lease is no longer held.
@@ -169,7 +170,7 @@ impl Lease {
         if self.take_part() == Part::Open && self.hold.drop_handle() == Left::Last {
             self.core.watchdog.forget(self.hold.id);
         }
-        Ok(self.fence())
+        Ok(self.hold.fence.clone())
     }
 
     /// Releases the lease, retrying within the client's operation timeout.
@@ -229,7 +230,7 @@ impl Lease {
         *part = next;
         drop(part);
         if begun == Begun::Over && self.hold.may_stand_in_store() {
-            self.core.cleanup.release(self.fence());
+            self.core.cleanup.release(self.hold.fence.clone());
         }
         begun
     }
@@ -269,7 +270,7 @@ impl Lease {
     }
 
     fn lost_for(&self, reason: LossReason) -> Lost {
-        Lost::new(self.fence(), reason)
+        Lost::new(self.hold.fence.clone(), reason)
     }
 
     #[cfg(any(test, feature = "test-util"))]
@@ -290,7 +291,7 @@ impl Drop for Lease {
             return;
         }
         match self.hold.drop_handle() {
-            Left::Last => self.core.cleanup.release(self.fence()),
+            Left::Last => self.core.cleanup.release(self.hold.fence.clone()),
             Left::Shared => return,
             Left::Over => {}
         }

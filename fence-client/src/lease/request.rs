@@ -1,21 +1,25 @@
 use std::fmt;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lease_core::{InvalidValue, LeaseName, OwnerId, RequestId};
+use lease_core::{InvalidValue, LeaseNames, OwnerId, RequestId, Sharing};
 
 use crate::config::unavailable::UnfencedPermit;
 use crate::error::AcquireError;
 use crate::lease::Lease;
 use crate::lease::acquire::Acquiring;
 use crate::lease::context::Core;
+use crate::lease::multi::MultiLease;
 
-/// A builder for acquiring a lease.
+/// A builder for acquiring a lease, or with [`SeveralNames`] a [`MultiLease`].
 #[derive(Clone)]
 #[must_use = "a lease request does nothing until it is acquired"]
-pub struct LeaseRequest {
+pub struct LeaseRequest<Names = OneName> {
+    kind: PhantomData<Names>,
     pub(crate) core: Arc<Core>,
-    pub(crate) name: Result<LeaseName, InvalidValue>,
+    pub(crate) names: Result<LeaseNames, InvalidValue>,
+    pub(crate) sharing: Option<Result<Sharing, InvalidValue>>,
     pub(crate) owner: OwnerId,
     pub(crate) ttl: Duration,
     pub(crate) wait: Duration,
@@ -24,6 +28,14 @@ pub struct LeaseRequest {
     pub(crate) maximum_hold: Option<Duration>,
     pub(crate) fed: Option<Duration>,
 }
+
+/// Marks a request made by [`FenceClient::lease`](crate::FenceClient::lease).
+#[derive(Debug, Clone, Copy)]
+pub enum OneName {}
+
+/// Marks a request made by [`FenceClient::leases`](crate::FenceClient::leases).
+#[derive(Debug, Clone, Copy)]
+pub enum SeveralNames {}
 
 /// The authorization to do work: a lease or an unfenced permit.
 #[derive(Debug)]
@@ -34,12 +46,14 @@ pub enum Authority {
     Unfenced(UnfencedPermit),
 }
 
-impl LeaseRequest {
-    pub(crate) fn new(core: Arc<Core>, name: Result<LeaseName, InvalidValue>) -> Self {
+impl<Names> LeaseRequest<Names> {
+    pub(crate) fn new(core: Arc<Core>, names: Result<LeaseNames, InvalidValue>) -> Self {
         let (owner, ttl) = (core.owner.clone(), core.settings.default_ttl);
         Self {
+            kind: PhantomData,
             core,
-            name,
+            names,
+            sharing: None,
             owner,
             ttl,
             wait: Duration::ZERO,
@@ -48,6 +62,18 @@ impl LeaseRequest {
             maximum_hold: None,
             fed: None,
         }
+    }
+
+    /// Shares the name with other shared holders, and excludes only exclusive ones. Default: exclusive.
+    pub fn shared(mut self) -> Self {
+        self.sharing = Some(Ok(Sharing::SHARED));
+        self
+    }
+
+    /// Takes `permits` of a semaphore that has `limit` permits in total. All holders must give the same limit.
+    pub fn semaphore(mut self, limit: u32, permits: u32) -> Self {
+        self.sharing = Some(Sharing::semaphore(limit, permits));
+        self
     }
 
     /// Sets the owner id. Default: the client's owner id.
@@ -94,6 +120,30 @@ impl LeaseRequest {
         self
     }
 
+    async fn run(self) -> Result<Vec<Lease>, AcquireError> {
+        let core = Arc::clone(&self.core);
+        let acquired = Acquiring::of(self)?.run().await;
+        if !acquired.as_ref().is_err_and(AcquireError::is_unavailable) {
+            core.outage.over();
+        }
+        acquired
+    }
+}
+
+impl LeaseRequest<SeveralNames> {
+    /// Acquires all names or none. Requests for overlapping names cannot deadlock, in whatever order they list them.
+    ///
+    /// # Errors
+    /// See [`LeaseRequest::acquire`].
+    ///
+    /// # Cancel safety
+    /// See [`LeaseRequest::acquire`].
+    pub async fn acquire_all(self) -> Result<MultiLease, AcquireError> {
+        self.run().await.map(MultiLease::new)
+    }
+}
+
+impl LeaseRequest {
     /// Acquires the lease if it is free, without waiting.
     ///
     /// # Errors
@@ -118,12 +168,7 @@ impl LeaseRequest {
     /// Dropping the future cancels the request in the background, ending its wait or releasing its lease. If that
     /// fails, the lease expires with its TTL.
     pub async fn acquire(self) -> Result<Lease, AcquireError> {
-        let core = Arc::clone(&self.core);
-        let acquired = Acquiring::of(self)?.run().await;
-        if !acquired.as_ref().is_err_and(AcquireError::is_unavailable) {
-            core.outage.over();
-        }
-        acquired
+        Ok(self.run().await?.swap_remove(0))
     }
 
     /// Acquires the lease, or returns a permit to work without one if the store is unavailable and the client's
@@ -135,7 +180,10 @@ impl LeaseRequest {
     /// # Cancel safety
     /// See [`LeaseRequest::acquire`].
     pub async fn acquire_or_unfenced(self) -> Result<Authority, AcquireError> {
-        let (core, name) = (Arc::clone(&self.core), self.name.clone());
+        let (core, name) = (
+            Arc::clone(&self.core),
+            self.names.clone().map(|names| names.first().clone()),
+        );
         let error = match self.acquire().await {
             Ok(lease) => return Ok(Authority::Fenced(lease)),
             Err(error) => error,
@@ -150,10 +198,11 @@ impl LeaseRequest {
     }
 }
 
-impl fmt::Debug for LeaseRequest {
+impl<Names> fmt::Debug for LeaseRequest<Names> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LeaseRequest")
-            .field("name", &self.name)
+            .field("names", &self.names)
+            .field("sharing", &self.sharing)
             .field("owner", &self.owner)
             .field("ttl", &self.ttl)
             .field("wait", &self.wait)

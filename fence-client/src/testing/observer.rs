@@ -8,13 +8,13 @@ use std::sync::{Arc, OnceLock};
 use lease_core::wire::{LeaseCommand, Reply};
 
 use crate::transport::error::CallError;
-use crate::transport::{Call, Lane, Request, Transport};
+use crate::transport::{Call, Command, Lane, Request, Transport};
 
 /// A callback that receives a reply before the client does. It is dropped without being called if the request times
 /// out.
 pub type OnAnswer = Box<dyn Fn(&Reply) + Send + Sync>;
 
-/// Observes a client's lease requests without changing them. It is called synchronously on the client's tasks.
+/// Observes a client's lease requests, other than `LEASE.LOCK`, without changing them. It is called synchronously on the client's tasks.
 pub trait Observer: fmt::Debug + Send + Sync {
     /// Called just before the first byte of `command` is sent.
     fn sending(&self, command: &LeaseCommand) -> OnAnswer;
@@ -33,7 +33,9 @@ impl Transport for Observed {
         let (observer, slot) = (Arc::clone(&self.observer), Arc::clone(&on_answer));
         let observed = Request::prepared(request.verb, request.patience, move || {
             let command = request.into_command()?;
-            slot.get_or_init(|| observer.sending(&command));
+            if let Command::Lease(command) = &command {
+                slot.get_or_init(|| observer.sending(command));
+            }
             Some(command)
         });
         let call = self.inner.call(lane, observed);

@@ -349,7 +349,11 @@ impl Transport for Direct {
         Box::pin(async move {
             let patience = request.patience;
             let sent = self.clock.now();
-            let command = request.into_command().ok_or(CallError::Withdrawn)?;
+            let crate::transport::Command::Lease(command) =
+                request.into_command().ok_or(CallError::Withdrawn)?
+            else {
+                panic!("locks are tested on a real store");
+            };
             let answered = tokio::time::timeout(patience, async {
                 let reply = self.store.execute(command).await;
                 if !self.latency_max.is_zero() {

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use crate::runtime::clock::Clock;
 use crate::transport::error::CallError;
-use crate::transport::{Answered, Call, Lane, Request, Transport};
+use crate::transport::{Answered, Call, Command, Lane, Request, Transport};
 
 /// A handle on the store.
 #[derive(Debug)]
@@ -35,7 +35,16 @@ impl Transport for Embedded {
             let patience = request.patience;
             let sent = self.clock.now();
             let command = request.into_command().ok_or(CallError::Withdrawn)?;
-            match timeout(patience, Box::pin(self.store.execute(self.database, command))).await {
+            let replied = async {
+                match command {
+                    Command::Lease(command) => self.store.execute(self.database, command).await,
+                    Command::Lock(command) => {
+                        let reply = self.store.lock(self.database, command).await;
+                        reply.map_or_else(|error| error.to_reply(), |reply| reply.to_reply())
+                    }
+                }
+            };
+            match timeout(patience, Box::pin(replied)).await {
                 Ok(reply) => Ok(Answered { reply, sent }),
                 Err(_) => Err(CallError::NoAnswer { patience }),
             }

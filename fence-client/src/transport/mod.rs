@@ -14,7 +14,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use lease_core::wire::{LeaseCommand, LeaseVerb, Reply};
+use bytes::BytesMut;
+use lease_core::wire::{LeaseCommand, LeaseVerb, LockCommand, Reply};
 
 use crate::runtime::clock::Moment;
 use crate::transport::error::CallError;
@@ -30,8 +31,37 @@ pub(crate) enum Lane {
     Wait,
 }
 
+/// What is sent.
+#[derive(Debug, Clone)]
+pub(crate) enum Command {
+    Lease(LeaseCommand),
+    Lock(LockCommand),
+}
+
+impl Command {
+    const fn verb(&self) -> LeaseVerb {
+        match self {
+            Self::Lease(command) => command.verb(),
+            Self::Lock(_) => LeaseVerb::Acquire,
+        }
+    }
+
+    pub(crate) fn encode(&self, out: &mut BytesMut) {
+        match self {
+            Self::Lease(command) => command.encode(out),
+            Self::Lock(command) => command.encode(out),
+        }
+    }
+}
+
+impl From<LeaseCommand> for Command {
+    fn from(command: LeaseCommand) -> Self {
+        Self::Lease(command)
+    }
+}
+
 /// What makes the command at the moment when it can leave; `None` withdraws it.
-type Prepare = Box<dyn FnOnce() -> Option<LeaseCommand> + Send>;
+type Prepare = Box<dyn FnOnce() -> Option<Command> + Send>;
 
 /// One request.
 pub(crate) struct Request {
@@ -43,7 +73,8 @@ pub(crate) struct Request {
 
 impl Request {
     /// A request whose command is made now.
-    pub(crate) fn new(command: LeaseCommand, patience: Duration) -> Self {
+    pub(crate) fn new(command: impl Into<Command>, patience: Duration) -> Self {
+        let command = command.into();
         Self {
             verb: command.verb(),
             patience,
@@ -55,7 +86,7 @@ impl Request {
     pub(crate) fn prepared(
         verb: LeaseVerb,
         patience: Duration,
-        prepare: impl FnOnce() -> Option<LeaseCommand> + Send + 'static,
+        prepare: impl FnOnce() -> Option<Command> + Send + 'static,
     ) -> Self {
         Self {
             verb,
@@ -65,7 +96,7 @@ impl Request {
     }
 
     /// The command. Call this when it leaves, and not before.
-    pub(crate) fn into_command(self) -> Option<LeaseCommand> {
+    pub(crate) fn into_command(self) -> Option<Command> {
         (self.prepare)()
     }
 }

@@ -57,7 +57,9 @@ impl Batch {
         let patience = self.patience(caller.request_timeout);
         let batch = Arc::new(self);
         let leaving = Arc::clone(&batch);
-        let request = Request::prepared(LeaseVerb::RenewMany, patience, move || leaving.command());
+        let request = Request::prepared(LeaseVerb::RenewMany, patience, move || {
+            leaving.command().map(Into::into)
+        });
         let answer = match caller.transport.call(Lane::Renewal, request).await {
             Ok(answered) => RenewManyReply::from_reply(batch.asked_len(), answered.reply)
                 .map(|reply| batch.answers(answered.sent, reply))

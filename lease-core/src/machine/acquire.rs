@@ -1,14 +1,14 @@
 //! Grants: who gets a lease at once, within which bounds, and what a retry is told.
 
 use super::keyspace::Value;
-use super::outcome::{Effect, LimitKind, Outcome, Refusal};
+use super::outcome::{Effect, EndReason, LimitKind, Outcome, Refusal};
 use super::quotas::Used;
 use super::record::Hold;
-use super::requests::{RequestKey, RequestState};
+use super::requests::{Over, RequestKey, RequestState};
 use super::slab::Slot;
 use super::{Acquire, LeaseKey, LeaseMachine};
 use crate::limits::SET_BYTES_MAX;
-use crate::types::{FenceToken, Metadata, OwnerId, RequestId, Timestamp, Ttl};
+use crate::types::{FenceToken, Metadata, OwnerId, RequestId, Sharing, Timestamp, Ttl};
 
 /// What a grant puts on a name.
 pub(super) struct Grant {
@@ -19,25 +19,94 @@ pub(super) struct Grant {
     pub(super) metadata: Option<Metadata>,
 }
 
+/// A request for one or more names.
+#[derive(Clone, Copy)]
+pub(super) struct Wanted<'a> {
+    /// The terms, and the first name.
+    pub(super) acquire: &'a Acquire,
+    pub(super) others: &'a [LeaseKey],
+    pub(super) sharing: Option<Sharing>,
+}
+
+impl<'a> From<&'a Acquire> for Wanted<'a> {
+    fn from(acquire: &'a Acquire) -> Self {
+        Self {
+            acquire,
+            others: &[],
+            sharing: None,
+        }
+    }
+}
+
+impl<'a> Wanted<'a> {
+    /// Whether it is for one name, exclusively.
+    pub(super) const fn is_plain(self) -> bool {
+        self.others.is_empty() && self.sharing.is_none()
+    }
+
+    pub(super) fn keys(self) -> impl Iterator<Item = &'a LeaseKey> + Clone {
+        std::iter::once(&self.acquire.key).chain(self.others)
+    }
+
+    /// The request id is remembered under each name.
+    pub(super) fn request_key(self, key: &LeaseKey) -> Option<RequestKey> {
+        let id = self.acquire.request.as_ref()?;
+        Some(request_key(key, &self.acquire.owner, id))
+    }
+
+    /// Bytes of the owner, the metadata and the request id under one name.
+    pub(super) fn bytes(self, key: &LeaseKey) -> usize {
+        let Acquire {
+            owner,
+            metadata,
+            request,
+            ..
+        } = self.acquire;
+        let owner = owner.as_bytes().len();
+        let metadata = metadata.as_ref().map_or(0, |metadata| metadata.as_bytes().len());
+        let request = request.as_ref().map_or([0; 3], |id| {
+            [key.name.as_bytes().len(), owner, id.as_bytes().len()]
+        });
+        request
+            .into_iter()
+            .fold(owner.saturating_add(metadata), usize::saturating_add)
+    }
+}
+
 impl LeaseMachine {
-    pub(super) fn acquire(&mut self, acquire: &Acquire, effects: &mut Vec<Effect>) -> Outcome {
-        let slot = self.touch(&acquire.key, effects);
-        if let Some(wait) = acquire.wait
+    pub(super) fn acquire(&mut self, wanted: Wanted<'_>, effects: &mut Vec<Effect>) -> Outcome {
+        let mut slot = self.touch(&wanted.acquire.key, effects);
+        // Overdue co-holders and waiters for other names are found only in the order of all deadlines.
+        if !wanted.is_plain() || slot.is_some_and(|slot| self.depends_on_others(slot)) {
+            for key in wanted.others {
+                self.touch(key, effects);
+            }
+            self.serve_deferred(effects);
+            self.sweep(effects);
+            slot = self.leases.find(&wanted.acquire.key);
+        }
+        if let Some(wait) = wanted.acquire.wait
             && let Err(refusal) = self.check_incarnation(wait.attachment)
         {
             return Outcome::Refused(refusal);
         }
-        let request = acquire.request_key();
-        match request.as_ref().and_then(|request| self.requests.find(request)) {
-            Some(found) => self.retry(acquire, found, effects),
-            None => self.acquire_new(acquire, slot, request, effects),
+        let request = wanted.request_key(&wanted.acquire.key);
+        let found = request.as_ref().and_then(|request| self.requests.find(request));
+        if found.is_some()
+            || wanted
+                .others
+                .iter()
+                .any(|key| self.request_state(wanted, key).is_some())
+        {
+            return self.retry(wanted, effects);
         }
+        self.acquire_new(wanted, slot, request, effects)
     }
 
-    /// A call without a request id, or with one that is not remembered.
+    /// A call without a request id, or with one that is not remembered. `slot` and `request` are those of its first name.
     pub(super) fn acquire_new(
         &mut self,
-        acquire: &Acquire,
+        wanted: Wanted<'_>,
         slot: Option<Slot>,
         request: Option<RequestKey>,
         effects: &mut Vec<Effect>,
@@ -47,25 +116,29 @@ impl LeaseMachine {
         {
             return Outcome::Refused(refusal);
         }
-        let held = slot.filter(|slot| self.leases.hold(*slot).is_some());
-        match (held, acquire.wait.filter(|wait| wait.for_ms > 0)) {
-            (None, _) => self.grant_new(acquire, slot, request, effects),
-            (Some(slot), None) => self.holder(slot).map_or(Outcome::WaitOver, Outcome::Held),
-            (Some(slot), Some(wait)) => self.enqueue(acquire, slot, wait, request),
-        }
+        let others = wanted.others.iter().filter_map(|key| self.leases.find(key));
+        let blocked = match self.first_blocked(slot.into_iter().chain(others), wanted.sharing, None) {
+            Ok(blocked) => blocked,
+            Err(refusal) => return Outcome::Refused(refusal),
+        };
+        let decided = match (blocked, wanted.acquire.wait.filter(|wait| wait.for_ms > 0)) {
+            (None, _) if wanted.is_plain() => return self.grant_new(wanted, slot, request, effects),
+            (None, _) => self.grant_lock(wanted, effects),
+            (Some(slot), None) => Ok(self.holder(slot).map_or(Outcome::WaitOver, Outcome::Held)),
+            (Some(_), Some(wait)) => self.enqueue(wanted, wait),
+        };
+        decided.unwrap_or_else(Outcome::Refused)
     }
 
     fn grant_new(
         &mut self,
-        acquire: &Acquire,
+        wanted: Wanted<'_>,
         slot: Option<Slot>,
         request: Option<RequestKey>,
         effects: &mut Vec<Effect>,
     ) -> Outcome {
-        let bytes = acquire
-            .payload_bytes()
-            .saturating_add(request.as_ref().map_or(0, RequestKey::bytes));
-        let token = match self.admit_lease(slot, &acquire.key, bytes) {
+        let acquire = wanted.acquire;
+        let token = match self.admit_lease(slot, &acquire.key, wanted.bytes(&acquire.key)) {
             Ok(token) => token,
             Err(refusal) => return Outcome::Refused(refusal),
         };
@@ -149,44 +222,39 @@ impl LeaseMachine {
         self.leases.put_hold(slot, Hold::new(grant, self.now));
     }
 
+    fn request_state(&self, wanted: Wanted<'_>, key: &LeaseKey) -> Option<RequestState> {
+        let request = self.requests.find(&wanted.request_key(key)?)?;
+        Some(self.requests.get(request)?.state.clone())
+    }
+
     /// The same request again: never a second grant.
-    fn retry(&mut self, acquire: &Acquire, request: Slot, effects: &mut Vec<Effect>) -> Outcome {
-        match self.requests.get(request).map(|request| request.state.clone()) {
-            Some(RequestState::Held(token)) => {
-                let hold = self
-                    .leases
-                    .find(&acquire.key)
-                    .and_then(|slot| self.leases.hold(slot));
-                let remaining_ms = hold.and_then(|hold| hold.remaining_ms(self.now));
-                Outcome::Granted {
-                    token,
-                    remaining_ms,
-                    waited_ms: 0,
-                }
+    fn retry(&mut self, wanted: Wanted<'_>, effects: &mut Vec<Effect>) -> Outcome {
+        let (mut held, mut ended) = (Vec::new(), None);
+        for key in wanted.keys() {
+            if let Some(RequestState::Held(token)) = self.request_state(wanted, key) {
+                held.extend(self.touch_grant(key, token, effects));
             }
-            Some(RequestState::Over(over)) => Outcome::Ended {
-                token: over.token,
-                reason: over.reason,
-            },
-            Some(RequestState::Waiting(wait)) => self.retry_wait(acquire, wait, effects),
-            None => Outcome::NotFound,
+            match self.request_state(wanted, key) {
+                Some(RequestState::Over(over)) => ended = ended.or(Some(over)),
+                Some(RequestState::Waiting(wait)) => return self.retry_wait(wanted, wait, effects),
+                Some(RequestState::Held(_)) | None => {}
+            }
         }
-    }
-}
-
-impl Acquire {
-    pub(super) fn request_key(&self) -> Option<RequestKey> {
-        let id = self.request.as_ref()?;
-        Some(request_key(&self.key, &self.owner, id))
-    }
-
-    /// Bytes of the owner and the metadata.
-    pub(super) fn payload_bytes(&self) -> usize {
-        let metadata = self
-            .metadata
-            .as_ref()
-            .map_or(0, |metadata| metadata.as_bytes().len());
-        self.owner.as_bytes().len().saturating_add(metadata)
+        let sharing = |slot: &Slot| Some(self.leases.hold(*slot)?.share()?.0);
+        if held.iter().any(|slot| sharing(slot) != wanted.sharing) {
+            return Outcome::Refused(Refusal::RequestReused);
+        }
+        match ended {
+            // The caller is told that it holds nothing, so it keeps none of its other names.
+            Some(Over { token, reason, .. }) => {
+                for slot in held {
+                    self.end_and_serve(slot, EndReason::Cancelled, effects);
+                }
+                Outcome::Ended { token, reason }
+            }
+            None if held.len() > wanted.others.len() => self.granted(&held, 0),
+            None => Outcome::Refused(Refusal::RequestReused),
+        }
     }
 }
 

@@ -54,6 +54,7 @@ impl LeaseMachine {
         for (once, command) in commands {
             let apply = |machine: &mut Self| machine.apply_one(command, &mut applied.effects);
             applied.outcomes.push(self.apply_once(once, apply));
+            self.serve_deferred(&mut applied.effects);
         }
         self.close_entry(&mut applied);
         Ok(applied)
@@ -69,7 +70,7 @@ impl LeaseMachine {
                 .iter()
                 .filter_map(|(_, operation)| match operation {
                     Operation::Command(command) => Some(command),
-                    Operation::Call(_) | Operation::Transaction { .. } => None,
+                    Operation::Call(_) | Operation::Transaction { .. } | Operation::Lock(_) => None,
                 }),
         )?;
         Ok(Applying {
@@ -85,10 +86,12 @@ impl LeaseMachine {
             let effects = &mut entry.applied.effects;
             let outcome = self.apply_once(once, |machine| match &operation {
                 Operation::Command(command) => machine.apply_one(command, effects),
+                Operation::Lock(lock) => machine.lock(lock, effects),
                 Operation::Call(_) | Operation::Transaction { .. } => {
                     machine.apply_redis_operation(&operation, effects)
                 }
             });
+            self.serve_deferred(effects);
             entry.applied.outcomes.push(outcome);
             if self.entry.steps.is_spent() && self.version >= MachineVersion::COLLECTIONS {
                 self.entry.steps = StepsLeft::full();
@@ -121,7 +124,7 @@ impl LeaseMachine {
     fn apply_one(&mut self, command: &Command, effects: &mut Vec<Effect>) -> Outcome {
         match command {
             Command::Tick => Outcome::Done,
-            Command::Acquire(acquire) => self.acquire(acquire, effects),
+            Command::Acquire(acquire) => self.acquire(acquire.into(), effects),
             Command::Renew(renewal) => self.renew(renewal, effects),
             Command::RenewMany(renewals) if renewals.len() > RENEW_MANY_MAX => {
                 Outcome::Refused(Refusal::TooManyRenewals {
@@ -195,19 +198,18 @@ impl LeaseMachine {
         self.leases.get(slot).map(|_| slot)
     }
 
-    fn settle(&mut self, slot: Slot, effects: &mut Vec<Effect>) {
+    pub(super) fn settle(&mut self, slot: Slot, effects: &mut Vec<Effect>) {
         if let Some(hold) = self.leases.hold(slot).filter(|hold| hold.is_due(self.now)) {
             let reason = hold.expiry_reason();
             if !self.keep_fence_counter(slot) {
-                self.end_hold(slot, reason, effects);
-                self.serve_queue(slot, effects);
+                self.end_and_serve(slot, reason, effects);
             }
         }
     }
 
     /// Ends what is due, waits before leases, up to the bound of one entry.
-    fn sweep(&mut self, effects: &mut Vec<Effect>) {
-        for _ in 0..SWEEP_RECORDS_MAX {
+    pub(super) fn sweep(&mut self, effects: &mut Vec<Effect>) {
+        while self.entry.swept < SWEEP_RECORDS_MAX {
             if let Some((at, wait)) = self.waits.next_deadline()
                 && at <= self.now
             {
@@ -219,6 +221,8 @@ impl LeaseMachine {
             } else {
                 return;
             }
+            self.entry.swept = self.entry.swept.saturating_add(1);
+            self.serve_deferred(effects);
         }
     }
 

@@ -3,6 +3,7 @@
 use thiserror::Error;
 
 use super::LeaseMachine;
+use super::keyspace::Group;
 use super::requests::RequestState;
 use super::waits::Presence;
 use crate::limits::DATABASES_MAX;
@@ -36,6 +37,7 @@ impl LeaseMachine {
     /// [`Broken`] with the first violated invariant.
     pub fn check(&self) -> Result<(), Broken> {
         self.check_leases()?;
+        self.check_co_holders()?;
         let quotas: Vec<_> = self.leases.quotas().iter().cloned().collect();
         holds!(
             "quotas count what there is",
@@ -83,30 +85,26 @@ impl LeaseMachine {
     fn check_leases(&self) -> Result<(), Broken> {
         let (mut held, mut bytes, mut waiters) = (0_usize, 0_usize, 0_usize);
         let mut waited_for = 0_usize;
-        let mut held_in = 0_u64;
-        for database in 0..u64::from(DATABASES_MAX) {
-            let database = Database::new(database).unwrap_or(Database::ZERO);
-            held_in = held_in.saturating_add(self.leases.held_in(database));
-        }
-        holds!(
-            "leases by database are all that are held",
-            held_in == self.leases.held() as u64
-        );
+        let mut keys = 0_u64;
         for (slot, record) in self.leases.records().iter() {
             bytes = bytes.saturating_add(record.key.name.as_bytes().len());
             waiters = waiters.saturating_add(self.leases.waiters(slot) as usize);
             holds!(
                 "a name finds its record",
-                self.leases.find(&record.key) == Some(slot)
+                self.leases.find(&record.key) == Some(self.leases.name_of(slot))
             );
             holds!(
                 "an idle name has no record",
                 record.hold.is_some() || self.leases.waiters(slot) > 0
             );
             let Some(hold) = &record.hold else { continue };
-            held = held.saturating_add(1);
+            held = held.saturating_add(hold.group().is_none().into());
+            keys = keys.saturating_add(hold.share().is_none().into());
             bytes = bytes.saturating_add(hold.bytes());
-            holds!("no collection is empty", hold.value.holders() > 0);
+            holds!(
+                "no collection is empty",
+                hold.value.holders() > 0 || hold.group().is_some()
+            );
             holds!(
                 "no token is above the counter",
                 hold.token.get() <= self.tokens.last()
@@ -131,25 +129,70 @@ impl LeaseMachine {
         for (_, wait) in self.waits.iter() {
             bytes = bytes.saturating_add(wait.bytes());
         }
+        let databases = (0..u64::from(DATABASES_MAX)).filter_map(|number| Database::new(number).ok());
+        let held_in: u64 = databases.map(|database| self.leases.held_in(database)).sum();
+        holds!("keys by database are all that exist", held_in == keys);
         same("leases held", self.leases.held(), held)?;
         holds!(
             "deadlines are in order",
             self.leases.deadlines().matches(self.leases.records())
         );
         same("leases waited for", self.leases.waited_for_len(), waited_for)?;
-        same(
-            "names in the index",
-            self.leases.index_len(),
-            self.leases.records().len(),
-        )?;
-        same("waiters of all names", waiters, self.waits.len())?;
+        let places = self.waits.iter().flat_map(|(_, wait)| wait.records());
+        same("waiters of all names", waiters, places.count())?;
         same("bytes", self.leases.bytes(), bytes)
+    }
+
+    fn check_co_holders(&self) -> Result<(), Broken> {
+        let mut co_holders = 0_usize;
+        for (name, record) in self.leases.records().iter() {
+            let Some((fence, group)) = record
+                .hold
+                .as_ref()
+                .and_then(|hold| Some((hold.token, hold.group()?)))
+            else {
+                continue;
+            };
+            let mut counted = Group::empty(group.limit);
+            for slot in self.leases.co_holders(name) {
+                let share = self
+                    .leases
+                    .hold(slot)
+                    .and_then(|hold| Some((hold.token, hold.share()?.0)));
+                holds!(
+                    "a co-holder is found by its token, and fits its name",
+                    share.is_some_and(|(token, sharing)| token > fence
+                        && self.leases.find_grant(name, token) == Some(slot)
+                        && sharing.limit() == group.limit
+                        && counted.has_room_for(sharing.permits()))
+                );
+                let permits = share.map_or(0, |(_, sharing)| sharing.permits());
+                counted.permits = counted.permits.saturating_add(permits);
+                counted.holders = counted.holders.saturating_add(1);
+                co_holders = co_holders.saturating_add(1);
+            }
+            holds!(
+                "a name counts its co-holders",
+                counted == group && group.holders > 0
+            );
+        }
+        let (by_name, by_token, in_order) = self.leases.index_lens();
+        same("co-holders by token", by_token, co_holders)?;
+        same("co-holders in order", in_order, co_holders)?;
+        same(
+            "records in the indexes",
+            by_name.saturating_add(by_token),
+            self.leases.records().len(),
+        )
     }
 
     fn check_waits(&self) -> Result<(), Broken> {
         let mut attached = 0_usize;
         for (slot, wait) in self.waits.iter() {
-            holds!("a wait has a name", self.leases.get(wait.record).is_some());
+            holds!(
+                "a wait has a name",
+                wait.records().all(|record| self.leases.get(record).is_some())
+            );
             holds!(
                 "an attachment finds its wait",
                 self.waits.by_attachment(wait.attachment) == Some(slot)
@@ -159,9 +202,9 @@ impl LeaseMachine {
                 wait.attempt_at <= self.now && wait.id <= self.waits.last_id()
             );
             if wait.presence == Presence::Attached {
-                attached = attached.saturating_add(1);
+                attached = attached.saturating_add(wait.records().count());
             }
-            if let Some(request) = wait.request {
+            for request in wait.requests() {
                 let state = self.requests.get(request).map(|request| &request.state);
                 holds!(
                     "a wait's request waits",
@@ -189,7 +232,7 @@ impl LeaseMachine {
                     let hold = self
                         .leases
                         .find(&request.key.key)
-                        .and_then(|slot| self.leases.hold(slot));
+                        .and_then(|name| self.leases.hold(self.leases.find_grant(name, *token)?));
                     let linked = hold.is_some_and(|hold| hold.token == *token && hold.request == Some(slot));
                     holds!("a granted request has its lease", linked);
                 }
@@ -197,7 +240,7 @@ impl LeaseMachine {
                     let linked = self
                         .waits
                         .get(*wait)
-                        .is_some_and(|wait| wait.request == Some(slot));
+                        .is_some_and(|wait| wait.requests().any(|request| request == slot));
                     holds!("a waiting request has its wait", linked);
                 }
             }

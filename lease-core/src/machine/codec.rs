@@ -85,7 +85,7 @@ impl EncodedCommand {
     pub fn of_operation(operation: &Operation) -> Result<Self, CodecError> {
         match operation {
             Operation::Command(command) => Self::new(command),
-            Operation::Call(_) | Operation::Transaction { .. } => {
+            Operation::Call(_) | Operation::Transaction { .. } | Operation::Lock(_) => {
                 Ok(Self(Bytes::from(encode("command", &(OPERATION, operation))?)))
             }
         }
@@ -181,7 +181,7 @@ pub fn split(body: &[u8]) -> Result<Vec<Submission>, CodecError> {
     let operations = decode_body(body)?.operations.into_iter();
     let submissions = operations.map(|(once, operation)| match operation {
         Operation::Command(command) => Ok(Submission { once, command }),
-        Operation::Call(_) | Operation::Transaction { .. } => {
+        Operation::Call(_) | Operation::Transaction { .. } | Operation::Lock(_) => {
             Err(malformed("entry", "it needs `decode_body`"))
         }
     });

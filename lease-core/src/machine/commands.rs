@@ -156,7 +156,7 @@ impl<'a, K: Keyspace> Engine<'a, K> {
     fn add_members(&mut self, key: &LeaseKey, members: &[SharedBytes]) -> Result<Outcome, K::Stop> {
         let entry = self.keys.get(key)?;
         let set = match entry.as_ref().map(|entry| &entry.value) {
-            Some(Value::String(_)) => return Ok(Outcome::WrongType),
+            Some(Value::String(_) | Value::Shared(_)) => return Ok(Outcome::WrongType),
             Some(Value::PackedSet(set)) => Some(&**set),
             Some(Value::Collection(_)) => return self.add_to_collection(key, members),
             None => None,
@@ -252,7 +252,7 @@ impl<'a, K: Keyspace> Engine<'a, K> {
     fn check(&mut self, condition: &SetCondition, entry: Option<&Entry>) -> Option<bool> {
         match entry.map(|entry| &entry.value) {
             None => Some(condition.holds(None)),
-            Some(Value::PackedSet(_) | Value::Collection(_)) => {
+            Some(Value::PackedSet(_) | Value::Collection(_) | Value::Shared(_)) => {
                 (!condition.needs_string()).then(|| !condition.is_if_absent())
             }
             Some(Value::String(value)) => {

@@ -16,8 +16,10 @@ impl MachineVersion {
     pub const REQUEST_SHARES: Self = Self(2);
     /// Adds counters, collections and the leader's wall clock, and defers scripts instead of refusing them.
     pub const COLLECTIONS: Self = Self(3);
+    /// Adds leases on several names, shared leases and semaphores.
+    pub const LOCKS: Self = Self(4);
     /// The latest version that this build supports.
-    pub const LATEST: Self = Self::COLLECTIONS;
+    pub const LATEST: Self = Self::LOCKS;
 
     /// A version from its number.
     #[must_use]

@@ -11,8 +11,8 @@ impl Hold {
     /// What the passing of this deadline is called.
     pub(super) fn expiry_reason(&self) -> EndReason {
         match self.deadline_set_by() {
-            DeadlineSetBy::Holder => EndReason::Expired,
-            DeadlineSetBy::Override => EndReason::Overridden,
+            DeadlineSetBy::Holder if self.group().is_none() => EndReason::Expired,
+            DeadlineSetBy::Holder | DeadlineSetBy::Override => EndReason::Overridden,
         }
     }
 }
@@ -23,6 +23,9 @@ impl LeaseMachine {
             return self.lost(&renewal.key, renewal.token);
         };
         let ttl = renewal.ttl.or(hold.ttl());
+        if let Some((_, name)) = hold.share() {
+            self.leases.persist_group(name);
+        }
         let deadline = ttl.map_or(Timestamp::NEVER, |ttl| self.now.after(ttl));
         self.leases
             .set_deadline(slot, deadline, ttl, DeadlineSetBy::Holder);
@@ -45,9 +48,7 @@ impl LeaseMachine {
             ReleaseCause::Holder => EndReason::Released,
             ReleaseCause::Orphaned => EndReason::Orphaned,
         };
-        self.end_hold(slot, reason, effects);
-        self.serve_queue(slot, effects);
-        Outcome::Released { token }
+        self.end_and_serve(slot, reason, effects)
     }
 
     pub(super) fn release_by_owner(
@@ -71,13 +72,14 @@ impl LeaseMachine {
         reason: &SharedBytes,
         effects: &mut Vec<Effect>,
     ) -> Outcome {
-        let slot = self.touch(key, effects);
-        let is_meant = |hold: &Hold| token.is_none_or(|token| hold.token == token);
-        if !slot.and_then(|slot| self.leases.hold(slot)).is_some_and(is_meant) {
-            return Outcome::NotFound;
-        }
+        let slot = match token {
+            Some(token) => self.touch_grant(key, token, effects),
+            None => self.touch(key, effects),
+        };
         let reason = reason.clone();
-        self.end_now(key, EndReason::Forced { reason }, effects)
+        slot.map_or(Outcome::NotFound, |slot| {
+            self.end_and_serve(slot, EndReason::Forced { reason }, effects)
+        })
     }
 
     /// Ends a lease whoever holds it.
@@ -87,27 +89,46 @@ impl LeaseMachine {
         reason: EndReason,
         effects: &mut Vec<Effect>,
     ) -> Outcome {
-        let Some(slot) = self.touch(key, effects) else {
-            return Outcome::NotFound;
-        };
-        let Some(token) = self.end_hold(slot, reason, effects) else {
-            return Outcome::NotFound;
-        };
-        self.serve_queue(slot, effects);
-        Outcome::Released { token }
+        let slot = self.touch(key, effects);
+        slot.map_or(Outcome::NotFound, |slot| {
+            self.end_and_serve(slot, reason, effects)
+        })
     }
 
-    /// Takes the grant off a name and says so. The caller grants the name anew or serves its queue.
-    pub(super) fn end_hold(
+    /// Ends the hold of a record, and serves the queue of its name.
+    pub(super) fn end_and_serve(
         &mut self,
         slot: Slot,
         reason: EndReason,
         effects: &mut Vec<Effect>,
-    ) -> Option<FenceToken> {
-        // Whoever's wait is over now is still told who held the lease.
-        self.end_due_heads(slot, effects);
-        let hold = self.leases.take_hold(slot)?;
-        let key = self.leases.get(slot)?.key.clone();
+    ) -> Outcome {
+        let name = self.leases.name_of(slot);
+        let Some(token) = self.leases.hold(slot).map(|hold| hold.token) else {
+            return Outcome::NotFound;
+        };
+        self.end_hold(slot, reason, effects);
+        self.serve_queue(name, effects);
+        Outcome::Released { token }
+    }
+
+    /// Ends the hold of a record: one grant, or all co-holders of a name. The caller grants the name or serves its queue.
+    pub(super) fn end_hold(&mut self, slot: Slot, reason: EndReason, effects: &mut Vec<Effect>) {
+        // A wait that has timed out is still told who held the lease.
+        self.end_due_heads(self.leases.name_of(slot), effects);
+        if self.leases.hold(slot).and_then(Hold::group).is_none() {
+            self.end_grant(slot, &reason, effects);
+            return;
+        }
+        for holder in Vec::from_iter(self.leases.co_holders(slot)) {
+            self.end_grant(holder, &reason, effects);
+        }
+    }
+
+    fn end_grant(&mut self, slot: Slot, reason: &EndReason, effects: &mut Vec<Effect>) {
+        let key = self.leases.get(slot).map(|record| record.key.clone());
+        let Some((key, hold)) = key.zip(self.leases.take_hold(slot)) else {
+            return;
+        };
         if let Some(request) = hold.request {
             self.requests
                 .set_over(request, Some(hold.token), reason.clone(), self.now);
@@ -125,7 +146,22 @@ impl LeaseMachine {
                 reason,
             });
         });
-        Some(hold.token)
+    }
+
+    /// Finds the record of a token, after expiring it if it is due.
+    pub(super) fn touch_grant(
+        &mut self,
+        key: &LeaseKey,
+        token: FenceToken,
+        effects: &mut Vec<Effect>,
+    ) -> Option<Slot> {
+        let name = self.touch(key, effects)?;
+        let slot = self.leases.find_grant(name, token)?;
+        if slot != name && self.leases.hold(slot)?.is_due(self.now) {
+            self.settle(slot, effects);
+            return None;
+        }
+        Some(slot)
     }
 
     /// The grant of `token`, if it still stands.
@@ -135,10 +171,10 @@ impl LeaseMachine {
         token: FenceToken,
         effects: &mut Vec<Effect>,
     ) -> Option<(Slot, &Hold)> {
-        let slot = self.touch(key, effects)?;
+        let slot = self.touch_grant(key, token, effects)?;
         let hold = self.leases.hold(slot)?;
-        // A collection's token may be that of a holder who has left it to others.
-        (hold.token == token && !matches!(hold.value, Value::Collection(_))).then_some((slot, hold))
+        // A collection's token may be that of a holder who has left it to others, and a group's is no holder's.
+        (!matches!(hold.value, Value::Collection(_) | Value::Shared(_))).then_some((slot, hold))
     }
 
     fn lost(&self, key: &LeaseKey, token: FenceToken) -> Outcome {

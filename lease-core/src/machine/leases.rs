@@ -1,16 +1,19 @@
 //! The names that are held or awaited, and their deadlines in order. An idle name has no record here.
+//!
+//! Each co-holder of a name has a record of its own, which is found by its token, and expires and renews like any other.
+//! Co-holders count as leases, and their name as a key.
 
 use std::collections::BTreeMap;
 
 use super::LeaseKey;
 use super::deadlines::Deadlines;
 use super::index::Index;
-use super::keyspace::Value;
+use super::keyspace::{Group, Value};
 use super::quotas::{Quota, Quotas, Used};
 use super::record::{DeadlineSetBy, Hold, Record, Waited};
 use super::slab::{Slab, SlabView, Slot};
 use crate::limits::DATABASES_MAX;
-use crate::types::{Attachment, Database, Timestamp, Ttl};
+use crate::types::{Attachment, Database, FenceToken, Sharing, Timestamp, Ttl};
 
 /// The leases of one database that have a deadline: their number, and the sum of the deadlines.
 #[derive(Debug, Clone, Copy, Default)]
@@ -39,13 +42,16 @@ impl Expiring {
 pub(super) struct Leases {
     records: Slab<Record>,
     by_name: Index,
+    co_holder_by_token: Index,
+    /// The co-holders of each name, in order. Only ever ranged within one name.
+    co_holders: BTreeMap<(Slot, FenceToken), Slot>,
     deadlines: Deadlines,
     /// The number of waits of each name that has any, detached ones included.
     waiters: BTreeMap<Slot, u32>,
     /// The leases that somebody waited for, by who did.
     waited_for: BTreeMap<Attachment, Slot>,
     held: usize,
-    /// Of those, how many in each database.
+    /// The keys that exist in each database.
     held_in: [u64; DATABASES_MAX as usize],
     expiring_in: Vec<Expiring>,
     bytes: usize,
@@ -57,6 +63,8 @@ impl Leases {
         Self {
             records: Slab::new(),
             by_name: Index::new(secret),
+            co_holder_by_token: Index::new(secret),
+            co_holders: BTreeMap::new(),
             deadlines: Deadlines::default(),
             waiters: BTreeMap::new(),
             waited_for: BTreeMap::new(),
@@ -168,42 +176,106 @@ impl Leases {
             return;
         };
         self.bytes = self.bytes.saturating_add(hold.bytes());
-        self.held = self.held.saturating_add(1);
-        if let Some(held) = self.held_in.get_mut(usize::from(record.key.database.get())) {
-            *held = held.saturating_add(1);
+        self.held = self.held.saturating_add(hold.group().is_none().into());
+        if hold.share().is_none() {
+            let database = record.key.database;
+            if let Some(held) = self.held_in.get_mut(usize::from(database.get())) {
+                *held = held.saturating_add(1);
+            }
+            Expiring::change(&mut self.expiring_in, database, Timestamp::NEVER, hold.deadline);
         }
-        Expiring::change(
-            &mut self.expiring_in,
-            record.key.database,
-            Timestamp::NEVER,
-            hold.deadline,
-        );
         self.quotas.add(&record.key, Used::Leases, hold.value.holders());
         record.hold = Some(hold);
         self.deadlines.update(&self.records, slot);
     }
 
-    /// Takes the grant off a record.
+    /// Takes the grant off a record. A co-holder's record is removed, and the last one frees its name.
     pub(super) fn take_hold(&mut self, slot: Slot) -> Option<Hold> {
         let record = self.records.get_mut(slot)?;
         let hold = record.hold.take()?;
-        if let Some(held) = self.held_in.get_mut(usize::from(record.key.database.get())) {
-            *held = held.saturating_sub(1);
-        }
-        Expiring::change(
-            &mut self.expiring_in,
-            record.key.database,
-            hold.deadline,
-            Timestamp::NEVER,
-        );
+        let database = record.key.database;
         self.quotas.take(&record.key, Used::Leases, hold.value.holders());
         self.bytes = self.bytes.saturating_sub(hold.bytes());
-        self.held = self.held.saturating_sub(1);
+        self.held = self.held.saturating_sub(hold.group().is_none().into());
         self.deadlines.update(&self.records, slot);
         if let Some(waited) = hold.waited() {
             self.waited_for.remove(&waited.attachment);
         }
+        if let Some((sharing, name)) = hold.share() {
+            self.remove_co_holder(name, slot, hold.token, sharing);
+        } else {
+            if let Some(held) = self.held_in.get_mut(usize::from(database.get())) {
+                *held = held.saturating_sub(1);
+            }
+            Expiring::change(&mut self.expiring_in, database, hold.deadline, Timestamp::NEVER);
+        }
         Some(hold)
+    }
+
+    /// Adds a co-holder to a name that is held by a [`Group`].
+    pub(super) fn add_co_holder(&mut self, name: Slot, sharing: Sharing, mut hold: Hold) -> Option<Slot> {
+        let group = self.group_mut(name)?;
+        group.holders = group.holders.saturating_add(1);
+        group.permits = group.permits.saturating_add(sharing.permits());
+        let key = self.records.get(name)?.key.clone();
+        self.bytes = self.bytes.saturating_add(key.name.as_bytes().len());
+        let slot = self.records.insert(Record { key, hold: None });
+        self.co_holders.insert((name, hold.token), slot);
+        let hash = self.co_holder_by_token.hash(hold.token);
+        self.co_holder_by_token.insert(hash, slot);
+        hold.set_share(sharing, name);
+        self.put_hold(slot, hold);
+        Some(slot)
+    }
+
+    fn remove_co_holder(&mut self, name: Slot, slot: Slot, token: FenceToken, sharing: Sharing) {
+        if let Some(record) = self.records.remove(slot) {
+            self.bytes = self.bytes.saturating_sub(record.key.name.as_bytes().len());
+        }
+        self.co_holders.remove(&(name, token));
+        let hash = self.co_holder_by_token.hash(token);
+        self.co_holder_by_token.remove(hash, slot);
+        let Some(group) = self.group_mut(name) else {
+            return;
+        };
+        group.holders = group.holders.saturating_sub(1);
+        group.permits = group.permits.saturating_sub(sharing.permits());
+        if group.holders == 0 {
+            self.take_hold(name);
+        }
+    }
+
+    fn group_mut(&mut self, name: Slot) -> Option<&mut Group> {
+        let Value::Shared(group) = &mut self.records.get_mut(name)?.hold.as_mut()?.value else {
+            return None;
+        };
+        Some(group)
+    }
+
+    /// The co-holders of a name, oldest first.
+    pub(super) fn co_holders(&self, name: Slot) -> impl Iterator<Item = Slot> {
+        let all = (name, FenceToken::MIN)..=(name, FenceToken::MAX);
+        self.co_holders.range(all).map(|(_, slot)| *slot)
+    }
+
+    /// The record of the grant with this token: the name's own, or a co-holder's.
+    pub(super) fn find_grant(&self, name: Slot, token: FenceToken) -> Option<Slot> {
+        let hold = self.hold(name)?;
+        if hold.token == token {
+            return Some(name);
+        }
+        hold.group()?;
+        let is_it =
+            |slot| self.hold(slot).is_some_and(|hold| hold.token == token) && self.name_of(slot) == name;
+        self.co_holder_by_token
+            .find(self.co_holder_by_token.hash(token), is_it)
+    }
+
+    /// The record of the name that `slot` belongs to.
+    pub(super) fn name_of(&self, slot: Slot) -> Slot {
+        self.hold(slot)
+            .and_then(Hold::share)
+            .map_or(slot, |(_, name)| name)
     }
 
     /// Notes who stood in line for a grant. An attachment finds the last grant that it was told of.
@@ -244,9 +316,21 @@ impl Leases {
         else {
             return;
         };
-        Expiring::change(&mut self.expiring_in, key.database, hold.deadline, deadline);
+        if hold.share().is_none() {
+            Expiring::change(&mut self.expiring_in, key.database, hold.deadline, deadline);
+        }
         hold.set_deadline(deadline, ttl, by);
         self.deadlines.update(&self.records, slot);
+    }
+
+    /// Removes a deadline that `PEXPIRE` put on a name with co-holders, since one of them was just promised a full TTL.
+    pub(super) fn persist_group(&mut self, name: Slot) {
+        if self
+            .hold(name)
+            .is_some_and(|hold| hold.deadline != Timestamp::NEVER)
+        {
+            self.set_deadline(name, Timestamp::NEVER, None, DeadlineSetBy::Holder);
+        }
     }
 
     /// Replaces the value of a held key, under the same token.
@@ -318,8 +402,13 @@ impl Leases {
         &self.deadlines
     }
 
-    pub(super) fn index_len(&self) -> usize {
-        self.by_name.len()
+    /// Entries by name, and of co-holders by token and in order.
+    pub(super) fn index_lens(&self) -> (usize, usize, usize) {
+        (
+            self.by_name.len(),
+            self.co_holder_by_token.len(),
+            self.co_holders.len(),
+        )
     }
 
     pub(super) fn waited_for_len(&self) -> usize {

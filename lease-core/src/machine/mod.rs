@@ -10,6 +10,8 @@
 //! - Nothing is granted before a token floor is set, or during the hold-off after a restore.
 //! - A lease expires *at* its deadline. Before a command on a name runs, an overdue lease is expired and the first
 //!   waiter is granted. A renewal at or after the deadline is rejected, even if the lease is free.
+//! - A request is granted once it is first in the queue of each of its names and fits beside their holders. All queues
+//!   have one order, that of arrival, so requests neither deadlock nor starve.
 //! - A wait that has timed out ends before it can be granted.
 //! - Each entry expires a bounded number of records. The rest are due immediately.
 //! - A request id is granted at most once and is retained for a configured period after it ends.
@@ -35,6 +37,7 @@ mod index;
 mod key_command;
 mod keyspace;
 mod leases;
+mod lock;
 mod operation;
 mod outcome;
 mod queue;
@@ -56,7 +59,7 @@ mod token;
 mod transaction;
 mod waits;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 pub use apply::Applying;
@@ -68,13 +71,14 @@ pub use command::{
 pub use config::{Limits, MachineVersion};
 pub use key_command::{KeyCommand, ManyCondition, Sighting, Watched, digest};
 pub use keyspace::ValueKind;
+pub use lock::{Lock, LockGrant};
 pub use operation::{EntryBody, Operation, Step};
 pub use outcome::{
     Applied, Effect, EndReason, Found, Holder, LimitKind, Outcome, Refusal, UnsupportedVersion,
 };
 pub use quotas::Quota;
 pub use reach::{Beyond, Reach};
-pub use read::{LeaseInfo, LeasePage, Parked, Stats};
+pub use read::{HolderInfo, HolderPage, LeaseInfo, LeasePage, Parked, Stats};
 pub use script::Preview;
 pub use shares::QuotaUsage;
 pub use snapshot::{SnapshotError, View};
@@ -125,6 +129,10 @@ struct EntryState {
     steps: StepsLeft,
     /// Scripts that reached the step limit.
     runaways: Vec<ScriptDigest>,
+    /// The waits and leases that were swept so far.
+    swept: usize,
+    /// Names whose queues are served after the current command. Keys, because a slot may be reused by then.
+    unserved: VecDeque<LeaseKey>,
 }
 
 impl LeaseMachine {

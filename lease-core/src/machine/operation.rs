@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Command, KeyCommand, MachineVersion, Once, Repeat, Watched};
+use super::{Command, KeyCommand, Lock, MachineVersion, Once, Repeat, Watched};
 use crate::redis::Call;
 
 /// A state machine operation. A variant's position is its tag in the log.
@@ -20,6 +20,8 @@ pub enum Operation {
         /// The commands, in order.
         steps: Vec<Step>,
     },
+    /// Acquires one or more names in any mode.
+    Lock(Box<Lock>),
 }
 
 /// One command of a transaction.
@@ -63,6 +65,7 @@ impl Operation {
         match self {
             Self::Command(_) => MachineVersion::FIRST,
             Self::Call(call) => call.spec().since(),
+            Self::Lock(_) => MachineVersion::LOCKS,
             Self::Transaction { steps, .. } => {
                 steps
                     .iter()
@@ -80,6 +83,7 @@ impl Operation {
         match self {
             Self::Command(command) => command.repeat(),
             Self::Call(_) | Self::Transaction { .. } => Repeat::NeedsNumber,
+            Self::Lock(_) => Repeat::Harmless,
         }
     }
 }

@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use super::{LeaseKey, MachineVersion, ValueKind};
 use crate::script::ScriptReply;
-use crate::types::{Attachment, FenceToken, OwnerId, SharedBytes, Timestamp};
+use crate::types::{Attachment, FenceToken, LeaseName, OwnerId, SharedBytes, Timestamp};
 
 /// The result of a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,7 +82,7 @@ pub enum Outcome {
     Count(u64),
     /// The state of the requested keys, in order.
     Looked(Vec<Found>),
-    /// One result per command in a transaction, in order.
+    /// One result per command in a transaction, in order; or the grants of a lock, which [`super::LockGrant::of`] reads.
     Transaction(Vec<Outcome>),
     /// A watched key changed, so the transaction was aborted.
     WatchFailed,
@@ -273,6 +273,30 @@ pub enum Refusal {
         /// The limit in bytes.
         max: u64,
     },
+    /// The name's current holders have another limit than the request.
+    #[error(
+        "'{name}' is held as {}, but was requested as {}; all holders must use the same limit",
+        mode(*held),
+        mode(*asked)
+    )]
+    LimitMismatch {
+        /// The name.
+        name: LeaseName,
+        /// The holders' limit, or `None` for a shared lease.
+        held: Option<u32>,
+        /// The request's limit, or `None` for a shared lease.
+        asked: Option<u32>,
+    },
+    /// The request id belongs to a request for other names or another mode.
+    #[error("this request id was used for other names or another mode; use a new one")]
+    RequestReused,
+}
+
+fn mode(limit: Option<u32>) -> String {
+    limit.map_or_else(
+        || "a shared lease".to_owned(),
+        |limit| format!("a semaphore with limit {limit}"),
+    )
 }
 
 /// The limits that a command can reach.

@@ -1,6 +1,6 @@
 //! The queue of a name: who stands in it, who is granted next, and who leaves it.
 
-use super::acquire::{Grant, request_key};
+use super::acquire::{Grant, Wanted, request_key};
 use super::command::Wait as WaitRequest;
 use super::keyspace::Value;
 use super::outcome::{Effect, EndReason, Holder, LimitKind, Outcome, Refusal};
@@ -10,29 +10,26 @@ use super::requests::{RequestKey, RequestState};
 use super::slab::Slot;
 use super::transaction::Serving;
 use super::waits::{Presence, Wait};
-use super::{Acquire, LeaseKey, LeaseMachine, MachineVersion, ReleaseCause};
+use super::{LeaseKey, LeaseMachine, MachineVersion, ReleaseCause};
 use crate::limits::DETACHED_WAIT_MS;
 use crate::types::{Attachment, FenceToken, OwnerId, RequestId};
 
+/// Which names may be granted while a queue is served.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    /// A command is running, and may rely on what it has seen of other names.
+    ThisName,
+    AnyNames,
+}
+
 impl LeaseMachine {
-    pub(super) fn enqueue(
-        &mut self,
-        acquire: &Acquire,
-        slot: Slot,
-        wait: WaitRequest,
-        request: Option<RequestKey>,
-    ) -> Outcome {
-        let bytes = acquire
-            .payload_bytes()
-            .saturating_add(request.as_ref().map_or(0, RequestKey::bytes));
-        if let Err(refusal) = self.admit_wait(slot, wait.attachment, bytes) {
-            return Outcome::Refused(refusal);
-        }
-        // The request learns its wait as soon as that has a slot.
-        let request = request.map(|key| self.requests.insert(key, RequestState::Waiting(Slot::FIRST)));
+    pub(super) fn enqueue(&mut self, wanted: Wanted<'_>, wait: WaitRequest) -> Result<Outcome, Refusal> {
+        self.admit_wait(wanted, wait.attachment)?;
+        let acquire = wanted.acquire;
+        let (record, request) = self.make_place(wanted, &acquire.key);
         let queued = Wait {
             id: self.waits.issue_id(),
-            record: slot,
+            record,
             owner: acquire.owner.clone(),
             ttl: acquire.ttl,
             metadata: acquire.metadata.clone(),
@@ -41,26 +38,35 @@ impl LeaseMachine {
             attempt_at: self.now,
             deadline: self.now.after_millis(wait.for_ms),
             presence: Presence::Attached,
+            others: wanted
+                .others
+                .iter()
+                .map(|key| self.make_place(wanted, key))
+                .collect(),
+            sharing: wanted.sharing,
         };
-        self.leases.charge(queued.bytes());
-        self.leases.add_waiter(slot);
-        let queued = self.waits.insert(queued);
-        if let Some(request) = request {
-            self.requests.set_waiting(request, queued);
-        }
-        Outcome::Queued
+        self.insert_wait(queued);
+        Ok(Outcome::Queued)
     }
 
-    fn admit_wait(&self, slot: Slot, attachment: Attachment, bytes: usize) -> Result<(), Refusal> {
-        self.check_unused(attachment)?;
-        let record = self.leases.get(slot);
-        let in_line = self.leases.waiters(slot) as usize;
-        if let Some(record) = record {
-            self.leases.quotas().check(&record.key, Used::Waiters, |_| 0)?;
+    pub(super) fn insert_wait(&mut self, wait: Wait) {
+        self.leases.charge(wait.bytes());
+        wait.records().for_each(|record| self.leases.add_waiter(record));
+        let slot = self.waits.insert(wait);
+        for request in self.waits.get(slot).into_iter().flat_map(Wait::requests) {
+            self.requests.set_waiting(request, slot);
         }
-        self.check_limit(LimitKind::WaitersPerName, in_line, 1)?;
+    }
+
+    fn admit_wait(&self, wanted: Wanted<'_>, attachment: Attachment) -> Result<(), Refusal> {
+        self.check_unused(attachment)?;
+        self.check_quotas(wanted.keys(), Used::Waiters)?;
+        for key in wanted.keys() {
+            let in_line = self.leases.find(key).map_or(0, |slot| self.leases.waiters(slot));
+            self.check_limit(LimitKind::WaitersPerName, in_line as usize, 1)?;
+        }
         self.check_limit(LimitKind::Waiters, self.waits.len(), 1)?;
-        self.check_limit(LimitKind::Bytes, self.bytes(), bytes)
+        self.check_request_room(wanted)
     }
 
     /// A process that is over parks nobody: what it sent may still arrive.
@@ -86,11 +92,22 @@ impl LeaseMachine {
 
     /// The request of a wait comes again. Attachments of one node rise, so what names a lower one is a late copy of
     /// an attempt that has been moved: it must not take the wait away from its successor, or attach it to nobody.
-    pub(super) fn retry_wait(&mut self, acquire: &Acquire, wait: Slot, effects: &mut Vec<Effect>) -> Outcome {
+    pub(super) fn retry_wait(
+        &mut self,
+        wanted: Wanted<'_>,
+        wait: Slot,
+        effects: &mut Vec<Effect>,
+    ) -> Outcome {
         let Some(standing) = self.waits.get(wait) else {
             return Outcome::NotFound;
         };
-        let (old, record) = (standing.attachment, standing.record);
+        let keys = standing
+            .records()
+            .filter_map(|slot| Some(&self.leases.get(slot)?.key));
+        if standing.sharing != wanted.sharing || !keys.eq(wanted.keys()) {
+            return Outcome::Refused(Refusal::RequestReused);
+        }
+        let (acquire, old, record) = (wanted.acquire, standing.attachment, standing.record);
         let due = standing.deadline <= self.now;
         match acquire.wait.filter(|wait| wait.for_ms > 0) {
             Some(again) if again.attachment == old && due => self.end_wait(wait, effects),
@@ -111,13 +128,14 @@ impl LeaseMachine {
             }
             Some(_) | None => {
                 self.end_wait(wait, effects);
+                self.serve_deferred(effects);
                 let slot = self.leases.find(&acquire.key);
-                self.acquire_new(acquire, slot, acquire.request_key(), effects)
+                self.acquire_new(wanted, slot, wanted.request_key(&acquire.key), effects)
             }
         }
     }
 
-    /// Grants a name that nobody holds to the first in line, then forgets the name if it is idle.
+    /// Grants a name to the first waiters that fit, then forgets the name if it is idle.
     ///
     /// Within a transaction that comes at its end: nobody is granted a key between two of its commands.
     pub(super) fn serve_queue(&mut self, slot: Slot, effects: &mut Vec<Effect>) {
@@ -125,23 +143,62 @@ impl LeaseMachine {
             slots.push(slot);
             return;
         }
+        self.serve(slot, Scope::ThisName, effects);
+    }
+
+    /// Serves the queues that [`LeaseMachine::serve_later`] noted. No command may be running.
+    pub(super) fn serve_deferred(&mut self, effects: &mut Vec<Effect>) {
+        while let Some(key) = self.entry.unserved.pop_front() {
+            if let Some(slot) = self
+                .leases
+                .find(&key)
+                .filter(|slot| self.depends_on_others(*slot))
+            {
+                self.serve(slot, Scope::AnyNames, effects);
+            }
+        }
+    }
+
+    /// Notes a name whose next waiter may have become grantable, or forgets it if it is idle.
+    fn serve_later(&mut self, slot: Slot) {
+        if self.depends_on_others(slot) && self.waits.head(slot).is_some() {
+            let key = self.leases.get(slot).map(|record| record.key.clone());
+            self.entry.unserved.extend(key);
+        } else {
+            self.leases.forget_if_idle(slot);
+        }
+    }
+
+    fn serve(&mut self, slot: Slot, scope: Scope, effects: &mut Vec<Effect>) {
         self.end_due_heads(slot, effects);
-        while self.leases.hold(slot).is_none()
-            && let Some(head) = self.waits.head(slot)
+        while let Some(head) = self.waits.head(slot)
+            && let Some(wait) = self.waits.get(head)
         {
-            let token = self.issue_token();
+            if scope == Scope::ThisName && !wait.others.is_empty() {
+                return self.serve_later(slot);
+            }
+            let blocked = self.first_blocked(wait.records(), wait.sharing, Some(head));
+            if matches!(blocked, Ok(Some(_))) {
+                break;
+            }
             let Some(wait) = self.take_wait(head) else { break };
-            let attachment = wait.attachment;
-            let outcome = match token {
-                Ok(token) => self.grant_wait(slot, wait, token, effects),
-                Err(refusal) => {
-                    if let Some(request) = wait.request {
-                        self.requests.forget(request);
-                    }
-                    Outcome::Refused(refusal)
-                }
-            };
+            let granted = blocked.and_then(|_| match wait.is_plain() {
+                true => self
+                    .issue_token()
+                    .map(|token| self.grant_wait(slot, &wait, token, effects)),
+                false => self.grant_lock_wait(&wait, effects),
+            });
+            if granted.is_err() {
+                wait.requests().for_each(|request| self.requests.forget(request));
+            }
+            let (attachment, outcome) = (wait.attachment, granted.unwrap_or_else(Outcome::Refused));
             effects.push(Effect::Woken { attachment, outcome });
+            if !wait.is_plain() {
+                for other in wait.records().filter(|other| *other != slot) {
+                    self.serve_later(other);
+                }
+                self.end_due_heads(slot, effects);
+            }
         }
         self.leases.forget_if_idle(slot);
     }
@@ -149,17 +206,17 @@ impl LeaseMachine {
     fn grant_wait(
         &mut self,
         slot: Slot,
-        wait: Wait,
+        wait: &Wait,
         token: FenceToken,
         effects: &mut Vec<Effect>,
     ) -> Outcome {
         let deadline = self.now.after(wait.ttl);
         let grant = Grant {
-            value: Value::String(wait.owner),
+            value: Value::String(wait.owner.clone()),
             token,
             deadline,
             ttl: Some(wait.ttl),
-            metadata: wait.metadata,
+            metadata: wait.metadata.clone(),
         };
         self.put_grant(slot, grant, effects);
         let waited = Waited {
@@ -192,22 +249,21 @@ impl LeaseMachine {
         let Some(wait) = self.take_wait(wait) else {
             return Outcome::WaitOver;
         };
-        if let Some(request) = wait.request {
-            self.requests.forget(request);
-        }
-        let outcome = self.holder(wait.record).map_or(Outcome::WaitOver, Outcome::Held);
+        wait.requests().for_each(|request| self.requests.forget(request));
+        let holder = wait.records().find_map(|record| self.holder(record));
+        let outcome = holder.map_or(Outcome::WaitOver, Outcome::Held);
         effects.push(Effect::Woken {
             attachment: wait.attachment,
             outcome: outcome.clone(),
         });
-        self.leases.forget_if_idle(wait.record);
+        wait.records().for_each(|record| self.serve_later(record));
         outcome
     }
 
     fn take_wait(&mut self, wait: Slot) -> Option<Wait> {
         let wait = self.waits.remove(wait)?;
         self.leases.discharge(wait.bytes());
-        self.leases.drop_waiter(wait.record);
+        wait.records().for_each(|record| self.leases.drop_waiter(record));
         Some(wait)
     }
 
@@ -219,33 +275,31 @@ impl LeaseMachine {
         id: &RequestId,
         effects: &mut Vec<Effect>,
     ) -> Outcome {
-        let slot = self.touch(key, effects);
+        self.touch(key, effects);
         let request_key = request_key(key, owner, id);
         let Some(request) = self.requests.find(&request_key) else {
             return self.remember_cancelled(request_key);
         };
-        match (
-            self.requests.get(request).map(|request| request.state.clone()),
-            slot,
-        ) {
-            (Some(RequestState::Waiting(wait)), _) => {
+        match self.requests.get(request).map(|request| request.state.clone()) {
+            Some(RequestState::Waiting(wait)) => {
                 if let Some(wait) = self.take_wait(wait) {
                     effects.push(Effect::Woken {
                         attachment: wait.attachment,
                         outcome: Outcome::Cancelled,
                     });
-                    self.leases.forget_if_idle(wait.record);
+                    wait.records().for_each(|record| self.serve_later(record));
+                    for request in wait.requests() {
+                        self.requests
+                            .set_over(request, None, EndReason::Cancelled, self.now);
+                    }
                 }
-                self.requests
-                    .set_over(request, None, EndReason::Cancelled, self.now);
                 Outcome::Cancelled
             }
-            (Some(RequestState::Held(token)), Some(slot)) => {
-                self.end_hold(slot, EndReason::Cancelled, effects);
-                self.serve_queue(slot, effects);
-                Outcome::Released { token }
-            }
-            _ => Outcome::NotFound,
+            Some(RequestState::Held(token)) => match self.touch_grant(key, token, effects) {
+                Some(slot) => self.end_and_serve(slot, EndReason::Cancelled, effects),
+                None => Outcome::NotFound,
+            },
+            Some(RequestState::Over(_)) | None => Outcome::NotFound,
         }
     }
 
@@ -268,6 +322,9 @@ impl LeaseMachine {
         let has_request = self.waits.get(slot).is_some_and(|wait| wait.request.is_some());
         if has_request {
             self.waits.detach(slot, self.now.after_millis(DETACHED_WAIT_MS));
+            for record in Vec::from_iter(self.waits.get(slot).into_iter().flat_map(Wait::records)) {
+                self.serve_later(record);
+            }
         } else {
             self.end_wait(slot, effects);
         }
@@ -307,14 +364,25 @@ impl LeaseMachine {
         self.detach_below(node, incarnation, effects)
     }
 
+    /// The holder of a name. A free name is reported as held by a waiter that needs other names too, under the last token.
     pub(super) fn holder(&self, slot: Slot) -> Option<Holder> {
-        let hold = self.leases.hold(slot)?;
+        let waiters = u64::from(self.leases.waiters(slot));
+        let Some(hold) = self.leases.hold(slot) else {
+            let wait = self.waits.get(self.waits.head(slot)?)?;
+            return (!wait.others.is_empty()).then(|| Holder {
+                token: FenceToken::new(self.tokens.last()).unwrap_or(FenceToken::MIN),
+                owner: wait.owner.clone(),
+                remaining_ms: None,
+                held_for_ms: 0,
+                waiters,
+            });
+        };
         Some(Holder {
             token: hold.token,
             owner: hold.value.owner(),
             remaining_ms: hold.remaining_ms(self.now),
             held_for_ms: self.now.millis_since(hold.granted_at),
-            waiters: u64::from(self.leases.waiters(slot)),
+            waiters,
         })
     }
 }

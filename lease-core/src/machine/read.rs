@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use super::record::Hold;
 use super::slab::Slot;
 use super::token::TokenCounter;
 use super::{LeaseKey, LeaseMachine, Limits, MachineVersion, Outcome, Quota, Sighting, ValueKind};
 use crate::limits::{LIST_RECORDS_MAX, PRUNE_RECORDS_MAX};
-use crate::types::{Attachment, Database, FenceToken, LeaseName, Metadata, OwnerId, Timestamp};
+use crate::types::{Attachment, Database, FenceToken, LeaseName, Metadata, OwnerId, Sharing, Timestamp};
 
 /// A lease that is held as of the last entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +40,19 @@ pub struct LeasePage {
     pub next_cursor: u32,
     /// The leases on this page, in no particular order.
     pub leases: Vec<LeaseInfo>,
+}
+
+/// A holder. A co-holder comes with its share and its fencing token.
+pub type HolderInfo = (LeaseInfo, Option<(Sharing, FenceToken)>);
+
+/// One page of a listing of holders.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HolderPage {
+    /// The cursor for the next page, or 0 after the last page.
+    pub next_cursor: u32,
+    /// The holders on this page, in no particular order.
+    pub holders: Vec<HolderInfo>,
 }
 
 /// The state of a waiter that was blocked on a node.
@@ -154,22 +168,66 @@ impl LeaseMachine {
     /// node.
     #[must_use]
     pub fn list(&self, database: Database, prefix: &[u8], cursor: u32, count: usize) -> LeasePage {
+        let (slots, next_cursor) =
+            self.scan((database, prefix), cursor, count, |hold| hold.share().is_none());
+        let leases = slots.into_iter().filter_map(|slot| self.info(slot)).collect();
+        LeasePage { next_cursor, leases }
+    }
+
+    /// Like [`LeaseMachine::list`], but a name with co-holders is listed once for each of them.
+    #[must_use]
+    pub fn list_holders(&self, database: Database, prefix: &[u8], cursor: u32, count: usize) -> HolderPage {
+        let (slots, next_cursor) =
+            self.scan((database, prefix), cursor, count, |hold| hold.group().is_none());
+        let holders = slots
+            .into_iter()
+            .filter_map(|slot| self.holder_info(slot))
+            .collect();
+        HolderPage { next_cursor, holders }
+    }
+
+    /// Returns the holder of a name, or its `count` oldest co-holders.
+    #[must_use]
+    pub fn holders(&self, key: &LeaseKey, count: usize) -> Vec<HolderInfo> {
+        let Some(name) = self.leases.find(key) else {
+            return Vec::new();
+        };
+        let sole = self.leases.hold(name).is_some_and(|hold| hold.group().is_none());
+        let slots = self
+            .leases
+            .co_holders(name)
+            .take(count)
+            .chain(sole.then_some(name));
+        slots.filter_map(|slot| self.holder_info(slot)).collect()
+    }
+
+    fn holder_info(&self, slot: Slot) -> Option<HolderInfo> {
+        let share = self.leases.hold(slot)?.share();
+        let share = share.and_then(|(sharing, name)| Some((sharing, self.leases.hold(name)?.token)));
+        Some((self.info(slot)?, share))
+    }
+
+    fn scan(
+        &self,
+        (database, prefix): (Database, &[u8]),
+        cursor: u32,
+        count: usize,
+        is_listed: fn(&Hold) -> bool,
+    ) -> (Vec<Slot>, u32) {
         let end = self.leases.records().capacity();
         let stop = cursor.saturating_add(LIST_RECORDS_MAX).min(end);
-        let mut leases = Vec::new();
-        let mut next = cursor;
-        while next < stop && leases.len() < count.max(1) {
+        let (mut slots, mut next) = (Vec::new(), cursor);
+        while next < stop && slots.len() < count.max(1) {
             let slot = Slot::from_index(next);
             next = next.saturating_add(1);
             let listed = self.leases.get(slot).is_some_and(|record| {
-                record.key.database == database && record.key.name.as_bytes().starts_with(prefix)
+                record.key.database == database
+                    && record.key.name.as_bytes().starts_with(prefix)
+                    && record.hold.as_ref().is_some_and(is_listed)
             });
-            leases.extend(listed.then(|| self.info(slot)).flatten());
+            slots.extend(listed.then_some(slot));
         }
-        LeasePage {
-            next_cursor: if next >= end { 0 } else { next },
-            leases,
-        }
+        (slots, if next >= end { 0 } else { next })
     }
 
     /// Returns the number of leases held in a database.
@@ -247,7 +305,7 @@ impl LeaseMachine {
             token: hold.token,
             granted_at: hold.granted_at,
             deadline: hold.deadline,
-            waiters: u64::from(self.leases.waiters(slot)),
+            waiters: u64::from(self.leases.waiters(self.leases.name_of(slot))),
             metadata: hold.metadata().cloned(),
         })
     }

@@ -2,11 +2,11 @@
 
 use super::LeaseKey;
 use super::acquire::Grant;
-use super::keyspace::Value;
+use super::keyspace::{Group, Value};
 use super::slab::Slot;
-use crate::types::{Attachment, FenceToken, Metadata, Timestamp, Ttl};
+use crate::types::{Attachment, FenceToken, Metadata, Sharing, Timestamp, Ttl};
 
-/// One name that is held, awaited, or both.
+/// One name that is held, awaited, or both; or one co-holder of a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Record {
     pub(super) key: LeaseKey,
@@ -35,6 +35,8 @@ struct Extras {
     waited: Option<Waited>,
     long_ttl: Option<Ttl>,
     is_overridden: bool,
+    /// For a co-holder, its share and the record of its name.
+    share: Option<(Sharing, Slot)>,
 }
 
 /// A caller that was granted what it waited for. The node that parks it may learn of the grant by a snapshot alone.
@@ -90,6 +92,24 @@ impl Hold {
 
     pub(super) fn metadata(&self) -> Option<&Metadata> {
         self.extras.as_ref()?.metadata.as_ref()
+    }
+
+    /// The totals, if this is the hold of a name with co-holders.
+    pub(super) const fn group(&self) -> Option<Group> {
+        if let Value::Shared(group) = self.value {
+            Some(group)
+        } else {
+            None
+        }
+    }
+
+    /// The share and the record of the name, if this is a co-holder.
+    pub(super) fn share(&self) -> Option<(Sharing, Slot)> {
+        self.extras.as_ref()?.share
+    }
+
+    pub(super) fn set_share(&mut self, sharing: Sharing, name: Slot) {
+        self.extras.get_or_insert_default().share = Some((sharing, name));
     }
 
     /// The caller that waited for this grant, if one did.

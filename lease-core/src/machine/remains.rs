@@ -22,7 +22,7 @@ impl LeaseMachine {
         let holds = self.leases.records().iter();
         let endless = holds.filter(|(_, record)| {
             let hold = record.hold.as_ref();
-            hold.is_some_and(|hold| hold.deadline == Timestamp::NEVER)
+            hold.is_some_and(|hold| hold.deadline == Timestamp::NEVER && hold.group().is_none())
         });
         endless.count() as u64
     }

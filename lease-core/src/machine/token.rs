@@ -27,6 +27,18 @@ impl LeaseMachine {
         self.tokens.issue()
     }
 
+    /// Checks that `count` tokens can be issued.
+    pub(super) fn check_tokens(&self, count: usize) -> Result<(), Refusal> {
+        if !self.issues_tokens() {
+            return Err(Refusal::NoTokenFloor);
+        }
+        self.check_held_off()?;
+        if ISSUED_TOKEN_MAX.saturating_sub(self.tokens.last()) < count as u64 {
+            return Err(Refusal::TokensExhausted);
+        }
+        Ok(())
+    }
+
     /// Whether grants are not held off.
     pub(super) const fn check_held_off(&self) -> Result<(), Refusal> {
         match self.held_off_ms() {

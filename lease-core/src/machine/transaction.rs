@@ -127,6 +127,7 @@ fn run_operation<K: Atomic>(
     match operation {
         Operation::Command(command) => run(engine, command),
         Operation::Call(call) => Some(engine.call(call)),
+        Operation::Lock(_) => None,
         Operation::Transaction { watched, steps } => {
             let parts = steps.iter().map(|step| match step {
                 Step::Key(command) => Part::Key(command),

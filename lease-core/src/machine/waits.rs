@@ -6,7 +6,7 @@ use std::ops::Bound;
 use serde::{Deserialize, Serialize};
 
 use super::slab::{Slab, SlabView, Slot};
-use crate::types::{Attachment, Metadata, OwnerId, Timestamp, Ttl};
+use crate::types::{Attachment, Metadata, OwnerId, Sharing, Timestamp, Ttl};
 
 /// The place of a wait among all: rises with arrival, kept by the caller's retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -41,7 +41,13 @@ pub(super) struct Wait {
     pub(super) attempt_at: Timestamp,
     pub(super) deadline: Timestamp,
     pub(super) presence: Presence,
+    /// The record and the request of each further name.
+    pub(super) others: Box<[Place]>,
+    pub(super) sharing: Option<Sharing>,
 }
+
+/// The record of a name, and the request for it if that has an id.
+pub(super) type Place = (Slot, Option<Slot>);
 
 /// Whether the caller is there to be granted anything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,12 +59,31 @@ pub(super) enum Presence {
 }
 
 impl Wait {
+    /// Whether it is for one name, exclusively.
+    pub(super) fn is_plain(&self) -> bool {
+        self.others.is_empty() && self.sharing.is_none()
+    }
+
+    pub(super) fn places(&self) -> impl Iterator<Item = Place> {
+        std::iter::once((self.record, self.request)).chain(self.others.iter().copied())
+    }
+
+    pub(super) fn records(&self) -> impl Iterator<Item = Slot> {
+        self.places().map(|(record, _)| record)
+    }
+
+    pub(super) fn requests(&self) -> impl Iterator<Item = Slot> {
+        self.places().filter_map(|(_, request)| request)
+    }
+
+    /// The bytes that its grants will take.
     pub(super) fn bytes(&self) -> usize {
         let metadata = self
             .metadata
             .as_ref()
             .map_or(0, |metadata| metadata.as_bytes().len());
-        self.owner.as_bytes().len().saturating_add(metadata)
+        let each = self.owner.as_bytes().len().saturating_add(metadata);
+        each.saturating_mul(self.others.len().saturating_add(1))
     }
 }
 
@@ -111,20 +136,23 @@ impl Waits {
     }
 
     pub(super) fn insert(&mut self, wait: Wait) -> Slot {
-        let (id, record, deadline, attachment) = (wait.id, wait.record, wait.deadline, wait.attachment);
-        let presence = wait.presence;
         let slot = self.waits.insert(wait);
-        self.deadlines.insert((deadline, id), slot);
-        self.attachments.insert(attachment, slot);
-        if presence == Presence::Attached {
-            self.queues.insert((record, id), slot);
+        if let Some(wait) = self.waits.get(slot) {
+            self.deadlines.insert((wait.deadline, wait.id), slot);
+            self.attachments.insert(wait.attachment, slot);
+            if wait.presence == Presence::Attached {
+                self.queues
+                    .extend(wait.records().map(|record| ((record, wait.id), slot)));
+            }
         }
         slot
     }
 
     pub(super) fn remove(&mut self, slot: Slot) -> Option<Wait> {
         let wait = self.waits.remove(slot)?;
-        self.queues.remove(&(wait.record, wait.id));
+        for record in wait.records() {
+            self.queues.remove(&(record, wait.id));
+        }
         self.deadlines.remove(&(wait.deadline, wait.id));
         self.attachments.remove(&wait.attachment);
         Some(wait)
@@ -145,7 +173,8 @@ impl Waits {
         self.attachments.insert(attachment, slot);
         self.deadlines.remove(&(wait.deadline, wait.id));
         self.deadlines.insert((deadline, wait.id), slot);
-        self.queues.insert((wait.record, wait.id), slot);
+        self.queues
+            .extend(wait.records().map(|record| ((record, wait.id), slot)));
         wait.attachment = attachment;
         wait.attempt_at = attempt_at;
         wait.deadline = deadline;
@@ -157,7 +186,9 @@ impl Waits {
         let Some(wait) = self.waits.get_mut(slot) else {
             return;
         };
-        self.queues.remove(&(wait.record, wait.id));
+        for record in wait.records() {
+            self.queues.remove(&(record, wait.id));
+        }
         self.deadlines.remove(&(wait.deadline, wait.id));
         wait.deadline = wait.deadline.min(deadline);
         self.deadlines.insert((wait.deadline, wait.id), slot);

@@ -19,6 +19,7 @@ use crate::limits::{FENCE_TOKEN_MAX, ISSUED_TOKEN_MAX};
 pub struct FenceToken(u64);
 
 impl FenceToken {
+    pub(crate) const MIN: Self = Self(1);
     pub(crate) const MAX: Self = Self(FENCE_TOKEN_MAX);
 
     /// A token from its number.

@@ -1,5 +1,7 @@
 use thiserror::Error;
 
+use super::LeaseName;
+
 /// A value that failed validation. Nothing was applied.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
@@ -33,6 +35,12 @@ pub enum InvalidValue {
     NotANumber {
         /// The user-facing name of the type.
         what: &'static str,
+    },
+    /// A request has the same name twice.
+    #[error("the name '{name}' is given twice")]
+    RepeatedName {
+        /// The name.
+        name: LeaseName,
     },
 }
 

@@ -6,10 +6,12 @@ mod fence;
 mod fence_token;
 mod invalid;
 mod lease_name;
+mod lease_names;
 mod metadata;
 mod owner_id;
 mod request_id;
 mod shared_bytes;
+mod sharing;
 mod timestamp;
 mod ttl;
 
@@ -19,10 +21,12 @@ pub use fence::Fence;
 pub use fence_token::FenceToken;
 pub use invalid::InvalidValue;
 pub use lease_name::LeaseName;
+pub use lease_names::LeaseNames;
 pub use metadata::Metadata;
 pub use owner_id::OwnerId;
 pub use request_id::RequestId;
 pub use shared_bytes::SharedBytes;
+pub use sharing::Sharing;
 pub use timestamp::Timestamp;
 pub use ttl::Ttl;
 

@@ -2,7 +2,7 @@ use std::fmt;
 
 use thiserror::Error;
 
-use super::{ErrorReply, ErrorWord, LeaseVerb, Reply};
+use super::{ErrorReply, ErrorWord, LeaseVerb, LockCommand, Reply};
 use crate::limits::{RENEW_MANY_MAX, TTL_MS_MAX};
 use crate::types::{InvalidValue, SharedBytes};
 
@@ -74,15 +74,26 @@ pub enum CommandError {
     /// Too many leases in one renewal.
     #[error("LEASE.MRENEW accepts at most {RENEW_MANY_MAX} names; split the request")]
     TooManyRenewals,
+    /// The arguments of `LEASE.LOCK` do not match its syntax.
+    #[error(
+        "syntax error: {problem}; use {} {}",
+        LockCommand::NAME,
+        LockCommand::ARGUMENTS
+    )]
+    LockSyntax {
+        /// What is wrong.
+        problem: String,
+    },
 }
 
 impl CommandError {
     pub(super) fn unknown_option(verb: LeaseVerb, option: &[u8]) -> Self {
-        let shown = option.get(..QUOTED_BYTES_MAX).unwrap_or(option);
-        Self::UnknownOption {
-            verb,
-            option: SharedBytes::from(shown),
-        }
+        let option = Self::quoted(option);
+        Self::UnknownOption { verb, option }
+    }
+
+    pub(super) fn quoted(text: &[u8]) -> SharedBytes {
+        SharedBytes::from(text.get(..QUOTED_BYTES_MAX).unwrap_or(text))
     }
 
     /// Returns the error code that precedes the message.
@@ -98,6 +109,7 @@ impl CommandError {
             | Self::Number { .. }
             | Self::Value { .. }
             | Self::Cursor
+            | Self::LockSyntax { .. }
             | Self::TooManyRenewals => ErrorWord::Err,
         }
     }

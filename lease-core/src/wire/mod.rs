@@ -31,10 +31,13 @@ mod request_limits;
 pub use command_error::CommandError;
 pub use encode_request::encode_request;
 pub use error_word::{ErrorWord, Retry};
-pub use lease_command::{AcquireCommand, LeaseCommand, ListCommand, RenewCommand, RenewManyCommand};
+pub use lease_command::{
+    AcquireCommand, LeaseCommand, ListCommand, LockCommand, RenewCommand, RenewManyCommand,
+};
 pub use lease_reply::{
     AcquireReply, AnswerError, CancelReply, ForceReply, GetReply, HistoryEntry, HistoryEvent, HistoryReply,
-    LeaderReply, LeaseView, ListEntry, ListReply, ReleaseReply, RenewManyReply, RenewReply, TokenReply,
+    LeaderReply, LeaseView, ListEntry, ListReply, LockReply, LockTokens, ReleaseReply, RenewManyReply,
+    RenewReply, TokenReply,
 };
 pub use lease_verb::LeaseVerb;
 pub use line::Line;

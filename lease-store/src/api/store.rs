@@ -144,11 +144,14 @@ impl<R: Rt> Store<R> {
     /// Commits a command that may have to wait, and waits with it. `command` is told the caller's attachment.
     pub(crate) async fn submit_waiting(
         &self,
-        command: impl FnOnce(Attachment) -> Command,
+        command: impl FnOnce(Attachment) -> Operation,
         if_undelivered: IfUndelivered,
     ) -> Result<Outcome, StoreError> {
         let place = self.parts.waiters.park(if_undelivered.clone());
-        match self.submit(&command(place.attachment()), if_undelivered).await {
+        match self
+            .submit_operation(&command(place.attachment()), if_undelivered)
+            .await
+        {
             Ok(Outcome::Queued) => place.answer().await.ok_or(StoreError::Unknown),
             // Its command may stand in the log yet: leaving without a word would leave a ghost in the queue.
             Err(error) if error.may_have_applied() => Err(error),

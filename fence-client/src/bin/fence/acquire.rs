@@ -12,6 +12,8 @@ use crate::output::{Ended, Failure, Output, remaining, span};
 
 #[derive(Debug, Args)]
 pub(crate) struct AcquireArgs {
+    /// Lease name
+    name: OsString,
     #[command(flatten)]
     wanted: Wanted,
     /// Idempotency key: a repeated request returns the same lease
@@ -19,11 +21,9 @@ pub(crate) struct AcquireArgs {
     request: Option<OsString>,
 }
 
-/// The lease to acquire and its options.
+/// The options of a request.
 #[derive(Debug, Args)]
 pub(crate) struct Wanted {
-    /// Lease name
-    pub(crate) name: OsString,
     /// Time to live after each renewal, such as 500ms, 10s or 2m
     #[arg(long, default_value = "10s", value_name = "TIME", value_parser = humantime::parse_duration)]
     pub(crate) ttl: Duration,
@@ -39,10 +39,9 @@ pub(crate) struct Wanted {
 }
 
 impl Wanted {
-    /// The request for it.
-    pub(crate) fn request(&self, client: &fence_client::FenceClient) -> Result<LeaseRequest, Failure> {
-        let name = self.name.as_encoded_bytes();
-        let mut request = client.lease(name).ttl(self.ttl).wait(self.wait);
+    /// Sets the options in a request.
+    pub(crate) fn apply<Names>(&self, request: LeaseRequest<Names>) -> Result<LeaseRequest<Names>, Failure> {
+        let mut request = request.ttl(self.ttl).wait(self.wait);
         if let Some(owner) = &self.owner {
             request = request.owner(OwnerId::new(owner.as_encoded_bytes())?);
         }
@@ -55,7 +54,9 @@ impl Wanted {
 
 pub(crate) async fn acquire(store: &Store, args: AcquireArgs) -> Result<Ended, Failure> {
     let output = store.output();
-    let mut request = args.wanted.request(&store.client()?)?;
+    let mut request = args
+        .wanted
+        .apply(store.client()?.lease(args.name.as_encoded_bytes()))?;
     if let Some(id) = &args.request {
         request = request.request_id(RequestId::new(id.as_encoded_bytes())?);
     }

@@ -29,6 +29,11 @@ impl Failover {
         Self { endpoints, selector }
     }
 
+    /// The same endpoints, with a choice of its own.
+    pub(crate) fn independent(&self) -> Self {
+        Self::new(self.endpoints.clone())
+    }
+
     pub(crate) const fn len(&self) -> usize {
         self.endpoints.len()
     }

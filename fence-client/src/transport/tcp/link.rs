@@ -51,6 +51,18 @@ pub(crate) struct Greeted {
 }
 
 impl Dialer {
+    /// A dialer with the same settings, whose failures do not move this one to another server.
+    pub(crate) fn independent(&self) -> Self {
+        Self {
+            failover: self.failover.independent(),
+            resolvers: self.resolvers.clone(),
+            encryption: self.encryption.clone(),
+            handshake: self.handshake.clone(),
+            clock: self.clock.clone(),
+            ..*self
+        }
+    }
+
     /// Makes a connection, as [`Dialer::greet`] does.
     pub(crate) async fn dial(&self) -> Result<Dialled, CallError> {
         let (greeted, choice) = self.greet().await?;

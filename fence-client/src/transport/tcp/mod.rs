@@ -37,8 +37,7 @@ pub(crate) struct Tcp {
 
 impl Tcp {
     /// No connection for requests is made yet. At most `waits_max` acquires wait at once; more queue here.
-    pub(crate) fn new(dialer: Dialer, control: Pacing, waits_max: usize) -> Self {
-        let dialer = Arc::new(dialer);
+    pub(crate) fn new(dialer: Arc<Dialer>, control: Pacing, waits_max: usize) -> Self {
         let health_probe = HealthProbeHandle::spawn(&dialer);
         Self {
             control: Link::new(Arc::clone(&dialer), control),

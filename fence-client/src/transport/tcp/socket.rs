@@ -16,11 +16,11 @@ pub(crate) type Socket = TcpStream;
 
 /// How connections are encrypted.
 #[cfg(feature = "tls")]
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Encryption(Option<lease_tls::Client>);
 /// How connections are encrypted: not at all.
 #[cfg(not(feature = "tls"))]
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Encryption;
 
 #[cfg(feature = "tls")]

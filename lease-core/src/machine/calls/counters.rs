@@ -69,7 +69,7 @@ fn stored(frame: &Frame<'_>) -> Result<Option<i64>, ScriptReply> {
     match frame.value(0) {
         None => Ok(None),
         Some(Value::String(text)) => integer(&text.clone().into()).map(Some),
-        Some(Value::PackedSet(_) | Value::Collection(_)) => Err(wrong_type()),
+        Some(Value::PackedSet(_) | Value::Collection(_) | Value::Shared(_)) => Err(wrong_type()),
     }
 }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use super::{Entry, Expiry, Keyspace, Overlay, Value};
-use crate::limits::ISSUED_TOKEN_MAX;
 use crate::machine::quotas::{Quota, Used};
 use crate::machine::{Effect, EndReason, LeaseKey, LeaseMachine, LimitKind, Refusal};
 use crate::types::{FenceToken, OwnerId, SharedBytes};
@@ -68,7 +67,7 @@ impl Keyspace for Live<'_> {
         expiry: Expiry,
     ) -> Result<Result<FenceToken, Refusal>, Infallible> {
         Ok(match value {
-            Value::String(_) | Value::PackedSet(_) => self.try_grant(key, value, expiry),
+            Value::String(_) | Value::PackedSet(_) | Value::Shared(_) => self.try_grant(key, value, expiry),
             Value::Collection(_) => self.overlaid(|keys| keys.grant(key, value, expiry)),
         })
     }
@@ -140,14 +139,6 @@ impl LeaseMachine {
         if bytes > 0 {
             self.check_limit(LimitKind::Bytes, self.bytes(), bytes)?;
         }
-        if !self.issues_tokens() {
-            return Err(Refusal::NoTokenFloor);
-        }
-        self.check_held_off()?;
-        let left = ISSUED_TOKEN_MAX.saturating_sub(self.tokens.last());
-        if left < pairs.len() as u64 {
-            return Err(Refusal::TokensExhausted);
-        }
-        Ok(())
+        self.check_tokens(pairs.len())
     }
 }

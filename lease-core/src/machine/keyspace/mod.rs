@@ -18,7 +18,7 @@ pub(super) use probe::{NeedsLog, Probe};
 pub(super) use score::Score;
 pub(super) use sequence::Sequence;
 pub use value::ValueKind;
-pub(super) use value::{PackedSet, Value};
+pub(super) use value::{Group, PackedSet, Value};
 
 use super::acquire::Grant;
 use super::outcome::{Effect, EndReason, Found, Holder, Refusal};
@@ -137,7 +137,7 @@ impl Entry {
     /// Returns what `WATCH` compares.
     pub(super) fn sighting(&self) -> Sighting {
         let token = match &self.value {
-            Value::String(_) | Value::PackedSet(_) => self.token,
+            Value::String(_) | Value::PackedSet(_) | Value::Shared(_) => self.token,
             Value::Collection(collection) => collection.revision,
         };
         let deadline = self.expiry.deadline;
@@ -148,7 +148,7 @@ impl Entry {
     pub(super) fn token_of(&self, holder: &SharedBytes) -> Option<FenceToken> {
         match &self.value {
             Value::String(value) => (value.as_bytes() == holder.as_slice()).then_some(self.token),
-            Value::PackedSet(_) => None,
+            Value::PackedSet(_) | Value::Shared(_) => None,
             Value::Collection(collection) => {
                 let Members::Hash(fields) = &collection.members else {
                     return None;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Collection, Members, Sequence};
-use crate::limits::{FIELD_EVENTS_MAX, SET_BYTES_MAX};
+use crate::limits::{CO_HOLDERS_MAX, FIELD_EVENTS_MAX, SET_BYTES_MAX};
 use crate::machine::{LimitKind, Refusal};
 use crate::types::{FenceToken, OwnerId, SharedBytes};
 
@@ -13,7 +13,7 @@ use crate::types::{FenceToken, OwnerId, SharedBytes};
 pub enum ValueKind {
     /// A string, which identifies the key's holder.
     String,
-    /// A set or another collection. [`LeaseMachine::type_name`](crate::machine::LeaseMachine::type_name) tells which.
+    /// A set, another collection or a name with co-holders. [`LeaseMachine::type_name`](crate::machine::LeaseMachine::type_name) tells which.
     Set,
 }
 
@@ -35,6 +35,40 @@ pub(in crate::machine) enum Value {
     /// Boxed, so that a value is no larger than a string.
     PackedSet(Box<PackedSet>),
     Collection(Arc<Collection>),
+    /// The name has co-holders, each in a record of its own. Its token is their common fencing token.
+    Shared(Group),
+}
+
+/// The totals of a name's co-holders.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::machine) struct Group {
+    pub(in crate::machine) limit: Option<u32>,
+    pub(in crate::machine) permits: u32,
+    pub(in crate::machine) holders: u32,
+}
+
+impl Group {
+    pub(in crate::machine) const fn empty(limit: Option<u32>) -> Self {
+        Self {
+            limit,
+            permits: 0,
+            holders: 0,
+        }
+    }
+
+    pub(in crate::machine) fn has_room_for(self, permits: u32) -> bool {
+        let total = self.permits.saturating_add(permits);
+        self.holders < CO_HOLDERS_MAX && self.limit.is_none_or(|limit| total <= limit)
+    }
+
+    fn summary(self) -> OwnerId {
+        let text = match (self.limit, self.holders) {
+            (Some(limit), _) => format!("semaphore ({} of {limit} permits)", self.permits),
+            (None, 1) => "shared (1 holder)".to_owned(),
+            (None, holders) => format!("shared ({holders} holders)"),
+        };
+        OwnerId::from_checked(text.as_str().into())
+    }
 }
 
 impl Value {
@@ -44,6 +78,7 @@ impl Value {
             Self::String(bytes) => bytes.clone(),
             Self::PackedSet(set) => set.0.clone(),
             Self::Collection(collection) => collection.members.summary(),
+            Self::Shared(group) => group.summary(),
         }
     }
 
@@ -70,6 +105,7 @@ impl Value {
             Self::String(bytes) => bytes.as_bytes().len(),
             Self::PackedSet(set) => set.0.as_bytes().len(),
             Self::Collection(collection) => collection.members.bytes(),
+            Self::Shared(_) => 0,
         }
     }
 
@@ -78,13 +114,14 @@ impl Value {
         match self {
             Self::String(_) | Self::PackedSet(_) => 1,
             Self::Collection(collection) => collection.members.len() as u64,
+            Self::Shared(_) => 0,
         }
     }
 
     pub(in crate::machine) const fn kind(&self) -> ValueKind {
         match self {
             Self::String(_) => ValueKind::String,
-            Self::PackedSet(_) | Self::Collection(_) => ValueKind::Set,
+            Self::PackedSet(_) | Self::Collection(_) | Self::Shared(_) => ValueKind::Set,
         }
     }
 
@@ -92,13 +129,14 @@ impl Value {
         match self {
             Self::String(_) | Self::PackedSet(_) => self.kind().name(),
             Self::Collection(collection) => collection.members.type_name(),
+            Self::Shared(_) => "shared",
         }
     }
 
     /// Returns a copy of a collection's members.
     pub(in crate::machine) fn members(&self) -> Option<Members> {
         match self {
-            Self::String(_) => None,
+            Self::String(_) | Self::Shared(_) => None,
             Self::PackedSet(packed) => {
                 let mut members = Sequence::default();
                 packed

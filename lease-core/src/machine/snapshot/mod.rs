@@ -18,7 +18,7 @@ use thiserror::Error;
 use super::codec::{self, CodecError};
 use super::command::shared_program;
 use super::endings::{Ending, Packed};
-use super::keyspace::{Collection, Value};
+use super::keyspace::{Collection, Group, Value};
 use super::record::{DeadlineSetBy, Record, Waited};
 use super::requests::{Over, Request, RequestKey, RequestState};
 use super::script::Scripts;
@@ -28,7 +28,7 @@ use super::token::TokenCounter;
 use super::waits::{Presence, Wait, WaitId};
 use super::{EndReason, LeaseKey, LeaseMachine, Limits, MachineVersion, Quota};
 use crate::script::{Program, ScriptDigest};
-use crate::types::{Attachment, FenceToken, Metadata, OwnerId, RequestId, Timestamp, Ttl};
+use crate::types::{Attachment, FenceToken, Metadata, OwnerId, RequestId, Sharing, Timestamp, Ttl};
 
 /// What every snapshot starts with.
 const MAGIC: [u8; 4] = *b"LSM\n";
@@ -125,6 +125,21 @@ enum Item {
         key: LeaseKey,
         collection: Box<Collection>,
     },
+    /// A name with co-holders. They have higher tokens, and so come after it.
+    Shared {
+        lease: StoredLease,
+        limit: Option<u32>,
+    },
+    CoHolder {
+        lease: StoredLease,
+        sharing: Sharing,
+    },
+    /// A wait for further names, or for a share.
+    LockWait {
+        wait: StoredWait,
+        others: Vec<LeaseKey>,
+        sharing: Option<Sharing>,
+    },
 }
 
 impl Item {
@@ -132,8 +147,10 @@ impl Item {
     const fn place(&self) -> (u8, u64) {
         match self {
             Self::Request(request) => (0, request.sequence),
-            Self::Lease(lease) => (1, lease.token.get()),
-            Self::Wait(wait) => (2, wait.id.get()),
+            Self::Lease(lease) | Self::Shared { lease, .. } | Self::CoHolder { lease, .. } => {
+                (1, lease.token.get())
+            }
+            Self::Wait(wait) | Self::LockWait { wait, .. } => (2, wait.id.get()),
             Self::Ending(ending) => (3, ending.sequence),
             Self::Session { node, .. } => (4, *node),
             Self::Script(script) => (5, script.place),
@@ -282,7 +299,7 @@ impl View {
 
     fn stored_lease(&self, record: &Record) -> Option<Item> {
         let hold = record.hold.as_ref()?;
-        let stored = StoredLease {
+        let lease = StoredLease {
             key: record.key.clone(),
             owner: hold.value.owner(),
             token: hold.token,
@@ -293,7 +310,11 @@ impl View {
             request: self.request_id(hold.request),
             deadline_set_by: hold.deadline_set_by(),
         };
-        Some(Item::Lease(stored))
+        Some(match (hold.group(), hold.share()) {
+            (Some(Group { limit, .. }), _) => Item::Shared { lease, limit },
+            (None, Some((sharing, _))) => Item::CoHolder { lease, sharing },
+            (None, None) => Item::Lease(lease),
+        })
     }
 
     fn stored_wait(&self, wait: &Wait) -> Option<Item> {
@@ -309,7 +330,15 @@ impl View {
             deadline: wait.deadline,
             presence: wait.presence,
         };
-        Some(Item::Wait(stored))
+        if wait.is_plain() {
+            return Some(Item::Wait(stored));
+        }
+        let others = wait.records().skip(1).filter_map(|slot| self.records.get(slot));
+        Some(Item::LockWait {
+            wait: stored,
+            others: others.map(|record| record.key.clone()).collect(),
+            sharing: wait.sharing,
+        })
     }
 
     fn request_id(&self, request: Option<Slot>) -> Option<RequestId> {
@@ -331,7 +360,7 @@ fn stored_value(record: &Record) -> Option<Item> {
     let hold = record.hold.as_ref()?;
     let (token, key) = (hold.token, || record.key.clone());
     let item = match &hold.value {
-        Value::String(_) => return None,
+        Value::String(_) | Value::Shared(_) => return None,
         Value::PackedSet(_) => Item::Set { token, key: key() },
         Value::Collection(collection) => Item::Collection {
             token,

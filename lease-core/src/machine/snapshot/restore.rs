@@ -4,17 +4,17 @@ use std::io::{self, Read};
 
 use serde::Deserialize;
 
-use super::super::acquire::Grant;
+use super::super::acquire::{Grant, request_key};
 use super::super::codec::{self, CodecError};
-use super::super::keyspace::{PackedSet, Value};
+use super::super::keyspace::{Group, PackedSet, Value};
 use super::super::record::Hold;
 use super::super::requests::{Over, RequestKey, RequestState};
 use super::super::slab::Slot;
 use super::super::waits::Wait;
-use super::super::{LeaseMachine, MachineVersion};
+use super::super::{LeaseKey, LeaseMachine, MachineVersion};
 use super::{FORMAT, Header, Item, MAGIC, SnapshotError, StoredLease, StoredRequest, StoredWait};
 use crate::limits::ENTRY_BYTES_MAX;
-use crate::types::Timestamp;
+use crate::types::{Sharing, Timestamp};
 
 impl LeaseMachine {
     /// Decodes the output of [`View::encode`](super::View::encode).
@@ -52,8 +52,17 @@ impl LeaseMachine {
             last = place;
             match item {
                 Item::Request(request) => machine.restore_request(request),
-                Item::Lease(lease) => machine.restore_lease(lease)?,
-                Item::Wait(wait) => machine.restore_wait(wait)?,
+                Item::Lease(lease) => machine.restore_lease(lease, None, None)?,
+                Item::Shared { lease, limit } => {
+                    machine.restore_lease(lease, Some(Group::empty(limit)), None)?
+                }
+                Item::CoHolder { lease, sharing } => machine.restore_lease(lease, None, Some(sharing))?,
+                Item::Wait(wait) => machine.restore_wait(wait, Vec::new(), None)?,
+                Item::LockWait {
+                    wait,
+                    others,
+                    sharing,
+                } => machine.restore_wait(wait, others, sharing)?,
                 Item::Ending(ending) => machine.endings.restore(ending),
                 Item::Session { node, session } => machine.sessions.restore(node, session),
                 Item::Script(script) => {
@@ -127,10 +136,17 @@ impl LeaseMachine {
         );
     }
 
-    fn restore_lease(&mut self, stored: StoredLease) -> Result<(), SnapshotError> {
+    fn restore_lease(
+        &mut self,
+        stored: StoredLease,
+        group: Option<Group>,
+        sharing: Option<Sharing>,
+    ) -> Result<(), SnapshotError> {
         let slot = self.leases.find_or_make(&stored.key);
-        if self.leases.hold(slot).is_some() {
-            return Err(inconsistent(format!("{} is held twice", stored.key.name)));
+        match (self.leases.hold(slot).map(Hold::group), sharing) {
+            (None, None) | (Some(Some(_)), Some(_)) => {}
+            (Some(_), _) => return Err(inconsistent(format!("{} is held twice", stored.key.name))),
+            (None, Some(_)) => return Err(inconsistent(format!("{} is not shared", stored.key.name))),
         }
         let request = stored.request.map(|id| {
             let key = RequestKey {
@@ -141,7 +157,7 @@ impl LeaseMachine {
             self.requests.insert(key, RequestState::Held(stored.token))
         });
         let grant = Grant {
-            value: Value::String(stored.owner),
+            value: group.map_or(Value::String(stored.owner), Value::Shared),
             token: stored.token,
             deadline: stored.deadline,
             ttl: stored.ttl,
@@ -150,29 +166,40 @@ impl LeaseMachine {
         let mut hold = Hold::new(grant, stored.granted_at);
         hold.set_deadline(stored.deadline, stored.ttl, stored.deadline_set_by);
         hold.request = request;
-        self.leases.put_hold(slot, hold);
+        if let Some(sharing) = sharing {
+            self.leases.add_co_holder(slot, sharing, hold);
+        } else {
+            self.leases.put_hold(slot, hold);
+        }
         Ok(())
     }
 
-    fn restore_wait(&mut self, stored: StoredWait) -> Result<(), SnapshotError> {
+    fn restore_wait(
+        &mut self,
+        stored: StoredWait,
+        others: Vec<LeaseKey>,
+        sharing: Option<Sharing>,
+    ) -> Result<(), SnapshotError> {
         if self.waits.by_attachment(stored.attachment).is_some() {
             return Err(inconsistent(format!(
                 "two waits have the attachment {}",
                 stored.attachment
             )));
         }
-        let slot = self.leases.find_or_make(&stored.key);
-        let request = stored.request.map(|id| {
-            let key = RequestKey {
-                key: stored.key,
-                owner: stored.owner.clone(),
-                id,
-            };
-            self.requests.insert(key, RequestState::Waiting(Slot::FIRST))
-        });
+        let mut place = |key: LeaseKey| {
+            let request = stored
+                .request
+                .as_ref()
+                .map(|id| request_key(&key, &stored.owner, id));
+            let request = request.map(|key| self.requests.insert(key, RequestState::Waiting(Slot::FIRST)));
+            (self.leases.find_or_make(&key), request)
+        };
+        let (record, request) = place(stored.key);
         let wait = Wait {
             id: stored.id,
-            record: slot,
+            record,
+            others: others.into_iter().map(place).collect(),
+            sharing,
             owner: stored.owner,
             ttl: stored.ttl,
             metadata: stored.metadata,
@@ -182,12 +209,7 @@ impl LeaseMachine {
             deadline: stored.deadline,
             presence: stored.presence,
         };
-        self.leases.charge(wait.bytes());
-        self.leases.add_waiter(slot);
-        let wait = self.waits.insert(wait);
-        if let Some(request) = request {
-            self.requests.set_waiting(request, wait);
-        }
+        self.insert_wait(wait);
         Ok(())
     }
 }

@@ -5,6 +5,7 @@
 mod acquire;
 mod arguments;
 mod list;
+mod lock;
 mod renew;
 
 use std::borrow::Cow;
@@ -13,6 +14,7 @@ use bytes::BytesMut;
 
 pub use acquire::AcquireCommand;
 pub use list::ListCommand;
+pub use lock::LockCommand;
 pub use renew::{RenewCommand, RenewManyCommand};
 
 use super::{CommandError, LeaseVerb, Request, encode_request};

@@ -9,6 +9,7 @@ use lease_core::script::ScriptReply;
 use super::CallError;
 use super::leases::unexpected;
 use crate::api::store::{Store, of_read};
+use crate::node::events::Wake;
 use crate::node::orphans::IfUndelivered;
 use crate::runtime::Rt;
 
@@ -49,10 +50,14 @@ impl<R: Rt> Store<R> {
         timeout: Duration,
     ) -> Result<ScriptReply, CallError> {
         let deadline = R::now() + timeout.min(BLOCK_MAX);
-        let registration = self.parts().events.blocked.register(call.keys());
+        let registration = self
+            .parts()
+            .events
+            .blocked
+            .register(call.keys(), Wake::OnCreation);
         loop {
             let reply = self.call(call.clone()).await?;
-            if reply != ScriptReply::Nil || R::timeout_at(deadline, registration.created()).await.is_err() {
+            if reply != ScriptReply::Nil || R::timeout_at(deadline, registration.next()).await.is_err() {
                 return Ok(reply);
             }
         }

@@ -112,7 +112,7 @@ impl<R: Rt> Store<R> {
                     for_ms: wait_ms,
                     attachment,
                 });
-                Command::Acquire(Acquire { wait, ..acquire })
+                Command::Acquire(Acquire { wait, ..acquire }).into()
             };
             self.submit_waiting(command, if_undelivered).await?
         };
@@ -283,7 +283,7 @@ impl<R: Rt> Store<R> {
         let count = usize::try_from(count).unwrap_or(usize::MAX);
         let look = |machine: &lease_core::machine::LeaseMachine, at| {
             (
-                machine.list(database, command.prefix.as_slice(), cursor, count),
+                machine.list_holders(database, command.prefix.as_slice(), cursor, count),
                 at,
             )
         };
@@ -291,7 +291,11 @@ impl<R: Rt> Store<R> {
         let next = (page.next_cursor != 0).then(|| ListCursor::new(page.next_cursor.to_string()));
         Ok(ListReply {
             next,
-            leases: page.leases.into_iter().map(|lease| listed(lease, at)).collect(),
+            leases: page
+                .holders
+                .into_iter()
+                .map(|(lease, _)| listed(lease, at))
+                .collect(),
         })
     }
 
@@ -359,7 +363,7 @@ impl<R: Rt> Store<R> {
     }
 }
 
-fn acquired(outcome: Outcome) -> Result<AcquireReply, CallError> {
+pub(super) fn acquired(outcome: Outcome) -> Result<AcquireReply, CallError> {
     match outcome {
         Outcome::Granted {
             token,

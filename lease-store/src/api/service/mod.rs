@@ -12,6 +12,7 @@ mod calls;
 mod keys;
 mod keyspace;
 mod leases;
+mod locks;
 mod scripts;
 
 pub use call_error::CallError;

@@ -1,4 +1,4 @@
-//! Callers on this node that wait for a key to be created, as `BLPOP` does.
+//! Callers on this node that wait for a key to change, as `BLPOP` does.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,70 +6,86 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use lease_core::machine::{Effect, LeaseKey};
 use tokio::sync::Notify;
 
-/// The blocked callers of each key, in order of arrival.
-#[derive(Debug, Default)]
-pub(crate) struct Blocked(Mutex<BTreeMap<LeaseKey, Vec<Arc<Notify>>>>);
+type Callers = BTreeMap<LeaseKey, Vec<(Wake, Arc<Notify>)>>;
 
-/// One caller's registration, which ends when it is dropped.
+/// The blocked callers of each key, in order of arrival.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct Blocked(Arc<Mutex<Callers>>);
+
+/// Which events wake a caller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wake {
+    OnCreation,
+    OnChange,
+}
+
+/// A notification of changes to a lease, created by [`Store::changes`](crate::Store::changes).
 #[derive(Debug)]
-pub(crate) struct Registration<'a> {
-    blocked: &'a Blocked,
+pub struct Changes {
+    blocked: Blocked,
     keys: Vec<LeaseKey>,
-    created: Arc<Notify>,
+    changed: Arc<Notify>,
 }
 
 impl Blocked {
-    pub(crate) fn register(&self, keys: Vec<LeaseKey>) -> Registration<'_> {
-        let (created, mut callers) = (Arc::new(Notify::new()), self.lock());
+    pub(crate) fn register(&self, keys: Vec<LeaseKey>, wake: Wake) -> Changes {
+        let (changed, mut callers) = (Arc::new(Notify::new()), self.lock());
         for key in &keys {
-            callers.entry(key.clone()).or_default().push(Arc::clone(&created));
+            callers
+                .entry(key.clone())
+                .or_default()
+                .push((wake, Arc::clone(&changed)));
         }
-        Registration {
-            blocked: self,
+        Changes {
+            blocked: self.clone(),
             keys,
-            created,
+            changed,
         }
     }
 
     pub(super) fn wake(&self, effects: &[Effect]) {
         let callers = self.lock();
         for effect in effects {
-            if let Effect::Granted { key, .. } = effect {
-                callers
-                    .get(key)
-                    .into_iter()
-                    .flatten()
-                    .for_each(|caller| caller.notify_one());
+            let (Effect::Granted { key, .. } | Effect::Ended { key, .. }) = effect else {
+                continue;
+            };
+            for (wake, caller) in callers.get(key).into_iter().flatten() {
+                if *wake == Wake::OnChange || matches!(effect, Effect::Granted { .. }) {
+                    caller.notify_one();
+                }
             }
         }
     }
 
-    /// A snapshot may have created any key.
+    /// A snapshot may have changed any key.
     pub(super) fn wake_all(&self) {
         self.lock()
             .values()
             .flatten()
-            .for_each(|caller| caller.notify_one());
+            .for_each(|(_, caller)| caller.notify_one());
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<LeaseKey, Vec<Arc<Notify>>>> {
+    fn lock(&self) -> MutexGuard<'_, Callers> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Registration<'_> {
-    /// Completes once one of the keys has been created since the registration or the previous call. Cancel safe.
-    pub(crate) async fn created(&self) {
-        self.created.notified().await;
+impl Changes {
+    /// Completes once the lease may have changed since the creation of this value or the previous call.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: no notification is lost.
+    pub async fn next(&self) {
+        self.changed.notified().await;
     }
 }
 
-impl Drop for Registration<'_> {
+impl Drop for Changes {
     fn drop(&mut self) {
         let mut all = self.blocked.lock();
         for key in &self.keys {
             let Some(callers) = all.get_mut(key) else { continue };
-            callers.retain(|caller| !Arc::ptr_eq(caller, &self.created));
+            callers.retain(|(_, caller)| !Arc::ptr_eq(caller, &self.changed));
             if callers.is_empty() {
                 all.remove(key);
             }

@@ -12,6 +12,8 @@ use lease_core::machine::{Effect, EndReason, LeaseKey};
 use lease_core::{FenceToken, OwnerId, SharedBytes, Timestamp};
 
 use self::blocked::Blocked;
+pub use self::blocked::Changes;
+pub(crate) use self::blocked::Wake;
 use self::feed::Source;
 pub(crate) use self::feed::{Feed, Listened};
 

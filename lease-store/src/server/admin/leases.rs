@@ -8,7 +8,7 @@ use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use lease_core::machine::{LeaseInfo, LeaseKey, LeaseMachine};
 use lease_core::wire::{ForceReply, HistoryEntry, LossReason};
-use lease_core::{Database, FenceToken, InvalidValue, LeaseName, SharedBytes, Timestamp, limits};
+use lease_core::{Database, FenceToken, InvalidValue, LeaseName, SharedBytes, Sharing, Timestamp, limits};
 use serde::{Deserialize, Serialize};
 
 use super::AdminState;
@@ -54,6 +54,18 @@ pub(super) struct Lease {
     remaining_ms: Option<u64>,
     waiters: u64,
     metadata: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    share: Option<Share>,
+}
+
+/// A co-holder's part of its name.
+#[derive(Debug, Serialize)]
+struct Share {
+    /// The fencing token of all co-holders.
+    fence: FenceToken,
+    permits: u32,
+    /// `None` for a shared lease.
+    limit: Option<u32>,
 }
 
 /// Some of the leases of a database.
@@ -78,13 +90,14 @@ impl Leases {
             .ok()
             .filter(|name| asker.reaches(name))
             .map(|name| LeaseKey::new(database, name));
-        let exactly = exactly.and_then(|key| store.glance(|machine| machine.get(&key)));
-        let (mut found, mut cursor): (Vec<LeaseInfo>, _) = (Vec::new(), 0);
+        let exactly = exactly.map(|key| store.glance(|machine| machine.holders(&key, LEASES_MAX)));
+        let (mut found, mut cursor): (Vec<(LeaseInfo, _)>, _) = (Vec::new(), 0);
         for _ in 0..LOOKS_MAX {
             let room = LEASES_MAX.saturating_sub(found.len());
-            let page = store.glance(|machine| machine.list(database, prefix.as_bytes(), cursor, room));
-            let within = page.leases.into_iter();
-            found.extend(within.filter(|lease| asker.reaches(&lease.name)));
+            let page =
+                store.glance(|machine| machine.list_holders(database, prefix.as_bytes(), cursor, room));
+            let within = page.holders.into_iter();
+            found.extend(within.filter(|(lease, _)| asker.reaches(&lease.name)));
             cursor = page.next_cursor;
             if cursor == 0 || found.len() >= LEASES_MAX {
                 break;
@@ -92,21 +105,28 @@ impl Leases {
             // Others have leases to look after.
             tokio::task::yield_now().await;
         }
-        if let Some(exactly) = exactly
-            && !found.iter().any(|lease| lease.token == exactly.token)
-        {
-            found.push(exactly);
+        for holder in exactly.into_iter().flatten() {
+            if !found.iter().any(|(lease, _)| lease.token == holder.0.token) {
+                found.push(holder);
+            }
         }
-        let stands = found.into_iter().filter(|lease| lease.deadline > at);
+        let stands = found.into_iter().filter(|(lease, _)| lease.deadline > at);
         Self {
-            leases: stands.map(|lease| Lease::new(database, &lease, at)).collect(),
+            leases: stands
+                .map(|(lease, share)| Lease::new(database, &lease, share, at))
+                .collect(),
             more: cursor != 0,
         }
     }
 }
 
 impl Lease {
-    fn new(database: Database, lease: &LeaseInfo, at: Timestamp) -> Self {
+    fn new(
+        database: Database,
+        lease: &LeaseInfo,
+        share: Option<(Sharing, FenceToken)>,
+        at: Timestamp,
+    ) -> Self {
         Self {
             database: database.get(),
             name: lease.name.to_string(),
@@ -117,6 +137,11 @@ impl Lease {
             remaining_ms: (lease.deadline != Timestamp::NEVER).then(|| lease.deadline.millis_since(at)),
             waiters: lease.waiters,
             metadata: lease.metadata.as_ref().map(ToString::to_string),
+            share: share.map(|(sharing, fence)| Share {
+                fence,
+                permits: sharing.permits(),
+                limit: sharing.limit(),
+            }),
         }
     }
 }

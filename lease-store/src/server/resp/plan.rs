@@ -7,8 +7,10 @@ use std::future::Future;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::pin::Pin;
 
-use lease_core::machine::{LeaseKey, Watched};
-use lease_core::wire::{Access, AcquireReply, ErrorWord, LeaseCommand, LeaseVerb, Protocol, Reply, Request};
+use lease_core::machine::{LeaseKey, MachineVersion, Watched};
+use lease_core::wire::{
+    Access, AcquireReply, ErrorWord, LeaseCommand, LeaseVerb, LockCommand, Protocol, Reply, Request,
+};
 use lease_core::{Database, LeaseName, SharedBytes};
 
 use super::answer::{Answer, Unclaimed};
@@ -139,6 +141,7 @@ impl Connection {
                 Plan::Now(Reply::Array(vec![Reply::word("pong"), said]))
             }
             Verb::Lease(verb) => self.plan_lease(verb, request),
+            Verb::Lock => self.plan_lock(request),
             Verb::Key(spec) => match self.parse(spec, request) {
                 Ok(parsed) => pipeline.plan(self, parsed),
                 Err(refused) => Plan::Now(refused.into()),
@@ -185,6 +188,27 @@ impl Connection {
                 Reply::OK
             }
             Question::Wait => questions::wait(request),
+        }
+    }
+
+    fn plan_lock(&self, request: &Request) -> Plan {
+        let command = match LockCommand::parse(request) {
+            Ok(command) => command,
+            Err(error) => return Plan::Now(error.to_reply()),
+        };
+        let (store, database) = (self.store.clone(), self.session.database);
+        // Later requests must not overtake it while it waits for its version.
+        let waits = command.wait_ms > 0 || store.version() < MachineVersion::LOCKS;
+        let call: Call = Box::pin(async move {
+            let reply = store.lock(database, command).await;
+            reply
+                .map_or_else(|error| error.to_reply(), |reply| reply.to_reply())
+                .into()
+        });
+        if waits {
+            Plan::Wait(call)
+        } else {
+            Plan::Change(call)
         }
     }
 

@@ -104,6 +104,9 @@ fn first_name(verb: Verb, request: &Request) -> Option<&[u8]> {
     if matches!(verb, Verb::Lease(_) | Verb::Key(_) | Verb::Watch) {
         return request.arg(1);
     }
+    if verb == Verb::Lock {
+        return request.arg(2);
+    }
     let has_keys = matches!(verb, Verb::Eval(..)) && request.arg(2) != Some(b"0");
     if has_keys { request.arg(3) } else { None }
 }

@@ -3,7 +3,7 @@
 
 use lease_core::machine::{Beyond, Reach};
 use lease_core::redis::read_integer;
-use lease_core::wire::{ErrorWord, LeaseCommand, LeaseVerb, Reply, Request};
+use lease_core::wire::{ErrorWord, LeaseCommand, LeaseVerb, LockCommand, Reply, Request};
 
 use super::connection::Connection;
 use super::keys::Parsed;
@@ -91,6 +91,11 @@ impl Connection {
             Verb::Lease(verb) => {
                 let command = LeaseCommand::parse(verb, request).ok()?;
                 let mut names = command.names().into_iter().map(|name| name.as_bytes());
+                names.find(|name| !reach.has_name(name)).map(key)
+            }
+            Verb::Lock => {
+                let command = LockCommand::parse(request).ok()?;
+                let mut names = command.names.iter().map(|name| name.as_bytes());
                 names.find(|name| !reach.has_name(name)).map(key)
             }
             Verb::Watch => arguments().find(|name| !reach.has_name(name)).map(key),

@@ -39,7 +39,7 @@ const fn row(name: &'static str, verb: Verb, arity: Arity, group: Option<Group>,
 }
 
 #[rustfmt::skip]
-const TABLE: [Spec; 39] = [
+const TABLE: [Spec; 40] = [
     row("auth", Verb::Ask(Q::Auth), Arity::at_least(1), None, NO_AUTH),
     row("client", Verb::Ask(Q::Client), Arity::at_least(1), None, QUEUED),
     row("cluster", Verb::Ask(Q::Cluster), Arity::at_least(1), None, QUEUED),
@@ -60,6 +60,7 @@ const TABLE: [Spec; 39] = [
     row("info", Verb::Ask(Q::Info), Arity::at_least(0), None, QUEUED),
     row("keys", Verb::Keys, Arity::exactly(1), Some(Group::Read), 0),
     row("latency", Verb::Ask(Q::Latency), Arity::at_least(1), None, QUEUED),
+    row("lease.lock", Verb::Lock, Arity::at_least(0), Some(Group::Hold), 0),
     row("multi", Verb::Multi, Arity::exactly(0), None, UNQUEUED),
     row("ping", Verb::Ask(Q::Ping), Arity { min: 0, max: 1 }, None, QUEUED | SUBSCRIBED),
     row("psubscribe", Verb::Psubscribe, Arity::at_least(1), Some(Group::Read), SUBSCRIBED),
@@ -151,7 +152,7 @@ impl Spec {
             ("no_multi", !self.has(QUEUED | UNQUEUED)),
             (
                 "movablekeys",
-                matches!(self.verb, Verb::Eval(..)) || self.keys() == Keys::Counted,
+                matches!(self.verb, Verb::Eval(..) | Verb::Lock) || self.keys() == Keys::Counted,
             ),
         ];
         let flags = flags.into_iter().filter(|(_, is_set)| *is_set);

@@ -23,6 +23,7 @@ pub(super) enum Verb {
     Flushall,
     Flushdb,
     Keys,
+    Lock,
     Multi,
     Psubscribe,
     Punsubscribe,

@@ -6,7 +6,8 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use fence_client::Fence;
+use fence_client::Lease;
+use lease_core::limits::LOCK_NAMES_MAX;
 use rustix::io::Errno;
 use rustix::process::{
     Pid, Signal, WaitId, WaitIdOptions, kill_process_group, test_kill_process_group, waitid,
@@ -35,18 +36,30 @@ impl Drop for Group {
 }
 
 impl Group {
-    /// Starts `command` as the first of a new group, with the lease in its environment.
-    pub(super) fn start(command: &[OsString], fence: &Fence) -> io::Result<Self> {
+    /// Starts `command` as the first of a new group, with the leases in its environment.
+    pub(super) fn start(command: &[OsString], leases: &[Lease]) -> io::Result<Self> {
         let (program, arguments) = command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
         // Who loses its parent becomes ours: where process 1 looks after nobody, as in many containers, the dead would stay.
         #[cfg(target_os = "linux")]
         rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
-        let child = Command::new(program)
-            .args(arguments)
-            .env("FENCE_TOKEN", fence.token.to_string())
-            .env("LEASE_NAME", OsStr::from_bytes(fence.resource.as_bytes()))
-            .process_group(0)
-            .spawn()?;
+        let mut command = Command::new(program);
+        let numbered = leases
+            .iter()
+            .zip(1..)
+            .map(|(lease, number)| (lease, format!("_{number}")));
+        for (lease, suffix) in numbered.chain(leases.first().map(|lease| (lease, String::new()))) {
+            command.env(format!("FENCE_TOKEN{suffix}"), lease.token().to_string());
+            command.env(
+                format!("LEASE_NAME{suffix}"),
+                OsStr::from_bytes(lease.name().as_bytes()),
+            );
+        }
+        // An enclosing `fence lock` may have had more names.
+        for number in leases.len() + 1..=LOCK_NAMES_MAX {
+            command.env_remove(format!("FENCE_TOKEN_{number}"));
+            command.env_remove(format!("LEASE_NAME_{number}"));
+        }
+        let child = command.args(arguments).process_group(0).spawn()?;
         let id = child.id().and_then(|id| i32::try_from(id).ok());
         let id = id.and_then(Pid::from_raw).ok_or(io::ErrorKind::NotFound)?;
         Ok(Self {

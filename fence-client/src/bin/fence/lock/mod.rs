@@ -14,7 +14,10 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use fence_client::{AcquireError, FenceClient, Lease, ReleaseError, RenewReply};
+use fence_client::{
+    AcquireError, FenceClient, Lease, LeaseRequest, Lost, MultiLease, ReleaseError, RenewReply, SeveralNames,
+};
+use futures_util::future::join_all;
 use lease_core::Ttl;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
@@ -43,7 +46,7 @@ const TTL_MIN: Duration = Duration::from_millis(1);
 
 const AFTER_HELP: &str = "\
 CMD receives FENCE_TOKEN and LEASE_NAME in its environment. Pass the token with each write, so that the resource can
-reject stale writes.
+reject stale writes. They describe the first name; FENCE_TOKEN_1, LEASE_NAME_1 and so on describe each name in order.
 
 Termination signals are forwarded to CMD's process group, and the lease is held until the whole group has exited. Signals
 that are ignored at startup, as under nohup, stay ignored. If fence is killed (kill -9) or suspended, CMD keeps running
@@ -60,6 +63,18 @@ Exit codes:
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct LockArgs {
+    /// Lease name, or up to 64 names to acquire together
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<OsString>,
+    /// Share the lease with other --shared holders, and exclude only exclusive ones
+    #[arg(long, conflicts_with = "limit")]
+    shared: bool,
+    /// Use the name as a semaphore with this many permits
+    #[arg(long, value_name = "N")]
+    limit: Option<u32>,
+    /// Permits to take [default: 1]
+    #[arg(long, value_name = "K", requires = "limit")]
+    permits: Option<u32>,
     #[command(flatten)]
     wanted: Wanted,
     /// Send SIGTERM to CMD when renewals fail and this much time is left; at most half of --ttl
@@ -81,6 +96,19 @@ pub(crate) struct LockArgs {
 }
 
 impl LockArgs {
+    fn request(&self, client: &FenceClient) -> Result<LeaseRequest<SeveralNames>, Failure> {
+        let names = self.names.iter().map(|name| name.as_encoded_bytes());
+        let mut request = self.wanted.apply(client.leases(names))?;
+        if let Some(hold) = self.max_hold {
+            request = request.maximum_hold(hold);
+        }
+        Ok(match self.limit {
+            Some(limit) => request.semaphore(limit, self.permits.unwrap_or(1)),
+            None if self.shared => request.shared(),
+            None => request,
+        })
+    }
+
     fn check(&self) -> Result<(), Failure> {
         if self.term_before > self.wanted.ttl / 2 {
             return Err(
@@ -114,17 +142,14 @@ async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
     let client = store.client()?;
     let mut signals = Signals::listen()?;
     let children = signal(SignalKind::child())?;
-    let mut request = args.wanted.request(&client)?;
-    if let Some(hold) = args.max_hold {
-        request = request.maximum_hold(hold);
-    }
+    let request = args.request(&client)?;
     let acquired = tokio::select! {
         biased;
         signal = signals.next() => {
             client.settle(SETTLE).await;
             return Ok(Ended::With(signals::exit_code(signal.as_raw())));
         }
-        acquired = request.acquire() => acquired,
+        acquired = request.acquire_all() => acquired,
     };
     let lease = match acquired {
         Ok(lease) => lease,
@@ -136,7 +161,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
     };
     #[expect(clippy::disallowed_methods, reason = "the library's clock is private")]
     let acquired_at = Instant::now();
-    let group = match Group::start(&args.command, &lease.fence()) {
+    let group = match Group::start(&args.command, lease.leases()) {
         Ok(group) => group,
         Err(error) => {
             output.note(
@@ -163,11 +188,11 @@ async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
             }
             Ok(Ended::With(code))
         }
-        Stopped::Lost(reason) => {
-            let words = format!("{} was lost: {reason}; the command was killed", lease.fence());
+        Stopped::Lost(Lost { fence, reason, .. }) => {
+            let words = format!("{fence} was lost: {reason}; the command was killed");
             output.note(
                 &words,
-                &json!({"lost": true, "token": lease.token().get(), "reason": reason.to_string()}),
+                &json!({"lost": true, "token": fence.token.get(), "reason": reason.to_string()}),
             );
             drop(lease);
             client.settle(SETTLE).await;
@@ -177,11 +202,15 @@ async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
 }
 
 /// Leaves the lease to expire in the store. A renewal still in flight cannot shorten it: renewals reuse the latest TTL.
-async fn expire_after(client: &FenceClient, lease: Lease, ttl: Duration) -> Result<(), Failure> {
-    match client.renew(&lease.into_fence()?, Some(ttl)).await? {
-        RenewReply::Renewed { .. } => Ok(()),
-        RenewReply::Lost { reason } => Err(reason.to_string().into()),
-    }
+async fn expire_after(client: &FenceClient, leases: MultiLease, ttl: Duration) -> Result<(), Failure> {
+    let fences = Vec::from_iter(leases.into_leases().into_iter().map(Lease::into_fence));
+    let renewals = fences
+        .into_iter()
+        .map(async |fence| match client.renew(&fence?, Some(ttl)).await? {
+            RenewReply::Renewed { .. } => Ok(()),
+            RenewReply::Lost { reason } => Err(reason.to_string().into()),
+        });
+    join_all(renewals).await.into_iter().collect()
 }
 
 fn cannot_run(command: &[OsString], error: &io::Error) -> String {
@@ -190,7 +219,7 @@ fn cannot_run(command: &[OsString], error: &io::Error) -> String {
 }
 
 /// The command is over, so its own code counts; a lease that cannot be released ends by itself.
-async fn give_back(client: &FenceClient, lease: &Lease, output: Output) {
+async fn give_back(client: &FenceClient, lease: &MultiLease, output: Output) {
     let Err(error) = lease.release().await else {
         return;
     };

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use fence_client::{Lease, LossReason};
+use fence_client::{Lost, MultiLease};
 use rustix::process::{Signal, kill_current_process_group};
 use tokio::signal::unix::Signal as Stream;
 use tokio::time::{Sleep, sleep};
@@ -21,7 +21,7 @@ pub(super) enum Stopped {
     /// It and all its processes ended under the lease; the code to end with.
     Ended(u8),
     /// It was killed, since the lease was lost.
-    Lost(LossReason),
+    Lost(Lost),
 }
 
 /// A command under a lease.
@@ -42,7 +42,7 @@ pub(super) struct Running {
 
 /// What may happen next.
 enum Event {
-    Lost(LossReason),
+    Lost(Lost),
     NearlyLost,
     Asked(Signal),
     Child,
@@ -77,7 +77,7 @@ impl Running {
     }
 
     /// Waits until nothing of the command is left.
-    pub(super) async fn until_it_ends(mut self, lease: &Lease) -> io::Result<Stopped> {
+    pub(super) async fn until_it_ends(mut self, lease: &MultiLease) -> io::Result<Stopped> {
         // It may have read from the terminal before that was its own.
         self.on_child(lease);
         let lost = loop {
@@ -114,7 +114,7 @@ impl Running {
         })
     }
 
-    async fn next(&mut self, lease: &Lease) -> Event {
+    async fn next(&mut self, lease: &MultiLease) -> Event {
         let has_ended = self.status.is_some();
         let may_warn = !self.term_before.is_zero() && self.kill_at.is_none() && !has_ended;
         // Both look at the same group, one at a time.
@@ -149,7 +149,7 @@ impl Running {
 
     /// A command that is stopped at its terminal stops this process too, as the shell expects. So nobody renews the lease
     /// meanwhile, and it is looked at before the command goes on.
-    fn on_child(&self, lease: &Lease) {
+    fn on_child(&self, lease: &MultiLease) {
         let Some(terminal) = &self.terminal else {
             return;
         };
@@ -175,7 +175,7 @@ impl Running {
 }
 
 /// Waits until the lease has at most `left` left, which renewals put off.
-async fn nearly_lost(lease: &Lease, left: Duration) {
+async fn nearly_lost(lease: &MultiLease, left: Duration) {
     loop {
         let more = lease.remaining().saturating_sub(left);
         if more.is_zero() {

@@ -56,6 +56,7 @@ const showLease = (lease) => {
   find("lease-facts").replaceChildren(
     ...fact("Holder", lease.owner), ...fact("Token", lease.token), ...fact("Held for", span(lease.held_for_ms)),
     ...fact("TTL", span(lease.remaining_ms)), ...fact("Waiters", lease.waiters),
+    ...(lease.share ? [...fact("Mode", modeOf(lease)), ...fact("Fencing token", lease.share.fence)] : []),
     ...(lease.metadata ? fact("Metadata", lease.metadata) : []),
   );
   find("forced").textContent = "";

@@ -9,6 +9,11 @@ const span = (millis) => {
 // Texts that could be told apart only by their bytes are asked for by those.
 const named = (lease) => (lease.name_hex ? { name_hex: lease.name_hex } : { name: lease.name });
 
+const modeOf = ({ share }) => {
+  if (!share) return "exclusive";
+  return share.limit === null ? "shared" : `${share.permits} of ${share.limit} permits`;
+};
+
 const orders = {
   waiters: (a, b) => b.waiters - a.waiters || a.name.localeCompare(b.name),
   ends: (a, b) => (a.remaining_ms ?? Infinity) - (b.remaining_ms ?? Infinity) || a.token - b.token,
@@ -23,7 +28,7 @@ const rowOf = (lease) => {
   const open = make("button", { type: "button" }, lease.name);
   const cells = [
     make("td", {}, open),
-    make("td", { "data-says": "Holder" }, lease.owner),
+    make("td", { "data-says": "Holder" }, lease.share ? `${lease.owner} (${modeOf(lease)})` : lease.owner),
     make("td", { class: "number", "data-says": "Token" }, String(lease.token)),
     make("td", { class: "number", "data-says": "TTL" }),
     make("td", { class: "number", "data-says": "Waiters" }),

@@ -1,0 +1,174 @@
+//! Leader election: the leader is the holder of a lease, and the candidates are its waiters.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use lease_core::wire::LeaseView;
+use lease_core::{FenceToken, LeaseName};
+use tokio::time::timeout;
+
+use crate::client::watch::Watch;
+use crate::client::{FenceClient, valid};
+use crate::error::{AcquireError, ReleaseError, RequestError};
+use crate::lease::Lease;
+use crate::transport::tcp::link::Dialer;
+
+/// Events can be lost, so an observer reads the lease at least this often.
+const READ_EVERY: Duration = Duration::from_secs(1);
+
+/// Where a client's lease events come from.
+#[derive(Debug, Clone)]
+pub(super) enum Events {
+    None,
+    Tcp(Arc<Dialer>),
+    #[cfg(any(test, feature = "embedded"))]
+    Embedded(lease_store::LeaseStore),
+}
+
+/// A leader election on one name, created by [`FenceClient::election`].
+///
+/// ```no_run
+/// # async fn schedule(_: fence_client::Fence) {}
+/// # async fn example(client: fence_client::FenceClient) -> Result<(), Box<dyn std::error::Error>> {
+/// let leadership = client.election("leader:scheduler").campaign("10.0.0.7:8080").await?;
+/// leadership.lease().run(schedule(leadership.lease().fence())).await?;
+/// leadership.resign().await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug, Clone)]
+pub struct Election {
+    client: FenceClient,
+    name: Vec<u8>,
+    ttl: Duration,
+}
+
+/// One term as the leader. Dropping it resigns in the background.
+#[derive(Debug)]
+#[must_use = "dropping a leadership resigns"]
+pub struct Leadership(Lease);
+
+/// A stream of leader changes, created by [`Election::observe`].
+#[derive(Debug)]
+pub struct Leaders {
+    client: FenceClient,
+    name: LeaseName,
+    hints: Hints,
+    /// The token that was reported last, once something was.
+    reported: Option<Option<FenceToken>>,
+}
+
+#[derive(Debug)]
+enum Hints {
+    None,
+    Tcp(Box<Watch>),
+    #[cfg(any(test, feature = "embedded"))]
+    Embedded(lease_store::Changes),
+}
+
+impl Election {
+    pub(super) fn new(client: FenceClient, name: &[u8]) -> Self {
+        let (name, ttl) = (name.to_vec(), client.core.settings.default_ttl);
+        Self { client, name, ttl }
+    }
+
+    /// Sets the TTL of this candidate's lease, which bounds the time to replace it if it dies. Default: the client's.
+    #[must_use]
+    pub const fn ttl(mut self, ttl: Duration) -> Self {
+        self.ttl = ttl;
+        self
+    }
+
+    /// Waits until this client is the leader. Candidates are elected in order of arrival. Observers see `value`, such as
+    /// an address, as the lease's metadata.
+    ///
+    /// # Errors
+    /// [`AcquireError`], for example if the store is unavailable for longer than the operation timeout.
+    ///
+    /// # Cancel safety
+    /// Dropping the future withdraws the candidacy in the background.
+    pub async fn campaign(&self, value: impl Into<Vec<u8>>) -> Result<Leadership, AcquireError> {
+        let request = self.client.lease(&self.name).ttl(self.ttl).metadata(value);
+        request.wait(Duration::MAX).acquire().await.map(Leadership)
+    }
+
+    /// Returns a stream of the leader and its changes.
+    ///
+    /// # Errors
+    /// [`RequestError::Invalid`] if the name is invalid.
+    pub fn observe(&self) -> Result<Leaders, RequestError> {
+        let name = valid(LeaseName::new(&self.name))?;
+        let hints = match &self.client.events {
+            Events::None => Hints::None,
+            Events::Tcp(dialer) => Hints::Tcp(Box::new(Watch::of_name(dialer.independent(), &name))),
+            #[cfg(any(test, feature = "embedded"))]
+            Events::Embedded(store) => {
+                let database = self.client.core.settings.database();
+                Hints::Embedded(store.changes(lease_core::machine::LeaseKey::new(database, name.clone())))
+            }
+        };
+        Ok(Leaders {
+            client: self.client.clone(),
+            name,
+            hints,
+            reported: None,
+        })
+    }
+}
+
+impl Leadership {
+    /// The leader's lease. Send its fence with every write, because a paused leader does not know that it was replaced.
+    pub const fn lease(&self) -> &Lease {
+        &self.0
+    }
+
+    /// Ends the term, which elects the next candidate.
+    ///
+    /// # Errors
+    /// See [`Lease::release`].
+    ///
+    /// # Cancel safety
+    /// See [`Lease::release`].
+    pub async fn resign(self) -> Result<(), ReleaseError> {
+        self.0.release().await.map(drop)
+    }
+}
+
+impl Leaders {
+    /// Returns the current leader at the first call, and afterwards waits for a change. `None` means that nobody leads.
+    ///
+    /// Each result is a linearizable read, so terms are reported in order. A short one may be skipped.
+    ///
+    /// # Errors
+    /// [`RequestError`] if the store cannot be read. The stream can be polled again.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: the next call reports the latest change.
+    pub async fn next(&mut self) -> Result<Option<LeaseView>, RequestError> {
+        loop {
+            let leader = self.client.get(self.name.as_bytes()).await?;
+            let token = Some(leader.as_ref().map(|leader| leader.token));
+            if std::mem::replace(&mut self.reported, token) != token {
+                return Ok(leader);
+            }
+            let _elapsed = timeout(READ_EVERY, self.hints.next()).await;
+        }
+    }
+}
+
+impl Hints {
+    /// Completes when the lease may have changed. A new subscription has missed events, so it counts as a change.
+    async fn next(&mut self) {
+        match self {
+            Self::Tcp(watch) => {
+                if watch.next().await.is_ok() || watch.begin().await.is_ok() {
+                    return;
+                }
+            }
+            #[cfg(any(test, feature = "embedded"))]
+            Self::Embedded(changes) => return changes.next().await,
+            Self::None => {}
+        }
+        std::future::pending().await
+    }
+}
