@@ -196,7 +196,10 @@ impl Acquiring {
                 Err(AcquireError::Held { holder })
             }
             AcquireReply::Ended { token, reason } => {
-                self.owed = Owed::Nothing;
+                // The request may still hold its other names.
+                if self.names.others().is_empty() {
+                    self.owed = Owed::Nothing;
+                }
                 Err(AcquireError::Ended { token, reason })
             }
         }

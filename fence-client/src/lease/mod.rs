@@ -270,7 +270,7 @@ impl Lease {
     }
 
     fn lost_for(&self, reason: LossReason) -> Lost {
-        Lost::new(self.hold.fence.clone(), reason)
+        Lost::new(self.fence(), reason)
     }
 
     #[cfg(any(test, feature = "test-util"))]

@@ -1,7 +1,7 @@
 //! Grants: who gets a lease at once, within which bounds, and what a retry is told.
 
 use super::keyspace::Value;
-use super::outcome::{Effect, EndReason, LimitKind, Outcome, Refusal};
+use super::outcome::{Effect, LimitKind, Outcome, Refusal};
 use super::quotas::Used;
 use super::record::Hold;
 use super::requests::{Over, RequestKey, RequestState};
@@ -117,14 +117,21 @@ impl LeaseMachine {
             return Outcome::Refused(refusal);
         }
         let others = wanted.others.iter().filter_map(|key| self.leases.find(key));
-        let blocked = match self.first_blocked(slot.into_iter().chain(others), wanted.sharing, None) {
+        let blocked = match self.first_blocked(
+            slot.into_iter().chain(others),
+            (wanted.sharing, wanted.is_plain()),
+            None,
+        ) {
             Ok(blocked) => blocked,
             Err(refusal) => return Outcome::Refused(refusal),
         };
         let decided = match (blocked, wanted.acquire.wait.filter(|wait| wait.for_ms > 0)) {
             (None, _) if wanted.is_plain() => return self.grant_new(wanted, slot, request, effects),
             (None, _) => self.grant_lock(wanted, effects),
-            (Some(slot), None) => Ok(self.holder(slot).map_or(Outcome::WaitOver, Outcome::Held)),
+            (Some(slot), None) => Ok(self
+                .holder(slot)
+                .or_else(|| self.reservation(slot))
+                .map_or(Outcome::WaitOver, Outcome::Held)),
             (Some(_), Some(wait)) => self.enqueue(wanted, wait),
         };
         decided.unwrap_or_else(Outcome::Refused)
@@ -245,13 +252,8 @@ impl LeaseMachine {
             return Outcome::Refused(Refusal::RequestReused);
         }
         match ended {
-            // The caller is told that it holds nothing, so it keeps none of its other names.
-            Some(Over { token, reason, .. }) => {
-                for slot in held {
-                    self.end_and_serve(slot, EndReason::Cancelled, effects);
-                }
-                Outcome::Ended { token, reason }
-            }
+            // Its other names stay held: this may be a late duplicate, and their holder still at work.
+            Some(Over { token, reason, .. }) => Outcome::Ended { token, reason },
             None if held.len() > wanted.others.len() => self.granted(&held, 0),
             None => Outcome::Refused(Refusal::RequestReused),
         }

@@ -5,7 +5,6 @@ use thiserror::Error;
 use super::LeaseMachine;
 use super::keyspace::Group;
 use super::requests::RequestState;
-use super::waits::Presence;
 use crate::limits::DATABASES_MAX;
 use crate::types::Database;
 
@@ -187,7 +186,7 @@ impl LeaseMachine {
     }
 
     fn check_waits(&self) -> Result<(), Broken> {
-        let mut attached = 0_usize;
+        let mut places = 0_usize;
         for (slot, wait) in self.waits.iter() {
             holds!(
                 "a wait has a name",
@@ -201,9 +200,7 @@ impl LeaseMachine {
                 "no wait began in the future",
                 wait.attempt_at <= self.now && wait.id <= self.waits.last_id()
             );
-            if wait.presence == Presence::Attached {
-                attached = attached.saturating_add(wait.records().count());
-            }
+            places = places.saturating_add(wait.records().count());
             for request in wait.requests() {
                 let state = self.requests.get(request).map(|request| &request.state);
                 holds!(
@@ -213,7 +210,7 @@ impl LeaseMachine {
             }
         }
         let (queued, deadlines, attachments) = self.waits.index_lens();
-        same("waits in line", queued, attached)?;
+        same("waits in line", queued, places)?;
         same("waits by deadline", deadlines, self.waits.len())?;
         same("waits by attachment", attachments, self.waits.len())
     }

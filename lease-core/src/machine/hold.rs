@@ -59,7 +59,10 @@ impl LeaseMachine {
     ) -> Outcome {
         let slot = self.touch(key, effects);
         match slot.and_then(|slot| self.leases.hold(slot)) {
-            Some(hold) if hold.value.owner() == *owner => self.end_now(key, EndReason::Released, effects),
+            // The summary of a name's co-holders is no owner.
+            Some(hold) if hold.group().is_none() && hold.value.owner() == *owner => {
+                self.end_now(key, EndReason::Released, effects)
+            }
             _ => Outcome::NotFound,
         }
     }

@@ -12,7 +12,7 @@ use super::quotas::{Quota, Used};
 use super::record::Hold;
 use super::requests::RequestState;
 use super::slab::Slot;
-use super::waits::{self, Place};
+use super::waits::{self, Place, Waits};
 use super::{Acquire, Effect, LeaseKey, LeaseMachine, LimitKind, Outcome, Refusal, Wait};
 use crate::types::{Database, FenceToken, LeaseNames, Metadata, OwnerId, RequestId, Sharing, Timestamp, Ttl};
 
@@ -113,7 +113,7 @@ impl LeaseMachine {
         self.acquire(wanted, effects)
     }
 
-    /// Whether a name has co-holders, or is free while a waiter needs other names too.
+    /// Whether a name has co-holders, or is free but reserved for a waiter.
     pub(super) fn depends_on_others(&self, slot: Slot) -> bool {
         match self.leases.hold(slot) {
             Some(hold) => hold.group().is_some(),
@@ -122,16 +122,23 @@ impl LeaseMachine {
     }
 
     /// The first name that has no room for a request, or has an earlier waiter. `wait` is the request's own, if it has one.
+    ///
+    /// A detached waiter keeps its turn, unless both it and the request are plain. Otherwise each reconnection of a writer
+    /// would admit all readers behind it.
     pub(super) fn first_blocked(
         &self,
         names: impl Iterator<Item = Slot>,
-        sharing: Option<Sharing>,
+        (sharing, is_plain): (Option<Sharing>, bool),
         wait: Option<Slot>,
     ) -> Result<Option<Slot>, Refusal> {
+        let first = if is_plain { Waits::head } else { Waits::earliest };
         let mut blocked = None;
         for (slot, record) in names.filter_map(|slot| Some((slot, self.leases.get(slot)?))) {
+            // Joining would remove a `PEXPIRE` deadline that has already passed.
+            let is_due = record.hold.as_ref().is_some_and(|hold| hold.is_due(self.now));
             let has_room = match (record.hold.as_ref().map(Hold::group), sharing) {
                 (None, _) => true,
+                _ if is_due => false,
                 (Some(Some(group)), Some(sharing)) if group.limit != sharing.limit() => {
                     let (name, held, asked) = (record.key.name.clone(), group.limit, sharing.limit());
                     return Err(Refusal::LimitMismatch { name, held, asked });
@@ -139,7 +146,7 @@ impl LeaseMachine {
                 (Some(Some(group)), Some(sharing)) => group.has_room_for(sharing.permits()),
                 (Some(_), _) => false,
             };
-            if !has_room || self.waits.head(slot) != wait {
+            if !has_room || first(&self.waits, slot) != wait {
                 blocked = blocked.or(Some(slot));
             }
         }

@@ -124,6 +124,7 @@ impl LeaseMachine {
                 let deadline = self.now.after_millis(again.for_ms);
                 self.waits.attach(wait, again.attachment, self.now, deadline);
                 self.serve_queue(record, effects);
+                self.entry.unserved.extend(wanted.others.iter().cloned());
                 Outcome::Queued
             }
             Some(_) | None => {
@@ -173,11 +174,12 @@ impl LeaseMachine {
         self.end_due_heads(slot, effects);
         while let Some(head) = self.waits.head(slot)
             && let Some(wait) = self.waits.get(head)
+            && wait.presence == Presence::Attached
         {
             if scope == Scope::ThisName && !wait.others.is_empty() {
                 return self.serve_later(slot);
             }
-            let blocked = self.first_blocked(wait.records(), wait.sharing, Some(head));
+            let blocked = self.first_blocked(wait.records(), (wait.sharing, wait.is_plain()), Some(head));
             if matches!(blocked, Ok(Some(_))) {
                 break;
             }
@@ -246,11 +248,22 @@ impl LeaseMachine {
 
     /// A wait runs out without a grant. Its request may come again, as a new one.
     pub(super) fn end_wait(&mut self, wait: Slot, effects: &mut Vec<Effect>) -> Outcome {
+        let blocked = self.waits.get(wait).and_then(|ending| {
+            let mode = (ending.sharing, ending.is_plain());
+            self.first_blocked(ending.records(), mode, Some(wait)).ok()?
+        });
         let Some(wait) = self.take_wait(wait) else {
             return Outcome::WaitOver;
         };
         wait.requests().for_each(|request| self.requests.forget(request));
-        let holder = wait.records().find_map(|record| self.holder(record));
+        // Among plain waits a free name is never reserved, even while a transaction delays its grant.
+        let is_plain = |slot| self.waits.get(slot).is_none_or(Wait::is_plain);
+        let reserved = || {
+            self.reservation(
+                blocked.filter(|name| !wait.is_plain() || !self.waits.head(*name).is_none_or(is_plain))?,
+            )
+        };
+        let holder = self.holder(blocked.unwrap_or(wait.record)).or_else(reserved);
         let outcome = holder.map_or(Outcome::WaitOver, Outcome::Held);
         effects.push(Effect::Woken {
             attachment: wait.attachment,
@@ -322,9 +335,6 @@ impl LeaseMachine {
         let has_request = self.waits.get(slot).is_some_and(|wait| wait.request.is_some());
         if has_request {
             self.waits.detach(slot, self.now.after_millis(DETACHED_WAIT_MS));
-            for record in Vec::from_iter(self.waits.get(slot).into_iter().flat_map(Wait::records)) {
-                self.serve_later(record);
-            }
         } else {
             self.end_wait(slot, effects);
         }
@@ -364,25 +374,25 @@ impl LeaseMachine {
         self.detach_below(node, incarnation, effects)
     }
 
-    /// The holder of a name. A free name is reported as held by a waiter that needs other names too, under the last token.
+    /// Reports a free name as held by its first waiter, under the last token.
+    pub(super) fn reservation(&self, slot: Slot) -> Option<Holder> {
+        Some(Holder {
+            token: FenceToken::new(self.tokens.last()).unwrap_or(FenceToken::MIN),
+            owner: self.waits.get(self.waits.earliest(slot)?)?.owner.clone(),
+            remaining_ms: None,
+            held_for_ms: 0,
+            waiters: u64::from(self.leases.waiters(slot)),
+        })
+    }
+
     pub(super) fn holder(&self, slot: Slot) -> Option<Holder> {
-        let waiters = u64::from(self.leases.waiters(slot));
-        let Some(hold) = self.leases.hold(slot) else {
-            let wait = self.waits.get(self.waits.head(slot)?)?;
-            return (!wait.others.is_empty()).then(|| Holder {
-                token: FenceToken::new(self.tokens.last()).unwrap_or(FenceToken::MIN),
-                owner: wait.owner.clone(),
-                remaining_ms: None,
-                held_for_ms: 0,
-                waiters,
-            });
-        };
+        let hold = self.leases.hold(slot)?;
         Some(Holder {
             token: hold.token,
             owner: hold.value.owner(),
             remaining_ms: hold.remaining_ms(self.now),
             held_for_ms: self.now.millis_since(hold.granted_at),
-            waiters,
+            waiters: u64::from(self.leases.waiters(slot)),
         })
     }
 }

@@ -1,7 +1,6 @@
 //! Who waits for a name, in order of arrival, and until when.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 
@@ -91,8 +90,10 @@ impl Wait {
 #[derive(Debug, Clone)]
 pub(super) struct Waits {
     waits: Slab<Wait>,
-    /// The attached ones of each name, in order. Only ever ranged within one name: slots decide nothing.
+    /// The waits of each name, in order. Only ever ranged within one name: slots decide nothing.
     queues: BTreeMap<(Slot, WaitId), Slot>,
+    /// Detached plain waits are here instead, because other plain requests may pass them.
+    passable: BTreeMap<(Slot, WaitId), Slot>,
     deadlines: BTreeMap<(Timestamp, WaitId), Slot>,
     attachments: BTreeMap<Attachment, Slot>,
     last_id: WaitId,
@@ -103,6 +104,7 @@ impl Waits {
         Self {
             waits: Slab::new(),
             queues: BTreeMap::new(),
+            passable: BTreeMap::new(),
             deadlines: BTreeMap::new(),
             attachments: BTreeMap::new(),
             last_id: WaitId::FIRST,
@@ -126,13 +128,15 @@ impl Waits {
         self.attachments.get(&attachment).copied()
     }
 
-    /// The wait that is next in line for a name, detached ones passed over.
+    /// The first wait for a name, apart from detached plain ones.
     pub(super) fn head(&self, record: Slot) -> Option<Slot> {
-        let range = (
-            Bound::Included((record, WaitId::FIRST)),
-            Bound::Included((record, WaitId::LAST)),
-        );
-        self.queues.range(range).next().map(|(_, slot)| *slot)
+        first(&self.queues, record).map(|(_, slot)| slot)
+    }
+
+    /// The first of all waits for a name.
+    pub(super) fn earliest(&self, record: Slot) -> Option<Slot> {
+        let firsts = [&self.queues, &self.passable].map(|waits| first(waits, record));
+        firsts.into_iter().flatten().min().map(|(_, slot)| slot)
     }
 
     pub(super) fn insert(&mut self, wait: Wait) -> Slot {
@@ -140,16 +144,20 @@ impl Waits {
         if let Some(wait) = self.waits.get(slot) {
             self.deadlines.insert((wait.deadline, wait.id), slot);
             self.attachments.insert(wait.attachment, slot);
-            if wait.presence == Presence::Attached {
-                self.queues
-                    .extend(wait.records().map(|record| ((record, wait.id), slot)));
-            }
+            let is_passable = wait.presence == Presence::Detached && wait.is_plain();
+            let queues = if is_passable {
+                &mut self.passable
+            } else {
+                &mut self.queues
+            };
+            queues.extend(wait.records().map(|record| ((record, wait.id), slot)));
         }
         slot
     }
 
     pub(super) fn remove(&mut self, slot: Slot) -> Option<Wait> {
         let wait = self.waits.remove(slot)?;
+        self.passable.remove(&(wait.record, wait.id));
         for record in wait.records() {
             self.queues.remove(&(record, wait.id));
         }
@@ -173,21 +181,22 @@ impl Waits {
         self.attachments.insert(attachment, slot);
         self.deadlines.remove(&(wait.deadline, wait.id));
         self.deadlines.insert((deadline, wait.id), slot);
-        self.queues
-            .extend(wait.records().map(|record| ((record, wait.id), slot)));
+        self.passable.remove(&(wait.record, wait.id));
+        self.queues.insert((wait.record, wait.id), slot);
         wait.attachment = attachment;
         wait.attempt_at = attempt_at;
         wait.deadline = deadline;
         wait.presence = Presence::Attached;
     }
 
-    /// Out of the line, until `deadline` at the latest.
+    /// Keeps the place for a retry, until `deadline` at the latest.
     pub(super) fn detach(&mut self, slot: Slot, deadline: Timestamp) {
         let Some(wait) = self.waits.get_mut(slot) else {
             return;
         };
-        for record in wait.records() {
-            self.queues.remove(&(record, wait.id));
+        if wait.is_plain() {
+            self.queues.remove(&(wait.record, wait.id));
+            self.passable.insert((wait.record, wait.id), slot);
         }
         self.deadlines.remove(&(wait.deadline, wait.id));
         wait.deadline = wait.deadline.min(deadline);
@@ -233,10 +242,21 @@ impl Waits {
 
     /// Entries in the queues, the deadlines and the attachments.
     pub(super) fn index_lens(&self) -> (usize, usize, usize) {
-        (self.queues.len(), self.deadlines.len(), self.attachments.len())
+        (
+            self.queues.len().saturating_add(self.passable.len()),
+            self.deadlines.len(),
+            self.attachments.len(),
+        )
     }
 
     pub(super) fn view(&self) -> SlabView<Wait> {
         self.waits.view()
     }
+}
+
+fn first(waits: &BTreeMap<(Slot, WaitId), Slot>, record: Slot) -> Option<(WaitId, Slot)> {
+    let ((_, id), slot) = waits
+        .range((record, WaitId::FIRST)..=(record, WaitId::LAST))
+        .next()?;
+    Some((*id, *slot))
 }

@@ -1,7 +1,5 @@
 use thiserror::Error;
 
-use super::LeaseName;
-
 /// A value that failed validation. Nothing was applied.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
@@ -37,10 +35,10 @@ pub enum InvalidValue {
         what: &'static str,
     },
     /// A request has the same name twice.
-    #[error("the name '{name}' is given twice")]
+    #[error("name number {position} is given twice")]
     RepeatedName {
-        /// The name.
-        name: LeaseName,
+        /// The position of its repetition, from 1.
+        position: usize,
     },
 }
 

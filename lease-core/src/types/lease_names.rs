@@ -44,9 +44,9 @@ impl TryFrom<Vec<LeaseName>> for LeaseNames {
     fn try_from(mut others: Vec<LeaseName>) -> Result<Self, InvalidValue> {
         check_range("number of names", 1, LOCK_NAMES_MAX as u64, others.len() as u64)?;
         let mut numbered = others.iter().enumerate();
-        if let Some((_, name)) = numbered.find(|(at, name)| others.iter().take(*at).any(|seen| seen == *name))
-        {
-            return Err(InvalidValue::RepeatedName { name: name.clone() });
+        if let Some(at) = numbered.position(|(at, name)| others.iter().take(at).any(|seen| seen == name)) {
+            let position = at.saturating_add(1);
+            return Err(InvalidValue::RepeatedName { position });
         }
         let first = others.remove(0);
         Ok(Self { first, others })
