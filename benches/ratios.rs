@@ -119,6 +119,9 @@ impl Run {
             times.table
         );
         findings.note(Figure::ApplyAcquire, times.acquire_us);
+        let [few, many] = benches::co_holders::renewal_us(self.effort.pick(20_000, 4_000))?;
+        println!("Renewing a shared lease: {few:.3} us with 10 co-holders, {many:.3} us with 10,000.\n");
+        findings.note(Figure::SharedRenewal, many / few);
         let decoded = decoding::one_set_us(self.effort.pick(100_000, 20_000))?;
         println!("Decoding one `SET` in a pipeline of 64: {decoded:.2} us.\n");
         findings.note(Figure::DecodeRequest, decoded);

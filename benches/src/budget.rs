@@ -7,6 +7,8 @@ use std::fmt::Write as _;
 pub enum Figure {
     /// `LeaseMachine::apply` of one acquire.
     ApplyAcquire,
+    /// A renewal among 10,000 co-holders beside one among 10.
+    SharedRenewal,
     /// Decoding one request.
     DecodeRequest,
     /// Memory of one live lease.
@@ -83,13 +85,20 @@ pub struct Budget {
 
 /// Bytes and times are for two cores of the kind that `docs/benchmarks.md` describes, with the server's allocator; ratios
 /// hold anywhere.
-pub const BUDGETS: [Budget; 25] = [
+pub const BUDGETS: [Budget; 26] = [
     Budget {
         figure: Figure::ApplyAcquire,
         what: "state machine: apply one acquire, 1,000,000 live leases, mixed TTLs, median",
         bound: Bound::AtMost(1.5),
         unit: "us",
         source: "apply is serial: at 1.5 us it leaves room for 300,000 commands a second and half of the core",
+    },
+    Budget {
+        figure: Figure::SharedRenewal,
+        what: "state machine: renew a shared lease, 10,000 co-holders / 10",
+        bound: Bound::AtMost(1.1),
+        unit: "times",
+        source: "a renewal must not depend on the number of co-holders; a tenth allows for noise",
     },
     Budget {
         figure: Figure::DecodeRequest,

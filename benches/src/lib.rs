@@ -6,6 +6,7 @@
 pub mod bare_disk;
 pub mod budget;
 pub mod claims;
+pub mod co_holders;
 pub mod comparison;
 pub mod database;
 pub mod decoding;

@@ -50,6 +50,7 @@ def look_at_leases(opened, resp, admin, directory):
     for number in range(12):
         holder.call("LEASE.ACQUIRE", f"reward:player-{number}", f"worker-{number}@host-1", "600000")
     holder.call("LEASE.ACQUIRE", BAD_NAME, "somebody", "600000")
+    holder.call("LEASE.LOCK", "1", "gateway", "caller", "600000", "call-1", "LIMIT", "8", "PERMITS", "3")
     for width in WIDTHS:
         for scheme in SCHEMES:
             place = f"{width}-{scheme}"
@@ -60,6 +61,7 @@ def look_at_leases(opened, resp, admin, directory):
             wait_for("it serves", lambda: text_of(opened, "#state") == "Ready")
             wait_for_text(opened, "#figures", "p99 commit latency")
             wait_for("all leases", lambda: f"job:{place}" in text_of(opened, "#leases") and BAD_NAME in text_of(opened, "#leases"))
+            wait_for_text(opened, "#leases", "caller (3 of 8 permits)")
             opened.shoot(directory / f"dashboard-{place}.png")
             found = opened.complaints(admin)
             end_by_force(opened, f"job:{place}", heir)

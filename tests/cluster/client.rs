@@ -157,3 +157,29 @@ fn a_wait_at_a_leader_that_stands_still_goes_on_in_its_place_elsewhere() {
     trio.resume(leader);
     clients.release(&last);
 }
+
+#[test]
+fn co_holders_and_a_waiter_for_several_names_outlive_a_killed_leader() {
+    let mut trio = Trio::form(NODES);
+    let leader = trio.leader();
+    let clients = Clients { runtime: runtime() };
+    let client = clients.connect("worker", &endpoints(&trio, leader), &TestKit::new());
+    let read = || client.lease("season").shared().ttl(WAIT).try_acquire();
+    let readers = [(); 2].map(|()| clients.runtime.block_on(read()).unwrap());
+    let mut leaders = client.election("report").observe().unwrap();
+    assert_eq!(clients.runtime.block_on(leaders.next()).unwrap(), None);
+    let closing = client.leases(["report", "season"]).wait(WAIT).acquire_all();
+    let closing = clients.runtime.spawn(closing);
+    let is_reserved = |trio: &Trio, id| trio.client(id).say("LEASE.LIST PREFIX season").contains(":1]");
+    wait_until("it waits", || is_reserved(&trio, leader).then_some(()));
+
+    trio.kill(leader);
+    let [survivor, _] = others(leader);
+    trio.wait_for_write(survivor);
+    assert!(is_reserved(&trio, survivor) && !closing.is_finished());
+    readers.iter().for_each(|reader| clients.release(reader));
+    let closing = clients.runtime.block_on(closing).unwrap().unwrap();
+    assert!(closing.fence("season").unwrap().token > readers[1].holder_token());
+    let seen = clients.runtime.block_on(leaders.next()).unwrap().unwrap();
+    assert_eq!(seen.token, closing.fence("report").unwrap().token);
+}

@@ -29,6 +29,7 @@ mod keyspace;
 mod kills;
 mod leases;
 mod limits;
+mod locks;
 mod overload;
 mod pipelines;
 mod pubsub;

@@ -172,3 +172,28 @@ impl Hints {
         std::future::pending().await
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::real_store::Real;
+
+    /// Polling alone would find every change too, only later.
+    #[tokio::test]
+    async fn an_observer_is_woken_by_a_grant_and_by_an_end() {
+        for real in [Real::embedded().await, Real::server().await] {
+            let election = real.client().await.0.election("leader*");
+            let mut hints = election.observe().unwrap().hints;
+            let is_tcp = matches!(hints, Hints::Tcp(_));
+            let mut woken = async || timeout(Duration::from_secs(60), hints.next()).await.unwrap();
+            if is_tcp {
+                woken().await;
+            }
+            let leadership = election.campaign("").await.unwrap();
+            woken().await;
+            leadership.resign().await.unwrap();
+            woken().await;
+            real.stop().await;
+        }
+    }
+}

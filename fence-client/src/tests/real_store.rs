@@ -11,32 +11,32 @@ use crate::lease::release::Released;
 use crate::{EndReason, HistoryEvent, LeaseName};
 
 /// Short, since these tests run in real time; long enough for a machine that is busy with other tests.
-const TTL: Duration = Duration::from_millis(1_000);
+pub(super) const TTL: Duration = Duration::from_millis(1_000);
 
-enum Real {
+pub(crate) enum Real {
     Embedded(LeaseStore),
     Server(Box<Server>),
 }
 
 impl Real {
-    async fn embedded() -> Self {
+    pub(crate) async fn embedded() -> Self {
         Self::Embedded(LeaseStore::start(StoreConfig::in_memory()).await.unwrap())
     }
 
-    async fn server() -> Self {
+    pub(crate) async fn server() -> Self {
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
         let config = ServerConfig::new(StoreConfig::in_memory(), any, any);
         Self::Server(Box::new(Server::start(config).await.unwrap()))
     }
 
-    fn store(&self) -> &LeaseStore {
+    pub(super) fn store(&self) -> &LeaseStore {
         match self {
             Self::Embedded(store) => store,
             Self::Server(server) => server.store(),
         }
     }
 
-    async fn client(&self) -> (FenceClient, TestKit) {
+    pub(crate) async fn client(&self) -> (FenceClient, TestKit) {
         let kit = TestKit::new();
         let builder = FenceClient::builder()
             .test_kit(&kit)
@@ -49,7 +49,7 @@ impl Real {
         (client, kit)
     }
 
-    async fn stop(self) {
+    pub(crate) async fn stop(self) {
         match self {
             Self::Embedded(store) => store.shutdown().await.unwrap(),
             Self::Server(server) => server.shutdown().await.unwrap(),

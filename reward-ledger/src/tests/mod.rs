@@ -1,2 +1,3 @@
+mod co_holders;
 #[cfg(feature = "postgres")]
 mod sql_kit;

@@ -205,3 +205,43 @@ fn min_hold_keeps_the_lease_after_the_command_exits() {
         assert_eq!(client.say("GET job"), "nil", "{line}");
     }
 }
+
+#[test]
+fn a_command_gets_a_token_for_each_name_and_is_killed_when_one_is_lost() {
+    let node = Launch::in_memory().args(["--token-floor", "100"]).start();
+    let script = "echo $LEASE_NAME $FENCE_TOKEN $LEASE_NAME_1 $FENCE_TOKEN_1 $LEASE_NAME_2 $FENCE_TOKEN_2";
+    let exit = fence(node.resp(), lock(&["other"], script)).wait();
+    assert_eq!(exit.stdout, "job 101 job 101 other 102\n", "{exit:?}");
+
+    let running = fence(node.resp(), lock(&["other", "--ttl", "3s"], GREEDY));
+    let group = group_of(&running);
+    run(&node, "force other --reason test").expect_clean();
+    let exit = running.wait();
+    assert_eq!(exit.code, Some(124), "{exit:?}");
+    assert!(
+        exit.stderr.contains("other#104 was lost") && is_gone(group),
+        "{exit:?}"
+    );
+    assert_eq!(node.client().say("DBSIZE"), ":0");
+}
+
+#[test]
+fn commands_share_a_name_up_to_its_limit() {
+    let node = Launch::in_memory().args(["--token-floor", "100"]).start();
+    let mut client = node.client();
+    client.say("LEASE.LOCK 1 job me 60000 r1 LIMIT 3 PERMITS 2");
+    let attempt = |options: &[&str]| fence(node.resp(), lock(options, "echo $FENCE_TOKEN")).wait();
+    assert_eq!(attempt(&["--limit", "3"]).stdout, "101\n");
+    assert_eq!(attempt(&["--limit", "3", "--permits", "2"]).code, Some(75));
+    assert_eq!(attempt(&[]).code, Some(75));
+    let exit = attempt(&["--shared"]);
+    assert_eq!(exit.code, Some(125));
+    assert!(
+        exit.stderr.contains("held as a semaphore with limit 3"),
+        "{exit:?}"
+    );
+
+    client.say("DEL job");
+    client.say("LEASE.LOCK 1 job me 60000 r2 SHARED");
+    assert_eq!(attempt(&["--shared"]).stdout, "104\n");
+}

@@ -162,6 +162,10 @@ fn mariadb_refuses_stale_tokens_issues_rising_ones_and_judges_event_ids_as_the_l
     assert_eq!(b.run("CALL fence_advance('lock', 102)"), [""; 0]);
     stale(a.run("CALL fence_advance('lock', 101)"));
     failed("45002", &a.run("CALL fence_advance('lock', 0)"));
+    for (token, is_accepted) in crate::tests::co_holders::writes() {
+        let errors = a.run(&format!("CALL fence_advance('season', {token})"));
+        assert_eq!(errors.is_empty(), is_accepted, "{token}");
+    }
 
     // A writes under 103 and has not committed; B's 104 waits for it. A stale transaction changes nothing.
     a.run("START TRANSACTION; CALL fence_advance('lock', 103)");

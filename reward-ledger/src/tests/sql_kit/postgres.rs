@@ -41,6 +41,12 @@ async fn a_stale_token_is_refused_an_equal_one_passes_and_the_row_is_held_to_the
         "FN002"
     );
     b.batch_execute("SELECT fence_advance('other', 1)").await.unwrap();
+    for (token, is_accepted) in crate::tests::co_holders::writes() {
+        let written = a
+            .batch_execute(&format!("SELECT fence_advance('season', {token})"))
+            .await;
+        assert_eq!(written.is_ok(), is_accepted, "{token}");
+    }
 
     // A writes under 103 and has not committed; B's 104 waits for it, so that tokens rise in the order of commits.
     a.batch_execute("BEGIN; SELECT fence_advance('lock', 103)")
