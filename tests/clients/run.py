@@ -133,6 +133,8 @@ class Language:
     probes: dict = field(default_factory=dict)
     # Tests that start their own nodes.
     suites: dict = field(default_factory=dict)
+    # Upstream tests that allow a round trip only some tens of milliseconds. Each runs alone.
+    timed_suites: dict = field(default_factory=dict)
 
 
 LANGUAGES = {
@@ -140,10 +142,8 @@ LANGUAGES = {
         prepare_python,
         locks=[PYTHON, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "-p", "no:asyncio", "python"],
         probes={"redis-py": [PYTHON, HERE / "python/probe.py"]},
-        suites={
-            "redis-py": partial(on_own_nodes, PYTHON, "locks.py"),
-            "redis-py's own lock tests": redis_py_suite,
-        },
+        suites={"redis-py": partial(on_own_nodes, PYTHON, "locks.py")},
+        timed_suites={"redis-py's own lock tests": redis_py_suite},
     ),
     "node": Language(
         prepare_node,
@@ -151,10 +151,8 @@ LANGUAGES = {
         probes={
             name: ["node", HERE / "node/probe.mjs", name] for name in ("ioredis", "ioredis6", "node-redis")
         },
-        suites={
-            "ioredis, node-redis and redlock": partial(on_own_nodes, "node", "locks.mjs"),
-            "redlock 4's own tests": redlock_suite,
-        },
+        suites={"ioredis, node-redis and redlock": partial(on_own_nodes, "node", "locks.mjs")},
+        timed_suites={"redlock 4's own tests": redlock_suite},
     ),
     "go": Language(prepare_go, locks=[WORK / "go/locks"], probes={"go-redis": [WORK / "go/probe"]}),
     "php": Language(partial(call, "php", "-l", "php/locks.php"), locks=["php", "php/locks.php"]),
@@ -196,6 +194,8 @@ def main(step, *names):
             in_parallel({name: partial(call, *each.locks, nodes=nodes) for name, each in languages.items()})
     elif step == "suites":
         in_parallel({title: job for each in languages.values() for title, job in each.suites.items()})
+        for each in languages.values():
+            in_parallel(each.timed_suites)
     elif step == "failover":
         if probes := {name: probe for each in languages.values() for name, probe in each.probes.items()}:
             failover.run(probes)
