@@ -229,15 +229,19 @@ fn whichever_sync_of_a_start_fails_the_error_names_the_disk_and_nothing_panics()
     let (dir, orders) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let order = orders.path().join("order");
     cut_after(20, dir.path(), 0, "on", &mut Answered::new());
-    let opens = |spared: &u32| {
+    let opens = |dir: &Path, spared: u32| {
         std::fs::write(&order, format!("sync EIO\nspare {spared}\n")).unwrap();
-        let mut child = spawn(dir.path(), &order, 1, "on");
+        let mut child = spawn(dir, &order, 1, "on");
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
         let said = lines.find_map(|line| line.unwrap().strip_prefix("@ ").map(str::to_owned));
         child.kill().unwrap();
         child.wait().unwrap();
         said.unwrap_or_else(|| panic!("a panic or another error after {spared} syncs")) == OPENED
     };
-    let syncs = (0..100).find(opens);
-    assert!(syncs > Some(5), "harness: it opened after {syncs:?} syncs");
+    let of_old = (0..100).find(|spared| opens(dir.path(), *spared));
+    let of_new = (0..100).find(|spared| opens(tempfile::tempdir().unwrap().path(), *spared));
+    assert!(
+        of_old.min(of_new) > Some(5),
+        "harness: it opened after {of_old:?} and {of_new:?} syncs"
+    );
 }

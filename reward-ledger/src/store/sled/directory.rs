@@ -11,10 +11,12 @@ use std::time::Duration;
 
 use super::barrier::Barrier;
 use super::config::SledConfig;
+use super::hold::LogHold;
 use super::rows::SledRows;
 use super::startup;
 use super::tree::Tree;
 use super::witness::Witness;
+use crate::core::Protections;
 use crate::error::{Cause, OpenError};
 use crate::store::schema::Tables as _;
 
@@ -131,6 +133,10 @@ fn check_and_sync(
     }
     barrier
         .sync_names(database)
+        .map_err(files(dir, "sync the database"))?;
+    // The format row may still be unwritten, and no watchdog runs yet.
+    LogHold::new(rows.db(), Protections::ALL)
+        .drain()
         .map_err(files(dir, "sync the database"))?;
     barrier
         .wait(rows.db(), |_| Ok(()))
