@@ -47,7 +47,7 @@ pub(super) enum FrameError {
     Damaged,
     #[error("the stream ended within a frame")]
     CutOff,
-    #[error("the stream failed")]
+    #[error("I/O error on the peer connection")]
     Io(#[from] io::Error),
 }
 

@@ -124,7 +124,7 @@ fn in_words(outcome: &ClaimOutcome) -> String {
     };
     let applied = applied.as_ref().map_or_else(
         || "the event has not been granted under this id".to_owned(),
-        ToString::to_string,
+        |receipt| format!("the event was already granted as {receipt}"),
     );
     format!("stale: token {presented} is below {seen}; {applied}")
 }

@@ -128,7 +128,7 @@ pub(super) struct Caller {
 pub(super) enum HandshakeError {
     #[error("{0}")]
     Refused(HandshakeRefusal),
-    #[error("the stream failed")]
+    #[error("I/O error during the peer handshake")]
     Io(#[from] io::Error),
 }
 
