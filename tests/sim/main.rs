@@ -109,6 +109,8 @@ fn seeds_with_every_kind_of_fault_break_no_rule_and_get_going_again() {
         "list shown",
         "updates read",
         "hash lock re-entered",
+        "lock waited for several names",
+        "lock grant repeated",
         "claim stale",
         "outside effect",
     ] {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tests::model::{DeadlineFrom, Guard, Pauses, Seen, Setup, Wrong, explore};
+use tests::model::{DeadlineFrom, Guard, Mode, Pauses, Presents, Seen, Setup, Wrong, explore};
 
 /// Everything that can happen there.
 const STEPS: [&str; 21] = [
@@ -132,4 +132,70 @@ fn deadlines_that_count_from_the_answer_let_two_hold_the_lease() {
     };
     let wrong = explore(setup).wrong.map(|(wrong, _)| wrong);
     assert_eq!(wrong, Some(Wrong::HeldTwice));
+}
+
+const READER_AND_WRITER: [Mode; 3] = [Mode::Shared, Mode::Exclusive, Mode::Exclusive];
+const SHARED_REFUSED: &str = "is refused as a stale shared holder";
+
+/// The third tick lets one holder expire while its co-holder keeps the name.
+#[test]
+fn co_holders_never_fence_each_other_out() {
+    let seen = expect_sound(Setup {
+        modes: [Mode::Shared; 3],
+        ticks: 3,
+        ..one_expiry(Guard::Full)
+    });
+    assert!(!seen.steps.contains("is told that somebody holds it"));
+    // A shared holder is refused only after the name has been free.
+    assert!(seen.steps.contains(SHARED_REFUSED));
+}
+
+#[test]
+fn a_shared_holder_is_refused_once_a_later_exclusive_holder_has_written() {
+    let seen = expect_sound(Setup {
+        modes: READER_AND_WRITER,
+        ..Setup::default()
+    });
+    assert!(seen.steps.contains(SHARED_REFUSED));
+    assert!(seen.steps.contains("is refused as stale"));
+}
+
+#[test]
+fn two_shared_holders_and_an_exclusive_one_obey_the_fencing_rule() {
+    expect_sound(Setup {
+        workers: 3,
+        modes: [Mode::Shared, Mode::Shared, Mode::Exclusive],
+        ..one_expiry(Guard::Full)
+    });
+}
+
+/// Control: no time passes, so both leases are valid.
+#[test]
+fn presenting_the_own_token_fences_out_a_valid_co_holder() {
+    let setup = Setup {
+        modes: [Mode::Shared; 3],
+        presents: Presents::OwnToken,
+        ticks: 0,
+        ..Setup::default()
+    };
+    let (wrong, path) = explore(setup).wrong.unwrap();
+    assert_eq!(wrong, Wrong::FencedOut, "{path:#?}");
+    assert!(path.last().unwrap().ends_with(SHARED_REFUSED), "{path:#?}");
+}
+
+/// Control: it is the ledger's fence that refuses the shared holder.
+#[test]
+fn without_fencing_a_shared_holder_writes_after_a_later_exclusive_one() {
+    let setup = Setup {
+        modes: READER_AND_WRITER,
+        ..one_expiry(Guard::NoFencing)
+    };
+    let (wrong, path) = explore(setup).wrong.unwrap();
+    assert_eq!(wrong, Wrong::TokensFell, "{path:#?}");
+    assert!(
+        path.last()
+            .unwrap()
+            .contains("A is answered with the first receipt"),
+        "{path:#?}"
+    );
 }

@@ -16,8 +16,8 @@ use super::{Guard, Wrong, resource, valid};
 const PLAYER: i64 = 42;
 const AMOUNT: i64 = 500;
 
-/// Who claims, and the token that it holds. The same again is a retry.
-type Claimed = (Who, FenceToken);
+/// Who claims, the token that it presents, and the turn of its grant. The same again is a retry.
+type Claimed = (Who, FenceToken, u8);
 
 /// What a claim was answered.
 #[derive(Debug, Clone, Copy)]
@@ -88,11 +88,16 @@ fn play(guard: Guard, claims: Vec<Claimed>) -> (Told, Book) {
         .allow_unfenced()
         .open();
     let (mut highest, mut fell, mut last) = (None, false, None);
-    for (who, token) in &claims {
+    let (mut latest_turn, mut misjudged) = (0, None);
+    for (who, token, turn) in &claims {
         let outcome = valid(at_once(ledger.claim(claim(guard, *who, *token))));
         if outcome.is_accepted() {
             fell |= highest > Some(*token);
             highest = highest.max(Some(*token));
+            misjudged = misjudged.or((*turn < latest_turn).then_some(Wrong::LateClaimAccepted));
+            latest_turn = latest_turn.max(*turn);
+        } else if *turn >= latest_turn {
+            misjudged = Some(Wrong::FencedOut);
         }
         last = Some(outcome);
     }
@@ -111,7 +116,7 @@ fn play(guard: Guard, claims: Vec<Claimed>) -> (Told, Book) {
     } else if report.granted < due || !report.is_clean() {
         Some(Wrong::BooksDiffer)
     } else {
-        None
+        misjudged
     };
     let book = Book {
         claims,

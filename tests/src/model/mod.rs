@@ -9,7 +9,7 @@
 //!                  ├─► store  (lease machine), course (watchdog)
 //!                  └─► books  (ledger; without a protection in a negative control)
 //! ```
-//! What it leaves out: queues, several leases, clocks of different rates. The simulation has them.
+//! What it leaves out: queues, several names, semaphores, clocks of different rates. The simulation has them.
 
 mod books;
 mod course;
@@ -24,7 +24,7 @@ use std::fmt;
 use lease_core::LeaseName;
 
 use steps::{Step, Steps};
-use world::World;
+use world::{Who, World};
 
 /// The step of time, in milliseconds: long enough for the client's margin to fit into one.
 const TICK_MS: u64 = 1_000;
@@ -46,6 +46,28 @@ pub struct Setup {
     pub pauses: Pauses,
     /// Where clients count a lease from.
     pub deadline: DeadlineFrom,
+    /// How workers A, B and C request the lease.
+    pub modes: [Mode; 3],
+    /// Which token workers send to the ledger.
+    pub presents: Presents,
+}
+
+/// How a worker requests the lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Mode {
+    /// With `LEASE.ACQUIRE`.
+    Exclusive,
+    /// With `LEASE.LOCK .. SHARED`.
+    Shared,
+}
+
+/// Which token a worker sends to the ledger. The two are equal for an exclusive lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Presents {
+    /// The fencing token, which co-holders have in common.
+    FencingToken,
+    /// The holder's own token: a negative control.
+    OwnToken,
 }
 
 /// What protects the event besides the lease. All but the first are negative controls.
@@ -88,8 +110,12 @@ pub enum Wrong {
     TokensFell,
     /// The ledger lacks what it acknowledged, or its own audit finds something.
     BooksDiffer,
-    /// Two workers hold the lease at once, each by its own clock.
+    /// Two workers hold the lease at once, each by its own clock, and one of them exclusively.
     HeldTwice,
+    /// A claim was refused as stale, although only co-holders and earlier holders had written.
+    FencedOut,
+    /// A claim was accepted after a later holder, which was not a co-holder, had written.
+    LateClaimAccepted,
 }
 
 /// What was seen of a world.
@@ -112,7 +138,15 @@ impl Default for Setup {
             guard: Guard::Full,
             pauses: Pauses::Happen,
             deadline: DeadlineFrom::Request,
+            modes: [Mode::Exclusive; 3],
+            presents: Presents::FencingToken,
         }
+    }
+}
+
+impl Setup {
+    fn mode(&self, who: Who) -> Mode {
+        self.modes.get(who as usize).copied().unwrap_or(Mode::Exclusive)
     }
 }
 

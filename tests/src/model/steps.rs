@@ -1,16 +1,15 @@
 //! What may happen next, and what comes of it.
-#![expect(clippy::wildcard_enum_match_arm, reason = "an acquire has no other answers")]
 
 use std::collections::HashMap;
 
 use lease_core::FenceToken;
-use lease_core::machine::Outcome;
+use lease_core::machine::{LockGrant, Outcome};
 
 use super::books::{Books, Told};
 use super::course::Course;
 use super::store::{Entry, Store};
-use super::world::{Answer, Lease, Who, Work, Worker, World};
-use super::{DeadlineFrom, Pauses, Setup, TICK_MS, Wrong};
+use super::world::{Answer, Grant, Lease, Who, Work, Worker, World};
+use super::{DeadlineFrom, Mode, Pauses, Presents, Setup, TICK_MS, Wrong};
 
 /// Who does what; nobody does what happens to all.
 pub(super) type Step = (Option<Who>, &'static str);
@@ -43,7 +42,7 @@ impl Steps {
         if let Some(wrong) = self.books.wrong(world.books) {
             return Err(wrong);
         }
-        if world.is_held_twice() {
+        if world.is_held_twice(self.setup.modes) {
             return Err(Wrong::HeldTwice);
         }
         let mut steps = Vec::new();
@@ -82,22 +81,28 @@ impl Steps {
 
     /// The log takes a request in.
     fn commit(&mut self, world: World, who: Who, sent: u64) -> Deed {
-        let (store, outcome) = self.store.apply(world.store, Entry::Acquire(who));
-        let (deed, worker) = match outcome {
-            Outcome::Granted {
-                token,
-                remaining_ms,
-                waited_ms: _,
-            } => {
-                let left = ticks(remaining_ms);
-                let answer = Answer { token, sent, left };
-                ("is granted the lease", Worker::Granted(answer))
+        let entry = Entry::Acquire(who, self.setup.mode(who));
+        let (store, outcome) = self.store.apply(world.store, entry);
+        let mut after = World { store, ..world };
+        let (deed, worker) = match (LockGrant::of(&outcome).as_slice(), &outcome) {
+            ([granted], _) => {
+                after.turns += u8::from(self.store.is_free(world.store));
+                let grant = Grant {
+                    token: granted.token,
+                    fence: granted.fence,
+                    turn: after.turns,
+                };
+                let left = ticks(granted.remaining_ms);
+                (
+                    "is granted the lease",
+                    Worker::Granted(Answer { grant, sent, left }),
+                )
             }
-            Outcome::Held(_) => ("is told that somebody holds it", Worker::Free),
-            Outcome::Ended { .. } => ("is told that its request is over", Worker::Done),
-            other => panic!("harness: an acquire was answered {other:?}"),
+            (_, Outcome::Held(_)) => ("is told that somebody holds it", Worker::Free),
+            (_, Outcome::Ended { .. }) => ("is told that its request is over", Worker::Done),
+            (_, other) => panic!("harness: an acquire was answered {other:?}"),
         };
-        (deed, World { store, ..world }.with(who, worker))
+        (deed, after.with(who, worker))
     }
 
     fn hear(&mut self, world: World, who: Who, answer: Answer) -> Deed {
@@ -105,7 +110,7 @@ impl Steps {
             DeadlineFrom::Request => answer.sent,
             DeadlineFrom::Answer => world.now,
         };
-        let lease = self.lease(answer.token, from, answer.left);
+        let lease = self.lease(answer.grant, from, answer.left);
         if lease.lost_at <= world.now {
             return ("hears of its grant too late", world.with(who, Worker::Done));
         }
@@ -114,10 +119,10 @@ impl Steps {
     }
 
     /// A lease that had `left` ticks to live, counted from `from`.
-    fn lease(&mut self, token: FenceToken, from: u64, left: u64) -> Lease {
+    fn lease(&mut self, grant: Grant, from: u64, left: u64) -> Lease {
         let course = self.courses.entry(left).or_insert_with(|| Course::of(left));
         Lease {
-            token,
+            grant,
             renew_at: from + course.renewed_after,
             lost_at: from + course.lost_after,
         }
@@ -131,7 +136,7 @@ impl Steps {
             }
             Work::Begun => vec![("sees that nobody has paid", go_on(Work::Paying))],
             Work::Paying | Work::Paused => self.pay(world, who, lease),
-            Work::Finished => vec![self.release(world, who, lease.token)],
+            Work::Finished => vec![self.release(world, who, lease.grant.token)],
         };
         if work == Work::Paying && self.setup.pauses == Pauses::Happen {
             deeds.push(("stands still, about to pay", go_on(Work::Paused)));
@@ -145,19 +150,27 @@ impl Steps {
 
     /// A claim reaches the ledger. Whoever stood still goes on with it before it looks at its clock.
     fn pay(&mut self, world: World, who: Who, lease: Lease) -> Vec<Deed> {
-        let (books, told) = self.books.claim(world.books, (who, lease.token));
+        let token = match self.setup.presents {
+            Presents::FencingToken => lease.grant.fence,
+            Presents::OwnToken => lease.grant.token,
+        };
+        let (books, told) = self.books.claim(world.books, (who, token, lease.grant.turn));
         let world = World { books, ..world };
         let go_on = |work| world.with(who, Worker::Holding(lease, work));
         let heard = match told {
             Told::Paid => ("pays", go_on(Work::Finished)),
             Told::PaidBefore => ("is answered with the first receipt", go_on(Work::Finished)),
+            Told::Stale if self.setup.mode(who) == Mode::Shared => (
+                "is refused as a stale shared holder",
+                world.with(who, Worker::Done),
+            ),
             Told::Stale => ("is refused as stale", world.with(who, Worker::Done)),
         };
         vec![heard, ("claims, and gets no answer", go_on(Work::Paying))]
     }
 
     fn renew(&mut self, world: World, who: Who, lease: Lease, work: Work) -> Vec<Deed> {
-        let (store, outcome) = self.store.apply(world.store, Entry::Renew(lease.token));
+        let (store, outcome) = self.store.apply(world.store, Entry::Renew(lease.grant.token));
         let Outcome::Renewed { remaining_ms } = outcome else {
             assert_eq!(store, world.store, "a late renewal changed the store");
             return vec![("renews too late", world)];
@@ -165,7 +178,7 @@ impl Steps {
         let world = World { store, ..world };
         let mut deeds = vec![("renews the lease, and gets no answer", world)];
         if work != Work::Paused {
-            let renewed = self.lease(lease.token, world.now, ticks(remaining_ms));
+            let renewed = self.lease(lease.grant, world.now, ticks(remaining_ms));
             let holding = Worker::Holding(renewed, work);
             deeds.push(("renews the lease", world.with(who, holding)));
         }

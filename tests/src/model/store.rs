@@ -5,19 +5,20 @@
 use std::collections::HashMap;
 
 use lease_core::machine::{
-    Acquire, Command, LeaseKey, LeaseMachine, Limits, Outcome, ReleaseCause, Renewal, Submission,
+    Acquire, Command, EntryBody, LeaseKey, LeaseMachine, Limits, Lock, MachineVersion, Operation, Outcome,
+    ReleaseCause, Renewal,
 };
-use lease_core::{Database, FenceToken, OwnerId, RequestId, Timestamp, Ttl};
+use lease_core::{Database, FenceToken, OwnerId, RequestId, Sharing, Timestamp, Ttl};
 
 use super::world::Who;
-use super::{TICK_MS, TTL_TICKS, resource, valid};
+use super::{Mode, TICK_MS, TTL_TICKS, resource, valid};
 
 /// An entry of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Entry {
     /// A tick has passed.
     Tick,
-    Acquire(Who),
+    Acquire(Who, Mode),
     Renew(FenceToken),
     Release(FenceToken),
 }
@@ -40,7 +41,8 @@ impl Store {
             ..Limits::default()
         };
         let floor = Command::RaiseTokenFloor { floor: 0 };
-        let begin = [Command::SetLimits(limits), floor];
+        let version = MachineVersion::LOCKS;
+        let begin = [Command::Activate { version }, Command::SetLimits(limits), floor];
         let mut machine = LeaseMachine::new();
         valid(machine.apply(Timestamp::ZERO, &begin));
         let mut store = Self {
@@ -62,15 +64,24 @@ impl Store {
         };
         let at = match entry {
             Entry::Tick => machine.now().after_millis(TICK_MS),
-            Entry::Acquire(_) | Entry::Renew(_) | Entry::Release(_) => machine.now(),
+            Entry::Acquire(..) | Entry::Renew(_) | Entry::Release(_) => machine.now(),
         };
-        let mut applied = valid(machine.apply_entry(at, &[Submission::from(command(entry))]));
-        let Some(outcome) = applied.outcomes.pop() else {
+        let mut body = EntryBody::default();
+        body.operations.push((None, operation(entry)));
+        let mut applying = valid(machine.begin_entry(at, body));
+        let applied = machine.continue_entry(&mut applying);
+        let Some(outcome) = applied.and_then(|mut applied| applied.outcomes.pop()) else {
             panic!("harness: {entry:?} was not answered");
         };
         let after = self.keep(machine);
         self.applied.insert((state, entry), (after, outcome.clone()));
         (after, outcome)
+    }
+
+    pub(super) fn is_free(&self, state: usize) -> bool {
+        self.machines
+            .get(state)
+            .is_some_and(|machine| machine.held_in(Database::ZERO) == 0)
     }
 
     fn keep(&mut self, machine: LeaseMachine) -> usize {
@@ -85,28 +96,41 @@ impl Store {
     }
 }
 
-fn command(entry: Entry) -> Command {
+fn operation(entry: Entry) -> Operation {
     let key = LeaseKey::new(Database::ZERO, resource());
+    let owner = |who: Who| valid(OwnerId::new(format!("{who:?}")));
+    let ttl = valid(Ttl::from_millis(TTL_TICKS * TICK_MS));
+    // The same each time: whoever got no answer asks again.
+    let request = valid(RequestId::new("1"));
     match entry {
-        Entry::Tick => Command::Tick,
-        Entry::Acquire(who) => Command::Acquire(Acquire {
+        Entry::Tick => Command::Tick.into(),
+        Entry::Acquire(who, Mode::Exclusive) => Operation::Command(Command::Acquire(Acquire {
             key,
-            owner: valid(OwnerId::new(format!("{who:?}"))),
-            ttl: valid(Ttl::from_millis(TTL_TICKS * TICK_MS)),
+            owner: owner(who),
+            ttl,
             wait: None,
-            // The same each time: whoever got no answer asks again.
-            request: Some(valid(RequestId::new("1"))),
+            request: Some(request),
             metadata: None,
-        }),
-        Entry::Renew(token) => Command::Renew(Renewal {
+        })),
+        Entry::Acquire(who, Mode::Shared) => Operation::Lock(Box::new(Lock {
+            database: Database::ZERO,
+            names: resource().into(),
+            sharing: Some(Sharing::SHARED),
+            owner: owner(who),
+            ttl,
+            wait: None,
+            request,
+            metadata: None,
+        })),
+        Entry::Renew(token) => Operation::Command(Command::Renew(Renewal {
             key,
             token,
             ttl: None,
-        }),
-        Entry::Release(token) => Command::Release {
+        })),
+        Entry::Release(token) => Operation::Command(Command::Release {
             key,
             token,
             cause: ReleaseCause::Holder,
-        },
+        }),
     }
 }

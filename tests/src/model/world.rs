@@ -2,7 +2,7 @@
 
 use lease_core::FenceToken;
 
-use super::TTL_TICKS;
+use super::{Mode, TTL_TICKS};
 
 /// A worker's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -31,9 +31,18 @@ pub(super) enum Worker {
     Done,
 }
 
+/// The tokens of a grant, and its place in the order of holders.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Grant {
+    pub(super) token: FenceToken,
+    pub(super) fence: FenceToken,
+    /// The value of [`World::turns`] at the grant. Co-holders have the same turn.
+    pub(super) turn: u8,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Answer {
-    pub(super) token: FenceToken,
+    pub(super) grant: Grant,
     /// When its request was sent.
     pub(super) sent: u64,
     /// Ticks that the lease had to live when its entry was applied.
@@ -43,7 +52,7 @@ pub(super) struct Answer {
 /// A lease as its holder sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Lease {
-    pub(super) token: FenceToken,
+    pub(super) grant: Grant,
     pub(super) renew_at: u64,
     pub(super) lost_at: u64,
 }
@@ -63,6 +72,8 @@ pub(super) enum Work {
 pub(super) struct World {
     pub(super) now: u64,
     pub(super) elections: u64,
+    /// How often the name was granted while it was free. It orders the holders without relying on their tokens.
+    pub(super) turns: u8,
     pub(super) store: usize,
     pub(super) books: usize,
     pub(super) workers: [Worker; Who::ALL.len()],
@@ -78,6 +89,7 @@ impl World {
         Self {
             now: 0,
             elections: 0,
+            turns: 0,
             store: 0,
             books: 0,
             workers,
@@ -117,17 +129,21 @@ impl World {
         }
     }
 
-    /// Whether two workers hold the lease at once, each by its own clock.
-    pub(super) fn is_held_twice(&self) -> bool {
-        let holders = self.workers.iter().filter(|worker| worker.holds(self.now));
-        holders.count() > 1
+    /// Whether two workers hold the lease at once, each by its own clock, and one of them exclusively.
+    pub(super) fn is_held_twice(&self, modes: [Mode; 3]) -> bool {
+        let mut holders = self
+            .workers
+            .iter()
+            .zip(modes)
+            .filter(|(worker, _)| worker.holds(self.now));
+        holders.clone().count() > 1 && holders.any(|(_, mode)| mode == Mode::Exclusive)
     }
 
     /// The token that a worker holds or is about to hear of.
     pub(super) fn token(&self, who: Who) -> Option<FenceToken> {
         match self.workers.get(who as usize)? {
-            Worker::Granted(answer) => Some(answer.token),
-            Worker::Holding(lease, _) => Some(lease.token),
+            Worker::Granted(answer) => Some(answer.grant.token),
+            Worker::Holding(lease, _) => Some(lease.grant.token),
             Worker::Free | Worker::Asking { .. } | Worker::Done => None,
         }
     }
@@ -162,7 +178,7 @@ impl Lease {
     /// The same, long over.
     const fn over(self) -> Self {
         Self {
-            token: self.token,
+            grant: self.grant,
             renew_at: 0,
             lost_at: 0,
         }

@@ -41,10 +41,10 @@ branches! {
 branches! { EndReason: Expired Released Forced Superseded Overridden Orphaned Cancelled Unknown }
 branches! { Verdict: Delivered Again Unheard Dead Released }
 branches! {
-    Refusal: Limit TooManyRenewals TooManyKeys HeldOff Quota StaleIncarnation;
+    Refusal: Limit TooManyRenewals TooManyKeys HeldOff Quota StaleIncarnation LimitMismatch;
     // It takes a copy that overtakes its original, which is too rare to be demanded.
     Self::NotRemembered => "Refusal::NotRemembered";
-    // NoTokenFloor, TokensExhausted, AttachmentInUse, VersionBelowActive; and new ones, since the enum is open.
+    // NoTokenFloor, TokensExhausted, AttachmentInUse, VersionBelowActive, RequestReused; and new ones, since the enum is open.
     _ => FORBIDDEN
 }
 

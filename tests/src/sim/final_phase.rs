@@ -9,6 +9,7 @@ use lease_store::runtime::AsyncRuntime as _;
 use lease_store::simulation::NodeRt;
 
 use super::client::{lease_name, millis, owner_id, ttl_of};
+use super::locks;
 use super::note::{now, wait_until};
 use super::stage::{Stage, Standing};
 use super::wire::at_node;
@@ -47,6 +48,11 @@ pub(super) async fn run(stage: &Stage, names: &[String]) {
             "not all nodes serve within {SERVE_WITHIN:?} after the last fault"
         ));
         return;
+    }
+    if !locks::take_all(stage, GRANT_WITHIN).await {
+        stage.notes().wrong(format!(
+            "the names of LEASE.LOCK cannot be acquired together within {GRANT_WITHIN:?}"
+        ));
     }
     for (name, node) in names.iter().zip(stage.ids().into_iter().cycle()) {
         if !every_lease_can_be_had(stage, node, name).await {

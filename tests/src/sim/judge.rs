@@ -29,6 +29,7 @@ pub(super) fn judge(noted: &mut Noted, remembered: Micros) -> Vec<String> {
     noted.coverage.add("ends judged", judged.ends);
     noted.coverage.add("times judged", judged.told);
     wrong.extend(overlaps(&noted.beliefs));
+    wrong.extend(noted.locks.check(&noted.losses, remembered, &mut noted.coverage));
     wrong.extend(anomalies(&noted.lists));
     wrong.extend(miscounts(&noted.accesses));
     noted.books.issued = books::issued(&noted.records);

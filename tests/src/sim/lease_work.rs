@@ -158,7 +158,7 @@ impl Client {
     }
 
     /// The true time at which the client's clock shows a point that lies ahead, rounded down.
-    fn true_time_of(&self, local: Duration) -> Micros {
+    pub(super) fn true_time_of(&self, local: Duration) -> Micros {
         let ahead = local.saturating_sub(self.local()).as_nanos();
         let rate = u128::try_from(1_000_000_i64 + i64::from(self.ppm)).unwrap_or(1_000_000);
         let ahead_us = ahead * 1_000 / rate;

@@ -26,6 +26,7 @@ mod keys;
 mod lasting;
 mod lease_work;
 mod lists;
+mod locks;
 mod note;
 mod orders;
 mod plan;

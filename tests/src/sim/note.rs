@@ -11,6 +11,7 @@ use lease_store::simulation::{NodeRt, true_time};
 use super::belief::Belief;
 use super::coverage::Coverage;
 use super::lists::{ListAnswer, ListCall};
+use super::locks::Locks;
 use super::updates::Access;
 use crate::books::Books;
 use crate::history::{Micros, Outage, Record};
@@ -32,6 +33,7 @@ struct Inside {
     beliefs: Vec<Belief>,
     lists: Vec<ListCall>,
     accesses: Vec<Access>,
+    locks: Locks,
     losses: Vec<Micros>,
     books: Books,
     trace: Vec<String>,
@@ -54,6 +56,7 @@ pub(super) struct Noted {
     pub(super) beliefs: Vec<Belief>,
     pub(super) lists: Vec<ListCall>,
     pub(super) accesses: Vec<Access>,
+    pub(super) locks: Locks,
     /// When a whole cluster was lost, to be restored from a backup.
     pub(super) losses: Vec<Micros>,
     pub(super) books: Books,
@@ -107,6 +110,11 @@ impl Notes {
     /// Writes into the books of the ledger; `write` notes nothing else.
     pub(super) fn books<T>(&self, write: impl FnOnce(&mut Books) -> T) -> T {
         write(&mut self.lock().books)
+    }
+
+    /// Records an observation of `LEASE.LOCK`. `write` must not use the notes.
+    pub(super) fn locks<T>(&self, write: impl FnOnce(&mut Locks) -> T) -> T {
+        write(&mut self.lock().locks)
     }
 
     /// All nodes are gone for good: the next ones have another log.
@@ -223,6 +231,7 @@ impl Notes {
             beliefs: inside.beliefs,
             lists: inside.lists,
             accesses: inside.accesses,
+            locks: inside.locks,
             losses: inside.losses,
             books: inside.books,
             trace: inside.trace,

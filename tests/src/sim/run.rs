@@ -15,6 +15,7 @@ use super::coverage::{Coverage, STEPS};
 use super::faults::{self, USUAL_LINK};
 use super::judge::judge;
 use super::lasting::Lasting;
+use super::locks::{self, Burst};
 use super::note::{Noted, wait_until};
 use super::orders::without_order;
 use super::plan::{Length, Plan};
@@ -153,7 +154,7 @@ fn raise(seed: u64, plan: &Plan, limits: Limits, random: &mut Random) -> Stage {
 async fn scenario(seed: u64, plan: &Plan, lasting: Lasting, random: &mut Random) -> Noted {
     let stage = raise(seed, plan, lasting.limits(), random);
     drop(NodeRt::spawn(watch::outages(stage.clone())));
-    let clients = start_clients(&stage, plan, random);
+    let clients = start_clients(seed, &stage, plan, random);
     rewards::start(&stage);
     faults::start(&stage, plan, lasting, random);
     let is_over = || match plan.safety {
@@ -187,17 +188,27 @@ fn end(stage: &Stage) -> Noted {
     stage.notes().take()
 }
 
-fn start_clients(stage: &Stage, plan: &Plan, random: &mut Random) -> Vec<simulation::NodeJoinHandle<()>> {
-    let client = |id: u32| {
+fn start_clients(
+    seed: u64,
+    stage: &Stage,
+    plan: &Plan,
+    random: &mut Random,
+) -> Vec<simulation::NodeJoinHandle<()>> {
+    // A separate generator, so that the lock workload does not change which faults a seed draws.
+    let mut of_locks = Random::new(seed ^ 0x10c5);
+    let burst = Burst::draw(&mut of_locks);
+    let mut tasks = Vec::new();
+    for id in 0..plan.clients {
         let process = CLIENTS_FROM + u64::from(id);
         let rate = ClockRate {
             ppm: skew(random, plan.skew_ppm),
             ahead: Duration::from_millis(random.below(1_000_000)),
         };
         simulation::begin(process, rate, Steps::Prompt);
-        let (stage, random, names) = (stage.clone(), Random::new(random.bits()), plan.names);
-        NodeRt::spawn_on(process, async move {
-            let client = Client {
+        // The client is built in its own process, because it reads that process's clock.
+        let client = |random: &mut Random| {
+            let (stage, random, names) = (stage.clone(), Random::new(random.bits()), plan.names);
+            move || Client {
                 stage,
                 id,
                 random,
@@ -206,11 +217,18 @@ fn start_clients(stage: &Stage, plan: &Plan, random: &mut Random) -> Vec<simulat
                 requests: 0,
                 old: Vec::new(),
                 names,
-            };
-            client.run().await;
-        })
-    };
-    (0..plan.clients).map(client).collect()
+            }
+        };
+        let main = client(random);
+        tasks.push(NodeRt::spawn_on(process, async move { main().run().await }));
+        if id < locks::CLIENTS {
+            let second = client(&mut of_locks);
+            tasks.push(NodeRt::spawn_on(process, async move {
+                second().run_locks(burst).await
+            }));
+        }
+    }
+    tasks
 }
 
 fn text_of(panic: &(dyn std::any::Any + Send)) -> String {
