@@ -186,7 +186,7 @@ impl LeaseMachine {
             let Some(wait) = self.take_wait(head) else { break };
             let granted = blocked.and_then(|_| match wait.is_plain() {
                 true => self
-                    .issue_token()
+                    .admit_plain_wait(slot, scope)
                     .map(|token| self.grant_wait(slot, &wait, token, effects)),
                 false => self.grant_lock_wait(&wait, effects),
             });
@@ -203,6 +203,16 @@ impl LeaseMachine {
             }
         }
         self.leases.forget_if_idle(slot);
+    }
+
+    /// Draws the token of an exclusive waiter. It usually replaces a holder, and so fits the limits. But a name that was
+    /// reserved had no holder.
+    fn admit_plain_wait(&mut self, slot: Slot, scope: Scope) -> Result<FenceToken, Refusal> {
+        if let Some(record) = self.leases.get(slot).filter(|_| scope == Scope::AnyNames) {
+            self.check_limit(LimitKind::Leases, self.leases.held(), 1)?;
+            self.leases.quotas().check(&record.key, Used::Leases, |_| 0)?;
+        }
+        self.issue_token()
     }
 
     fn grant_wait(

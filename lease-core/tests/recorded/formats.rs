@@ -4,9 +4,11 @@
 
 use std::fmt::Write as _;
 
-use lease_core::Timestamp;
-use lease_core::machine::codec::{BODY_FORMAT, EncodedCommand, join, split};
-use lease_core::machine::{Command, LeaseMachine, Limits, Submission};
+use lease_core::machine::codec::{BODY_FORMAT, EncodedCommand, decode_body, join, split};
+use lease_core::machine::{Command, LeaseMachine, Limits, Lock, MachineVersion, Operation, Submission, Wait};
+use lease_core::{
+    Attachment, Database, LeaseName, LeaseNames, Metadata, OwnerId, RequestId, Sharing, Timestamp, Ttl,
+};
 
 use crate::{parse, record};
 
@@ -274,4 +276,102 @@ fn a_snapshot_is_written_as_recorded_and_what_was_recorded_is_read() {
         (6, 3, 8, 10)
     );
     assert_eq!(stats.last_token, 4_112);
+}
+
+/// Locks in every mode, each with the body of an entry that holds it alone. The last two have to wait.
+fn locks() -> [(Operation, &'static str); 4] {
+    let lock = |names: &[&str], sharing, number: u64| {
+        let names = Vec::from_iter(names.iter().map(|name| LeaseName::new(*name).unwrap()));
+        let attachment = Attachment {
+            node: 1,
+            incarnation: 2,
+            number,
+        };
+        Operation::Lock(Box::new(Lock {
+            database: Database::new(3).unwrap(),
+            names: LeaseNames::try_from(names).unwrap(),
+            sharing,
+            owner: OwnerId::new("w").unwrap(),
+            ttl: Ttl::from_millis(5_000).unwrap(),
+            wait: (number > 1).then_some(Wait {
+                for_ms: 9_000,
+                attachment,
+            }),
+            request: RequestId::new(format!("r{number}").as_str()).unwrap(),
+            metadata: (number > 1).then(|| Metadata::new("m").unwrap()),
+        }))
+    };
+    [
+        (
+            lock(&["a"], Some(Sharing::SHARED), 1),
+            "0113000000fe03030101610100010177fb88130002723100",
+        ),
+        (
+            lock(&["s"], Sharing::semaphore(300, 2).ok(), 2),
+            "011e000000fe03030101730101fb2c01020177fb881301fb282301020202723201016d",
+        ),
+        (
+            lock(&["b", "a"], None, 3),
+            "011b000000fe03030201620161000177fb881301fb282301020302723301016d",
+        ),
+        (
+            lock(&["s"], Sharing::semaphore(300, 299).ok(), 4),
+            "0120000000fe03030101730101fb2c01fb2b010177fb881301fb282301020402723401016d",
+        ),
+    ]
+}
+
+/// The state after [`locks`]: the header, two shared names with a co-holder each, two waits and the closing item.
+const LOCK_SNAPSHOT: &str = "4c534d0a01
+    29000000 04fc00093d00fc00000080fca0860100fb1027fc00093d00fb60eafc40420f00040114020000000000
+    26000000 0b0301611173686172656420283120686f6c646572291101fdffffffffffffffff0000000000
+    17000000 0c03016101771201fb891301fb88130001027231000001
+    34000000 0b0301731c73656d6170686f7265202832206f6620333030207065726d697473291302fdffffffffffffffff0000000001fb2c01
+    1c000000 0c03017301771402fb8a1301fb881301016d010272320001fb2c0102
+    1e000000 0d010301620177fb881301016d0102723301020303fb2b23000103016100
+    22000000 0d020301730177fb881301016d0102723401020404fb2c2300000101fb2c01fb2b01
+    02000000 0406";
+
+fn operation_body(operation: &Operation) -> Vec<u8> {
+    join(&[EncodedCommand::of_operation(operation).unwrap()])
+        .unwrap()
+        .to_vec()
+}
+
+#[test]
+fn locks_are_written_as_recorded_and_what_was_recorded_is_read() {
+    let written = locks().map(|(lock, _)| hex::encode(operation_body(&lock)));
+    assert_eq!(written, locks().map(|(_, recorded)| recorded), "{BODY_ADVICE}");
+    for (lock, recorded) in locks() {
+        assert_eq!(
+            decode_body(&from_hex(recorded)).unwrap().operations,
+            [(None, lock)]
+        );
+    }
+}
+
+#[test]
+fn a_snapshot_with_locks_is_written_as_recorded_and_what_was_recorded_is_read() {
+    let mut machine = LeaseMachine::new();
+    let version = MachineVersion::LOCKS;
+    let start = [
+        Command::Activate { version },
+        Command::RaiseTokenFloor { floor: 16 },
+    ];
+    machine.apply(Timestamp::ZERO, &start).unwrap();
+    for (at, (lock, _)) in (1..).zip(locks()) {
+        let body = decode_body(&operation_body(&lock)).unwrap();
+        let mut entry = machine.begin_entry(Timestamp::from_millis(at), body).unwrap();
+        machine.continue_entry(&mut entry).unwrap();
+    }
+    let bytes = from_hex(LOCK_SNAPSHOT);
+    assert_eq!(
+        hex::encode(written(&machine)),
+        hex::encode(&bytes),
+        "{SNAPSHOT_ADVICE}"
+    );
+    let read = LeaseMachine::decode(&mut bytes.as_slice()).expect(SNAPSHOT_ADVICE);
+    assert_eq!(written(&read), bytes, "{SNAPSHOT_ADVICE}");
+    let stats = read.stats();
+    assert_eq!((stats.leases, stats.waiters, stats.requests), (2, 2, 5));
 }

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::properties::{cases, run};
+use super::properties::{cases, commands_of, run};
 use super::steps::{Step, beginning, command, steps};
 use super::words::{key, owner, snapshot_of, ttl};
 use crate::machine::{
@@ -24,8 +24,8 @@ proptest! {
         let now = machine.now();
         // Memory whose time is over goes with the next entry, whatever that holds.
         machine.apply(now, &[Command::Tick]).unwrap();
-        let step = Step { later_ms: 0, commands: vec![command] };
-        let commands = step.commands(machine.stats().last_token);
+        let step = Step { later_ms: 0, operations: vec![command.into()] };
+        let commands = commands_of(&step.operations(machine.stats().last_token)).unwrap();
         if let Some(foreseen) = machine.idle_outcome(now, &commands[0]) {
             let bytes = snapshot_of(&machine);
             let applied = machine.apply(now, &commands).unwrap();

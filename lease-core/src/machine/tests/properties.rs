@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::model::Model;
-use super::steps::{Step, all_keys, beginning, command, steps};
+use super::steps::{Step, all_keys, beginning, exclusive_steps, steps};
 use super::words::{reloaded, snapshot_of};
-use crate::machine::{Applied, Command, Effect, LeaseMachine, Outcome};
+use crate::machine::{Applied, Command, Effect, EntryBody, LeaseMachine, Operation, Outcome};
 use crate::types::{Attachment, Timestamp};
 
 /// So many cases; `PROPTEST_CASES` (256 if unset) makes it more or fewer in proportion.
@@ -23,21 +23,66 @@ fn apply(machine: &mut LeaseMachine, at: u64, commands: &[Command]) -> Applied {
     machine.apply(Timestamp::from_millis(at), commands).unwrap()
 }
 
+/// The commands of an entry that has no other operations.
+pub(super) fn commands_of(operations: &[Operation]) -> Option<Vec<Command>> {
+    let command = |operation: &Operation| match operation {
+        Operation::Command(command) => Some(command.clone()),
+        _ => None,
+    };
+    operations.iter().map(command).collect()
+}
+
+fn operations_of(commands: &[Command]) -> Vec<Operation> {
+    commands.iter().cloned().map(Operation::from).collect()
+}
+
+/// Applies an entry through the oldest interface that takes it, so that both are tested.
+pub(super) fn apply_operations(machine: &mut LeaseMachine, at: u64, operations: &[Operation]) -> Applied {
+    if let Some(commands) = commands_of(operations) {
+        return apply(machine, at, &commands);
+    }
+    let body = EntryBody {
+        wall_ms: None,
+        operations: operations
+            .iter()
+            .map(|operation| (None, operation.clone()))
+            .collect(),
+    };
+    let mut entry = machine.begin_entry(Timestamp::from_millis(at), body).unwrap();
+    (0..=operations.len())
+        .find_map(|_| machine.continue_entry(&mut entry))
+        .unwrap()
+}
+
+/// The same operations, each in an entry of its own.
+pub(super) fn one_by_one(steps: &[Step]) -> Vec<Step> {
+    let mut single = Vec::new();
+    for step in steps {
+        for (index, operation) in step.operations.iter().enumerate() {
+            single.push(Step {
+                later_ms: if index == 0 { step.later_ms } else { 0 },
+                operations: vec![operation.clone()],
+            });
+        }
+    }
+    single
+}
+
 /// A machine that has seen `beginning` and `steps`, and each entry as it was applied.
-pub(super) fn run(beginning: &[Command], steps: &[Step]) -> (LeaseMachine, Vec<(u64, Vec<Command>)>) {
+pub(super) fn run(beginning: &[Command], steps: &[Step]) -> (LeaseMachine, Vec<(u64, Vec<Operation>)>) {
     let mut machine = LeaseMachine::new();
-    let mut entries = vec![(0, beginning.to_vec())];
+    let mut entries = vec![(0, operations_of(beginning))];
     apply(&mut machine, 0, beginning);
     for step in steps {
         let entry = entry_after(&machine, step);
-        apply(&mut machine, entry.0, &entry.1);
+        apply_operations(&mut machine, entry.0, &entry.1);
         entries.push(entry);
     }
     (machine, entries)
 }
 
-fn entry_after(machine: &LeaseMachine, step: &Step) -> (u64, Vec<Command>) {
-    let commands = step.commands(machine.stats().last_token);
+pub(super) fn entry_after(machine: &LeaseMachine, step: &Step) -> (u64, Vec<Operation>) {
+    let commands = step.operations(machine.stats().last_token);
     (step.stamp(machine.now().as_millis()), commands)
 }
 
@@ -46,18 +91,20 @@ fn agree(machine: &LeaseMachine, model: &Model) -> Result<(), TestCaseError> {
     prop_assert_eq!(machine.stats(), model.stats());
     for key in all_keys() {
         prop_assert_eq!(machine.get(&key), model.get(&key));
+        prop_assert_eq!(machine.holders(&key, usize::MAX), model.holders(&key));
     }
     prop_assert_eq!(machine.check(), Ok(()));
     Ok(())
 }
 
 /// Who was answered `Queued` and is told nothing yet, from the answers alone.
-fn note_parked(parked: &mut BTreeSet<Attachment>, command: &Command, applied: &Applied) {
-    let queued = match (command, applied.outcomes.first()) {
-        (Command::Acquire(acquire), Some(Outcome::Queued)) => acquire.wait.map(|wait| wait.attachment),
+fn note_parked(parked: &mut BTreeSet<Attachment>, operation: &Operation, applied: &Applied) {
+    let queued = match (operation, applied.outcomes.first()) {
+        (Operation::Command(Command::Acquire(acquire)), Some(Outcome::Queued)) => acquire.wait,
+        (Operation::Lock(lock), Some(Outcome::Queued)) => lock.wait,
         _ => None,
     };
-    let mut queued_again = queued;
+    let mut queued_again = queued.map(|wait| wait.attachment);
     for effect in &applied.effects {
         let Effect::Woken { attachment, .. } = effect else {
             continue;
@@ -70,7 +117,7 @@ fn note_parked(parked: &mut BTreeSet<Attachment>, command: &Command, applied: &A
 }
 
 proptest! {
-    #![proptest_config(cases(1_500))]
+    #![proptest_config(cases(3_000))]
 
     #[test]
     fn the_machine_and_the_naive_model_agree_in_all_that_shows(
@@ -79,10 +126,10 @@ proptest! {
     ) {
         let (mut machine, mut model) = (LeaseMachine::new(), Model::new());
         apply(&mut machine, 0, &beginning);
-        model.apply(Timestamp::ZERO, &beginning);
+        model.apply(Timestamp::ZERO, &operations_of(&beginning));
         for step in &steps {
             let (at, commands) = entry_after(&machine, step);
-            let applied = apply(&mut machine, at, &commands);
+            let applied = apply_operations(&mut machine, at, &commands);
             let expected = model.apply(Timestamp::from_millis(at), &commands);
             prop_assert_eq!(&applied.outcomes, &expected.outcomes, "of {:?} at {}", commands, at);
             prop_assert_eq!(&applied.effects, &expected.effects, "of {:?} at {}", commands, at);
@@ -92,21 +139,20 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(cases(300))]
+    #![proptest_config(cases(500))]
 
     #[test]
     fn everybody_who_queues_is_told_the_end_of_it_exactly_once(
-        steps in prop::collection::vec((0..40_i64, command()), 1..60),
+        steps in steps(30),
     ) {
         let (mut machine, mut model) = (LeaseMachine::new(), Model::new());
         let mut parked = BTreeSet::new();
         let floor = [Command::RaiseTokenFloor { floor: 0 }];
         apply(&mut machine, 0, &floor);
-        model.apply(Timestamp::ZERO, &floor);
-        for (later_ms, command) in steps {
-            let step = Step { later_ms, commands: vec![command] };
+        model.apply(Timestamp::ZERO, &operations_of(&floor));
+        for step in one_by_one(&steps) {
             let (at, commands) = entry_after(&machine, &step);
-            let applied = apply(&mut machine, at, &commands);
+            let applied = apply_operations(&mut machine, at, &commands);
             model.apply(Timestamp::from_millis(at), &commands);
             note_parked(&mut parked, &commands[0], &applied);
             prop_assert_eq!(&parked, &model.parked(), "after {:?} at {}", commands, at);
@@ -120,7 +166,7 @@ proptest! {
         let mut last = machine.stats().last_token;
         for step in &steps {
             let (at, commands) = entry_after(&machine, step);
-            for effect in apply(&mut machine, at, &commands).effects {
+            for effect in apply_operations(&mut machine, at, &commands).effects {
                 if let Effect::Granted { token, .. } = effect {
                     prop_assert!(token.get() > last, "{} after {}", token, last);
                     last = token.get();
@@ -132,13 +178,13 @@ proptest! {
     }
 
     #[test]
-    fn two_holds_of_a_name_never_overlap(beginning in beginning(), steps in steps(60)) {
+    fn two_holds_of_a_name_never_overlap(beginning in beginning(), steps in exclusive_steps(60)) {
         let mut machine = LeaseMachine::new();
         apply(&mut machine, 0, &beginning);
         let mut held = std::collections::BTreeMap::new();
         for step in &steps {
             let (at, commands) = entry_after(&machine, step);
-            for effect in apply(&mut machine, at, &commands).effects {
+            for effect in apply_operations(&mut machine, at, &commands).effects {
                 match effect {
                     Effect::Granted { key, token, .. } => {
                         prop_assert_eq!(held.insert(key, token), None);
@@ -167,8 +213,8 @@ proptest! {
         prop_assert_eq!(snapshot_of(&loaded), snapshot_of(&straight));
         for step in &after {
             let (at, commands) = entry_after(&straight, step);
-            let expected = apply(&mut straight, at, &commands);
-            let applied = apply(&mut loaded, at, &commands);
+            let expected = apply_operations(&mut straight, at, &commands);
+            let applied = apply_operations(&mut loaded, at, &commands);
             prop_assert_eq!(applied.outcomes, expected.outcomes);
             prop_assert_eq!(applied.effects, expected.effects);
             prop_assert_eq!(loaded.next_due(), straight.next_due());
@@ -186,7 +232,7 @@ proptest! {
         let (straight, entries) = run(&beginning, &steps);
         let mut replica = LeaseMachine::new();
         for (index, (at, commands)) in entries.iter().enumerate() {
-            apply(&mut replica, *at, commands);
+            apply_operations(&mut replica, *at, commands);
             if installs.iter().any(|install| install.index(entries.len()) == index) {
                 replica = reloaded(&replica);
             }
@@ -200,7 +246,7 @@ proptest! {
         let (view, bytes) = (machine.view(), snapshot_of(&machine));
         for step in &after {
             let (at, commands) = entry_after(&machine, step);
-            apply(&mut machine, at, &commands);
+            apply_operations(&mut machine, at, &commands);
         }
         let mut later = Vec::new();
         view.encode(&mut later).unwrap();
@@ -213,18 +259,19 @@ proptest! {
     fn how_commands_are_grouped_into_entries_of_one_stamp_decides_nothing(
         beginning in beginning(),
         before in steps(30),
-        commands in prop::collection::vec(command(), 1..12),
+        after in steps(7),
     ) {
         let (mut together, _) = run(&beginning, &before);
-        let step = Step { later_ms: 7, commands };
+        let operations = after.into_iter().flat_map(|step| step.operations).collect();
+        let step = Step { later_ms: 7, operations };
         let (at, mut commands) = entry_after(&together, &step);
-        commands.retain(|command| !matches!(command, Command::SetLimits(_)));
+        commands.retain(|command| !matches!(command, Operation::Command(Command::SetLimits(_))));
         apply(&mut together, at, &[Command::Tick]);
         let mut apart = together.clone();
-        let expected = apply(&mut together, at, &commands);
+        let expected = apply_operations(&mut together, at, &commands);
         let (mut outcomes, mut effects) = (Vec::new(), Vec::new());
         for command in &commands {
-            let applied = apply(&mut apart, at, std::slice::from_ref(command));
+            let applied = apply_operations(&mut apart, at, std::slice::from_ref(command));
             outcomes.extend(applied.outcomes);
             effects.extend(applied.effects);
         }

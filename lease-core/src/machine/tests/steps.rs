@@ -3,33 +3,37 @@
 use proptest::prelude::*;
 use proptest::sample::select;
 
+use super::lock_steps::lock_steps;
 use super::words::{key, node_started, owner, parked_at, request, ttl};
 use crate::limits::ISSUED_TOKEN_MAX;
 use crate::machine::{
-    Acquire, Command, Expected, KeyCommand, LeaseKey, Limits, MachineVersion, ManyCondition, ReleaseCause,
-    Renewal, Set, SetCondition, SetExpiry, Sighting, TtlCondition, Wait, Watched, digest,
+    Acquire, Command, Expected, KeyCommand, LeaseKey, Limits, MachineVersion, ManyCondition, Operation,
+    ReleaseCause, Renewal, Set, SetCondition, SetExpiry, Sighting, TtlCondition, Wait, Watched, digest,
 };
 use crate::types::{
     Attachment, Database, FenceToken, Metadata, OwnerId, RequestId, SharedBytes, Timestamp, Ttl,
 };
 
-/// An entry: how much later than the one before, and its commands. Tokens in it count backwards from the last one
+/// An entry: how much later than the one before, and its operations. Tokens in it count backwards from the last one
 /// issued, so that a shorter history still means the same by them.
 #[derive(Debug, Clone)]
 pub(super) struct Step {
     pub(super) later_ms: i64,
-    pub(super) commands: Vec<Command>,
+    pub(super) operations: Vec<Operation>,
 }
 
 impl Step {
-    /// The commands, with tokens as they are after `last` was issued.
-    pub(super) fn commands(&self, last: u64) -> Vec<Command> {
+    /// The operations, with tokens as they are after `last` was issued.
+    pub(super) fn operations(&self, last: u64) -> Vec<Operation> {
         let real = |back: FenceToken| {
             let number = last.saturating_sub(back.get().saturating_sub(1)).max(1);
             FenceToken::new(number).unwrap()
         };
-        let mut commands = self.commands.clone();
-        for command in &mut commands {
+        let mut operations = self.operations.clone();
+        for operation in &mut operations {
+            let Operation::Command(command) = operation else {
+                continue;
+            };
             match command {
                 Command::Renew(renewal) => renewal.token = real(renewal.token),
                 Command::Release { token, .. }
@@ -49,7 +53,7 @@ impl Step {
                 _ => {}
             }
         }
-        commands
+        operations
     }
 
     /// The time of this entry, after one at `now`. A stamp may lie behind; so far ahead that time saturates is rare.
@@ -58,7 +62,13 @@ impl Step {
     }
 }
 
+/// A history with or without locks.
 pub(super) fn steps(most: usize) -> impl Strategy<Value = Vec<Step>> {
+    prop_oneof![exclusive_steps(most).boxed(), lock_steps(most).boxed()]
+}
+
+/// A history in which every request is for one name, exclusively.
+pub(super) fn exclusive_steps(most: usize) -> impl Strategy<Value = Vec<Step>> {
     let later = prop_oneof![
         4 => Just(0_i64),
         6 => 1..12_i64,
@@ -68,8 +78,11 @@ pub(super) fn steps(most: usize) -> impl Strategy<Value = Vec<Step>> {
         1 => Just(60_001_i64),
         1 => -20..0_i64,
     ];
-    let step = (later, prop::collection::vec(command(), 1..4));
-    let step = step.prop_map(|(later_ms, commands)| Step { later_ms, commands });
+    let step = (
+        later,
+        prop::collection::vec(command().prop_map(Operation::from), 1..4),
+    );
+    let step = step.prop_map(|(later_ms, operations)| Step { later_ms, operations });
     prop::collection::vec(step, 1..most)
 }
 
@@ -88,16 +101,16 @@ pub(super) fn any_key() -> impl Strategy<Value = LeaseKey> {
     select(vec![key("a"), key("a"), key("lock:b"), other_database])
 }
 
-pub(super) fn all_keys() -> [LeaseKey; 3] {
+pub(super) fn all_keys() -> [LeaseKey; 4] {
     let other_database = LeaseKey::new(Database::new(3).unwrap(), key("a").name);
-    [key("a"), key("lock:b"), other_database]
+    [key("a"), key("lock:b"), key("c"), other_database]
 }
 
-fn any_owner() -> impl Strategy<Value = OwnerId> {
+pub(super) fn any_owner() -> impl Strategy<Value = OwnerId> {
     select(vec![owner("x"), owner("yy"), owner("zzz")])
 }
 
-fn any_request() -> impl Strategy<Value = RequestId> {
+pub(super) fn any_request() -> impl Strategy<Value = RequestId> {
     select(vec![request("r1"), request("r2")])
 }
 
@@ -119,7 +132,7 @@ fn any_wait() -> impl Strategy<Value = Wait> {
     (for_ms, any_attachment()).prop_map(|(for_ms, attachment)| Wait { for_ms, attachment })
 }
 
-fn any_metadata() -> impl Strategy<Value = Metadata> {
+pub(super) fn any_metadata() -> impl Strategy<Value = Metadata> {
     select(vec!["", "host-1"]).prop_map(|text| Metadata::new(text).unwrap())
 }
 

@@ -18,11 +18,11 @@ pub(super) fn token() -> impl Strategy<Value = FenceToken> {
     (1..=FENCE_TOKEN_MAX).prop_map(|value| FenceToken::new(value).unwrap())
 }
 
-fn ttl() -> impl Strategy<Value = Ttl> {
+pub(super) fn ttl() -> impl Strategy<Value = Ttl> {
     prop_oneof![1..10_000_u64, 1..=TTL_MS_MAX].prop_map(|millis| Ttl::from_millis(millis).unwrap())
 }
 
-fn request_id() -> impl Strategy<Value = RequestId> {
+pub(super) fn request_id() -> impl Strategy<Value = RequestId> {
     vec(any::<u8>(), 1..65).prop_map(|bytes| RequestId::new(bytes).unwrap())
 }
 

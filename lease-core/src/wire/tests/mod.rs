@@ -8,6 +8,7 @@
 mod hostile;
 mod lease_commands;
 mod lease_replies;
+mod locks;
 mod replies;
 mod requests;
 

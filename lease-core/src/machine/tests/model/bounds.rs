@@ -29,12 +29,13 @@ impl Model {
     }
 
     pub(super) fn waiters_of(&self, key: &LeaseKey) -> u64 {
-        self.waits.iter().filter(|wait| wait.key == *key).count() as u64
+        self.waits.iter().filter(|wait| wait.keys.contains(key)).count() as u64
     }
 
     pub(super) fn waiting(&self, key: &LeaseKey, owner: &OwnerId, id: &RequestId) -> Option<usize> {
-        let is_it =
-            |wait: &Waiting| wait.key == *key && wait.owner == *owner && wait.request.as_ref() == Some(id);
+        let is_it = |wait: &Waiting| {
+            wait.keys.contains(key) && wait.owner == *owner && wait.request.as_ref() == Some(id)
+        };
         self.waits.iter().position(is_it)
     }
 
@@ -46,11 +47,11 @@ impl Model {
 
     pub(super) fn requests(&self) -> usize {
         let held = self
-            .leases
-            .values()
-            .filter(|lease| lease.request.is_some())
+            .all_leases()
+            .filter(|(_, lease)| lease.request.is_some())
             .count();
-        let waiting = self.waits.iter().filter(|wait| wait.request.is_some()).count();
+        let waiting = self.waits.iter().filter(|wait| wait.request.is_some());
+        let waiting = waiting.flat_map(|wait| &wait.keys).count();
         held + waiting + self.over.len()
     }
 
@@ -58,16 +59,21 @@ impl Model {
         let mut names: BTreeSet<&LeaseKey> = self.leases.keys().collect();
         names.extend(self.later.iter().flatten());
         let mut bytes = 0;
-        for (key, lease) in &self.leases {
-            bytes += bytes_of(&lease.owner, lease.metadata.as_ref());
+        for holder in &self.co_holders {
+            bytes += holder.key.name.as_bytes().len();
+        }
+        for (key, lease) in self.all_leases() {
+            bytes += lease.bytes();
             let id = lease.request.as_ref();
             bytes += id.map_or(0, |id| request_bytes(key, &lease.owner, id));
         }
         for wait in &self.waits {
-            names.insert(&wait.key);
-            bytes += bytes_of(&wait.owner, wait.metadata.as_ref());
-            let id = wait.request.as_ref();
-            bytes += id.map_or(0, |id| request_bytes(&wait.key, &wait.owner, id));
+            for key in &wait.keys {
+                names.insert(key);
+                bytes += bytes_of(&wait.owner, wait.metadata.as_ref());
+                let id = wait.request.as_ref();
+                bytes += id.map_or(0, |id| request_bytes(key, &wait.owner, id));
+            }
         }
         for over in &self.over {
             bytes += request_bytes(&over.key, &over.owner, &over.id);
@@ -98,7 +104,7 @@ impl Model {
         } else {
             key.name.as_bytes().len()
         };
-        self.room(LimitKind::Leases, self.leases.len(), 1)?;
+        self.room(LimitKind::Leases, self.held(), 1)?;
         self.room(LimitKind::Bytes, self.bytes(), bytes + name)?;
         self.issue()
     }
@@ -119,6 +125,17 @@ impl Model {
         }
         self.last_token = Some(last + 1);
         Ok(FenceToken::new(last + 1).unwrap())
+    }
+}
+
+impl Lease {
+    /// The summary of a name's co-holders takes no bytes.
+    pub(super) fn bytes(&self) -> usize {
+        if self.is_summary() {
+            0
+        } else {
+            bytes_of(&self.owner, self.metadata.as_ref())
+        }
     }
 }
 

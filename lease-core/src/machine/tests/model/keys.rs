@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::Model;
-use super::bounds::bytes_of;
 use super::redis::{judged, looks_at_strings};
 use crate::limits::{ISSUED_TOKEN_MAX, KEYS_PER_CHANGE_MAX, TRANSACTION_COMMANDS_MAX};
 use crate::machine::{
@@ -118,6 +117,7 @@ impl Model {
         let before = match self.leases.get(key).map(|lease| lease.members.clone()) {
             None => BTreeSet::new(),
             Some(None) => return Outcome::WrongType,
+            Some(_) if self.is_shared(key) => return Outcome::WrongType,
             Some(Some(members)) => members,
         };
         let members: BTreeSet<SharedBytes> = before.iter().chain(more).cloned().collect();
@@ -179,7 +179,7 @@ impl Model {
             let longest = of_key.map(|(_, value)| value.as_bytes().len()).max().unwrap();
             match self.leases.get(key) {
                 Some(lease) => {
-                    bytes += longest.saturating_sub(bytes_of(&lease.owner, lease.metadata.as_ref()));
+                    bytes += longest.saturating_sub(lease.bytes());
                 }
                 None => {
                     new += 1;
@@ -192,15 +192,13 @@ impl Model {
                 }
             }
         }
-        let admitted = self
-            .room(LimitKind::Leases, self.leases.len(), new)
-            .and_then(|()| {
-                if bytes == 0 {
-                    Ok(())
-                } else {
-                    self.room(LimitKind::Bytes, self.bytes(), bytes)
-                }
-            });
+        let admitted = self.room(LimitKind::Leases, self.held(), new).and_then(|()| {
+            if bytes == 0 {
+                Ok(())
+            } else {
+                self.room(LimitKind::Bytes, self.bytes(), bytes)
+            }
+        });
         if let Err(refusal) = admitted {
             return Outcome::Refused(refusal);
         }

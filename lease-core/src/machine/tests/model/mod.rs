@@ -4,6 +4,7 @@
 mod bounds;
 mod keys;
 mod leases;
+mod locks;
 mod queue;
 mod redis;
 
@@ -11,10 +12,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::limits::{ISSUED_TOKEN_MAX, RENEW_MANY_MAX, SWEEP_RECORDS_MAX};
 use crate::machine::{
-    Applied, Command, Effect, EndReason, LeaseInfo, LeaseKey, Limits, MachineVersion, Outcome, Refusal,
-    ReleaseCause, Stats, ValueKind,
+    Acquire, Applied, Command, Effect, EndReason, LeaseInfo, LeaseKey, Limits, MachineVersion, Operation,
+    Outcome, Refusal, ReleaseCause, Stats, ValueKind,
 };
-use crate::types::{Attachment, FenceToken, Metadata, OwnerId, RequestId, SharedBytes, Timestamp, Ttl};
+use crate::types::{
+    Attachment, FenceToken, Metadata, OwnerId, RequestId, SharedBytes, Sharing, Timestamp, Ttl,
+};
 
 #[derive(Debug)]
 pub(in crate::machine::tests) struct Model {
@@ -22,7 +25,10 @@ pub(in crate::machine::tests) struct Model {
     limits: Limits,
     /// The last token or the floor; `None` before a floor.
     last_token: Option<u64>,
+    /// A name with co-holders has their summary and their fencing token here.
     leases: BTreeMap<LeaseKey, Lease>,
+    /// In order of the grants.
+    co_holders: Vec<CoHolder>,
     /// In order of arrival.
     waits: Vec<Waiting>,
     /// In order of the ends.
@@ -33,12 +39,30 @@ pub(in crate::machine::tests) struct Model {
     effects: Vec<Effect>,
     /// Keys whose queues are looked at once several commands are done; `None` between them.
     later: Option<Vec<LeaseKey>>,
+    /// Keys whose queues are served after the current command.
+    unserved: Vec<LeaseKey>,
+}
+
+#[derive(Debug)]
+struct CoHolder {
+    key: LeaseKey,
+    lease: Lease,
+    sharing: Sharing,
+}
+
+/// A request for one or more names.
+#[derive(Debug)]
+struct Asked {
+    /// The terms, and the first name.
+    acquire: Acquire,
+    keys: Vec<LeaseKey>,
+    sharing: Option<Sharing>,
 }
 
 #[derive(Debug)]
 struct Lease {
     owner: OwnerId,
-    /// If it is a set.
+    /// If it is a set. Empty for a name with co-holders, which Redis commands also treat as no string.
     members: Option<BTreeSet<SharedBytes>>,
     token: FenceToken,
     since: Timestamp,
@@ -62,7 +86,8 @@ impl Lease {
 
 #[derive(Debug)]
 struct Waiting {
-    key: LeaseKey,
+    keys: Vec<LeaseKey>,
+    sharing: Option<Sharing>,
     owner: OwnerId,
     ttl: Ttl,
     metadata: Option<Metadata>,
@@ -90,6 +115,7 @@ impl Model {
             limits: Limits::default(),
             last_token: None,
             leases: BTreeMap::new(),
+            co_holders: Vec::new(),
             waits: Vec::new(),
             over: Vec::new(),
             endings: VecDeque::new(),
@@ -97,13 +123,23 @@ impl Model {
             held_off_until: Timestamp::ZERO,
             effects: Vec::new(),
             later: None,
+            unserved: Vec::new(),
         }
     }
 
-    pub(in crate::machine::tests) fn apply(&mut self, at: Timestamp, commands: &[Command]) -> Applied {
+    pub(in crate::machine::tests) fn apply(&mut self, at: Timestamp, operations: &[Operation]) -> Applied {
         self.now = self.now.max(at.min(Timestamp::LAST));
         self.forget_the_old();
-        let outcomes = commands.iter().map(|command| self.one(command)).collect();
+        let mut outcomes = Vec::new();
+        for operation in operations {
+            outcomes.push(match operation {
+                Operation::Command(command) => self.one(command),
+                Operation::Lock(lock) => self.acquire(&Asked::of_lock(lock)),
+                // Collections have cases of their own, in `tests/collections.rs`.
+                Operation::Call(_) | Operation::Transaction { .. } => unreachable!(),
+            });
+            self.serve_unserved();
+        }
         self.sweep();
         Applied {
             outcomes,
@@ -116,7 +152,7 @@ impl Model {
     }
 
     pub(in crate::machine::tests) fn next_due(&self) -> Option<Timestamp> {
-        let leases = self.leases.values().map(|lease| lease.deadline);
+        let leases = self.all_leases().map(|(_, lease)| lease.deadline);
         let waits = self.waits.iter().map(|wait| wait.deadline);
         leases.chain(waits).filter(|at| *at != Timestamp::NEVER).min()
     }
@@ -137,7 +173,7 @@ impl Model {
 
     pub(in crate::machine::tests) fn stats(&self) -> Stats {
         Stats {
-            leases: self.leases.len() as u64,
+            leases: self.held() as u64,
             waiters: self.waits.len() as u64,
             requests: self.requests() as u64,
             endings: self.endings.len() as u64,
@@ -158,7 +194,7 @@ impl Model {
                 self.touch(key);
                 Outcome::Done
             }
-            Command::Acquire(acquire) => self.acquire(acquire),
+            Command::Acquire(acquire) => self.acquire(&Asked::of_acquire(acquire)),
             Command::Renew(renewal) => self.renew(renewal),
             Command::RenewMany(renewals) if renewals.len() > RENEW_MANY_MAX => {
                 let max = RENEW_MANY_MAX as u64;
@@ -177,18 +213,15 @@ impl Model {
             Command::ReleaseByOwner { key, owner } => {
                 self.touch(key);
                 match self.leases.get(key) {
-                    Some(lease) if lease.owner == *owner => self.end_and_serve(key, EndReason::Released),
+                    Some(lease) if lease.owner == *owner && !self.is_shared(key) => {
+                        self.end_and_serve(key, EndReason::Released)
+                    }
                     _ => Outcome::NotFound,
                 }
             }
             Command::Force { key, token, reason } => {
-                self.touch(key);
-                let held = self.leases.get(key).map(|lease| lease.token);
-                if token.is_some() && held != *token {
-                    return Outcome::NotFound;
-                }
                 let reason = reason.clone();
-                self.end_and_serve(key, EndReason::Forced { reason })
+                self.force(key, *token, EndReason::Forced { reason })
             }
             Command::Delete { key } => {
                 self.touch(key);
@@ -247,7 +280,7 @@ impl Model {
 
     fn touch(&mut self, key: &LeaseKey) {
         if let Some(lease) = self.leases.get(key).filter(|lease| lease.deadline <= self.now) {
-            let reason = if lease.shortened_by_others {
+            let reason = if lease.shortened_by_others || self.is_shared(key) {
                 EndReason::Overridden
             } else {
                 EndReason::Expired
@@ -260,20 +293,25 @@ impl Model {
         for _ in 0..SWEEP_RECORDS_MAX {
             let waits = self.waits.iter().enumerate();
             let wait = waits.map(|(index, wait)| (wait.deadline, index)).min();
-            let leases = self.leases.iter();
-            let lease = leases
+            let lease = self
+                .all_leases()
                 .map(|(key, lease)| (lease.deadline, lease.token, key))
                 .min();
             match (wait, lease) {
                 (Some((at, index)), _) if at <= self.now => {
                     self.end_wait(index);
                 }
-                (_, Some((at, _, key))) if at <= self.now => {
+                (_, Some((at, token, key))) if at <= self.now => {
                     let key = key.clone();
-                    self.touch(&key);
+                    if self.co_holder(&key, token).is_some() {
+                        self.end_grant(&key, token, EndReason::Expired);
+                    } else {
+                        self.touch(&key);
+                    }
                 }
                 _ => return,
             }
+            self.serve_unserved();
         }
     }
 

@@ -1,16 +1,17 @@
 //! Queues: who stands in them, who leaves them and how.
 
 use super::bounds::request_bytes;
-use super::{Lease, Model, Over};
+use super::{Lease, Model, Over, Waiting};
 use crate::limits::DETACHED_WAIT_MS;
 use crate::machine::{Effect, EndReason, LeaseKey, LimitKind, Outcome, Refusal};
 use crate::types::{Attachment, OwnerId, RequestId};
 
 impl Model {
+    /// A detached request for one exclusive name is left out, because others of its kind may pass it.
     pub(super) fn first_in_line(&self, key: &LeaseKey) -> Option<usize> {
         self.waits
             .iter()
-            .position(|wait| wait.key == *key && wait.attached)
+            .position(|wait| wait.keys.contains(key) && (wait.attached || !wait.asked().is_plain()))
     }
 
     pub(super) fn end_due_in_front(&mut self, key: &LeaseKey) {
@@ -26,65 +27,121 @@ impl Model {
             later.push(key.clone());
             return;
         }
-        self.end_due_in_front(key);
-        while !self.leases.contains_key(key)
-            && let Some(first) = self.first_in_line(key)
-        {
-            let wait = self.waits.remove(first);
-            let outcome = match self.issue() {
-                Err(refusal) => Outcome::Refused(refusal),
-                Ok(token) => {
-                    let now = self.now;
-                    let deadline = now.after(wait.ttl);
-                    for other in self.leases.values_mut() {
-                        other.waited = other.waited.filter(|waited| *waited != wait.attachment);
-                    }
-                    let lease = Lease {
-                        owner: wait.owner,
-                        members: None,
-                        token,
-                        since: now,
-                        deadline,
-                        ttl: Some(wait.ttl),
-                        metadata: wait.metadata,
-                        request: wait.request,
-                        shortened_by_others: false,
-                        waited: Some(wait.attachment),
-                    };
-                    self.grant(key, lease);
-                    Outcome::Granted {
-                        token,
-                        remaining_ms: Some(deadline.millis_since(now)),
-                        waited_ms: now.millis_since(wait.attempt_at),
-                    }
-                }
-            };
-            self.wake(wait.attachment, outcome);
+        self.serve_up_to(key, 1);
+    }
+
+    /// Serves the queues that had to wait for the end of a command.
+    pub(super) fn serve_unserved(&mut self) {
+        while !self.unserved.is_empty() {
+            let key = self.unserved.remove(0);
+            if self.is_shared_or_reserved(&key) {
+                self.serve_up_to(&key, usize::MAX);
+            }
         }
     }
 
+    fn serve_after_command(&mut self, keys: &[LeaseKey]) {
+        for key in keys {
+            if self.is_shared_or_reserved(key) && self.first_in_line(key).is_some() {
+                self.unserved.push(key.clone());
+            }
+        }
+    }
+
+    /// Grants the first waiters that fit. One with more than `names_max` names waits for the end of the command.
+    fn serve_up_to(&mut self, key: &LeaseKey, names_max: usize) {
+        self.end_due_in_front(key);
+        while let Some(first) = self.first_in_line(key)
+            && self.waits[first].attached
+        {
+            let wait = &self.waits[first];
+            if wait.keys.len() > names_max {
+                return self.serve_after_command(std::slice::from_ref(key));
+            }
+            let admitted = match self.obstacle(&wait.keys, wait.sharing, Some(first)) {
+                Ok(Some(_)) => return,
+                Ok(None) => Ok(()),
+                Err(refusal) => Err(refusal),
+            };
+            let mut wait = self.waits.remove(first);
+            let is_plain = wait.asked().is_plain();
+            let outcome = admitted.and_then(|()| {
+                // A name that was reserved has no holder whose place the waiter could take.
+                if is_plain && names_max > 1 {
+                    self.room(LimitKind::Leases, self.held(), 1)?;
+                }
+                if is_plain {
+                    self.grant_plain_wait(key, &wait)
+                } else {
+                    self.grant_all(&wait.asked(), self.now.millis_since(wait.attempt_at))
+                }
+            });
+            self.wake(wait.attachment, outcome.unwrap_or_else(Outcome::Refused));
+            if !is_plain {
+                wait.keys.retain(|other| other != key);
+                self.serve_after_command(&wait.keys);
+                self.end_due_in_front(key);
+            }
+        }
+    }
+
+    fn grant_plain_wait(&mut self, key: &LeaseKey, wait: &Waiting) -> Result<Outcome, Refusal> {
+        let token = self.issue()?;
+        for other in self.leases.values_mut() {
+            other.waited = other.waited.filter(|waited| *waited != wait.attachment);
+        }
+        let lease = Lease {
+            waited: Some(wait.attachment),
+            ..self.new_lease(&wait.asked().acquire, token)
+        };
+        let remaining_ms = self.remaining_ms(&lease);
+        self.grant(key, lease);
+        Ok(Outcome::Granted {
+            token,
+            remaining_ms,
+            waited_ms: self.now.millis_since(wait.attempt_at),
+        })
+    }
+
+    /// The caller is told who holds or has reserved the name that blocked it.
     pub(super) fn end_wait(&mut self, index: usize) -> Outcome {
+        let wait = &self.waits[index];
+        let obstacle = self
+            .obstacle(&wait.keys, wait.sharing, Some(index))
+            .ok()
+            .flatten();
         let wait = self.waits.remove(index);
-        let outcome = self.holder(&wait.key).map_or(Outcome::WaitOver, Outcome::Held);
+        let reserved = obstacle.as_ref().filter(|key| {
+            let first = self.first_in_line(key).map(|first| &self.waits[first]);
+            first
+                .into_iter()
+                .chain([&wait])
+                .any(|wait| !wait.asked().is_plain())
+        });
+        let holder = self.holder(obstacle.as_ref().unwrap_or(&wait.keys[0]));
+        let holder = holder.or_else(|| self.reservation(reserved?));
+        let outcome = holder.map_or(Outcome::WaitOver, Outcome::Held);
         self.wake(wait.attachment, outcome.clone());
+        self.serve_after_command(&wait.keys);
         outcome
     }
 
     pub(super) fn cancel(&mut self, key: &LeaseKey, owner: &OwnerId, id: &RequestId) -> Outcome {
         self.touch(key);
-        if let Some(lease) = self.leases.get(key)
-            && lease.owner == *owner
-            && lease.request.as_ref() == Some(id)
-        {
-            return self.end_and_serve(key, EndReason::Cancelled);
+        if let Some(token) = self.granted_for(key, owner, id) {
+            return match self.standing(key, token) {
+                Some(_) => self.end_grant(key, token, EndReason::Cancelled),
+                None => Outcome::NotFound,
+            };
         }
         if self.over(key, owner, id).is_some() {
             return Outcome::NotFound;
         }
-        let outcome = if let Some(index) = self.waiting(key, owner, id) {
+        let (keys, outcome) = if let Some(index) = self.waiting(key, owner, id) {
             let wait = self.waits.remove(index);
             self.wake(wait.attachment, Outcome::Cancelled);
-            Outcome::Cancelled
+            self.serve_after_command(&wait.keys);
+            (wait.keys, Outcome::Cancelled)
         } else {
             let room = self
                 .room(LimitKind::Requests, self.requests(), 1)
@@ -92,16 +149,18 @@ impl Model {
             if let Err(refusal) = room {
                 return Outcome::Refused(refusal);
             }
-            Outcome::NotFound
+            (vec![key.clone()], Outcome::NotFound)
         };
-        self.over.push(Over {
-            key: key.clone(),
-            owner: owner.clone(),
-            id: id.clone(),
-            token: None,
-            reason: EndReason::Cancelled,
-            at: self.now,
-        });
+        for key in keys {
+            self.over.push(Over {
+                key,
+                owner: owner.clone(),
+                id: id.clone(),
+                token: None,
+                reason: EndReason::Cancelled,
+                at: self.now,
+            });
+        }
         outcome
     }
 

@@ -1,6 +1,5 @@
 //! Keys as Redis sees them.
 
-use super::bounds::bytes_of;
 use super::{Lease, Model};
 use crate::machine::{
     EndReason, Expected, LeaseKey, LimitKind, Outcome, Refusal, Set, SetCondition, SetExpiry, TtlCondition,
@@ -67,7 +66,7 @@ impl Model {
                 };
             }
             Some(old) => {
-                let before = bytes_of(&old.owner, old.metadata.as_ref());
+                let before = old.bytes();
                 let more = set.value.as_bytes().len().saturating_sub(before);
                 let fits = more == 0 || self.room(LimitKind::Bytes, self.bytes(), more).is_ok();
                 if fits {
