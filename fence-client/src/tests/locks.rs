@@ -1,5 +1,7 @@
 //! Several names, shared leases, semaphores and elections on the real store, embedded and as a server.
 
+use tokio::task::JoinSet;
+
 use super::real_store::{Real, TTL};
 use super::*;
 use crate::{AcquireError, Leaders, Lease};
@@ -91,16 +93,17 @@ async fn co_holders_have_one_fence_and_their_own_leases(real: &Real) {
     assert_eq!(first.fence(), second.fence());
     assert_eq!(second.reenter().unwrap().fence(), first.fence());
     assert!(first.token() < first.holder_token() && first.holder_token() < second.holder_token());
-    let writer = tokio::spawn(client.lease("season").wait(LONG).acquire());
+    let mut writer = JoinSet::new();
+    writer.spawn(client.lease("season").wait(LONG).acquire());
     until(|| real.store().stats().waiters == 1).await;
     assert!(is_held(&read().await));
 
     first.release().await.unwrap();
     until(|| kit.sent(LeaseVerb::RenewMany) >= 2).await;
-    assert!(second.is_valid() && !writer.is_finished());
+    assert!(second.is_valid() && writer.try_join_next().is_none());
     let last = second.holder_token();
     drop(second);
-    let writer: Lease = writer.await.unwrap().unwrap();
+    let writer: Lease = writer.join_all().await.remove(0).unwrap();
     assert!(writer.token() > last);
     writer.release().await.unwrap();
 }
@@ -131,14 +134,14 @@ async fn candidates_lead_in_turn(real: &Real) {
     assert_eq!(next_leader(&mut leaders).await, None);
     let (seen, first) = tokio::join!(next_leader(&mut leaders), election.campaign("one"));
     assert_eq!(seen.as_deref(), Some("one"));
-    let (first, second) = (first.unwrap(), election.clone());
-    let second = tokio::spawn(async move { second.campaign("two").await });
+    let (first, mut second) = (first.unwrap(), JoinSet::new());
+    second.spawn(async move { election.campaign("two").await });
     until(|| real.store().stats().waiters == 1).await;
 
     let term = first.lease().token();
     let (seen, resigned) = tokio::join!(next_leader(&mut leaders), first.resign());
     assert_eq!((seen.as_deref(), resigned.is_ok()), (Some("two"), true));
-    let second = second.await.unwrap().unwrap();
+    let second = second.join_all().await.remove(0).unwrap();
     assert!(second.lease().token() > term);
     drop(second);
     assert_eq!(next_leader(&mut leaders).await, None);

@@ -307,7 +307,7 @@ fn a_request_id_is_not_reused_for_another_mode() {
 
 /// The retry itself ends no lease. The caller releases the rest by cancelling each name.
 #[test]
-fn a_retry_after_a_partial_loss_releases_the_rest() {
+fn a_late_duplicate_ends_no_lease() {
     let mut lab = Lab::new();
     let held = lab.hold(0, lock(&["A", "B", "C"], "x"));
     lab.queue(1, lock(&["C"], "y"), 1, 1_000);
