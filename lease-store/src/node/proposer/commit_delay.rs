@@ -15,6 +15,9 @@ use crate::runtime::{Instant, Rt};
 const CALLERS_MIN: usize = 8;
 /// Timers are too coarse to pay off for a faster commit.
 const COMMIT_MIN: Duration = Duration::from_micros(500);
+/// About the CPU time to serve one caller. If all of them take longer than a commit, two groups that take turns are
+/// faster, because one is served while the other is synced.
+const SERVICE_TIME: Duration = Duration::from_micros(10);
 const DELAY_MAX: Duration = Duration::from_millis(2);
 /// Commits without a delay after one whose callers did not return. Independent callers then seldom pay for it.
 const COMMITS_SKIPPED: u8 = 8;
@@ -39,7 +42,8 @@ impl<I: Instant> CommitDelay<I> {
     /// Plans the next delay after a commit that `began` here, with `callers` answered or waiting.
     pub(super) fn committed(&mut self, began: Option<I>, now: I, callers: usize) {
         let commit = began.map_or(Duration::ZERO, |began| now - began);
-        let pays = callers >= CALLERS_MIN && commit >= COMMIT_MIN && self.skipped == 0;
+        let serving = SERVICE_TIME.saturating_mul(u32::try_from(callers).unwrap_or(u32::MAX));
+        let pays = callers >= CALLERS_MIN && commit >= COMMIT_MIN.max(serving) && self.skipped == 0;
         self.plan = pays.then(|| (callers.min(BATCH_COMMANDS_MAX), now + commit.min(DELAY_MAX)));
         self.skipped = self.skipped.saturating_sub(1);
     }
@@ -75,7 +79,12 @@ mod tests {
     async fn an_entry_waits_for_the_callers_of_a_slow_commit_unless_they_did_not_return() {
         let ms = Duration::from_millis;
         let (mut delay, now) = (CommitDelay::NONE, Tokio::now());
-        for (began, callers) in [(Some(now - ms(9)), 7), (Some(now - ms(1) / 4), 64), (None, 64)] {
+        for (began, callers) in [
+            (Some(now - ms(9)), 7),
+            (Some(now - ms(1) / 4), 8),
+            (Some(now - ms(2)), 256),
+            (None, 64),
+        ] {
             delay.committed(began, now, callers);
             assert!(!delay.is_planned());
         }
