@@ -44,13 +44,20 @@ struct AttemptRow {
 pub(crate) fn write_archived(row: &Archived) -> Value {
     match row {
         Archived::Claim(ArchivedClaim::Voided(void)) => json!({ "row": "void", "void": Void::from(void) }),
-        Archived::Claim(ArchivedClaim::Granted(claim)) => json!(ClaimRow {
-            receipt_hex: ReceiptHex(claim.receipt.clone()),
-            receipt: Raw(json!(Receipt::from(&claim.receipt))),
-            delivery: (&claim.progress).into(),
-            reversal: claim.reversal.as_ref().map(|(reversal, _)| reversal.into()),
-            reversal_delivery: claim.reversal.as_ref().map(|(_, progress)| progress.into()),
-        }),
+        Archived::Claim(ArchivedClaim::Granted(claim)) => {
+            let mut line = json!(ClaimRow {
+                receipt_hex: ReceiptHex(claim.receipt.clone()),
+                // Set below, since serializing a value copies it.
+                receipt: Raw(Value::Null),
+                delivery: (&claim.progress).into(),
+                reversal: claim.reversal.as_ref().map(|(reversal, _)| reversal.into()),
+                reversal_delivery: claim.reversal.as_ref().map(|(_, progress)| progress.into()),
+            });
+            if let Some(receipt) = line.get_mut("receipt") {
+                *receipt = json!(Receipt::from(&claim.receipt));
+            }
+            line
+        }
         Archived::Attempt(attempt) => json!(AttemptRow {
             attempt_id: Attempt(attempt.attempt.clone()),
             fence_token: attempt.token.map(Token),

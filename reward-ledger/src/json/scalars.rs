@@ -74,7 +74,7 @@ scalars! {
     Reason(types::Reason) as ReasonText, |text| Ok(types::Reason::new(text)?), ToString::to_string;
     Resource(LeaseName) as Resource, |text| Ok(LeaseName::new(text)?), |name| String::from_utf8_lossy(name.as_bytes()).into();
     ResourceHex(LeaseName) as ResourceHex, |text| Ok(LeaseName::new(unhex(text)?)?), |name| hex::encode(name.as_bytes());
-    ReceiptHex(types::Receipt) as Hex, |text| Ok(types::Receipt::from_bytes(unhex(text)?)?), |it| hex::encode(it.as_bytes());
+    ReceiptHex(types::Receipt) as Hex, |text| Ok(types::Receipt::from_bytes(unhex(text)?)?), |it| to_hex(it.as_bytes());
     Cursor(store::Cursor) as Hex, |text| unhex(text).map(store::Cursor::from_bytes), |it| hex::encode(it.as_bytes());
     SourceKey(String) as SourceKey, |text| Ok(types::check_source_key(text).map(|()| text.into())?), Clone::clone;
     Limit(usize) as Limit, limit, ToString::to_string;
@@ -116,6 +116,15 @@ fn integer<N: FromStr + ToString>(text: &str) -> Parsed<N> {
 fn limit(text: &str) -> Parsed<usize> {
     let limit = Some(integer(text)?).filter(|limit| (1..=QUERY_ROWS_MAX).contains(limit));
     Ok(limit.ok_or_else(|| format!("must be 1 to {QUERY_ROWS_MAX}"))?)
+}
+
+/// Several times faster than `hex::encode`, which matters in an export.
+fn to_hex(bytes: &[u8]) -> String {
+    let mut text = vec![0; 2 * bytes.len()];
+    let encoded = hex::encode_to_slice(bytes, &mut text).ok();
+    encoded
+        .and_then(|()| String::from_utf8(text).ok())
+        .unwrap_or_default()
 }
 
 fn unhex(text: &str) -> Parsed<Vec<u8>> {

@@ -79,7 +79,12 @@ fn claim(rows: &dyn Rows, player: PlayerKey, event: String, receipt: Receipt) ->
         _ => RewardEventId::stored(&event).map_err(|source| Key::Claim(player, event).corrupt(source))?,
     };
     let ledger = rows.ledger(receipt.player().key(), receipt.claim_id())?;
-    let outbox = rows.outbox(receipt.claim_id())?;
+    let outbox = match rows.has_derived_outbox(&receipt)? {
+        true => Some((receipt.player().key(), receipt.event().as_str().to_owned())),
+        false => rows
+            .outbox(receipt.claim_id())?
+            .map(|row| (row.player, row.event)),
+    };
     let fence = receipt
         .fence()
         .map(|fence| read_fence_state(rows, &fence.resource));
@@ -101,7 +106,7 @@ fn claim(rows: &dyn Rows, player: PlayerKey, event: String, receipt: Receipt) ->
         has_answer: has_answer(rows, &receipt)?,
         receipt,
         ledger: ledger.map(line),
-        outbox: outbox.map(|row| (PlayerId::new(row.player), row.event)),
+        outbox: outbox.map(|(player, event)| (PlayerId::new(player), event)),
         fence,
     }))
 }

@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use super::schema::{Index, Key, Range, Row};
 use crate::error::StorageFailure;
+use crate::types::Receipt;
 
 /// A change to one row.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,6 +52,11 @@ pub(crate) trait Rows {
     /// The number of attempts that [`Range::StoredAttempts`] leaves out.
     fn derived_attempts(&self) -> u64 {
         0
+    }
+
+    /// Whether the claim's outbox row is derived from this receipt, so that it exists and names the same player and event.
+    fn has_derived_outbox(&self, _receipt: &Receipt) -> Result<bool, StorageFailure> {
+        Ok(false)
     }
 
     /// Announces that the outbox row which `key` lists is about to be read, so that a server is asked for many at once.
@@ -159,6 +165,10 @@ impl Rows for Overlay<'_> {
 
     fn derived_attempts(&self) -> u64 {
         self.base.derived_attempts()
+    }
+
+    fn has_derived_outbox(&self, receipt: &Receipt) -> Result<bool, StorageFailure> {
+        self.base.has_derived_outbox(receipt)
     }
 
     fn prefetch(&self, key: &Key) {

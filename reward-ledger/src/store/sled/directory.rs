@@ -12,6 +12,7 @@ use std::time::Duration;
 use super::barrier::Barrier;
 use super::config::SledConfig;
 use super::hold::LogHold;
+use super::receipts::Receipts;
 use super::rows::SledRows;
 use super::startup;
 use super::tree::Tree;
@@ -60,7 +61,8 @@ pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
     Barrier::settle(&database).map_err(files(dir, "sync the database"))?;
     let (witness, acknowledged) =
         Witness::open(&dir.join("witness")).map_err(files(dir, "open the witness"))?;
-    let mut rows = SledRows::new(open_sled(config, &database)?);
+    let receipts = Receipts::create(dir).map_err(files(dir, "create the receipt cache"))?;
+    let mut rows = SledRows::new(open_sled(config, &database)?, receipts);
     #[cfg(unix)]
     if let Err(error) = restrict(dir) {
         tracing::warn!(dir = %dir.display(), %error, "cannot restrict permissions; other users may read the ledger");

@@ -29,6 +29,22 @@ pub(super) fn key(id: ClaimId) -> Vec<u8> {
     [GRANTS, &id.get().to_be_bytes()].concat()
 }
 
+pub(super) fn ledger(receipt: Receipt) -> Row {
+    Row::Ledger(
+        receipt.player().key(),
+        receipt.claim_id(),
+        LedgerRow::of(&receipt),
+    )
+}
+
+pub(super) fn answer(receipt: Receipt) -> Row {
+    Row::Attempt(
+        receipt.attempt().clone(),
+        receipt.token(),
+        AttemptRow::of_grant(&receipt),
+    )
+}
+
 impl Grant {
     /// Takes the rows that `receipt` implies out of `writes`, unless one is missing or would be hidden by a stored row.
     pub(super) fn pack(
@@ -50,9 +66,9 @@ impl Grant {
         };
         let mut taken = vec![outbox_key];
         let rows = [
-            (0, Some(grant.claim())),
-            (0, Some(grant.ledger())),
-            (HAS_ANSWER, Some(grant.answer())),
+            (0, Some(Row::claim(grant.receipt.clone()))),
+            (0, Some(ledger(grant.receipt.clone()))),
+            (HAS_ANSWER, Some(answer(grant.receipt.clone()))),
             (HAS_FENCE, grant.fence()),
         ];
         for (flag, row) in rows.into_iter().filter_map(|(flag, row)| Some((flag, row?))) {
@@ -75,22 +91,22 @@ impl Grant {
         Ok(Some(grant))
     }
 
-    /// What the in-memory index holds for the grant: the claim id for a row, the token for a fence, and the due time
+    /// What the in-memory index holds for the grant: the receipt's `offset` for a row, the token for a fence, and the due time
     /// for an open outbox row, which only loading reads.
-    pub(super) fn entries(&self) -> impl Iterator<Item = (Key, u64)> {
+    pub(super) fn entries(&self, offset: u64) -> impl Iterator<Item = (Key, u64)> {
         let (receipt, player) = (&self.receipt, self.outbox.player);
         let id = receipt.claim_id();
         let answer = self
             .has_answer()
-            .then(|| (Key::Attempt(receipt.attempt().clone(), receipt.token()), id.get()));
+            .then(|| (Key::Attempt(receipt.attempt().clone(), receipt.token()), offset));
         let fence = receipt.fence().filter(|_| self.flags & HAS_FENCE != 0);
         let open = self
             .outbox
             .due()
             .map(|due| (Key::Index(Index::Open(player, id)), due.get()));
         [
-            (Key::claim(receipt.player(), receipt.event()), id.get()),
-            (Key::Ledger(player, id), 0),
+            (Key::claim(receipt.player(), receipt.event()), offset),
+            (Key::Ledger(player, id), offset),
         ]
         .into_iter()
         .chain(answer)
@@ -101,27 +117,6 @@ impl Grant {
 
     pub(super) const fn has_answer(&self) -> bool {
         self.flags & HAS_ANSWER != 0
-    }
-
-    pub(super) fn claim(&self) -> Row {
-        Row::claim(self.receipt.clone())
-    }
-
-    pub(super) fn ledger(&self) -> Row {
-        Row::Ledger(
-            self.outbox.player,
-            self.receipt.claim_id(),
-            LedgerRow::of(&self.receipt),
-        )
-    }
-
-    pub(super) fn answer(&self) -> Row {
-        let receipt = &self.receipt;
-        Row::Attempt(
-            receipt.attempt().clone(),
-            receipt.token(),
-            AttemptRow::of_grant(receipt),
-        )
     }
 
     pub(super) fn outbox(&self) -> Row {

@@ -31,6 +31,7 @@ mod past;
 #[cfg(test)]
 mod power_tests;
 mod progress;
+mod receipts;
 #[cfg(test)]
 mod recovery_tests;
 mod rows;

@@ -9,13 +9,14 @@ use std::sync::Arc;
 
 use super::grant::{self, GRANTS, Grant};
 use super::index::CompactMap;
+use super::receipts::Receipts;
 use super::tree::Tree;
 use crate::error::StorageFailure;
 use crate::store::records::FenceRow;
 use crate::store::rows::{Batch, Rows, Write, Writes, merge};
 use crate::store::schema::{Index, Key, Range, Row};
 use crate::store::transaction::listed_outbox_row;
-use crate::types::{ClaimId, UnixMillis};
+use crate::types::{ClaimId, Receipt, UnixMillis};
 
 /// The number of packed grants. No other row would show that one is missing.
 pub(super) const GRANT_COUNT: &[u8] = b"mgrants";
@@ -29,6 +30,7 @@ pub(super) struct SledRows {
     tree: Tree,
     /// The keys of derived rows, all [`Index::Open`] entries, and all [`Index::Due`] entries, which are never stored.
     index: CompactMap,
+    receipts: Receipts,
     /// Entries that are about to be added to the index.
     staged: Vec<(Vec<u8>, u64)>,
     /// By first byte, whether the tree may have such keys. Most lookups of a new claim then skip it.
@@ -40,9 +42,10 @@ pub(super) struct SledRows {
 
 impl SledRows {
     /// The stored rows. The others are missing until they are loaded.
-    pub(super) fn new(db: ::sled::Db) -> Self {
+    pub(super) fn new(db: ::sled::Db, receipts: Receipts) -> Self {
         Self {
             tree: Tree(db),
+            receipts,
             index: CompactMap::new(),
             staged: Vec::new(),
             stored_kinds: [true; 256],
@@ -64,15 +67,20 @@ impl SledRows {
         self.tree.0
     }
 
-    /// Loads a stored grant. One that is corrupt is fatal, because its event could be granted again.
-    pub(super) fn load_grant(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageFailure> {
-        self.add(&Grant::decode(key, value)?);
-        Ok(())
+    /// Loads stored grants. One that is corrupt is fatal, because its event could be granted again.
+    pub(super) fn load_grants(
+        &mut self,
+        found: &[(::sled::IVec, ::sled::IVec)],
+    ) -> Result<(), StorageFailure> {
+        for (key, value) in found {
+            self.add(&Grant::decode(key, value)?);
+        }
+        self.receipts.flush()
     }
 
     /// Loads a stored [`Index::Open`] entry. If its row is corrupt, missing or closed, it is due at once, so that publishers
     /// report it.
-    pub(super) fn load_open(&mut self, key: &[u8], _: &[u8]) -> Result<(), StorageFailure> {
+    pub(super) fn load_open(&mut self, key: &[u8]) -> Result<(), StorageFailure> {
         let row = match listed_outbox_row(self, &Key::decode(key)) {
             Err(failure) if failure.is_of_one_request() => None,
             row => Some(row?.1),
@@ -118,7 +126,7 @@ impl SledRows {
     }
 
     fn add(&mut self, grant: &Grant) {
-        for (key, value) in grant.entries() {
+        for (key, value) in grant.entries(self.receipts.push(&grant.receipt)) {
             self.stage(key.encode(), value);
         }
         self.grants += 1;
@@ -140,6 +148,7 @@ impl SledRows {
                 batch.push(self.rewritten(grant)?);
             }
         }
+        self.receipts.flush()?;
         self.index.append(&mut self.staged);
         if !batch.is_empty() {
             batch.push((GRANT_COUNT.to_vec(), Some(self.grants.to_be_bytes().to_vec())));
@@ -217,18 +226,15 @@ impl SledRows {
         key: &Key,
         indexed: impl FnOnce() -> Option<u64>,
     ) -> Result<Option<Row>, StorageFailure> {
-        let (id, row): (_, fn(&Grant) -> Row) = match key {
+        let row: fn(Receipt) -> Row = match key {
             Key::Index(entry) => return Ok(indexed().map(|_| Row::Index(entry.clone()))),
             Key::Fence(name) => {
                 return Ok(indexed().map(|token| Row::Fence(name.clone(), FenceRow::at(token))));
             }
-            Key::Ledger(player, id) => {
-                let grant = self.grant(*id)?.filter(|grant| grant.outbox.player == *player);
-                return Ok(grant.map(|grant| grant.ledger()));
-            }
-            Key::Outbox(id) => (Some(*id), Grant::outbox),
-            Key::Claim(..) => (indexed().map(ClaimId::new), Grant::claim),
-            Key::Attempt(..) => (indexed().map(ClaimId::new), Grant::answer),
+            Key::Outbox(id) => return Ok(self.grant(*id)?.map(|grant| grant.outbox())),
+            Key::Ledger(..) => grant::ledger,
+            Key::Claim(..) => Row::claim,
+            Key::Attempt(..) => grant::answer,
             Key::Head()
             | Key::Import()
             | Key::Spelling(..)
@@ -238,8 +244,9 @@ impl SledRows {
             | Key::Payment(_)
             | Key::Malformed(_) => return Ok(None),
         };
-        let grant = id.map(|id| self.grant(id)).transpose()?;
-        Ok(grant.flatten().map(|grant| row(&grant)))
+        indexed()
+            .map(|offset| self.receipts.get(offset).map(row))
+            .transpose()
     }
 }
 
@@ -282,6 +289,13 @@ impl Rows for SledRows {
         let stored = self.tree.scan(&prefix, from.as_deref(), rows_max)?.into_iter();
         let stored = stored.map(|(key, value)| (key.to_vec(), Some(Row::decode(&key, &value))));
         Ok(merge(derived, stored.collect(), rows_max))
+    }
+
+    fn has_derived_outbox(&self, receipt: &Receipt) -> Result<bool, StorageFailure> {
+        let id = receipt.claim_id();
+        let offset = self.index.get(&Key::Ledger(receipt.player().key(), id).encode());
+        let packed = offset.map(|offset| self.receipts.get(offset)).transpose()?;
+        Ok(packed.as_ref() == Some(receipt) && self.stored(&Key::Outbox(id).encode())?.is_none())
     }
 
     fn derived_attempts(&self) -> u64 {

@@ -21,7 +21,6 @@ pub(super) const CONVERTING: &[u8] = b"mconverting";
 const STEP_ROWS: usize = if cfg!(test) { 64 } else { 4_096 };
 
 type Convert = fn(&mut Overlay<'_>, Row) -> Result<(), StorageFailure>;
-type Load = fn(&mut SledRows, &[u8], &[u8]) -> Result<(), StorageFailure>;
 
 /// Finishes the conversion, if one is pending. The database must be durable.
 pub(super) fn convert(rows: &mut SledRows, barrier: &mut Barrier) -> Result<(), StorageFailure> {
@@ -57,12 +56,10 @@ pub(super) fn convert(rows: &mut SledRows, barrier: &mut Barrier) -> Result<(), 
 
 /// Loads the index. The database must be durable.
 pub(super) fn load(rows: &mut SledRows, barrier: &mut Barrier) -> Result<(), StorageFailure> {
-    let steps: [(&[u8], Load); 2] = [(GRANTS, SledRows::load_grant), (b"q", SledRows::load_open)];
-    for (prefix, load) in steps {
-        walk(rows, barrier, prefix, |rows, found| {
-            found.iter().try_for_each(|(key, value)| load(rows, key, value))
-        })?;
-    }
+    walk(rows, barrier, GRANTS, SledRows::load_grants)?;
+    walk(rows, barrier, b"q", |rows, found| {
+        found.iter().try_for_each(|(key, _)| rows.load_open(key))
+    })?;
     held(rows, barrier, SledRows::finish_loading)
 }
 
