@@ -63,7 +63,10 @@ fn a_grant_lists_the_tokens_of_each_name() {
             "LEASE.LOCK 1 s me 1000 r5 LIMIT 2",
             ["-ERR 's' is held as a shared lease", "with limit 2"],
         ),
-        ("LEASE.LOCK 2 s s me 1000 r5", ["-BADNAME", "number 2 is given twice"]),
+        (
+            "LEASE.LOCK 2 s s me 1000 r5",
+            ["-BADNAME", "number 2 is given twice"],
+        ),
         ("LEASE.LOCK", ["-ERR syntax error", "use LEASE.LOCK numnames"]),
     ] {
         let reply = client.say(command);
