@@ -14,7 +14,9 @@ use crate::runtime::{Instant, Rt};
 /// Fewer concurrent callers are never delayed.
 const CALLERS_MIN: usize = 8;
 /// Timers are too coarse to pay off for a faster commit.
-const COMMIT_MIN: Duration = Duration::from_micros(500);
+pub(super) const COMMIT_MIN: Duration = Duration::from_micros(500);
+/// A standalone node otherwise keeps two entries in flight, which is faster unless its disk is slow.
+pub(super) const STANDALONE_COMMIT_MIN: Duration = Duration::from_micros(1_500);
 /// About the CPU time to serve one caller. If all of them take longer than a commit, two groups that take turns are
 /// faster, because one is served while the other is synced.
 const SERVICE_TIME: Duration = Duration::from_micros(10);
@@ -39,11 +41,12 @@ impl<I: Instant> CommitDelay<I> {
         self.plan.is_some()
     }
 
-    /// Plans the next delay after a commit that `began` here, with `callers` answered or waiting.
-    pub(super) fn committed(&mut self, began: Option<I>, now: I, callers: usize) {
+    /// Plans the next delay after a commit that `began` here, with `callers` answered or waiting. A commit
+    /// shorter than `commit_min` causes none.
+    pub(super) fn committed(&mut self, began: Option<I>, now: I, callers: usize, commit_min: Duration) {
         let commit = began.map_or(Duration::ZERO, |began| now - began);
         let serving = SERVICE_TIME.saturating_mul(u32::try_from(callers).unwrap_or(u32::MAX));
-        let pays = callers >= CALLERS_MIN && commit >= COMMIT_MIN.max(serving) && self.skipped == 0;
+        let pays = callers >= CALLERS_MIN && commit >= commit_min.max(serving) && self.skipped == 0;
         self.plan = pays.then(|| (callers.min(BATCH_COMMANDS_MAX), now + commit.min(DELAY_MAX)));
         self.skipped = self.skipped.saturating_sub(1);
     }
@@ -85,7 +88,7 @@ mod tests {
             (Some(now - ms(2)), 256),
             (None, 64),
         ] {
-            delay.committed(began, now, callers);
+            delay.committed(began, now, callers, COMMIT_MIN);
             assert!(!delay.is_planned());
         }
         let skipped = std::iter::repeat_n((8, 0), COMMITS_SKIPPED.into());
@@ -95,7 +98,7 @@ mod tests {
             .chain([(8, 1)])
         {
             let now = Tokio::now();
-            delay.committed(Some(now - ms(9)), now, 8);
+            delay.committed(Some(now - ms(9)), now, 8, COMMIT_MIN);
             let ((mailbox, mut inbox), mut waiting) = (mpsc::channel(8), VecDeque::new());
             let wait = async {
                 delay.wait::<Tokio, _>(&mut inbox, &mut waiting).await;

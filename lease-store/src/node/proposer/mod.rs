@@ -136,7 +136,7 @@ impl<R: Rt> Proposer<R> {
                 biased;
                 Some(done) = under_way.next() => {
                     let callers = done.whose.len() + inbox.len() + state.waiting.len();
-                    state.delay.committed(done.proposed_at(), R::now(), callers);
+                    state.delay.committed(done.proposed_at(), R::now(), callers, self.slow_commit());
                     self.on_done(done, &mut state);
                 }
                 changed = self.role.changed() => if changed.is_err() { break },
@@ -169,6 +169,14 @@ impl<R: Rt> Proposer<R> {
         let never_sent = std::iter::from_fn(|| inbox.try_recv().ok());
         for ask in std::mem::take(&mut state.waiting).into_iter().chain(never_sent) {
             self.deliver(Whose::Caller(ask), Err(StoreError::ShutDown), &mut state);
+        }
+    }
+
+    /// The shortest commit after which the next one is delayed.
+    fn slow_commit(&self) -> Duration {
+        match self.node.is_running_standalone() {
+            true => commit_delay::STANDALONE_COMMIT_MIN,
+            false => commit_delay::COMMIT_MIN,
         }
     }
 
