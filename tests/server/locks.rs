@@ -1,5 +1,6 @@
 //! `LEASE.LOCK` over RESP: its replies, and how other commands and the dashboard see its leases.
 
+use lease_core::wire::ListReply;
 use serde_json::{Value, json};
 use tests::http::Events;
 use tests::{Launch, Node};
@@ -75,6 +76,19 @@ fn a_grant_lists_the_tokens_of_each_name() {
             "{command}: {reply}"
         );
     }
+}
+
+#[test]
+fn a_listing_does_not_overstate_the_time_left_after_pexpire() {
+    let node = node();
+    let mut client = node.client();
+    client.say("LEASE.LOCK 1 s me 90000000 r SHARED");
+    assert_eq!(client.say("PEXPIRE s 60000"), ":1");
+    let listed = ListReply::from_reply(client.call("LEASE.LIST")).unwrap();
+    assert!(
+        matches!(listed.leases[0].remaining_ms, Some(1..=60_000)),
+        "{listed:?}"
+    );
 }
 
 #[test]

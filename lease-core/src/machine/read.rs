@@ -202,9 +202,14 @@ impl LeaseMachine {
     }
 
     fn holder_info(&self, slot: Slot) -> Option<HolderInfo> {
-        let share = self.leases.hold(slot)?.share();
-        let share = share.and_then(|(sharing, name)| Some((sharing, self.leases.hold(name)?.token)));
-        Some((self.info(slot)?, share))
+        let mut info = self.info(slot)?;
+        let Some((sharing, name)) = self.leases.hold(slot)?.share() else {
+            return Some((info, None));
+        };
+        let group = self.leases.hold(name)?;
+        // `PEXPIRE` on the name may end it sooner.
+        info.deadline = info.deadline.min(group.deadline);
+        Some((info, Some((sharing, group.token))))
     }
 
     fn scan(
