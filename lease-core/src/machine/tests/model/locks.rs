@@ -87,7 +87,7 @@ impl Model {
                 owner: lease.owner.clone(),
                 token: lease.token,
                 granted_at: lease.since,
-                deadline: lease.deadline,
+                deadline: lease.deadline.min(self.leases[key].deadline),
                 waiters: self.waiters_of(key),
                 metadata: lease.metadata.clone(),
             };
