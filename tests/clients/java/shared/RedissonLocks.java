@@ -1,10 +1,15 @@
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Future;
+import java.util.concurrent.Semaphore;
 import java.util.function.BiFunction;
+import org.redisson.RedissonReadLock;
+import org.redisson.RedissonWriteLock;
 import org.redisson.api.RLock;
 import org.redisson.api.RedissonClient;
 import org.redisson.client.codec.StringCodec;
@@ -31,11 +36,38 @@ record RedissonLocks(RedissonClient a, RedissonClient b) {
         Checks.check(lock.tryLock(Checks.WAIT_MS, Checks.LEASE_MS, MILLISECONDS), "the lock is acquired");
     }
 
+    /**
+     * On a write unlock, Redisson's LockPubSub wakes only the threads that are already parked. A thread between its
+     * refused attempt and parking misses the message, so contenders for a read-write lock retry.
+     */
     private static Checks.Acquire taking(RLock lock) {
         return () -> {
-            take(lock);
+            if (lock instanceof RedissonReadLock || lock instanceof RedissonWriteLock) {
+                Checks.eventually("the lock is acquired", () -> lock.tryLock(1000, Checks.LEASE_MS, MILLISECONDS));
+            } else {
+                take(lock);
+            }
             return lock::unlock;
         };
+    }
+
+    /** The lease outlasts the wait, so only the unlock message can wake the waiter. */
+    private static void wakes(RLock holder, RLock waiter) throws Exception {
+        take(holder);
+        var started = new CompletableFuture<Thread>();
+        var waiting = Checks.spawn(() -> {
+            started.complete(Thread.currentThread());
+            take(waiter);
+            waiter.unlock();
+            return null;
+        });
+        Thread thread = Checks.result(started);
+        Checks.eventually("the waiter is parked", () -> {
+            var frames = Arrays.stream(thread.getStackTrace()).map(StackTraceElement::getClassName).toList();
+            return frames.contains(Semaphore.class.getName()) && thread.getState() == Thread.State.TIMED_WAITING;
+        });
+        holder.unlock();
+        Checks.result(waiting);
     }
 
     private void reentrant(String name, Kind kind) throws Exception {
@@ -111,6 +143,9 @@ record RedissonLocks(RedissonClient a, RedissonClient b) {
         Checks.check(theirs.readLock().tryLock(), "a downgraded lock admits readers");
         Checks.check(theirs.readLock().forceUnlock(), "a forced unlock succeeds");
 
+        wakes(mine.writeLock(), theirs.writeLock());
+        wakes(mine.writeLock(), theirs.readLock());
+        wakes(mine.readLock(), theirs.writeLock());
         Checks.contend(1, taking(mine.readLock()), taking(mine.writeLock()), taking(theirs.writeLock()));
     }
 
