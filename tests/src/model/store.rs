@@ -100,7 +100,7 @@ fn operation(entry: Entry) -> Operation {
     let key = LeaseKey::new(Database::ZERO, resource());
     let owner = |who: Who| valid(OwnerId::new(format!("{who:?}")));
     let ttl = valid(Ttl::from_millis(TTL_TICKS * TICK_MS));
-    // The same each time: whoever got no answer asks again.
+    // Retries after a lost reply send the same request.
     let request = valid(RequestId::new("1"));
     match entry {
         Entry::Tick => Command::Tick.into(),
