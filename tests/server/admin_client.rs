@@ -27,6 +27,7 @@ fn a_foreign_or_incomplete_response_is_explained() {
         ("", "unexpected response"),
         ("-ERR unknown command\r\n", "unexpected response"),
         ("HTTP/1.1 200 OK\r\n\r\n<html>", "unexpected response"),
+        ("HTTP/1.1 401 Unauthorized\r\n\r\n", "--password-file"),
         ("HTTP/1.1 502 Bad Gateway\r\n\r\n", "unexpected response"),
         (
             "HTTP/1.1 409 Conflict\r\n\r\n{\"detail\": \"not a member\"}",

@@ -39,6 +39,14 @@ fn a_url_gives_the_user_password_and_database() {
 }
 
 #[test]
+fn a_missing_password_names_the_option() {
+    let guarded = Guarded::with(&usual());
+    for line in ["get job", "lock job -- true", "watch job"] {
+        run(&guarded.node, line).expect_failure(&["NOAUTH", "--password-file"]);
+    }
+}
+
+#[test]
 fn the_ledger_reaches_its_lease_servers_by_url() {
     let guarded = Guarded::with(&usual());
     let url = format!("redis://ops:ops-pass@{}/3", guarded.node.resp());

@@ -60,7 +60,13 @@ impl Output {
 
 /// An error with its causes, on the error output.
 pub(crate) fn say_error(error: &(dyn Error + 'static)) {
-    write_note(&format!("fence: {}\n", lease_core::error_chain(error)));
+    let text = lease_core::error_chain(error);
+    let hint = if text.contains(": NOAUTH ") {
+        " Pass the password with --password-file, or in a redis:// URL in FENCE_SERVERS."
+    } else {
+        ""
+    };
+    write_note(&format!("fence: {text}{hint}\n"));
 }
 
 fn write_note(line: &str) {

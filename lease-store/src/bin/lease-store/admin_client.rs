@@ -50,6 +50,8 @@ pub(crate) enum AskError {
     Url { given: String },
     #[error("--admin must not contain credentials or a query; use --password-file")]
     Credentials,
+    #[error("the node requires a password; pass it with --password-file")]
+    NoPassword,
     #[error("TLS handshake with {at} failed")]
     Handshake {
         at: String,
@@ -122,6 +124,9 @@ impl AdminArgs {
             && let Some(literal) = passwords.next()
         {
             answer = self.send(path, body, patience, Some(literal)).await?;
+        }
+        if answer.response.status() == StatusCode::UNAUTHORIZED && self.password_file.is_none() {
+            return Err(AskError::NoPassword);
         }
         if answer.response.status().is_success() {
             return Ok(answer);
