@@ -102,10 +102,13 @@ impl Amended {
         let (kind, why, row) = match self {
             Self::Done(_) | Self::NotFound => return None,
             Self::Refused(row) => {
-                let why = format!(
-                    "the delivery is {}, not a dead letter",
-                    row.progress.state().name()
-                );
+                let state = row.progress.state();
+                let remedy = if state.is_open() {
+                    "wait for the publisher to finish it"
+                } else {
+                    "it needs no action"
+                };
+                let why = format!("the delivery is {}, not a dead letter; {remedy}", state.name());
                 return Some(("delivery-state", why, row));
             }
             Self::TakenBack(row) => (
