@@ -4,13 +4,13 @@ const causes = {
   expired: "expired",
   released: "released by its holder",
   forced: "force-released",
-  superseded: "superseded by a newer request",
-  overridden: "overwritten by another SET",
+  superseded: "overwritten by another SET",
+  overridden: "deleted or shortened by DEL or PEXPIRE",
   orphaned: "released because the client disconnected before the reply",
   cancelled: "cancelled by its holder",
   unknown: "ended for an unknown reason",
 };
-const losses = ["expired", "forced", "overridden"];
+const losses = ["expired", "forced", "superseded", "overridden"];
 
 // Events, newest first, as holds: from a grant to its end, where this node saw both.
 const holdsOf = (events) => {
