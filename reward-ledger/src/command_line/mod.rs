@@ -89,7 +89,7 @@ enum Command {
     Payments(support::PaymentsArgs),
     /// Check the whole ledger against its invariants
     Audit(audit::AuditArgs),
-    /// List, retry and discard dead letters
+    /// Resolve dead letters and prune delivered rows
     #[command(subcommand)]
     Outbox(outbox::OutboxCommand),
     /// Export the ledger as JSON lines

@@ -129,7 +129,7 @@ impl StoreArgs {
         }
         Ok(Backend::Local(match self.open_to(intent).await {
             Err(error) if intent == Intent::Preview && is_missing(&error) => {
-                say_progress("warning: the ledger does not exist yet, so no row is paid already");
+                say_progress("warning: the ledger does not exist yet, so every row is unpaid");
                 Ledger::open(MemoryStore::new())
             }
             opened => opened?.open(),
@@ -185,7 +185,7 @@ impl StoreArgs {
             #[cfg(not(feature = "postgres"))]
             StoreAddress::Postgres(_) => Err("this build has no PostgreSQL store".into()),
             StoreAddress::Memory => {
-                tracing::warn!("the ledger is kept in memory and forgotten with this process");
+                tracing::warn!("the ledger is in memory; all claims are lost on exit");
                 Ok(Ledger::builder(MemoryStore::new()))
             }
             StoreAddress::Service(_) => Err(BadArguments(

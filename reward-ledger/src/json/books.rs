@@ -143,7 +143,7 @@ impl Books {
             (None, None) => {
                 return Err(BadField::new(
                     "amount",
-                    "the line does not say what it is about; add kind or reward_event_id (an expected reward), \
+                    "the line has no identifying field; add kind or reward_event_id (an expected reward), \
                      idempotency_key (an effect) or payment_attempt_id (a charge)",
                 ));
             }

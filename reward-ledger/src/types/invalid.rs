@@ -91,8 +91,8 @@ pub enum InvalidClaim {
         /// Player of the claim.
         claimed: PlayerId,
     },
-    /// No attempt id was given, and the system gave no random bytes to make one.
-    #[error("no attempt id was given and the system has no random bytes")]
+    /// No attempt id was given, and the operating system's random number generator failed.
+    #[error("cannot generate an attempt id without system randomness; set one explicitly")]
     NoRandomness,
 }
 

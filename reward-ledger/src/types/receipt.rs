@@ -177,14 +177,10 @@ impl fmt::Debug for Receipt {
 
 impl fmt::Display for Receipt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "claim {}: {} {} to player {} for {}",
-            self.claim_id(),
-            self.amount(),
-            self.item(),
-            self.player(),
-            self.event()
-        )
+        write!(f, "claim {}: {}", self.claim_id(), self.amount())?;
+        if !self.item().as_str().is_empty() {
+            write!(f, " {}", self.item())?;
+        }
+        write!(f, " to player {} for {}", self.player(), self.event())
     }
 }

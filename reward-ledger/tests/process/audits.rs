@@ -141,7 +141,7 @@ fn a_line_that_cannot_be_used_is_named_with_its_file_and_cause() {
             "cannot be combined",
         ),
         (br#"{"kind": "a", "amount": "1", "item": "gold"}"#, "item: "),
-        (br#"{"id": "ch_1"}"#, "does not say what it is about"),
+        (br#"{"id": "ch_1"}"#, "no identifying field"),
         (
             br#"{"payment_attempt_id": "a", "amount": 1, "amount": 2}"#,
             "amount: appears more than once",

@@ -248,7 +248,7 @@ async fn force(
     let forced = state.store.force(database, name.clone(), Some(token), why).await;
     let answer = match &forced {
         Ok(ForceReply::Released { .. }) => "released".to_owned(),
-        Ok(ForceReply::NotHeld) => "nobody held it".to_owned(),
+        Ok(ForceReply::NotHeld) => "not held".to_owned(),
         Err(error) => error.to_string(),
     };
     audit::forced(None, asker.name(), name.as_bytes(), reason.as_bytes(), &answer);

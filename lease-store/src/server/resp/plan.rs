@@ -256,7 +256,7 @@ fn note_force(reply: &Reply, (name, reason): &(LeaseName, SharedBytes), (client,
     let answer = if let Reply::Error(error) = reply {
         error.to_string()
     } else if *reply == Reply::Nil {
-        "nobody held it".to_owned()
+        "not held".to_owned()
     } else {
         "released".to_owned()
     };

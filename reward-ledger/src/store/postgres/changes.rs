@@ -159,7 +159,7 @@ impl Changes {
         self.pruned.write(link).await?;
         if let Some(import) = &self.import {
             let params: Params<'_> = &[&clamped(import.exported_ms), &import.is_finished];
-            link.write("note an import", sql::PUT_IMPORT, params).await?;
+            link.write("record an import", sql::PUT_IMPORT, params).await?;
         }
         let written = tokio::try_join!(
             biased;
@@ -170,7 +170,7 @@ impl Changes {
             insert(link, "write the outbox", sql::INSERT_OUTBOX, self.outbox.columns()),
             insert(link, "update the outbox", sql::UPDATE_OUTBOX, self.outbox_moved.columns()),
             insert(link, "write the attempts", sql::INSERT_ATTEMPTS, self.attempts.columns()),
-            insert(link, "write the answers", sql::INSERT_ANSWERS, self.answers.columns()),
+            insert(link, "store the responses", sql::INSERT_ANSWERS, self.answers.columns()),
             insert(link, "write payments", sql::PUT_PAYMENTS, self.payments.columns()),
         )?;
         let w = written;

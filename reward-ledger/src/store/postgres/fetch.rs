@@ -206,10 +206,10 @@ async fn read_units(link: &Link, wanted: &Wanted, hold: Hold) -> Result<Found, T
         payments,
     ) = tokio::try_join!(
         biased;
-        read(link, "make the fences", MAKE_FENCES, made),
+        read(link, "create the fences", MAKE_FENCES, made),
         read(link, "read the fences", fences, &wanted.fences),
         read(link, "lock the attempts", LOCK_ATTEMPTS, locked),
-        read(link, "read the answers", ANSWERS, &wanted.attempts),
+        read(link, "read the stored responses", ANSWERS, &wanted.attempts),
         read_events(link, "read the claims", CLAIMS, &wanted.claims),
         read(link, "read the spellings", SPELLINGS, &wanted.spellings),
         read(link, "read source keys", purchases::SOURCES, &wanted.sources),

@@ -58,7 +58,7 @@ pub(super) async fn heads(
         .collect();
     let mut found = Found::new();
     for row in link
-        .rows("read the heads", HEADS, &[&parts, &limits(&wanted)])
+        .rows("read the outbox heads", HEADS, &[&parts, &limits(&wanted)])
         .await?
     {
         let key = Key::Index(Index::Due(time("outbox", column(&row, 2)?)?, column(&row, 1)?));

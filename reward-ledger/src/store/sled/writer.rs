@@ -81,7 +81,7 @@ pub(super) fn spawn(opened: Opened, config: &SledConfig) -> Result<WriterHandle,
     };
     let no_room = |source: io::Error| OpenError::Files {
         dir: config.dir().to_owned(),
-        action: "remove what an export has left",
+        action: "remove temporary export data",
         source: source.into(),
     };
     let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
