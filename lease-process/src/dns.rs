@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-/// How long a connection that is in a hurry waits for a lookup when an earlier answer is available.
+/// How long a connection attempt waits for a lookup when an earlier answer is available.
 pub const REFRESH_WITHIN: Duration = Duration::from_millis(50);
 
 /// Resolves one host. Clones share its last good answer.

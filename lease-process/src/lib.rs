@@ -1,4 +1,4 @@
-//! Keeps a process either working or visibly down. Shared by `lease-store`, `reward-ledger` and `fence-client`.
+//! Logging, panic handling, DNS fallback and connection limits for `lease-store`, `reward-ledger` and `fence-client`.
 
 #[cfg(unix)]
 pub mod connections;

@@ -1,7 +1,6 @@
-//! The watchdog's decisions and the arithmetic of deadlines, without tasks, clock and sockets: for a simulation that drives the
-//! very rules that the client follows.
+//! The watchdog's renewal schedule and deadline arithmetic, without tasks, clocks or sockets, for simulations.
 //!
-//! Points in time are durations since a start of the simulation's choosing, on the simulated client's own clock.
+//! Times are durations since an arbitrary origin, on the simulated client's clock.
 
 use std::time::Duration;
 

@@ -9,7 +9,7 @@
 //!
 //! kit.pause();
 //! tokio::time::sleep(2.secs()).await;
-//! // As after a long pause of the process: it still believes that it holds the lease, and somebody else may, too.
+//! // The paused client still considers the lease valid, although another client may now hold it.
 //! assert!(lease.is_valid());
 //!
 //! kit.resume();

@@ -1,7 +1,7 @@
-//! The bytes of commands in the log and of items in a snapshot.
+//! The encoding of log commands and snapshot items.
 //!
-//! The one place of this crate that names bincode, which is no longer maintained: replacing it is this file and a new
-//! format number. Every body starts with its format number; decoding is bounded and must use up all bytes.
+//! Every body starts with its format number. Decoding is bounded and must consume all bytes. Only this module uses
+//! bincode, which is unmaintained; replacing it requires a new format number.
 
 use bincode::config::{Config, standard};
 use bytes::{BufMut, Bytes, BytesMut};

@@ -90,7 +90,7 @@ fn relative(millis: i64) -> When {
 /// Parses an integer as Redis does, accepting only the canonical form.
 ///
 /// # Errors
-/// The error reply for an invalid key.
+/// The error reply for an invalid integer.
 pub fn read_integer(number: &[u8]) -> Result<i64, ErrorReply> {
     parse_i64(number)
         .ok_or_else(|| ErrorReply::new(ErrorWord::Err, "value is not an integer or out of range"))

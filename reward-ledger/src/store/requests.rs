@@ -108,7 +108,7 @@ pub struct Pruned {
     pub next: Option<ClaimId>,
 }
 
-/// What a person does about a row that the publisher gave up.
+/// An operator's request to retry or discard an outbox row.
 #[derive(Debug, Clone)]
 pub struct AmendRequest {
     pub(crate) id: ClaimId,
@@ -125,19 +125,17 @@ pub(crate) enum Amendment {
     Discard(Reason),
 }
 
-/// What became of an order by hand about an outbox row.
+/// The result of retrying or discarding an outbox row, with the row in its current state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Amended {
-    /// The row stands so now.
+    /// The row was changed.
     Done(Delivery),
-    /// The row stands so, and the order does not apply to it: only a dead row is discarded, only a dead or discarded one
-    /// is tried again.
+    /// The row is unchanged: only a dead letter can be discarded, and only a dead or discarded row retried.
     Refused(Delivery),
-    /// The row stands so, and grants what was taken back since. The outside may know of that already, and would grant it
-    /// for good if it were told now.
+    /// The row is unchanged: its reversal is closed or may have been applied, so the grant would never be undone.
     TakenBack(Delivery),
-    /// The row stands so, and whoever discarded it may have done the work by hand: it is tried again only with a reason.
+    /// The row is unchanged: it was discarded and may have been fulfilled manually, so a retry needs a reason.
     Unexplained(Delivery),
     /// The row is unchanged: it reverses a grant that is a dead letter, or a discarded one and no reason was given.
     Held(Delivery),
@@ -341,7 +339,7 @@ pub struct ArchivedGrant {
     pub(crate) reversal: Option<(Reversal, DeliveryProgress)>,
 }
 
-/// The remembered answer to an attempt.
+/// The stored result of a claim attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ArchivedAttempt {
     pub(crate) attempt: AttemptId,
@@ -388,14 +386,14 @@ pub enum ImportStart {
     NotEmpty,
 }
 
-/// What became of the rows of an import: all of them are there, or none of these.
+/// The result of importing a batch of rows, which is all or nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Restored {
-    /// They are there, now or before.
+    /// The rows were imported, now or earlier.
     Done,
-    /// A row is there already and differs, or rests on one that is missing.
+    /// A row conflicts with an existing one, or refers to a missing one.
     Refused {
-        /// Its place among the rows, from 0.
+        /// Its zero-based position in the batch.
         index: usize,
         /// What is wrong with it.
         problem: String,

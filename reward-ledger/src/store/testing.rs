@@ -34,7 +34,7 @@ struct Disk {
 }
 
 impl SimulatedStore {
-    /// An empty one.
+    /// Creates an empty store.
     #[must_use]
     pub fn new(protections: Protections) -> Self {
         Self {
@@ -50,7 +50,7 @@ impl SimulatedStore {
         self.disk().unsynced.len()
     }
 
-    /// Waits until there are some; for one caller at a time.
+    /// Waits for an unsynced commit. Only one caller may wait at a time.
     ///
     /// # Cancel safety
     /// Safe.
@@ -60,7 +60,7 @@ impl SimulatedStore {
         }
     }
 
-    /// The barrier: all commits are durable, and their answers leave.
+    /// Makes all commits durable and releases their results.
     pub fn sync(&self) {
         let mut disk = self.disk();
         disk.keep(usize::MAX);
@@ -69,7 +69,7 @@ impl SimulatedStore {
         }
     }
 
-    /// The power fails: the first `kept` unsynced commits stay. Whoever waits is told that the outcome is unknown.
+    /// Simulates a power cut that keeps the first `kept` unsynced commits. Waiting callers get an unknown outcome.
     pub fn lose_unsynced(&self, kept: usize) {
         let mut disk = self.disk();
         disk.keep(kept);

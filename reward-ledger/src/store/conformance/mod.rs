@@ -1,8 +1,6 @@
-//! The suite that every store passes, in one line each: what the contract promises, asked of a real store through the
-//! ledger's door. The order of the checks in detail is the core's own tests' business.
+//! The conformance suite, which checks a store's contract through the ledger's public API.
 //!
-//! Every store is opened to decide twice ([`Protections::all_deciding_twice`]), since a store may run its transaction
-//! again.
+//! Each decision is evaluated twice ([`Protections::all_deciding_twice`]), because a store may retry a transaction.
 
 mod archive;
 mod claims;
@@ -32,7 +30,7 @@ use crate::types::{Claim, ClaimBuilder, Receipt, UnixMillis};
 /// Runs the whole suite. `open` makes a ledger over a fresh, empty store that runs with these protections.
 ///
 /// # Panics
-/// Where the store breaks a promise.
+/// If the store violates its contract.
 pub async fn check<F: AsyncFn(Protections) -> LedgerBuilder>(open: F) {
     let fresh = async || open(Protections::all_deciding_twice()).await;
 

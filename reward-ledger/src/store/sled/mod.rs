@@ -75,8 +75,8 @@ impl SledStore {
     /// Opens the ledger in `dir`, creating it if necessary. Blocks during recovery, and while it indexes the claims.
     ///
     /// # Errors
-    /// [`OpenError`]: open elsewhere, not readable, corrupt, cut short, of another format. No claim was applied.
-    /// After an error of the disk, the directory may stay locked until this process ends.
+    /// [`OpenError`]: the ledger is in use, unreadable, corrupt, truncated or in another format. No claim was applied.
+    /// After a disk error, the directory may stay locked until this process ends.
     pub fn open(dir: impl Into<PathBuf>) -> Result<Self, OpenError> {
         Self::open_with(SledConfig::of(dir.into()))
     }
