@@ -82,8 +82,7 @@ impl Operation {
     pub const fn repeat(&self) -> Repeat {
         match self {
             Self::Command(command) => command.repeat(),
-            Self::Call(_) | Self::Transaction { .. } => Repeat::NeedsNumber,
-            Self::Lock(_) => Repeat::Harmless,
+            Self::Call(_) | Self::Transaction { .. } | Self::Lock(_) => Repeat::NeedsNumber,
         }
     }
 }

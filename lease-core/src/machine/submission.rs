@@ -47,9 +47,12 @@ impl Command {
     #[must_use]
     pub const fn repeat(&self) -> Repeat {
         match self {
-            Self::Acquire(acquire) if acquire.request.is_some() => Repeat::Harmless,
             Self::Key(KeyCommand::Look { .. }) => Repeat::Harmless,
+            // A request id is not remembered for a name that was held, so a delayed copy could be granted. That of a
+            // renewal could shorten a later one.
             Self::Acquire(_)
+            | Self::Renew(_)
+            | Self::RenewMany(_)
             | Self::Release { .. }
             | Self::ReleaseByOwner { .. }
             | Self::SetTtl { .. }
@@ -59,10 +62,9 @@ impl Command {
             | Self::Delete { .. }
             | Self::Key(_)
             | Self::Transaction { .. }
+            | Self::FlushScripts
             | Self::RunScript(_) => Repeat::NeedsNumber,
             Self::Tick
-            | Self::Renew(_)
-            | Self::RenewMany(_)
             | Self::Detach { .. }
             | Self::NodeStarted { .. }
             | Self::NodeLost { .. }
@@ -73,7 +75,6 @@ impl Command {
             | Self::Touch { .. }
             | Self::Withdraw { .. }
             | Self::LoadScript { .. }
-            | Self::FlushScripts
             | Self::HoldOff { .. } => Repeat::Harmless,
         }
     }

@@ -163,10 +163,6 @@ impl<R: Rt> Proposer<R> {
                 Ok(Outcome::Refused(
                     MachineRefusal::NotRemembered | MachineRefusal::StaleIncarnation { .. },
                 )) if ask.number.is_some() => Err(StoreError::Unknown),
-                // Without a number a refusal is that of this copy alone: an earlier one may have been applied.
-                Ok(Outcome::Refused(_)) if ask.number.is_none() && ask.doubt == Doubt::MayBeApplied => {
-                    Err(StoreError::Unknown)
-                }
                 // One of its copies may have been applied.
                 Err(error) if ask.doubt == Doubt::MayBeApplied && !error.may_have_applied() => {
                     Err(StoreError::Unknown)

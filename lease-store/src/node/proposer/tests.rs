@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
 use lease_core::machine::{
-    Acquire, Command, LeaseKey, LeaseMachine, MachineVersion, Outcome, Set, SetCondition, SetExpiry,
+    Acquire, Command, LeaseKey, LeaseMachine, MachineVersion, Outcome, Renewal, Set, SetCondition, SetExpiry,
     Submission, Wait,
 };
 use lease_core::{Attachment, Database, LeaseName, OwnerId, RequestId, Timestamp, Ttl};
@@ -68,6 +68,13 @@ impl Others {
         let seen = submissions.into_iter().map(|submission| (leader, submission));
         lock(&self.seen).extend(seen);
         applied.outcomes
+    }
+
+    /// Applies a delayed copy of the `nth` submission.
+    fn apply_again(&self, nth: usize, at_ms: u64) {
+        let copy = lock(&self.seen)[nth].1.clone();
+        let applied = lock(&self.machine).apply_entry(Timestamp::from_millis(at_ms), &[copy]);
+        applied.unwrap();
     }
 
     fn holder(&self, name: &str) -> Option<OwnerId> {
@@ -206,6 +213,11 @@ impl Follower {
         self.proposer.propose::<Tokio>(request).await
     }
 
+    async fn propose(&self, command: Command) -> Result<Outcome, StoreError> {
+        let request = Request::new(&command, IfUndelivered::Keep).unwrap();
+        self.proposer.propose::<Tokio>(request).await
+    }
+
     async fn until_nobody_holds(&self, name: &str) {
         while self.others.holder(name).is_some() || self.orphans.any() {
             Tokio::sleep(Duration::from_millis(10)).await;
@@ -215,6 +227,26 @@ impl Follower {
 
 fn key(name: &str) -> LeaseKey {
     LeaseKey::new(Database::ZERO, LeaseName::new(name).unwrap())
+}
+
+/// A request for `L` with a request id.
+fn acquire(owner: &str, wait_ms: u64) -> Command {
+    let attachment = Attachment {
+        node: OWN,
+        incarnation: 1,
+        number: 1,
+    };
+    Command::Acquire(Acquire {
+        key: key("L"),
+        owner: OwnerId::new(owner).unwrap(),
+        ttl: Ttl::from_millis(60_000).unwrap(),
+        wait: (wait_ms > 0).then_some(Wait {
+            for_ms: wait_ms,
+            attachment,
+        }),
+        request: Some(RequestId::new("r").unwrap()),
+        metadata: None,
+    })
 }
 
 fn is_stored(outcome: &Result<Outcome, StoreError>) -> bool {
@@ -371,27 +403,7 @@ const ANSWER_WITHIN_AT_MOST: Duration = Duration::from_millis(2_010);
 async fn the_refusal_of_a_second_copy_does_not_say_that_the_first_was_not_applied() {
     let others = Others::losing([Lost::TheLeader]);
     let follower = Follower::of(Arc::clone(&others)).await;
-    let attachment = Attachment {
-        node: OWN,
-        incarnation: 1,
-        number: 1,
-    };
-    let acquire = Command::Acquire(Acquire {
-        key: key("L"),
-        owner: OwnerId::new("a").unwrap(),
-        ttl: Ttl::from_millis(60_000).unwrap(),
-        wait: Some(Wait {
-            for_ms: 1_000,
-            attachment,
-        }),
-        request: Some(RequestId::new("r").unwrap()),
-        metadata: None,
-    });
-    let ask = || {
-        follower
-            .proposer
-            .propose::<Tokio>(Request::new(&acquire, IfUndelivered::Keep).unwrap())
-    };
+    let ask = || follower.propose(acquire("a", 1_000));
     let removed = async {
         Tokio::sleep(Duration::from_millis(700)).await;
         let close = Command::NodeStarted {
@@ -409,4 +421,41 @@ async fn the_refusal_of_a_second_copy_does_not_say_that_the_first_was_not_applie
         matches!(ask().await, Ok(Outcome::Refused(_))),
         "a first copy is told so"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delayed_copy_of_an_acquire_that_found_the_name_held_is_not_granted() {
+    for wait_ms in [0, 200] {
+        let others = Others::losing([]);
+        let follower = Follower::of(Arc::clone(&others)).await;
+        assert!(is_stored(&follower.set_if_absent("L", "a").await));
+        let outcome = follower.propose(acquire("b", wait_ms)).await;
+        assert!(matches!(outcome, Ok(Outcome::Held(_) | Outcome::Queued)));
+        for command in [Command::Tick, Command::Delete { key: key("L") }] {
+            let applied = lock(&others.machine).apply(Timestamp::from_millis(300), &[command]);
+            applied.unwrap();
+        }
+        others.apply_again(1, 400);
+        assert_eq!(others.holder("L"), None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delayed_copy_of_a_renewal_does_not_shorten_a_later_one() {
+    let commands: [fn(Renewal) -> Command; 2] = [Command::Renew, |renewal| Command::RenewMany(vec![renewal])];
+    for command in commands {
+        let others = Others::losing([]);
+        let follower = Follower::of(Arc::clone(&others)).await;
+        let Ok(Outcome::Granted { token, .. }) = follower.propose(acquire("a", 0)).await else {
+            panic!("not granted");
+        };
+        for ttl_ms in [1_000, 90_000] {
+            let (key, ttl) = (key("L"), Ttl::from_millis(ttl_ms).ok());
+            let renewed = follower.propose(command(Renewal { key, token, ttl })).await;
+            renewed.unwrap();
+        }
+        others.apply_again(1, 400);
+        let lease = lock(&others.machine).get(&key("L")).unwrap();
+        assert_eq!(lease.deadline, Timestamp::from_millis(90_000));
+    }
 }
