@@ -33,6 +33,9 @@ const TRANSACTION: u32 = 20;
 /// Bytes before each command of a body.
 const LENGTH_BYTES: usize = 4;
 
+/// Estimates the number of commands in a body.
+const SMALL_COMMAND_BYTES: usize = 48;
+
 /// An error encoding or decoding a command.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
@@ -207,7 +210,7 @@ pub fn decode_body(body: &[u8]) -> Result<EntryBody, CodecError> {
             return Err(CodecError::UnknownFormat { found, known });
         }
     };
-    let mut commands = Vec::new();
+    let mut commands = Vec::with_capacity((rest.len() / SMALL_COMMAND_BYTES).min(BATCH_COMMANDS_MAX));
     while !rest.is_empty() {
         let count = commands.len().saturating_add(1);
         check_size("commands per entry", count, BATCH_COMMANDS_MAX)?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use super::arguments::{Context, read_integer};
 use super::table::{Keys, Shape, Spec};
@@ -17,8 +17,8 @@ use crate::wire::{ErrorReply, ErrorWord, Protocol, Reply};
 const SOURCES_MAX: usize = 16;
 
 /// A command that has no [`KeyVerb`](super::KeyVerb), with its arguments.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "Stored", into = "Stored")]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "Stored")]
 pub struct Call {
     spec: &'static Spec,
     database: Database,
@@ -160,9 +160,9 @@ pub(crate) fn read_timeout(text: &[u8]) -> Result<Duration, ErrorReply> {
     Err(ErrorReply::new(ErrorWord::Err, cause))
 }
 
-impl From<Call> for Stored {
-    fn from(call: Call) -> Self {
-        (call.spec.tag.unwrap_or(0), call.database, call.arguments)
+impl Serialize for Call {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (self.spec.tag.unwrap_or(0), self.database, &self.arguments).serialize(serializer)
     }
 }
 

@@ -99,28 +99,28 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// Commits one command and gives its outcome.
-    pub(crate) async fn submit(
-        &self,
+    /// Commits one command and gives its outcome. The command is encoded at once, which keeps the future small, and is
+    /// proposed at the first poll.
+    pub(crate) fn submit<'a>(
+        &'a self,
         command: &Command,
         if_undelivered: IfUndelivered,
-    ) -> Result<Outcome, StoreError> {
-        self.commit(request(command, if_undelivered)?).await
+    ) -> impl Future<Output = Result<Outcome, StoreError>> + use<'a, R> {
+        self.commit(Request::new(command, if_undelivered))
     }
 
     /// As [`Store::submit`], for an operation whose version is active.
-    pub(crate) async fn submit_operation(
-        &self,
+    pub(crate) fn submit_operation<'a>(
+        &'a self,
         operation: &Operation,
         if_undelivered: IfUndelivered,
-    ) -> Result<Outcome, StoreError> {
-        self.commit(Request::of_operation(operation, if_undelivered).map_err(too_large)?)
-            .await
+    ) -> impl Future<Output = Result<Outcome, StoreError>> + use<'a, R> {
+        self.commit(Request::of_operation(operation, if_undelivered))
     }
 
-    async fn commit(&self, request: Request) -> Result<Outcome, StoreError> {
-        let asked_at = R::now();
-        let outcome = self.parts.proposer.propose::<R>(request).await?;
+    async fn commit(&self, request: Result<Request, CodecError>) -> Result<Outcome, StoreError> {
+        let (request, asked_at) = (request.map_err(too_large)?, R::now());
+        let outcome = self.parts.proposer.propose_since::<R>(request, asked_at).await?;
         self.parts.metrics.committed(R::now() - asked_at);
         Ok(outcome)
     }

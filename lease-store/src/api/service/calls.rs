@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use lease_core::machine::{MachineVersion, Operation, Outcome, Refusal};
 use lease_core::redis::{Call, Spec};
 use lease_core::script::ScriptReply;
@@ -35,12 +36,10 @@ impl<R: Rt> Store<R> {
 
     /// As [`Store::call`], always through the log, and in the order in which such futures are first polled. The
     /// command's version must be active.
-    pub(crate) async fn propose_call(&self, call: Call) -> Result<ScriptReply, CallError> {
+    pub(crate) fn propose_call(&self, call: Call) -> impl Future<Output = Result<ScriptReply, CallError>> {
         let spec = call.spec();
-        let outcome = self
-            .submit_operation(&Operation::Call(call), IfUndelivered::Keep)
-            .await;
-        replied(outcome.map_err(CallError::from), spec)
+        self.submit_operation(&Operation::Call(call), IfUndelivered::Keep)
+            .map(|outcome| replied(outcome.map_err(CallError::from), spec))
     }
 
     /// Repeats a command whenever one of its keys is created, until it returns something or the time is over.

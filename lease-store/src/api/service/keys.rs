@@ -1,5 +1,6 @@
 //! The commands of Redis's keys: a key is a lease, and its value names the owner.
 
+use futures_util::FutureExt as _;
 use lease_core::limits::REPLY_VALUES_BYTES_MAX;
 use lease_core::machine::{
     Command, Found, Holder, KeyCommand, LeaseKey, Operation, Outcome, Repeat, Set, TtlCondition, ValueKind,
@@ -82,9 +83,12 @@ impl<R: Rt> Store<R> {
     }
 
     /// As [`Store::change`], by the log in any case, and in the order in which such futures are polled first.
-    pub(crate) async fn propose_change(&self, command: KeyCommand) -> Result<Outcome, CallError> {
-        let if_undelivered = if_undelivered(&command);
-        done(self.submit(&command.into(), if_undelivered).await?)
+    pub(crate) fn propose_change<'a>(
+        &'a self,
+        command: &KeyCommand,
+    ) -> impl Future<Output = Result<Outcome, CallError>> + use<'a, R> {
+        self.submit(&command.clone().into(), if_undelivered(command))
+            .map(|outcome| done(outcome?))
     }
 
     /// Reads keys through the log, in order with [`Store::propose_change`].

@@ -164,7 +164,7 @@ impl<R: Rt> Store<R> {
             return Ok(reply);
         }
         match attempt.text {
-            Some(_) => self.propose_script_once(attempt).await,
+            Some(_) => Box::pin(self.propose_script_once(attempt)).await,
             None => Err(CallError::NoScript),
         }
     }
@@ -173,7 +173,7 @@ impl<R: Rt> Store<R> {
     pub(crate) async fn propose_script_once(&self, attempt: Attempt) -> Result<ScriptReply, CallError> {
         let Attempt { mut script, text } = attempt;
         if let Some(text) = text {
-            let (digest, program) = (script.source.digest(), self.compile(&text).await?);
+            let (digest, program) = (script.source.digest(), Box::pin(self.compile(&text)).await?);
             script.source = ScriptSource::Given { digest, program };
         }
         self.submit_script(&script).await?.ok_or(CallError::NoScript)
@@ -181,8 +181,8 @@ impl<R: Rt> Store<R> {
 
     /// `None` if the script is not held.
     async fn submit_script(&self, script: &RunScript) -> Result<Option<ScriptReply>, CallError> {
-        let command = Command::RunScript(script.clone());
-        match self.submit(&command, IfUndelivered::Keep).await? {
+        let outcome = self.submit(&Command::RunScript(script.clone()), IfUndelivered::Keep);
+        match outcome.await? {
             Outcome::Replied(reply) => Ok(Some(self.checked(script.source.digest(), reply))),
             Outcome::Refused(refusal) => {
                 self.note_refused(script.source.digest(), &refusal);

@@ -1,7 +1,9 @@
 //! The way to the proposer, and an answer under way.
 
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use lease_core::machine::codec::{CodecError, EncodedCommand};
@@ -18,6 +20,10 @@ use crate::runtime::{Instant, Rt};
 /// How long a caller waits for an outcome. Longer than a caller waits for a leader, so that whoever was surely not applied
 /// is told so.
 pub(super) const ANSWER_WITHIN: Duration = Duration::from_millis(2_000);
+
+/// For the first poll of a command, which proposes it, if it is awaited later. That poll then starts no timer: most
+/// commands of a pipeline have their outcome by the time that they are awaited.
+pub(crate) static PIPELINE_WAKER: &Waker = Waker::noop();
 
 /// What a caller asks to have applied.
 #[derive(Debug, Clone)]
@@ -96,9 +102,24 @@ impl<I: Instant> ProposerHandle<I> {
     /// A command that is not in the log yet is dropped. One that is stays; a grant that nobody waits for any more is
     /// treated as its request says.
     pub(crate) async fn propose<R: Rt<Instant = I>>(&self, request: Request) -> Result<Outcome, StoreError> {
-        let asked_at = R::now();
+        self.propose_since::<R>(request, R::now()).await
+    }
+
+    /// As [`ProposerHandle::propose`], for a caller that has just read the clock.
+    pub(crate) async fn propose_since<R: Rt<Instant = I>>(
+        &self,
+        request: Request,
+        asked_at: I,
+    ) -> Result<Outcome, StoreError> {
         let mut answer = self.ask(self.place::<R>(&request, asked_at).await?, request, Origin::Here);
-        let outcome = R::timeout_at(asked_at + ANSWER_WITHIN, &mut answer.answer).await;
+        until_awaited().await;
+        if let Ok(outcome) = answer.answer.try_recv() {
+            return outcome;
+        }
+        if answer.answer.is_terminated() {
+            return Err(StoreError::Unknown);
+        }
+        let outcome = Box::pin(R::timeout_at(asked_at + ANSWER_WITHIN, &mut answer.answer)).await;
         // The proposer answers everything that it took, unless it was ended in the middle.
         outcome.map_or(Err(StoreError::Unknown), |told| {
             told.unwrap_or(Err(StoreError::Unknown))
@@ -190,6 +211,17 @@ impl<I: Instant> ProposerHandle<I> {
             orphans: Arc::clone(&self.orphans),
         }
     }
+}
+
+/// Is pending once if polled with [`PIPELINE_WAKER`].
+fn until_awaited() -> impl Future<Output = ()> {
+    let mut is_first = true;
+    poll_fn(
+        move |context| match std::mem::take(&mut is_first) && context.waker().will_wake(PIPELINE_WAKER) {
+            true => Poll::Pending,
+            false => Poll::Ready(()),
+        },
+    )
 }
 
 impl<I> Clone for ProposerHandle<I> {

@@ -46,7 +46,7 @@ use crate::node::waiters::Waiters;
 use crate::raft::error::{ProposeError, Refusal};
 use crate::runtime::{Rt, unix_millis};
 
-pub(crate) use self::handle::{ProposerHandle, Request};
+pub(crate) use self::handle::{PIPELINE_WAKER, ProposerHandle, Request};
 pub(crate) use self::sequence::Life;
 
 /// Two full batches: what waits beyond that waits at its caller.

@@ -108,7 +108,7 @@ impl Pipeline {
                 }
                 let pubsub = Arc::clone(pubsub);
                 Plan::Change(Box::pin(async move {
-                    let outcome = store.propose_change(change.command.clone()).await;
+                    let outcome = store.propose_change(&change.command).await;
                     answer(&pubsub, &change, outcome)
                 }))
             }

@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow::{self, Break, Continue};
+use std::task::{Context, Poll};
 
 use futures_util::FutureExt as _;
 use lease_core::wire::{ErrorWord, Protocol, ProtocolError, Reply};
@@ -16,6 +17,7 @@ use super::keys::Pipeline;
 use super::plan::{Call, Plan};
 use super::scripts::{self, Position};
 use crate::api::service::Attempt;
+use crate::node::proposer::PIPELINE_WAKER;
 use crate::runtime::{Tokio, unix_millis};
 
 /// Replies that one connection may be waiting for.
@@ -264,8 +266,8 @@ impl Connection {
 
 /// Polls a change once, which hands it to the proposer. Tokio's budget must not defer that, or the order would change.
 fn propose(mut call: Call) -> Queued {
-    match tokio::task::unconstrained(&mut call).now_or_never() {
-        Some(answer) => Queued::Ready(answer),
-        None => Queued::InFlight(call),
+    match tokio::task::unconstrained(&mut call).poll_unpin(&mut Context::from_waker(PIPELINE_WAKER)) {
+        Poll::Ready(answer) => Queued::Ready(answer),
+        Poll::Pending => Queued::InFlight(call),
     }
 }
