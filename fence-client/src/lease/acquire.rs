@@ -40,6 +40,10 @@ pub(crate) struct Acquiring {
     maximum_hold: Option<Duration>,
     fed: Option<Duration>,
     owed: Owed,
+    /// What is owed if the name is held.
+    owed_if_held: Owed,
+    /// Whether the caller chose the request id, and so may use it again.
+    is_named: bool,
 }
 
 /// Whether something of this request may stand in the store that nobody would end.
@@ -65,6 +69,7 @@ impl Acquiring {
         let sharing = asked.sharing.transpose().map_err(invalid)?;
         let metadata = asked.metadata.map(Metadata::new).transpose().map_err(invalid)?;
         let (ttl, caution) = asked.core.settings.caution(asked.ttl)?;
+        let is_named = asked.request.is_some();
         let request = match asked.request {
             Some(request) => request,
             None => {
@@ -84,6 +89,8 @@ impl Acquiring {
             maximum_hold: asked.maximum_hold,
             fed: asked.fed,
             owed: Owed::Nothing,
+            owed_if_held: Owed::Nothing,
+            is_named,
         })
     }
 
@@ -105,6 +112,10 @@ impl Acquiring {
                 Ok((reply, sent)) => return self.on_reply(reply, sent).await,
                 Err(error) => error,
             };
+            // This attempt may arrive after its retry, when the name is free.
+            if error.may_have_applied() && !self.is_named {
+                self.owed_if_held = Owed::Cancel;
+            }
             if lane == Lane::Wait && asked_at.elapsed() >= settings.request_timeout {
                 // It stood in the queue, so far as anybody knows. An outage counts from here.
                 attempts.restart();
@@ -185,7 +196,7 @@ impl Acquiring {
                 held_for_ms,
                 waiters,
             } => {
-                self.owed = Owed::Nothing;
+                self.owed = self.owed_if_held;
                 let holder = Holder {
                     owner,
                     token,

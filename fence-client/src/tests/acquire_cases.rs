@@ -152,6 +152,38 @@ async fn c23_a_wait_that_is_cut_off_returns_an_error_and_never_wins_later() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_delayed_attempt_is_not_granted_after_its_retry_found_the_name_held() {
+    let store = MachineStore::start();
+    let (a, b) = (Side::new(&store), Side::new(&store));
+    let held = a.client.lease("l").acquire().await.unwrap();
+    let delayed = b.kit.hold_next_request(LeaseVerb::Acquire);
+    let refused = b.client.lease("l").try_acquire().await.unwrap_err();
+    assert!(matches!(refused, AcquireError::Held { .. }));
+    b.client.settle(ms(5_000)).await;
+    held.release().await.unwrap();
+    delayed.open();
+    eventually("the first attempt arrives", || {
+        store.seen(LeaseVerb::Acquire) == 3
+    })
+    .await;
+    assert_eq!(store.holder_of("l"), None);
+
+    // The caller may use its own request id again.
+    let held = a.client.lease("l").acquire().await.unwrap();
+    let ask = || {
+        b.client
+            .lease("l")
+            .request_id(RequestId::new("job-7").unwrap())
+            .try_acquire()
+    };
+    b.kit.lose_next_request(LeaseVerb::Acquire);
+    assert!(matches!(ask().await, Err(AcquireError::Held { .. })));
+    b.client.settle(ms(5_000)).await;
+    held.release().await.unwrap();
+    assert!(ask().await.unwrap().is_valid());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_wait_whose_connection_broke_keeps_its_place() {
     let store = MachineStore::start();
     let (a, b, c) = (Side::new(&store), Side::new(&store), Side::new(&store));
