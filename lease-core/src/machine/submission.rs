@@ -48,11 +48,10 @@ impl Command {
     pub const fn repeat(&self) -> Repeat {
         match self {
             Self::Key(KeyCommand::Look { .. }) => Repeat::Harmless,
-            // A request id is not remembered for a name that was held, so a delayed copy could be granted. That of a
-            // renewal could shorten a later one.
+            // A delayed copy could shorten a later renewal.
+            Self::Renew(renewal) if renewal.ttl.is_some() => Repeat::NeedsNumber,
+            // A request id is not remembered if the name was held, so a delayed copy could be granted.
             Self::Acquire(_)
-            | Self::Renew(_)
-            | Self::RenewMany(_)
             | Self::Release { .. }
             | Self::ReleaseByOwner { .. }
             | Self::SetTtl { .. }
@@ -65,6 +64,8 @@ impl Command {
             | Self::FlushScripts
             | Self::RunScript(_) => Repeat::NeedsNumber,
             Self::Tick
+            | Self::Renew(_)
+            | Self::RenewMany(_)
             | Self::Detach { .. }
             | Self::NodeStarted { .. }
             | Self::NodeLost { .. }

@@ -162,7 +162,7 @@ impl<R: Rt> Proposer<R> {
                 // The machine has forgotten what it answered to the first copy, or never saw one.
                 Ok(Outcome::Refused(
                     MachineRefusal::NotRemembered | MachineRefusal::StaleIncarnation { .. },
-                )) if ask.number.is_some() => Err(StoreError::Unknown),
+                )) if ask.number.is_some() && ask.doubt == Doubt::MayBeApplied => Err(StoreError::Unknown),
                 // One of its copies may have been applied.
                 Err(error) if ask.doubt == Doubt::MayBeApplied && !error.may_have_applied() => {
                     Err(StoreError::Unknown)

@@ -11,7 +11,7 @@
 //! has no outcome after [`handle::ANSWER_WITHIN`] is told that it is unknown. Its grant, if one comes later, is an orphan.
 //!
 //! What a follower forwards can be forwarded again when no answer came: it is harmless twice, or goes under a number by
-//! which the machine knows it ([`numbers`]). So a leader that is killed is not noticed by who waits, as long as another one
+//! which the machine knows it ([`sequence`]). So a leader that is killed is not noticed by who waits, as long as another one
 //! takes over in time.
 
 mod batch;

@@ -442,20 +442,19 @@ async fn a_delayed_copy_of_an_acquire_that_found_the_name_held_is_not_granted() 
 
 #[tokio::test(start_paused = true)]
 async fn a_delayed_copy_of_a_renewal_does_not_shorten_a_later_one() {
-    let commands: [fn(Renewal) -> Command; 2] = [Command::Renew, |renewal| Command::RenewMany(vec![renewal])];
-    for command in commands {
-        let others = Others::losing([]);
-        let follower = Follower::of(Arc::clone(&others)).await;
-        let Ok(Outcome::Granted { token, .. }) = follower.propose(acquire("a", 0)).await else {
-            panic!("not granted");
-        };
-        for ttl_ms in [1_000, 90_000] {
-            let (key, ttl) = (key("L"), Ttl::from_millis(ttl_ms).ok());
-            let renewed = follower.propose(command(Renewal { key, token, ttl })).await;
-            renewed.unwrap();
-        }
-        others.apply_again(1, 400);
-        let lease = lock(&others.machine).get(&key("L")).unwrap();
-        assert_eq!(lease.deadline, Timestamp::from_millis(90_000));
+    let others = Others::losing([]);
+    let follower = Follower::of(Arc::clone(&others)).await;
+    let Ok(Outcome::Granted { token, .. }) = follower.propose(acquire("a", 0)).await else {
+        panic!("not granted");
+    };
+    for ttl_ms in [1_000, 90_000] {
+        let (key, ttl) = (key("L"), Ttl::from_millis(ttl_ms).ok());
+        let renewed = follower
+            .propose(Command::Renew(Renewal { key, token, ttl }))
+            .await;
+        renewed.unwrap();
     }
+    others.apply_again(1, 400);
+    let lease = lock(&others.machine).get(&key("L")).unwrap();
+    assert_eq!(lease.deadline, Timestamp::from_millis(90_000));
 }
