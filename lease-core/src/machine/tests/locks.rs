@@ -1,11 +1,13 @@
 //! Several names, shared leases and semaphores: one test for each rule of `docs/sharing.md`.
 
 use super::lock_words::{held_by, lock, mismatch, permits, shared, two_readers};
+use super::properties::apply_operations;
 use super::scripts::{eval, replied};
 use super::words::*;
+use crate::limits::CO_HOLDERS_MAX;
 use crate::machine::{
-    Command, EndReason, Holder, KeyCommand, LimitKind, Limits, Lock, LockGrant, Outcome, Quota, Refusal, Set,
-    SetCondition, Wait, Watched,
+    Command, EndReason, Holder, KeyCommand, LimitKind, Limits, Lock, LockGrant, Operation, Outcome, Quota,
+    Refusal, Set, SetCondition, Wait, Watched,
 };
 use crate::types::SharedBytes;
 
@@ -93,6 +95,17 @@ fn permits_never_exceed_the_limit() {
     assert_eq!(lab.owners("S"), ["x"], "a small request waits behind a large one");
     lab.at(3, release("S", x.token));
     assert_eq!(lab.owners("S"), ["large", "small"]);
+}
+
+#[test]
+fn a_reader_waits_while_a_name_has_the_most_holders() {
+    let mut lab = Lab::new();
+    let reader = |number| Operation::Lock(Box::new(shared(&["A"], &format!("reader-{number}"))));
+    let readers = Vec::from_iter((0..CO_HOLDERS_MAX).map(reader));
+    let first = LockGrant::of(&apply_operations(&mut lab.machine, 0, &readers).outcomes[0])[0];
+    lab.queue(1, shared(&["A"], "late"), 1, 1_000);
+    lab.at(2, release("A", first.token));
+    assert_eq!(LockGrant::of(lab.told(caller(1)).unwrap())[0].fence, first.fence);
 }
 
 #[test]
