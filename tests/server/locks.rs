@@ -25,6 +25,10 @@ fn a_grant_lists_the_tokens_of_each_name() {
         ("LEASE.LOCK 2 b a me 60000 r1", r#"["ended", :102, "released"]"#),
         ("DEL a b", ":1"),
         (
+            "COMMAND INFO lease.lock",
+            r#"[["lease.lock", :-1, [+write, +no_multi, +movablekeys], :0, :0, :0, [], [], [], []]]"#,
+        ),
+        (
             "LEASE.LOCK 1 a me 60000 r2",
             r#"["granted", :103, :60000, :0, [[:103, :103]]]"#,
         ),

@@ -147,7 +147,10 @@ impl Spec {
         let [first, last, step] = self.keys().positions();
         let flags = [
             ("readonly", first > 0 && self.group == Some(Group::Read)),
-            ("write", first > 0 && self.group != Some(Group::Read)),
+            (
+                "write",
+                self.verb == Verb::Lock || (first > 0 && self.group != Some(Group::Read)),
+            ),
             ("no_auth", self.has(NO_AUTH)),
             ("no_multi", !self.has(QUEUED | UNQUEUED)),
             (
