@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use fence_client::{FenceClient, Lease};
 use tests::Launch;
-use tests::clock::{Deadline, SOON, now};
+use tests::artifact::{old_server_binary, server_binary};
+use tests::clock::{Deadline, SOON, now, wait_until};
 use tokio::task::JoinSet;
 
 use crate::client::runtime;
@@ -75,6 +76,33 @@ fn a_rolling_restart_under_load_shows_clients_no_error_and_costs_no_lease() {
     for lease in &held {
         assert!(lease.is_valid(), "lost: {:?}", lease.renewal_failure());
     }
+}
+
+#[test]
+fn newer_commands_are_refused_among_older_nodes_and_served_after_their_upgrade() {
+    const LOCK: &str = "LEASE.LOCK 2 a b me 60000 r1";
+    // `scripts/compat` makes node 1 the first release.
+    let mut trio = Trio::form_by(NODES, |trio, id| {
+        let launch = trio.launch(id);
+        trio.spawn_as(id, if id == 1 { launch.old_server() } else { launch });
+    });
+    if old_server_binary() != server_binary() {
+        for command in [LOCK, "HSET h field 1"] {
+            let refused = trio.client(3).say(command);
+            assert!(refused.contains("needs state machine version"), "{refused}");
+        }
+        let refused = runtime().block_on(async {
+            let client = FenceClient::connect(&trio.resp(3).to_string()).await.unwrap();
+            client.lease("a").shared().acquire().await.unwrap_err()
+        });
+        assert!(!refused.may_have_applied(), "{refused}");
+    }
+    NODES.into_iter().for_each(|id| trio.wait_for_write(id));
+    trio.take(1).stop();
+    trio.start(1);
+    wait_until("the lock is granted", || {
+        trio.client(3).say(LOCK).contains("granted").then_some(())
+    });
 }
 
 /// The first words of a node, 9, whose build speaks versions 7 to 9 of the protocol between nodes, to node 1. Their layout is for ever.

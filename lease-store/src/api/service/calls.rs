@@ -15,7 +15,8 @@ use crate::node::orphans::IfUndelivered;
 use crate::runtime::Rt;
 
 /// How long a command waits for its version. A new cluster activates it moments after the last node has started.
-const ACTIVE_WITHIN: Duration = Duration::from_secs(2);
+/// Below `fence-client`'s request timeout, so that its caller gets the refusal.
+const ACTIVE_WITHIN: Duration = Duration::from_millis(1_500);
 const POLL_EVERY: Duration = Duration::from_millis(10);
 /// Longer than any process runs, and short enough to add to an instant.
 const BLOCK_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
