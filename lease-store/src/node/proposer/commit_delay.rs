@@ -14,9 +14,10 @@ use crate::runtime::{Instant, Rt};
 /// Fewer concurrent callers are never delayed.
 const CALLERS_MIN: usize = 8;
 /// Timers are too coarse to pay off for a faster commit.
-pub(super) const COMMIT_MIN: Duration = Duration::from_micros(500);
-/// A standalone node otherwise keeps two entries in flight, which is faster unless its disk is slow.
-pub(super) const STANDALONE_COMMIT_MIN: Duration = Duration::from_micros(1_500);
+const COMMIT_MIN: Duration = Duration::from_micros(500);
+/// A standalone node otherwise keeps two entries in flight, which is faster unless its disk is slow. Only its
+/// fastest commit shows that, because the others include the time spent serving clients.
+pub(super) const SLOW_DISK: Duration = Duration::from_micros(1_500);
 /// About the CPU time to serve one caller. If all of them take longer than a commit, two groups that take turns are
 /// faster, because one is served while the other is synced.
 const SERVICE_TIME: Duration = Duration::from_micros(10);
@@ -29,24 +30,28 @@ pub(super) struct CommitDelay<I> {
     /// How many commands the next entry waits for, and until when.
     plan: Option<(usize, I)>,
     skipped: u8,
+    fastest: Duration,
 }
 
 impl<I: Instant> CommitDelay<I> {
     pub(super) const NONE: Self = Self {
         plan: None,
         skipped: 0,
+        fastest: Duration::MAX,
     };
 
     pub(super) const fn is_planned(&self) -> bool {
         self.plan.is_some()
     }
 
-    /// Plans the next delay after a commit that `began` here, with `callers` answered or waiting. A commit
-    /// shorter than `commit_min` causes none.
-    pub(super) fn committed(&mut self, began: Option<I>, now: I, callers: usize, commit_min: Duration) {
+    /// Plans the next delay after a commit that `began` here, with `callers` answered or waiting. There is
+    /// none once any commit has been faster than `fastest_min`.
+    pub(super) fn committed(&mut self, began: Option<I>, now: I, callers: usize, fastest_min: Duration) {
         let commit = began.map_or(Duration::ZERO, |began| now - began);
+        self.fastest = began.map_or(self.fastest, |_| self.fastest.min(commit));
         let serving = SERVICE_TIME.saturating_mul(u32::try_from(callers).unwrap_or(u32::MAX));
-        let pays = callers >= CALLERS_MIN && commit >= commit_min.max(serving) && self.skipped == 0;
+        let is_slow = commit >= COMMIT_MIN.max(serving) && self.fastest >= fastest_min;
+        let pays = callers >= CALLERS_MIN && is_slow && self.skipped == 0;
         self.plan = pays.then(|| (callers.min(BATCH_COMMANDS_MAX), now + commit.min(DELAY_MAX)));
         self.skipped = self.skipped.saturating_sub(1);
     }
@@ -79,6 +84,15 @@ mod tests {
     use crate::runtime::{AsyncRuntime as _, Tokio};
 
     #[tokio::test(start_paused = true)]
+    async fn a_busy_standalone_node_is_not_taken_for_one_with_a_slow_disk() {
+        let (mut delay, now) = (CommitDelay::NONE, Tokio::now());
+        for (commit_ms, is_planned) in [(4, true), (1, false), (4, false)] {
+            delay.committed(Some(now - Duration::from_millis(commit_ms)), now, 256, SLOW_DISK);
+            assert_eq!(delay.is_planned(), is_planned);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn an_entry_waits_for_the_callers_of_a_slow_commit_unless_they_did_not_return() {
         let ms = Duration::from_millis;
         let (mut delay, now) = (CommitDelay::NONE, Tokio::now());
@@ -88,7 +102,7 @@ mod tests {
             (Some(now - ms(2)), 256),
             (None, 64),
         ] {
-            delay.committed(began, now, callers, COMMIT_MIN);
+            delay.committed(began, now, callers, Duration::ZERO);
             assert!(!delay.is_planned());
         }
         let skipped = std::iter::repeat_n((8, 0), COMMITS_SKIPPED.into());
@@ -98,7 +112,7 @@ mod tests {
             .chain([(8, 1)])
         {
             let now = Tokio::now();
-            delay.committed(Some(now - ms(9)), now, 8, COMMIT_MIN);
+            delay.committed(Some(now - ms(9)), now, 8, Duration::ZERO);
             let ((mailbox, mut inbox), mut waiting) = (mpsc::channel(8), VecDeque::new());
             let wait = async {
                 delay.wait::<Tokio, _>(&mut inbox, &mut waiting).await;

@@ -172,11 +172,11 @@ impl<R: Rt> Proposer<R> {
         }
     }
 
-    /// The shortest commit after which the next one is delayed.
+    /// Commits are delayed only if none has been faster than this.
     fn slow_commit(&self) -> Duration {
         match self.node.is_running_standalone() {
-            true => commit_delay::STANDALONE_COMMIT_MIN,
-            false => commit_delay::COMMIT_MIN,
+            true => commit_delay::SLOW_DISK,
+            false => Duration::ZERO,
         }
     }
 
