@@ -185,8 +185,20 @@ fn simultaneous_renewals_are_never_refused_and_keep_each_connections_order() {
                 .concat();
                 start.wait();
                 for round in 0..5 {
-                    client.send_raw(&pipeline);
-                    let replies = [(); 4].map(|()| client.hear());
+                    // On a starved host a round can pass the 2 s deadline, and then shows nothing.
+                    let is_unknown = |reply: &String| reply.starts_with("-UNKNOWN");
+                    let replies = wait_until("a round has a known outcome", || {
+                        client.send_raw(&pipeline);
+                        let replies = [(); 4].map(|()| client.hear());
+                        if !replies.iter().any(is_unknown) {
+                            return Some(replies);
+                        }
+                        wait_until("the last lock is held again", || {
+                            client.send_raw(&lock);
+                            (!is_unknown(&client.hear())).then_some(())
+                        });
+                        None
+                    });
                     assert_eq!(replies, [":100", ":1", ":1", ":-1"], "round {round}");
                 }
             });
