@@ -155,23 +155,6 @@ fn take_locks(client: &mut Client, holder: &str) -> Vec<u8> {
     eval(RENEW)
 }
 
-/// Repeats a pipeline that passed the 2 s deadline on a starved host, after restoring its last lock.
-fn known_round(client: &mut Client, pipeline: &[u8], lock: &[u8]) -> [String; 4] {
-    let is_unknown = |reply: &String| reply.starts_with("-UNKNOWN");
-    wait_until("a round has a known outcome", || {
-        client.send_raw(pipeline);
-        let replies = [(); 4].map(|()| client.hear());
-        if !replies.iter().any(is_unknown) {
-            return Some(replies);
-        }
-        wait_until("the last lock is held again", || {
-            client.send_raw(lock);
-            (!is_unknown(&client.hear())).then_some(())
-        });
-        None
-    })
-}
-
 #[test]
 fn simultaneous_renewals_are_never_refused_and_keep_each_connections_order() {
     const CLIENTS: usize = 64;
@@ -202,7 +185,8 @@ fn simultaneous_renewals_are_never_refused_and_keep_each_connections_order() {
                 .concat();
                 start.wait();
                 for round in 0..5 {
-                    let replies = known_round(&mut client, &pipeline, &lock);
+                    client.send_raw(&pipeline);
+                    let replies = [(); 4].map(|()| client.hear());
                     assert_eq!(replies, [":100", ":1", ":1", ":-1"], "round {round}");
                 }
             });
