@@ -12,8 +12,9 @@ use hashbrown::HashTable;
 
 use super::slab::Slot;
 
-/// Tables, one for each value of a byte. At a million entries one holds some 4,000 and grows in well under a millisecond.
-const SHARDS: usize = 256;
+/// At a million entries a table holds about 60,000 and grows in under a millisecond. More tables would spread a small
+/// store over more cache lines.
+const SHARDS: u8 = 16;
 
 /// A table does not shrink below this many buckets.
 const BUCKETS_KEPT: usize = 64;
@@ -50,7 +51,7 @@ fn spread(bits: u32) -> u64 {
 impl Index {
     pub(super) fn new(secret: u64) -> Self {
         Self {
-            shards: vec![HashTable::new(); SHARDS],
+            shards: vec![HashTable::new(); SHARDS.into()],
             secret,
             seeds: SharedSeed::from_u64(secret),
         }
@@ -61,7 +62,7 @@ impl Index {
         key.hash(&mut hasher);
         let [bits @ .., shard, _, _, _] = hasher.finish().to_le_bytes();
         KeyHash {
-            shard,
+            shard: shard % SHARDS,
             bits: u32::from_le_bytes(bits),
         }
     }

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use smallvec::SmallVec;
+
 use super::{Entry, Expiry, Keyspace, Value};
 use crate::limits::{
     COLLECTION_BYTES_MAX, RELEASE_HEADROOM_BYTES, RELEASE_HEADROOM_LEASES, RELEASE_HEADROOM_TTL_MS,
@@ -30,7 +32,7 @@ pub(in crate::machine) struct Overlay<'a> {
     machine: &'a mut LeaseMachine,
     effects: &'a mut Vec<Effect>,
     keys: BTreeMap<LeaseKey, Option<Entry>>,
-    changes: Vec<(LeaseKey, Change)>,
+    changes: SmallVec<[(LeaseKey, Change); 4]>,
     published: Vec<Effect>,
     /// Leases and bytes that the changes add and remove.
     leases: Tally,
@@ -53,12 +55,12 @@ impl Tally {
 }
 
 impl<'a> Overlay<'a> {
-    pub(in crate::machine) const fn new(machine: &'a mut LeaseMachine, effects: &'a mut Vec<Effect>) -> Self {
+    pub(in crate::machine) fn new(machine: &'a mut LeaseMachine, effects: &'a mut Vec<Effect>) -> Self {
         Self {
             machine,
             effects,
             keys: BTreeMap::new(),
-            changes: Vec::new(),
+            changes: SmallVec::new(),
             published: Vec::new(),
             leases: Tally { more: 0, fewer: 0 },
             bytes: Tally { more: 0, fewer: 0 },
@@ -73,7 +75,7 @@ impl<'a> Overlay<'a> {
             return Err(refusal.clone());
         }
         let (machine, effects) = (self.machine, self.effects);
-        let mut changed = Vec::with_capacity(self.changes.len());
+        let mut changed = SmallVec::<[LeaseKey; 4]>::new();
         for (key, change) in self.changes {
             match change {
                 Change::Grant(value, token, expiry) => {

@@ -26,7 +26,8 @@ impl<'a, H: Host> Run<'a, H> {
         let Some((last, before)) = list.split_last() else {
             return Ok(Vec::new());
         };
-        let mut values = Vec::with_capacity(list.len());
+        let mut values = std::mem::take(&mut self.spare);
+        values.reserve(list.len());
         for expression in before {
             values.push(self.value(expression)?);
         }
@@ -229,21 +230,24 @@ impl<'a, H: Host> Run<'a, H> {
     }
 
     pub(super) fn call(&mut self, call: &'a Call) -> Halting<Results, H::Stop> {
-        let arguments = self.values(&call.arguments)?;
+        let mut arguments = self.values(&call.arguments)?;
         self.line = call.line;
-        match call.callee {
+        let results = match call.callee {
             Callee::Function { up, number } => {
                 let outer = self.frame(up);
                 let values = self.enter(usize::from(number), outer, arguments)?;
                 self.line = call.line;
-                Ok(values.into())
+                return Ok(values.into());
             }
-            Callee::Library(library) => self.library(library, arguments).map(Results::from),
+            Callee::Library(library) => return self.library(library, arguments).map(Results::from),
             Callee::Command(verb) => self.command(Some(verb), &arguments),
             Callee::ProtectedCommand(verb) => self.protected_command(Some(verb), &arguments),
             Callee::Named => self.command(None, &arguments),
             Callee::ProtectedNamed => self.protected_command(None, &arguments),
-        }
+        };
+        arguments.clear();
+        self.spare = arguments;
+        results
     }
 }
 

@@ -9,6 +9,8 @@ mod value;
 
 pub use budget::{ScriptBound, StepsLeft};
 
+use smallvec::SmallVec;
+
 use self::budget::Budget;
 use self::statement::Flow;
 use self::value::{Tables, Value};
@@ -96,7 +98,8 @@ pub fn run<H: Host>(
     let mut run = Run {
         program,
         host,
-        frames: Vec::new(),
+        frames: SmallVec::new(),
+        spare: Vec::new(),
         slots: Vec::new(),
         tables: Tables::default(),
         budget: Budget::of(*left),
@@ -138,7 +141,9 @@ type Halting<T, S> = Result<T, Halt<S>>;
 struct Run<'a, H: Host> {
     program: &'a Program,
     host: &'a mut H,
-    frames: Vec<Frame>,
+    frames: SmallVec<[Frame; 4]>,
+    /// The emptied arguments of the last command, which save the next list an allocation.
+    spare: Vec<Value>,
     /// The variables of all frames.
     slots: Vec<Value>,
     tables: Tables,

@@ -155,7 +155,7 @@ fn find(key: &Value) -> Result<Found, NoKey> {
 /// All tables of one run.
 #[derive(Debug, Default)]
 pub(super) struct Tables {
-    tables: Vec<Table>,
+    tables: SmallVec<[Table; 4]>,
 }
 
 /// What a table and an entry cost, in bytes of the budget.
