@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 
 use super::applier::Applier;
+use super::apply_batching::may_defer;
 use super::codec::CodecError;
 use super::node::RaftNode;
 use super::peer_rpc::{
@@ -15,6 +16,7 @@ use super::peer_rpc::{
     encode_append_answer, encode_transfer_answer, encode_vote_answer,
 };
 use super::peer_snapshots::PeerSnapshots;
+use super::types::next_index;
 use crate::peers::{Kind, PeerHandler, Refusal};
 use crate::runtime::Rt;
 
@@ -62,7 +64,14 @@ impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {
         let sense = |error| nonsense(from, kind, &error);
         match kind {
             Kind::Append => {
-                let request = decode_append::<R, A::Outcome>(from, body).map_err(sense)?;
+                let bytes = body.len();
+                let mut request = decode_append::<R, A::Outcome>(from, body).map_err(sense)?;
+                let first = next_index(request.prev_log_id.as_ref());
+                let entries = first..first.saturating_add(request.entries.len() as u64);
+                let committed = next_index(request.leader_commit.as_ref());
+                if !node.has_clients() && may_defer(node.node(), entries, committed, bytes) {
+                    request.leader_commit = None;
+                }
                 told(encode_append_answer, raft.append_entries(request).await)
             }
             Kind::Vote => {

@@ -43,6 +43,10 @@ impl Blocked {
         }
     }
 
+    pub(super) fn any(&self) -> bool {
+        !self.lock().is_empty()
+    }
+
     pub(super) fn wake(&self, effects: &[Effect]) {
         let callers = self.lock();
         for effect in effects {

@@ -247,6 +247,11 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         }
     }
 
+    /// Whether a client of this node has recently depended on its applying entries.
+    pub(super) fn has_clients(&self) -> bool {
+        self.shared.applied.is_wanted()
+    }
+
     /// Follows the role of this node.
     #[must_use]
     pub fn leadership(&self) -> LeadershipWatch<R, A::Outcome> {
