@@ -59,10 +59,13 @@ impl OfflineLog {
         })
     }
 
-    /// The indexes that this node knew to be committed, then the rest.
-    pub(crate) fn ranges(&self) -> [Range<u64>; 2] {
-        let tail = next_index(self.files.ends().committed.as_ref()).max(self.first);
-        [self.first..tail, tail..u64::MAX]
+    /// The indexes that this node knew to be committed, then each later one. The cluster may have stopped after any of
+    /// these ranges.
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = Range<u64>> {
+        let ends = self.files.ends();
+        let tail = next_index(ends.committed.as_ref()).max(self.first);
+        let later = (tail..next_index(ends.last.as_ref())).map(|index| index..index.saturating_add(1));
+        std::iter::once(self.first..tail).chain(later)
     }
 
     /// Calls `apply` for each proposal in `range`, in order.

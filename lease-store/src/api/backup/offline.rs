@@ -11,7 +11,8 @@ use super::{BackupSummary, summary};
 use crate::node::replica::LeaseApplier;
 use crate::raft::offline::OfflineLog;
 
-/// The lost nodes may or may not have committed the log's tail. The last token and the longest TTL cover both cases.
+/// The lost nodes may or may not have committed each entry of the log's tail. The last token and the longest TTL cover
+/// every case.
 pub(super) fn read(directory: &Path) -> io::Result<(BackupSummary, LeaseMachine)> {
     let (log, snapshot) = OfflineLog::open::<LeaseApplier>(directory)?;
     let mut machine = snapshot.unwrap_or_default();

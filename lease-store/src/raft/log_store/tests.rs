@@ -6,6 +6,9 @@ use futures_util::TryStreamExt as _;
 use lease_core::Timestamp;
 use openraft::storage::RaftLogStorageExt;
 
+use super::super::data_dir::DataDir;
+use super::super::offline::OfflineLog;
+use super::super::tests::counter::Counter;
 use super::super::types::{LeaderId, Payload, Proposal};
 use super::sectors::SECTOR_BYTES;
 use super::*;
@@ -314,4 +317,19 @@ async fn a_snapshot_supersedes_a_shorter_tail_of_a_higher_term() {
         assert_eq!(log.window().last, Some(next));
         log.close().await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn an_offline_replay_stops_after_each_entry_that_may_be_the_last_committed() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = DataDir::open(dir.path(), 7).unwrap().log();
+    let mut log = open(&path).await.unwrap();
+    append(&mut log, (0..4).map(|index| entry(index, 20))).await;
+    RaftLogStorage::<T>::save_committed(&mut log, Some(id(1)))
+        .await
+        .unwrap();
+    append(&mut log, [entry(4, 20)]).await;
+    log.close().await.unwrap();
+    let (offline, _) = OfflineLog::open::<Counter>(dir.path()).unwrap();
+    assert_eq!(offline.ranges().collect::<Vec<_>>(), [0..2, 2..3, 3..4, 4..5]);
 }
