@@ -1,5 +1,5 @@
-//! Lets a follower without clients apply several entries at a time, which takes less CPU time than applying each on its
-//! own with cold caches.
+//! Lets a follower without readers, waiters or subscribers apply several entries at a time, which takes less CPU time
+//! than applying each on its own with cold caches.
 //!
 //! The follower ignores the commit index of some AppendEntries requests. That is always safe in Raft. It stores and
 //! acknowledges the entries as usual.

@@ -69,7 +69,7 @@ impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {
                 let first = next_index(request.prev_log_id.as_ref());
                 let entries = first..first.saturating_add(request.entries.len() as u64);
                 let committed = next_index(request.leader_commit.as_ref());
-                if !node.has_clients() && may_defer(node.node(), entries, committed, bytes) {
+                if !node.is_apply_wanted() && may_defer(node.node(), entries, committed, bytes) {
                     request.leader_commit = None;
                 }
                 told(encode_append_answer, raft.append_entries(request).await)

@@ -248,7 +248,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
     }
 
     /// Whether a client of this node has recently depended on its applying entries.
-    pub(super) fn has_clients(&self) -> bool {
+    pub(super) fn is_apply_wanted(&self) -> bool {
         self.shared.applied.is_wanted()
     }
 
