@@ -1,5 +1,5 @@
 # Three nodes on one machine, to try a cluster: docker compose -f deploy/compose.yaml up
-# In plain text and without a password, since only this machine reaches it. Not for production: one machine is lost as a whole.
+# No TLS or password, because only this host can connect. Not for production: the host is a single point of failure.
 # Sentinel clients are sent to the host's ports. For clients inside the Compose network, remove LEASE_STORE_ADVERTISE.
 x-node: &node
   image: lease-store

@@ -1,7 +1,7 @@
-# Three nodes. First the secrets, as deploy/README.md shows; then: kubectl apply -f deploy/kubernetes.yaml
+# Three nodes. Create the secrets as in deploy/README.md, then: kubectl apply -f deploy/kubernetes.yaml
 #
-# A file for each pod, since a node has an id of its own for as long as its data lives. If a volume is lost, its pod comes back
-# with a new id and joins; deploy/README.md says how.
+# One settings file per pod, because a node id belongs to its data. After a lost volume, the pod rejoins under a new id;
+# see deploy/README.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -41,7 +41,7 @@ data:
     peer-listen = "0.0.0.0:7422"
     members = { 1 = "lease-store-0.lease-store-nodes:7422", 2 = "lease-store-1.lease-store-nodes:7422", 3 = "lease-store-2.lease-store-nodes:7422" }
 ---
-# Where clients go: any node serves any command.
+# The client service. Any node serves any command.
 apiVersion: v1
 kind: Service
 metadata:
@@ -51,7 +51,7 @@ spec:
   ports:
     - {name: resp, port: 7420}
 ---
-# A name for each pod, also before it is ready: the cluster forms when all of them answer.
+# A DNS name for each pod, even before it is ready, because the cluster forms only when all are reachable.
 apiVersion: v1
 kind: Service
 metadata:
@@ -65,7 +65,7 @@ spec:
     - {name: admin, port: 7421}
     - {name: peers, port: 7422}
 ---
-# Whoever drains machines takes one node at a time.
+# A drain evicts one pod at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -82,7 +82,7 @@ metadata:
 spec:
   serviceName: lease-store-nodes
   replicas: 3
-  # All at once: none is ready before all are there.
+  # Start all pods together, because none is ready before the cluster has formed.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: lease-store}
@@ -90,7 +90,7 @@ spec:
     metadata:
       labels: {app: lease-store}
     spec:
-      # A leader hands over, clients finish what they have begun.
+      # Time to transfer leadership and finish the requests in flight.
       terminationGracePeriodSeconds: 30
       securityContext: {runAsNonRoot: true, runAsUser: 7420, fsGroup: 7420}
       affinity:
@@ -113,7 +113,7 @@ spec:
           readinessProbe:
             httpGet: {path: /readyz, port: admin, scheme: HTTPS}
             periodSeconds: 2
-          # It answers once it serves, and for that it may wait for the others.
+          # The node responds only once it is serving, which may require its peers.
           startupProbe:
             httpGet: {path: /healthz, port: admin, scheme: HTTPS}
             periodSeconds: 5

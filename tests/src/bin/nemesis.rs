@@ -32,28 +32,28 @@ const HARNESS_FAILED: u8 = 3;
     disable_help_subcommand = true
 )]
 struct Arguments {
-    /// Minutes of faults; it goes on until each kind has taken effect
+    /// Minimum duration in minutes; the run continues until every fault has taken effect
     #[arg(long, default_value_t = 2.0, value_parser = read_minutes)]
     minutes: f64,
-    /// Decides the faults and the work
+    /// Seed for the faults and the workload
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Only these faults, with commas between them
+    /// Faults to inject, separated by commas (default: all)
     #[arg(long, value_name = "KIND", value_delimiter = ',')]
     fault: Vec<Kind>,
-    /// A negative control, which must fail; under the one fault that shows it, unless others are named
+    /// Negative control: disable this protection, and inject the fault that exposes it unless --fault is given
     #[arg(long, value_name = "PROTECTION")]
     without: Option<Protection>,
-    /// Writes the summary as a page, too
+    /// Also write the summary as HTML
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// The summary as one line of JSON, and no progress
+    /// Print the summary as one line of JSON, and no progress
     #[arg(long)]
     json: bool,
-    /// Where each run gets a directory for logs, data and history; it is removed if the run passes
+    /// Parent directory for each run's logs, data and history, which are removed if the run passes
     #[arg(long, value_name = "DIR", default_value = "target/nemesis")]
     logs: PathBuf,
-    /// Takes lease-store, reward-ledger and libfaults.so from here, instead of building them
+    /// Use lease-store, reward-ledger and libfaults.so from this directory instead of building them
     #[arg(long, value_name = "DIR")]
     binaries: Option<PathBuf>,
     #[command(subcommand)]

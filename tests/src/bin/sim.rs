@@ -28,54 +28,52 @@ const FAILED_MAX: usize = 10;
 
 #[derive(Parser)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
-#[command(
-    about = "A cluster, workers, the ledger, publishers, faults and a judge in virtual time, from a seed"
-)]
+#[command(about = "Deterministic simulation of a cluster, workers, the ledger and publishers under faults")]
 struct Arguments {
-    /// The seeds to run: A..B, without B, or one seed.
+    /// Seeds to run: one seed, or A..B (B excluded).
     #[arg(long, default_value = "0..100", value_parser = read_seeds)]
     seeds: (u64, u64),
-    /// Virtual seconds in which faults are on.
+    /// Duration of fault injection, in virtual seconds.
     #[arg(long, default_value_t = 20)]
     seconds: u64,
-    /// Faults are on until the clients have begun N operations, in place of --seconds. Fewer steps of a seed are the
-    /// beginning of the same run, so a failure can be narrowed down.
+    /// Inject faults for the first N operations instead of --seconds. A lower N runs the start of the same history,
+    /// which narrows down a failure.
     #[arg(long, value_name = "N", conflicts_with = "seconds")]
     steps: Option<u64>,
-    /// Only these kinds of fault; all unless said.
+    /// Faults to inject (default: all).
     #[arg(long, value_name = "KIND,..", value_delimiter = ',', conflicts_with = "calm")]
     fault: Vec<Fault>,
-    /// A negative control: the ledger runs without this, and seeds must fail.
+    /// Negative control: disable this ledger protection. The run must then fail.
     #[arg(long)]
     without: Option<Safeguard>,
-    /// Clients.
+    /// Number of clients.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=32))]
     clients: u32,
-    /// Lease names that clients contend for.
+    /// Number of lease names that clients contend for.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..))]
     names: u32,
-    /// How far each clock's rate may be off, in parts per million. Above 500 the assumption of the client is broken.
+    /// Maximum clock rate error, in parts per million. Values above 500 violate the client's assumption.
     #[arg(long, default_value_t = 500)]
     skew_ppm: u32,
-    /// No faults at all.
+    /// Inject no faults.
     #[arg(long)]
     calm: bool,
-    /// Runs each seed twice, and compares every step.
+    /// Run each seed twice and compare every step.
     #[arg(long)]
     check_determinism: bool,
-    /// One line of JSON at the end, and no progress.
+    /// Print one line of JSON at the end, and no progress.
     #[arg(long)]
     json: bool,
-    /// Where the trace of a failing seed is written.
+    /// Directory for the traces of failing seeds.
     #[arg(long, default_value = "target/sim")]
     traces: PathBuf,
-    /// Writes the trace of every seed.
+    /// Write the trace of every seed.
     #[arg(long)]
     trace: bool,
-    /// What the nodes log goes to the standard error, with virtual time: a filter such as `openraft=info,lease_store=debug`.
+    /// Write node logs to stderr with this filter, such as `openraft=info,lease_store=debug`.
     #[arg(long, value_name = "FILTER")]
     log: Option<String>,
-    /// Stops after this many failing seeds.
+    /// Stop after this many failing seeds.
     #[arg(long, default_value_t = FAILED_MAX)]
     failures: usize,
 }

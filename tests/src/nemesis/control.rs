@@ -7,13 +7,13 @@ use super::faults::Kind;
 /// What a negative control does without.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Protection {
-    /// The sled ledger does not look at tokens: breaks F1
+    /// The sled ledger ignores tokens, so it accepts stale ones
     Fencing,
-    /// The sled ledger's disk acknowledges syncs that it does not do: breaks C2
+    /// The sled ledger's disk skips syncs, so receipts are lost
     Sync,
-    /// The item servers forget their idempotency keys: breaks C5
+    /// The item servers forget idempotency keys, so effects are duplicated
     Idempotency,
-    /// A restored store counts on from the last token of its backup: breaks K1 and K8
+    /// A restore continues from the backup's last token, so tokens go backward
     TokenFloor,
 }
 

@@ -89,7 +89,7 @@ fn supervised(nemesis: Nemesis<'_>, report: &mut Report) -> Result {
     if pace.failure() == Some(Failure::Interrupted) {
         return Ok(());
     }
-    (nemesis.tell)("checking the history and the books");
+    (nemesis.tell)("checking the history and the ledgers");
     journal.catch_up()?;
     if let Some(books) = books {
         report.gate(judge::unmet(&journal));

@@ -39,7 +39,7 @@ pub enum Safeguard {
     Fencing,
     /// A player is granted an event once.
     UniqueKey,
-    /// An answer waits until what it rests on is durable.
+    /// Replies are sent only after the data is synced.
     Barrier,
 }
 

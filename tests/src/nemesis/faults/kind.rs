@@ -21,13 +21,13 @@ pub enum Kind {
     PauseWorker,
     /// SIGSTOP of a ledger service with its publisher
     PauseLedger,
-    /// PostgreSQL quits at once, and recovers from its log
+    /// PostgreSQL shuts down immediately and recovers from its WAL
     CrashPostgres,
-    /// An item server is stopped, slow or busy, or loses answers
+    /// An item server is paused, slow or busy, or loses responses
     ItemServer,
     /// Writes to a node's standard error fail or block
     BrokenLog,
-    /// Silent connections crowd every port of a node and the sled ledger
+    /// Idle connections flood every port of a node and the sled ledger
     SilentConnections,
     /// DNS fails or is slow on all nodes while one of them is killed
     BrokenDns,
@@ -37,7 +37,7 @@ pub enum Kind {
     OneWayPartition,
     /// A node and one other server are cut off from their clients
     ClientPartition,
-    /// Messages are late
+    /// Messages are delayed
     Delay,
     /// Round trips between nodes take 80 to 200 ms
     SlowLink,
@@ -45,9 +45,9 @@ pub enum Kind {
     ThinLink,
     /// Messages are lost
     Loss,
-    /// Messages arrive twice
+    /// Messages are duplicated
     Duplication,
-    /// Messages overtake each other
+    /// Messages are reordered
     Reordering,
     /// Writes of a node and of the sled ledger fail with ENOSPC
     DiskFull,
@@ -55,9 +55,9 @@ pub enum Kind {
     FsyncError,
     /// Their syncs hang
     SlowDisk,
-    /// A node, or all at once, end and lose what was not synced
+    /// One node or all nodes are killed and lose unsynced writes
     PowerCutNode,
-    /// The sled ledger ends and loses what was not synced
+    /// The sled ledger is killed and loses unsynced writes
     PowerCutLedger,
     /// A bit flips in the log or the snapshot of a node
     BitFlipNode,
@@ -67,9 +67,9 @@ pub enum Kind {
     ClockStep,
     /// kill -9 of all nodes
     AllNodesDown,
-    /// The nodes are stopped and started, one after the other
+    /// Rolling restart of the nodes
     RollingRestart,
-    /// A new node takes the place of a member
+    /// A new node replaces a member
     MemberReplacement,
     /// All nodes are lost, and a new cluster grows from an older backup
     Restore,

@@ -7,15 +7,15 @@ use clap::ValueEnum;
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Fault {
-    /// A node is killed, loses a part of its unsynced writes, and starts again.
+    /// A node is killed, loses some of its unsynced writes, and restarts.
     Crash,
-    /// A node stops in good order, and starts again.
+    /// A node shuts down gracefully and restarts.
     Restart,
     /// All nodes are killed at once.
     AllDown,
-    /// A node stands still.
+    /// A node is paused.
     PauseNode,
-    /// A client stands still.
+    /// A client is paused.
     PauseClient,
     /// A node is cut off from all others.
     Isolate,
@@ -25,11 +25,11 @@ pub enum Fault {
     CutPair,
     /// A live node's connections are reset, and some nodes cannot reconnect to it.
     ResetLinks,
-    /// Messages between nodes are late, and lanes overtake each other.
+    /// Messages between nodes are delayed and reordered.
     SlowLinks,
     /// Messages between nodes are lost.
     LossyLinks,
-    /// Connections between nodes break before the answer, so requests that were applied are sent again.
+    /// Connections between nodes break before the reply, so applied requests are resent.
     FlappingLinks,
     /// A node's syncs are slow.
     SlowDisk,
@@ -45,17 +45,17 @@ pub enum Fault {
     LoseMember,
     /// All nodes are lost; an older backup is restored, and grows to three nodes.
     Restore,
-    /// The ledger loses its power.
+    /// The ledger loses power.
     CrashLedger,
     /// The ledger's syncs are slow.
     SlowLedger,
-    /// A publisher is killed, and starts again with another wall clock.
+    /// A publisher is killed, and restarts with a different wall clock.
     CrashPublisher,
-    /// A publisher stands still.
+    /// A publisher is paused.
     PausePublisher,
-    /// The outside server cannot be reached.
+    /// The downstream service is unreachable.
     OutsideDown,
-    /// The outside server is slow, busy, refuses, and loses requests and answers.
+    /// The downstream service is slow, rejects requests, or loses requests and responses.
     OutsideLossy,
 }
 
