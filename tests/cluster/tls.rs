@@ -84,19 +84,13 @@ fn a_peer_with_the_certificate_of_another_node_or_authority_is_refused_and_the_r
     ] {
         let launch = trio.launch(3).args(wrong);
         trio.spawn_as(3, launch);
-        let told = |id| {
-            wait_until(said, || {
-                trio.node(id).stderr().text().contains(said).then_some(())
-            });
+        let logged = |ids: &[u64], text: &str| {
+            let has_it = |id: &u64| trio.node(*id).stderr().text().contains(text);
+            wait_until(text, || ids.iter().any(has_it).then_some(()));
         };
         // Both ends say why.
-        told(3);
-        assert!([1, 2].iter().any(|id| {
-            trio.node(*id)
-                .stderr()
-                .text()
-                .contains("peer connection rejected")
-        }));
+        logged(&[3], said);
+        logged(&[1, 2], "peer connection rejected");
         assert_eq!(client.say("SET lock:b me PX 60000"), "+OK");
         trio.kill(3);
     }
