@@ -161,10 +161,6 @@ impl Applier for LeaseApplier {
         Ok(Some(applied.outcomes))
     }
 
-    fn has_listeners(&self) -> bool {
-        self.waiters.any() || self.events.has_listeners()
-    }
-
     fn view(&self) -> View {
         self.replica.look(LeaseMachine::view)
     }
@@ -188,36 +184,5 @@ impl SnapshotView for View {
     fn encode(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut out = out;
         Self::encode(self, &mut out)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use lease_core::machine::LeaseKey;
-    use lease_core::{Database, LeaseName};
-
-    use super::*;
-    use crate::node::events::Wake;
-    use crate::node::orphans::IfUndelivered;
-
-    #[test]
-    fn waiters_blocked_callers_and_subscribers_are_listeners() {
-        let (waiters, events) = (
-            Arc::new(Waiters::new(1, 1, Arc::default())),
-            Arc::<Events>::default(),
-        );
-        let (applier, _) = LeaseApplier::new(Replica::default(), Arc::clone(&waiters), Arc::clone(&events));
-        let (_feed, subscribers) = events.feed();
-        assert!(!applier.has_listeners());
-        subscribers.begin();
-        assert!(applier.has_listeners());
-        subscribers.end();
-        let key = LeaseKey::new(Database::new(0).unwrap(), LeaseName::new("list").unwrap());
-        let blocked = events.blocked.register(vec![key], Wake::OnCreation);
-        assert!(applier.has_listeners());
-        drop(blocked);
-        assert!(!applier.has_listeners());
-        let _place = waiters.park(IfUndelivered::Keep);
-        assert!(applier.has_listeners());
     }
 }

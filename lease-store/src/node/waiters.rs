@@ -90,10 +90,6 @@ impl Waiters {
         }
     }
 
-    pub(crate) fn any(&self) -> bool {
-        matches!(&*self.lock(), Parking::Open(parked) if !parked.is_empty())
-    }
-
     /// Completes the parked callers that an entry has an answer for.
     pub(crate) fn wake(&self, effects: &[Effect]) {
         for effect in effects {

@@ -5,9 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::Notify;
 
-/// Entries for which interest in the mark is remembered. Few, because the readiness check also reads, four times a second.
-const WANTED_ENTRIES: u64 = 16;
-
 /// The mark. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AppliedMark {
@@ -18,7 +15,6 @@ pub(super) struct AppliedMark {
 struct Shared {
     /// The index after the last entry applied.
     next: AtomicU64,
-    wanted_until: AtomicU64,
     raised: Notify,
 }
 
@@ -33,19 +29,8 @@ impl AppliedMark {
         self.shared.raised.notify_waiters();
     }
 
-    /// Notes that a client depends on entries being applied without delay.
-    pub(super) fn want(&self) {
-        let until = self.next().saturating_add(WANTED_ENTRIES);
-        self.shared.wanted_until.store(until, Ordering::Relaxed);
-    }
-
-    pub(super) fn is_wanted(&self) -> bool {
-        self.next() < self.shared.wanted_until.load(Ordering::Relaxed)
-    }
-
     /// Waits until the entry `index` is applied.
     pub(super) async fn wait(&self, index: u64) {
-        self.want();
         loop {
             let mut raised = std::pin::pin!(self.shared.raised.notified());
             // Registers before the look, so that an entry in between is not missed.

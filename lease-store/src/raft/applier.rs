@@ -31,11 +31,6 @@ pub trait Applier: Send + Sync + 'static {
         self.apply(at, body).map(Some)
     }
 
-    /// Whether a client on this node waits for the effects of entries. Otherwise a follower may apply them in batches.
-    fn has_listeners(&self) -> bool {
-        true
-    }
-
     /// Takes a view. It is called between two entries and holds them up, so it must be cheap.
     fn view(&self) -> Self::View;
 

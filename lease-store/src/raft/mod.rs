@@ -5,7 +5,6 @@
 
 mod applied;
 pub mod applier;
-mod apply_batching;
 mod clock_drift;
 mod codec;
 mod commit_notices;

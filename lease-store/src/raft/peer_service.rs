@@ -8,7 +8,6 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 
 use super::applier::Applier;
-use super::apply_batching::may_defer;
 use super::codec::CodecError;
 use super::node::RaftNode;
 use super::peer_rpc::{
@@ -16,7 +15,6 @@ use super::peer_rpc::{
     encode_append_answer, encode_transfer_answer, encode_vote_answer,
 };
 use super::peer_snapshots::PeerSnapshots;
-use super::types::next_index;
 use crate::peers::{Kind, PeerHandler, Refusal};
 use crate::runtime::Rt;
 
@@ -64,14 +62,7 @@ impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {
         let sense = |error| nonsense(from, kind, &error);
         match kind {
             Kind::Append => {
-                let bytes = body.len();
-                let mut request = decode_append::<R, A::Outcome>(from, body).map_err(sense)?;
-                let first = next_index(request.prev_log_id.as_ref());
-                let entries = first..first.saturating_add(request.entries.len() as u64);
-                let committed = next_index(request.leader_commit.as_ref());
-                if !node.is_apply_wanted() && may_defer(node.node(), entries, committed, bytes) {
-                    request.leader_commit = None;
-                }
+                let request = decode_append::<R, A::Outcome>(from, body).map_err(sense)?;
                 told(encode_append_answer, raft.append_entries(request).await)
             }
             Kind::Vote => {

@@ -249,9 +249,6 @@ impl<R: Rt, A: Applier> RaftStateMachine<Types<R, A::Outcome>> for StateMachine<
                 tokio::task::yield_now().await;
             }
         }
-        if self.applier.has_listeners() {
-            self.around.applied.want();
-        }
         Ok(())
     }
 

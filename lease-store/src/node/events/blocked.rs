@@ -43,10 +43,6 @@ impl Blocked {
         }
     }
 
-    pub(super) fn any(&self) -> bool {
-        !self.lock().is_empty()
-    }
-
     pub(super) fn wake(&self, effects: &[Effect]) {
         let callers = self.lock();
         for effect in effects {

@@ -62,12 +62,8 @@ impl Source {
         (Feed { shared, receiver }, Listened(Arc::clone(&self.shared)))
     }
 
-    pub(super) fn is_listened(&self) -> bool {
-        self.shared.listened.load(Ordering::SeqCst)
-    }
-
     pub(super) fn send(&self, effects: &[Effect]) {
-        if !self.is_listened() {
+        if !self.shared.listened.load(Ordering::SeqCst) {
             return;
         }
         let news: Vec<News> = effects.iter().filter_map(news).collect();

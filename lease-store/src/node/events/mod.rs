@@ -133,10 +133,6 @@ impl Events {
         self.blocked.wake(effects);
     }
 
-    pub(crate) fn has_listeners(&self) -> bool {
-        self.source.is_listened() || self.blocked.any()
-    }
-
     /// Entries were left out here: a snapshot took their place.
     pub(crate) fn skip(&self) {
         self.source.lose();

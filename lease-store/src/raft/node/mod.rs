@@ -247,11 +247,6 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         }
     }
 
-    /// Whether a client of this node has recently depended on its applying entries.
-    pub(super) fn is_apply_wanted(&self) -> bool {
-        self.shared.applied.is_wanted()
-    }
-
     /// Follows the role of this node.
     #[must_use]
     pub fn leadership(&self) -> LeadershipWatch<R, A::Outcome> {

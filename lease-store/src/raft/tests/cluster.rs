@@ -1,7 +1,6 @@
 //! Three nodes: leaders that go and come back, partitions, snapshots for those who were away.
 
 use std::fs;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{BufMut as _, BytesMut};
@@ -51,32 +50,6 @@ async fn three_nodes_elect_one_leader_and_all_apply_what_it_proposes() {
             "only the leader knows how far others are"
         );
     }
-    trio.stop_all().await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_follower_applies_in_bounded_batches_unless_it_has_listeners_or_readers() {
-    let trio = Trio::in_memory(as_it_is).await;
-    let (leader, lead) = trio.leader(&NODES).await;
-    let [first, second] = [0, 1].map(|at| &trio.running[&others(leader)[at]]);
-    let longest_lags = async |entries| {
-        let (mut lags, mut sum) = ([0, 0], 0);
-        for _ in 0..entries {
-            sum = add_ones(&trio.running[&leader].node, &lead, 1).await;
-            lags =
-                [(first, lags[0]), (second, lags[1])].map(|(to, lag)| lag.max(sum - to.counter.count().sum));
-        }
-        trio.all_have(sum).await;
-        lags
-    };
-    assert_eq!(longest_lags(100).await, [16, 16]);
-    second.counter.has_listeners.store(true, Ordering::Relaxed);
-    longest_lags(1).await;
-    assert_eq!(longest_lags(100).await, [16, 1]);
-    first.node.wait_applied(0).await;
-    assert_eq!(longest_lags(16).await, [1, 1]);
-    second.counter.has_listeners.store(false, Ordering::Relaxed);
-    assert_eq!(longest_lags(100).await, [16, 16]);
     trio.stop_all().await;
 }
 

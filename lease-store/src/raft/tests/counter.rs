@@ -2,7 +2,6 @@
 
 use std::io::{self, Read, Write};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -31,7 +30,6 @@ pub(in crate::raft) struct Count {
 #[derive(Debug, Clone, Default)]
 pub(in crate::raft) struct Counter {
     shared: Arc<Mutex<Count>>,
-    pub(super) has_listeners: Arc<AtomicBool>,
 }
 
 impl Counter {
@@ -77,10 +75,6 @@ impl Applier for Counter {
             count.ballast = ballast.to_vec();
         }
         Ok(count.sum)
-    }
-
-    fn has_listeners(&self) -> bool {
-        self.has_listeners.load(Ordering::Relaxed)
     }
 
     fn view(&self) -> Count {
