@@ -12,7 +12,7 @@ use hashbrown::HashTable;
 
 use super::slab::Slot;
 
-/// At a million entries a table holds about 60,000 and grows in under a millisecond. More tables would spread a small
+/// At a million entries a table holds about 60,000 and grows in about a millisecond. More tables would spread a small
 /// store over more cache lines.
 const SHARDS: u8 = 16;
 
