@@ -12,6 +12,7 @@ import json
 import os
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -33,6 +34,10 @@ def wait_until(what, condition, within_s=WAIT_S):
             raise TimeoutError(f"not within {within_s} s: {what}")
         time.sleep(0.05)
     return found
+
+
+def program():
+    return Path(os.environ["LEASE_TEST_PROGRAMS"], "lease-store")
 
 
 def in_background(function, *arguments):
@@ -91,20 +96,22 @@ class Relay(Port):
 
 
 class Node:
-    def __init__(self, node_id, directory):
-        self.id = node_id
+    def __init__(self, node_id, directory, ca):
+        self.id, self.ca = node_id, ca
         self.client, self.admin, self.peer = Port(), Port(), Port()
         self.log = directory / f"{node_id}.log"
         self.arguments = ["--listen", self.client, "--admin", self.admin]
+        if ca:
+            name = ca.with_name(f"node-{node_id}")
+            self.arguments += ["--tls-cert", f"{name}.pem", "--tls-key", f"{name}.key", "--tls-ca", ca]
         self.process = None
         # Cleared to partition the node from its peers, if the cluster has relays.
         self.connected = threading.Event()
         self.connected.set()
 
     def start(self):
-        program = Path(os.environ["LEASE_TEST_PROGRAMS"], "lease-store")
         with self.log.open("w") as log:
-            self.process = subprocess.Popen([program, *map(str, self.arguments)], stdout=log, stderr=log)
+            self.process = subprocess.Popen([program(), *map(str, self.arguments)], stdout=log, stderr=log)
 
     def kill(self):
         if self.process:
@@ -117,8 +124,10 @@ class Node:
         return "ready resp=" in self.log.read_text()
 
     def status(self):
+        url = f"{'https' if self.ca else 'http'}://{self.admin}/v1/cluster"
+        context = ssl.create_default_context(cafile=self.ca) if self.ca else None
         try:
-            with urllib.request.urlopen(f"http://{self.admin}/v1/cluster", timeout=2) as response:
+            with urllib.request.urlopen(url, timeout=2, context=context) as response:
                 return json.load(response)
         except OSError:
             return {}
@@ -142,11 +151,14 @@ def environment(nodes):
 
 
 @contextlib.contextmanager
-def cluster(size=3, *, flags=(), password=None, relays=False):
-    """Yields the nodes once they are ready. A single node keeps its data in memory."""
+def cluster(size=3, *, flags=(), password=None, relays=False, tls=False):
+    """Yields the nodes once they are ready. A single node keeps its data in memory. Relays exclude TLS."""
     with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
         directory = Path(name)
-        nodes = [Node(node_id, directory) for node_id in range(1, size + 1)]
+        ca = directory / "ca.pem" if tls else None
+        if tls:
+            subprocess.run([program(), "certs", "--dir", directory], check=True, stdout=subprocess.DEVNULL)
+        nodes = [Node(node_id, directory, ca) for node_id in range(1, size + 1)]
         members = ",".join(f"{node.id}={Relay(node, nodes) if relays else node.peer}" for node in nodes)
         if password:
             (directory / "password").write_text(password)

@@ -1,8 +1,8 @@
-"""Freezes, kills and partitions the leader of one cluster while each Sentinel client holds a lock.
+"""Freezes, kills and partitions the leader of a cluster while each Sentinel client holds a lock.
 
-Each client runs in a probe process, which reads LEASE_SENTINELS (host:port,..; service lease-store) and
-LEASE_PASSWORD. It takes a lock of its own with a long TTL. About every 100 ms until it is terminated, it
-renews the lock, reads its token, and prints and flushes `ok TOKEN` or `error TEXT`.
+Each client runs in a probe process, which reads LEASE_SENTINELS (host:port,..; service lease-store),
+LEASE_PASSWORD and, for TLS, LEASE_CA_FILE. It takes a lock of its own with a long TTL. About every 100 ms
+until it is terminated, it renews the lock, reads its token, and prints `ok TOKEN` or `error TEXT`.
 """
 
 import contextlib
@@ -115,24 +115,31 @@ def inject(fault, nodes, probes, repeats=2):
     return recovery
 
 
-def run(commands):
-    """`commands` maps each client's name to the command of its probe."""
+def recoveries(commands, faults, tls):
+    """Returns each client's recovery time after each fault."""
     password = secrets.token_hex(16)
-    with cluster(password=password, relays=True) as nodes, contextlib.ExitStack() as stack:
+    with cluster(password=password, relays=not tls, tls=tls) as nodes, contextlib.ExitStack() as stack:
         # The hardest case comes first: the frozen node is also the first sentinel in each client's list.
         leader = wait_for_leader(nodes)
         nodes = sorted(nodes, key=lambda node: node is not leader)
         env = os.environ | environment(nodes) | {"LEASE_PASSWORD": password}
+        env |= {"LEASE_CA_FILE": str(leader.ca)} if tls else {}
         probes = []
         for name, command in commands.items():
             probes.append(Probe(name, command, env))
             stack.callback(probes[-1].stop)
         for probe in probes:
             probe.wait_until_steady(0, within_s=120)
-        times = {fault.__name__: inject(fault, nodes, probes) for fault in (frozen, killed, partitioned)}
+        return {fault.__name__ + (", TLS" if tls else ""): inject(fault, nodes, probes) for fault in faults}
 
+
+def run(commands):
+    """`commands` maps each client's name to the command of its probe."""
+    times = recoveries(commands, (frozen, killed, partitioned), tls=False)
+    times |= recoveries(commands, (frozen, killed), tls=True)
     print(f"{'recovery (s)':12}", *(f"{fault:>11}" for fault in times))
     for name in commands:
         print(f"{name:12}", *(f"{recovery[name]:11.1f}" for recovery in times.values()))
-    slow = [name for name, seconds in times["killed"].items() if seconds > RECOVERY_AFTER_KILL_S]
-    assert not slow, f"more than {RECOVERY_AFTER_KILL_S} s to recover from a killed leader: {slow}"
+    for fault in ("killed", "killed, TLS"):
+        slow = [name for name, seconds in times[fault].items() if seconds > RECOVERY_AFTER_KILL_S]
+        assert not slow, f"more than {RECOVERY_AFTER_KILL_S} s to recover from a leader {fault}: {slow}"

@@ -159,7 +159,7 @@ LANGUAGES = {
     "java": Language(
         partial(call, JAVA, "build"),
         locks=[JAVA, "locks"],
-        probes={name: [JAVA, "probe", name] for name in ("jedis", "lettuce", "redisson")},
+        probes={name: [JAVA, "probe", name] for name in ("jedis", "lettuce", "redisson", "redisson3")},
     ),
 }
 

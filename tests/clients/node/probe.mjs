@@ -2,12 +2,14 @@
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { setTimeout as sleep } from "node:timers/promises";
 
 // Unlike import, require searches NODE_PATH.
 const require = createRequire(import.meta.url);
 const password = process.env.LEASE_PASSWORD;
+const ca = process.env.LEASE_CA_FILE && readFileSync(process.env.LEASE_CA_FILE);
 const sentinels = process.env.LEASE_SENTINELS.split(",").map((address) => {
   const [host, port] = address.split(":");
   return { host, port: Number(port) };
@@ -24,12 +26,14 @@ function ioredis(module) {
     sentinelCommandTimeout: 500,
     connectTimeout: 1000,
     socketTimeout: 1000,
+    ...(ca && { tls: { ca }, sentinelTLS: { ca }, enableTLSForSentinelMode: true }),
   }).on("error", log);
   return (...command) => client.call(...command);
 }
 
 async function nodeRedis() {
-  const options = { password, pingInterval: 250, socket: { connectTimeout: 1000, socketTimeout: 1000 } };
+  const socket = { connectTimeout: 1000, socketTimeout: 1000, ...(ca && { tls: true, ca }) };
+  const options = { password, pingInterval: 250, socket };
   const client = require("redis").createSentinel({
     name: "lease-store",
     sentinelRootNodes: sentinels,

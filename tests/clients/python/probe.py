@@ -15,6 +15,8 @@ options = {
     "socket_timeout": 1,
     "socket_connect_timeout": 1,
 }
+if ca := os.environ.get("LEASE_CA_FILE"):
+    options |= {"ssl": True, "ssl_ca_certs": ca}
 sentinel = Sentinel(
     [(host, int(port)) for host, port in addresses],
     sentinel_kwargs={**options, "retry": Retry(NoBackoff(), 0)},

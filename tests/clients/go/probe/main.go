@@ -4,8 +4,10 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"fmt"
 	"log"
+	"net"
 	"os"
 	"strings"
 	"time"
@@ -18,12 +20,19 @@ const ttl = 5 * time.Minute
 
 func main() {
 	ctx := context.Background()
+	dialer := &net.Dialer{Timeout: time.Second}
+	dial := dialer.DialContext
+	if ca := os.Getenv("LEASE_CA_FILE"); ca != "" {
+		os.Setenv("SSL_CERT_FILE", ca)
+		dial = (&tls.Dialer{NetDialer: dialer}).DialContext
+	}
 	client := redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName:       "lease-store",
 		SentinelAddrs:    strings.Split(os.Getenv("LEASE_SENTINELS"), ","),
 		Password:         os.Getenv("LEASE_PASSWORD"),
 		SentinelPassword: os.Getenv("LEASE_PASSWORD"),
-		DialTimeout:      time.Second,
+		Dialer:           dial,
+		DialTimeout:      5 * time.Second,
 		ReadTimeout:      time.Second,
 		DialerRetries:    1,
 		MaxRetries:       -1,
