@@ -1,7 +1,8 @@
-//! The workload on counters, hashes, lists and sorted sets. No update is idempotent, and none is retried by the client.
+//! The workload on counters, hashes, lists, sets and sorted sets. Every repeated update shows, and clients retry none.
 
 use std::time::Duration;
 
+use lease_core::machine::MachineVersion;
 use lease_core::redis::{Call, Context, Spec};
 use lease_core::script::ScriptReply;
 use lease_store::CallError;
@@ -27,6 +28,7 @@ enum Kind {
     Counter,
     Hash,
     List,
+    Set,
     SortedSet,
 }
 
@@ -35,7 +37,7 @@ impl Client {
     pub(super) async fn use_collection(&mut self) {
         let kind = *self
             .random
-            .choose(&[Kind::Counter, Kind::Hash, Kind::List, Kind::SortedSet]);
+            .choose(&[Kind::Counter, Kind::Hash, Kind::List, Kind::Set, Kind::SortedSet]);
         let attempts = format!("{kind:?} update attempted");
         let number = self.stage.notes().counted(&attempts);
         self.stage.notes().count(&attempts);
@@ -87,13 +89,15 @@ async fn add(
         Kind::Counter => ("INCRBY", &[&increment]),
         Kind::Hash => ("HINCRBY", &[&element, "1"]),
         Kind::List => ("RPUSH", &[&element]),
+        Kind::Set => ("SADD", &[&element]),
         Kind::SortedSet => ("ZINCRBY", &["1", &element]),
     };
     let reply = match wrapper {
         Some(text) => script(store, text, key, &[&[name], arguments].concat()).await?,
         None => command(store, name, key, arguments).await?,
     };
-    matches!(reply, ScriptReply::Integer(_) | ScriptReply::Bulk(_))
+    // A repeated SADD replies 0.
+    matches!(reply, ScriptReply::Integer(1..) | ScriptReply::Bulk(_))
         .then_some(())
         .ok_or(CallError::Unexpected { command: name })
 }
@@ -106,8 +110,8 @@ async fn read(store: &SimStore, kind: Kind, name: &str) -> Result<Vec<u64>, Call
             let total = value.map_or(Some(0), |value| number(value.as_bytes()));
             total.map(|total| (0..ELEMENTS).map(|at| [at, (total >> (2 * at)) & 3]).collect())
         }
-        Kind::List => numbers(&command(store, "LRANGE", name, &["0", "-1"]).await?)
-            .map(|elements| elements.into_iter().map(|element| [element, 1]).collect()),
+        Kind::List => singles(&command(store, "LRANGE", name, &["0", "-1"]).await?),
+        Kind::Set => singles(&command(store, "SMEMBERS", name, &[]).await?),
         Kind::Hash => pairs(&script(store, READ_HASH, name, &[]).await?),
         Kind::SortedSet => pairs(&command(store, "ZRANGE", name, &["0", "-1", "WITHSCORES"]).await?),
     };
@@ -132,6 +136,7 @@ pub(super) async fn command(
     };
     let spec = Spec::named(name.as_bytes()).unwrap_or_else(|| panic!("harness: no command {name}"));
     let arguments = [&[key], arguments].concat().into_iter().map(Into::into).collect();
+    let spec = spec.as_of(MachineVersion::LATEST);
     let call = Call::new(spec, arguments, &context).unwrap_or_else(|error| panic!("harness: {error:?}"));
     store.call(call).await
 }
@@ -158,6 +163,10 @@ pub(super) fn numbers(reply: &ScriptReply) -> Option<Vec<u64>> {
         ScriptReply::Nil | ScriptReply::Status(_) | ScriptReply::Error(_) | ScriptReply::Array(_) => None,
     };
     items.iter().map(convert).collect()
+}
+
+fn singles(reply: &ScriptReply) -> Option<Vec<[u64; 2]>> {
+    Some(numbers(reply)?.into_iter().map(|element| [element, 1]).collect())
 }
 
 fn pairs(reply: &ScriptReply) -> Option<Vec<[u64; 2]>> {
