@@ -29,7 +29,12 @@ begin() {
     sections_done=0
     section_title="start"
     section_began=$SECONDS
-    skipped=()
+    # Scripts that call each other share one list of skips, which the outermost prints.
+    owns_skips=
+    if [[ -z ${LEASE_TEST_SKIPS:-} ]]; then
+        export LEASE_TEST_SKIPS=$(mktemp)
+        owns_skips=yes
+    fi
     trap close EXIT
     trap 'exit 130' INT
     trap 'exit 143' TERM
@@ -51,7 +56,7 @@ skip() {
         exit 1
     fi
     printf '!!! SKIPPED: %s (%s)\n' "$1" "$2"
-    skipped+=("$1")
+    printf '%s\n' "$1" >>"${LEASE_TEST_SKIPS:-/dev/null}"
 }
 
 need() {
@@ -95,17 +100,18 @@ elapsed_since() {
 }
 
 close() {
-    local code=$?
+    local code=$? skipped=
+    if [[ -n $owns_skips ]]; then
+        skipped=$(sort -u "$LEASE_TEST_SKIPS" | paste -s -d ';' - | sed 's/;/; /g')
+        rm "$LEASE_TEST_SKIPS"
+    fi
     if ((code != 0)); then
         printf '\n*** %s: FAILED in "%s" after %s (exit code %d)\n' \
             "$script" "$section_title" "$(elapsed_since "$section_began")" "$code" >&2
         return
     fi
     printf '\n*** %s: all %d sections ok in %s' "$script" "$sections_done" "$(elapsed_since 0)"
-    if ((${#skipped[@]} > 0)); then
-        printf ', SKIPPED: %s' "${skipped[*]}"
-    fi
-    printf '\n'
+    printf '%s\n' "${skipped:+, SKIPPED: $skipped}"
 }
 
 # Sets LEASE_TEST_PROGRAMS to the directory of the programs under test, and builds them unless it was set already.
