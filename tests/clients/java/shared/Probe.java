@@ -50,11 +50,13 @@ class Probe {
         var sentinels = config.useSentinelServers()
             .setMasterName(SERVICE)
             .setReadMode(ReadMode.MASTER)
-            .setMasterConnectionMinimumIdleSize(2)
             .setScanInterval(250)
             .setConnectTimeout(TIMEOUT_MS)
             .setTimeout(TIMEOUT_MS)
             .setRetryDelay(new ConstantDelay(Duration.ofMillis(250)));
+        if (TLS) {
+            sentinels.setMasterConnectionMinimumIdleSize(2);
+        }
         SENTINELS.forEach(address -> sentinels.addSentinelAddress(SCHEME + address));
         RedissonClient client = Redisson.create(config);
         RLock lock = client.getLock(NAME);
