@@ -1,4 +1,5 @@
 use std::fmt;
+use std::num::NonZeroU16;
 
 use thiserror::Error;
 
@@ -55,6 +56,10 @@ impl Endpoint {
                     return Err("an IPv6 address needs brackets, as in [::1]:7420");
                 }
                 Some((host, port)) => (host, Some(port)),
+                // The resolver would read 7420 as the address 0.0.28.252.
+                None if text.parse::<NonZeroU16>().is_ok() => {
+                    return Err("a port needs a host, as in 127.0.0.1:7420");
+                }
                 None => (text, None),
             },
         };
@@ -141,6 +146,8 @@ mod tests {
             "[::1",
             "[::1]7420",
             "a b:1",
+            "7420",
+            "host:7420,7430",
         ] {
             assert!(Endpoint::parse_list(text).is_err(), "{text:?}");
         }
