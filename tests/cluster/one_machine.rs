@@ -1,6 +1,6 @@
 //! `scripts/cluster`: three nodes on one machine by one command.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
@@ -101,4 +101,17 @@ fn one_command_runs_three_nodes_and_the_next_one_goes_on_with_their_data() {
     machine.say(&["up"]);
     assert_eq!(machine.client(3).say("GET job"), "\"me\"");
     machine.say(&["down"]);
+}
+
+#[test]
+fn a_port_in_use_leaves_no_node_running() {
+    let machine = OneMachine {
+        directory: tempfile::tempdir().unwrap(),
+        first_port: free_ports(PORTS),
+    };
+    let _in_use = TcpListener::bind(("127.0.0.1", machine.first_port)).unwrap();
+    let error = machine.ask(&["up"]).unwrap_err();
+    assert!(error.contains("cannot listen"), "{error}");
+    let status = machine.say(&["status"]);
+    assert_eq!(status.matches("is not running").count(), NODES.len(), "{status}");
 }
