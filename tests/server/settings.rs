@@ -80,5 +80,5 @@ fn a_settings_file_that_cannot_be_used_is_named_with_the_line() {
     let absent = directory.path().join("absent.toml");
     Launch::from_file(&absent)
         .run_to_end()
-        .expect_failure(&["cannot read the settings file", absent.to_str().unwrap()]);
+        .expect_failure(&["cannot read the configuration file", absent.to_str().unwrap()]);
 }

@@ -36,7 +36,7 @@ pub struct Holder {
 #[non_exhaustive]
 pub enum ConnectError {
     /// A server address is invalid.
-    #[error("invalid endpoint list")]
+    #[error("cannot configure the client")]
     Endpoint {
         /// The address and the cause.
         source: InvalidEndpoint,
@@ -135,7 +135,9 @@ pub enum AcquireError {
         token: FenceToken,
     },
     /// The TTL leaves too little time for renewal after subtracting clock drift and the safety margin.
-    #[error("a ttl of {ttl:?} is too short: with a margin of {margin:?} it must be at least {least:?}")]
+    #[error(
+        "a TTL of {ttl:?} is too short: with a safety margin of {margin:?} it must be at least {least:?}"
+    )]
     TtlTooShort {
         /// The requested TTL.
         ttl: Duration,

@@ -78,7 +78,7 @@ async fn what_cannot_be_asked_is_refused_before_it_is_sent() {
         .to_string();
     assert_eq!(
         text,
-        "a ttl of 20ms is too short: with a margin of 10ms it must be at least 21ms"
+        "a TTL of 20ms is too short: with a safety margin of 10ms it must be at least 21ms"
     );
 }
 

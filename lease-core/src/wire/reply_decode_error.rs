@@ -6,7 +6,9 @@ use thiserror::Error;
 #[non_exhaustive]
 pub enum ReplyDecodeError {
     /// The type byte is not recognized.
-    #[error("unknown reply type byte 0x{got:02x}")]
+    #[error(
+        "unknown reply type byte 0x{got:02x}; check that this is the Redis protocol port, not an HTTP or TLS port"
+    )]
     UnknownKind {
         /// The byte.
         got: u8,

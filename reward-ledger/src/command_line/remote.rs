@@ -42,7 +42,7 @@ impl Problem {
         let detail = match (kind, text("detail")) {
             ("unauthorized", Some(detail)) => format!("{detail}; pass the token with --store-token-file"),
             (_, Some("no such route") | None) => {
-                "check the URL, and that the service is as new as this program".to_owned()
+                "check the URL, and that the service is not an older version than this program".to_owned()
             }
             (_, Some(detail)) => detail.to_owned(),
         };

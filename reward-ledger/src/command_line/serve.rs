@@ -32,7 +32,12 @@ pub(super) struct ServeArgs {
     #[command(flatten)]
     common: Common,
     /// Address to listen on
-    #[arg(long, env = "REWARD_LEDGER_LISTEN", default_value = "127.0.0.1:7430")]
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_LISTEN",
+        value_name = "IP:PORT",
+        default_value = "127.0.0.1:7430"
+    )]
     listen: SocketAddr,
     /// File with the bearer token that clients must send; reloaded when it changes
     #[arg(long, env = "REWARD_LEDGER_TOKEN_FILE", value_name = "FILE")]

@@ -63,7 +63,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 #[non_exhaustive]
 pub enum ServiceError {
     /// The address could not be bound.
-    #[error("could not listen on {address}")]
+    #[error("cannot listen on {address}; check whether another process is using it")]
     Listen {
         /// The address.
         address: SocketAddr,

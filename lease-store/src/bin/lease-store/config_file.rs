@@ -63,7 +63,7 @@ const KEYS: [(Option<&str>, &str); 35] = [
 /// A settings file that cannot be used.
 #[derive(Debug, Error)]
 pub(crate) enum ConfigFileError {
-    #[error("cannot read the settings file {}", path.display())]
+    #[error("cannot read the configuration file {}", path.display())]
     Read {
         path: PathBuf,
         #[source]

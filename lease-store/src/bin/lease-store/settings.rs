@@ -41,10 +41,10 @@ pub(crate) struct Settings {
           value_name = "BOOL", value_parser = BoolishValueParser::new())]
     pub(crate) memory: Option<bool>,
     /// Listen address for Redis clients [default: 127.0.0.1:7420]
-    #[arg(long, env = "LEASE_STORE_LISTEN", value_name = "ADDRESS")]
+    #[arg(long, env = "LEASE_STORE_LISTEN", value_name = "IP:PORT")]
     pub(crate) listen: Option<SocketAddr>,
     /// Listen address for health checks, metrics, the dashboard and the admin API [default: 127.0.0.1:7421]
-    #[arg(long, env = "LEASE_STORE_ADMIN", value_name = "ADDRESS")]
+    #[arg(long, env = "LEASE_STORE_ADMIN", value_name = "IP:PORT")]
     pub(crate) admin: Option<SocketAddr>,
     /// Client address to announce to Sentinel clients [default: --listen; for 0.0.0.0, the host of the peer address]
     #[arg(long, env = "LEASE_STORE_ADVERTISE", value_name = "HOST:PORT")]
@@ -53,7 +53,7 @@ pub(crate) struct Settings {
     #[arg(long, env = "LEASE_STORE_SENTINEL_NAME", value_name = "NAME")]
     pub(crate) sentinel_name: Option<ServiceName>,
     /// Additional listen address for clients that require a server in Sentinel mode
-    #[arg(long, env = "LEASE_STORE_SENTINEL_LISTEN", value_name = "ADDRESS")]
+    #[arg(long, env = "LEASE_STORE_SENTINEL_LISTEN", value_name = "IP:PORT")]
     pub(crate) sentinel_listen: Option<SocketAddr>,
     /// Node id, 1 or greater [default: 1]
     #[arg(long, env = "LEASE_STORE_NODE_ID", value_name = "N")]
@@ -62,7 +62,7 @@ pub(crate) struct Settings {
     #[arg(long, env = "LEASE_STORE_CLUSTER", value_name = "LIST")]
     pub(crate) cluster: Option<ClusterConfig>,
     /// Listen address for peers. Without --cluster or --join, starts a single-node cluster that others can join
-    #[arg(long, env = "LEASE_STORE_PEER_LISTEN", value_name = "ADDRESS")]
+    #[arg(long, env = "LEASE_STORE_PEER_LISTEN", value_name = "IP:PORT")]
     pub(crate) peer_listen: Option<SocketAddr>,
     /// Wait to be added to a running cluster with `lease-store cluster add`. Requires --peer-listen
     #[arg(long, env = "LEASE_STORE_JOIN", num_args = 0..=1, require_equals = true, default_missing_value = "true",

@@ -54,6 +54,7 @@ and the lease expires after its TTL.
 
 Exit codes:
   CMD's exit code, or 128 + N if it was killed by signal N
+    2  the command line is invalid
    75  the lease is held by another owner
   124  the lease was lost, and CMD was killed
   125  the lease could not be requested
