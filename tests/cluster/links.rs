@@ -73,16 +73,21 @@ fn timeouts_out_of_range_are_refused() {
     }
 }
 
-/// A follower misses 3 MB, a third of it in one entry. Returns whether it was sent a snapshot.
-fn catch_up_at_5_mbit(arguments: &[&str]) -> bool {
-    let mut trio = Trio::form_on_wires_with(arguments);
+/// A follower misses 3 MB, a third of it in one entry. With `purge`, only a snapshot can replace the first entries.
+fn catch_up_at_5_mbit(purge: bool) {
+    let arguments = ["--snapshot-after", "1600000", "--entries-kept", "1"];
+    let mut trio = Trio::form_on_wires_with(if purge { &arguments } else { &[] });
     let leader = trio.leader();
     let [follower, _] = others(leader);
     trio.kill(follower);
+    let missed = status(&trio, leader, "last_index");
     let mut client = trio.client(leader);
     for (key, bytes) in std::iter::repeat_n(10_000, 200).chain([1_000_000]).enumerate() {
         assert_eq!(client.say(&format!("SET {key} {}", "v".repeat(bytes))), "+OK");
     }
+    wait_until("the leader has purged what the follower needs", || {
+        (!purge || status(&trio, leader, "purged_index") > missed.map(|index| index + 20)).then_some(())
+    });
     // The reported applied index can lag behind the last reply.
     let goal = status(&trio, leader, "last_index");
     let _thin = trio.wires().impair(Impairment::Bandwidth(5_000));
@@ -93,20 +98,17 @@ fn catch_up_at_5_mbit(arguments: &[&str]) -> bool {
     });
     println!("caught up in {:?}; line rate is 4.8 s", began.elapsed());
     assert_eq!(trio.client(follower).say("DBSIZE"), ":201");
-    status(&trio, follower, "snapshot_index").is_some()
+    wait_until("the follower has a snapshot only after a purge", || {
+        (status(&trio, follower, "snapshot_index").is_some() == purge).then_some(())
+    });
 }
 
 #[test]
 fn a_follower_catches_up_from_the_log_on_a_thin_link() {
-    assert!(!catch_up_at_5_mbit(&[]));
+    catch_up_at_5_mbit(false);
 }
 
 #[test]
 fn a_follower_catches_up_from_a_snapshot_on_a_thin_link() {
-    assert!(catch_up_at_5_mbit(&[
-        "--snapshot-after",
-        "1600000",
-        "--entries-kept",
-        "1"
-    ]));
+    catch_up_at_5_mbit(true);
 }
