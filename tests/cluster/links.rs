@@ -73,10 +73,10 @@ fn timeouts_out_of_range_are_refused() {
     }
 }
 
-/// A follower misses 3 MB, a third of it in one entry. With `purge`, only a snapshot can replace the first entries.
-fn catch_up_at_5_mbit(purge: bool) {
-    let arguments = ["--snapshot-after", "1600000", "--entries-kept", "1"];
-    let mut trio = Trio::form_on_wires_with(if purge { &arguments } else { &[] });
+/// A follower misses 3 MB, a third of it in one entry. With `--entries-kept`, it needs a snapshot.
+fn catch_up_at_5_mbit(arguments: &[&str]) {
+    let purge = arguments.contains(&"--entries-kept");
+    let mut trio = Trio::form_on_wires_with(arguments);
     let leader = trio.leader();
     let [follower, _] = others(leader);
     trio.kill(follower);
@@ -105,10 +105,10 @@ fn catch_up_at_5_mbit(purge: bool) {
 
 #[test]
 fn a_follower_catches_up_from_the_log_on_a_thin_link() {
-    catch_up_at_5_mbit(false);
+    catch_up_at_5_mbit(&[]);
 }
 
 #[test]
 fn a_follower_catches_up_from_a_snapshot_on_a_thin_link() {
-    catch_up_at_5_mbit(true);
+    catch_up_at_5_mbit(&["--snapshot-after", "1600000", "--entries-kept", "1"]);
 }
