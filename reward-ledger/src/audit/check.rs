@@ -1,6 +1,7 @@
 //! What must hold of each row and what it is joined with.
 
 use lease_core::FenceToken;
+use unicode_normalization::UnicodeNormalization as _;
 
 use super::expectations::Matching;
 use super::outside::Comparison;
@@ -30,14 +31,15 @@ pub(super) struct Checker<'a, F, P> {
 
 impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
     pub(super) fn new(against: Against<'a>, found: F, progress: P) -> Self {
+        let period = against.outside.and_then(|outside| outside.period);
         Self {
             expectations: against.expectations.iter().copied().map(Matching::with).collect(),
             unexplained: None,
             found,
             progress,
             rows: 0,
-            effects: Comparison::with(against.outside.and_then(OutsideRecords::effects)),
-            charges: Comparison::with(against.outside.and_then(OutsideRecords::charges)),
+            effects: Comparison::with(against.outside.and_then(OutsideRecords::effects), period),
+            charges: Comparison::with(against.outside.and_then(OutsideRecords::charges), period),
             spellings: Spellings::default(),
             report: AuditReport::default(),
         }
@@ -72,6 +74,11 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
                 .push("deliveries were not compared: the external records have no effects".to_owned()),
             _ => {}
         }
+        report.warnings.extend(self.effects.warning("deliveries"));
+        report.warnings.extend(self.charges.warning("approved payments"));
+        report
+            .warnings
+            .extend(self.expectations.iter().flat_map(Matching::warnings));
         let undelivered = report.outbox_dead + report.discarded;
         if undelivered > 0 && self.expectations.iter().any(Matching::has_matched) {
             report.warnings.push(format!(
@@ -213,9 +220,10 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
     fn amount(&mut self, entry: &ClaimEntry) {
         let receipt = &entry.receipt;
         let sets = self.expectations.iter_mut();
-        let amounts: Vec<_> = sets.filter_map(|set| set.expected_of(receipt)).collect();
+        let amounts: Vec<_> = sets.filter_map(|set| set.expected_of(entry)).collect();
         for (item, expected) in amounts {
-            if let Some(expected) = item.filter(|item| item != receipt.item()) {
+            if let Some(expected) = item.filter(|item| !item.as_str().nfc().eq(receipt.item().as_str().nfc()))
+            {
                 let (claim_id, granted) = (receipt.claim_id(), receipt.item().clone());
                 self.violated(Violation::UnexpectedItem {
                     claim_id,
@@ -328,7 +336,10 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             });
         }
         let agrees = match (delivery.progress.state(), delivery.progress.doubt()) {
-            (DeliveryState::Delivered { .. }, _) => times == 1,
+            (&DeliveryState::Delivered { at }, _) => {
+                let sent = delivery.progress.first_sent().unwrap_or(at);
+                self.effects.is_once(&key, times, (sent, at))
+            }
             (DeliveryState::Pending { .. } | DeliveryState::Dead { .. }, Doubt::NotDone) => times == 0,
             (DeliveryState::Pending { .. } | DeliveryState::Dead { .. }, Doubt::Unknown)
             | (DeliveryState::Leased { .. } | DeliveryState::Discarded { .. }, _) => times <= 1,
@@ -369,8 +380,8 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         self.charges(&entry.attempt);
     }
 
-    /// What is approved was charged once, and what has failed never. So of two charges for one order, one is found here, unless
-    /// both attempts are active.
+    /// What is approved was charged once, and nothing else was. So of two charges for one order, one is found here, unless
+    /// both attempts are approved.
     fn charges(&mut self, attempt: &PaymentAttempt) {
         let Some(times) = self.charges.times(attempt.attempt.as_str()) else {
             return;
@@ -384,10 +395,19 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
                 recorded: difference.recorded,
             });
         }
-        let agrees = match attempt.status {
-            PaymentStatus::Approved(_) => times == 1,
-            PaymentStatus::Failed(_) => times == 0,
-            PaymentStatus::Ready | PaymentStatus::Unknown(_) => times <= 1,
+        let agrees = match &attempt.status {
+            PaymentStatus::Approved(finding) => {
+                let during = (attempt.started_at, finding.at);
+                self.charges.is_once(attempt.attempt.as_str(), times, during)
+            }
+            PaymentStatus::Ready | PaymentStatus::Unknown(_) if times == 1 => {
+                return self.violated(Violation::ChargeUnrecorded {
+                    order: attempt.order.clone(),
+                    attempt: attempt.attempt.clone(),
+                    status: attempt.status.name(),
+                });
+            }
+            PaymentStatus::Failed(_) | PaymentStatus::Ready | PaymentStatus::Unknown(_) => times == 0,
         };
         if !agrees {
             self.violated(Violation::ChargesDiffer {

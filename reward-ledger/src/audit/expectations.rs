@@ -1,14 +1,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Violation;
+use super::examples::Examples;
 use crate::event_id::RewardEventId;
 use crate::limits::EXPECTATIONS_MAX;
-use crate::types::{Amount, InvalidField, Item, PlayerId, Receipt, check_length};
+use crate::store::ClaimEntry;
+use crate::types::{Amount, InvalidField, Item, PlayerId, check_length};
+
+/// A player id of this length is not part of an event id by chance.
+const OWN_ID_BYTES_MIN: usize = 5;
 
 /// Expected amounts, by player and event, by event, or by kind of event.
 ///
 /// The most specific expectation takes precedence. Claims without an expectation are not compared.
 /// An audit reports an expectation that matches no claim, and one that is declared with two different amounts.
+/// Where an event is expected by player, it warns of reversed claims and of players who are not listed.
 #[derive(Debug, Clone, Default)]
 pub struct Expectations {
     kinds: BTreeMap<String, Amount>,
@@ -96,15 +102,38 @@ pub(super) struct Matching<'a> {
     kinds: BTreeSet<&'a str>,
     events: BTreeSet<&'a RewardEventId>,
     grants: BTreeSet<&'a (PlayerId, RewardEventId)>,
+    /// The [shared form](shared) of each event that is expected by player.
+    listed: BTreeSet<String>,
+    unlisted: Examples,
+    reversed: Examples,
+}
+
+/// An event id in the form that it has for every player: canonical, and without the player's own id.
+fn shared(player: PlayerId, event: &RewardEventId) -> String {
+    let (event, id) = (event.of(player), player.canonical().to_string());
+    let text = event.canonical();
+    let is_word = |c: char| c.is_alphanumeric();
+    // A short number elsewhere, as in `rank-3` of player 3, is a coincidence.
+    let own = text.match_indices(&id).filter_map(|(at, _)| {
+        let (before, after) = (text.get(..at)?, text.get(at + id.len()..)?);
+        let is_own =
+            before.ends_with(":player-") || (id.len() >= OWN_ID_BYTES_MIN && !before.ends_with(is_word));
+        (is_own && !after.starts_with(is_word)).then(|| format!("{before} {after}"))
+    });
+    own.min().unwrap_or_else(|| text.to_owned())
 }
 
 impl<'a> Matching<'a> {
-    pub(super) const fn with(expectations: &'a Expectations) -> Self {
+    pub(super) fn with(expectations: &'a Expectations) -> Self {
+        let grants = expectations.grants.keys();
         Self {
             expectations,
             kinds: BTreeSet::new(),
             events: BTreeSet::new(),
             grants: BTreeSet::new(),
+            listed: grants.map(|(player, event)| shared(*player, event)).collect(),
+            unlisted: Examples::default(),
+            reversed: Examples::default(),
         }
     }
 
@@ -113,7 +142,8 @@ impl<'a> Matching<'a> {
     }
 
     /// The item and amount that this grant should have, if anything is said of it.
-    pub(super) fn expected_of(&mut self, receipt: &Receipt) -> Option<(Option<Item>, Amount)> {
+    pub(super) fn expected_of(&mut self, claim: &ClaimEntry) -> Option<(Option<Item>, Amount)> {
+        let (receipt, is_kept) = (&claim.receipt, claim.reversal.is_none());
         let Expectations {
             kinds,
             events,
@@ -130,11 +160,29 @@ impl<'a> Matching<'a> {
             by_event.or_else(|| events.get_key_value(&receipt.event().of(0.into()).to_canonical()));
         self.kinds.extend(by_kind.map(|(kind, _)| kind.as_str()));
         self.events.extend(by_event.map(|(event, _)| event));
+        let (player, event) = (receipt.player(), receipt.event());
+        let is_unexpected = by_grant.is_none() && by_event.is_none() && by_kind.is_none();
+        if by_grant.is_some() && !is_kept {
+            self.reversed.note(format_args!("{event} of player {player}"));
+        } else if is_unexpected
+            && is_kept
+            && !self.listed.is_empty()
+            && self.listed.contains(&shared(player, event))
+        {
+            self.unlisted.note(format_args!("{event} of player {player}"));
+        }
         let by_event = by_event.map(|(_, amount)| *amount);
         let amount = by_event.or(by_kind.map(|(_, amount)| *amount));
         by_grant
             .map(|(_, grant)| grant.clone())
             .or(amount.map(|amount| (None, amount)))
+    }
+
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        let reversed = "expected rewards that were granted and then reversed";
+        let unlisted = "claims of an expected event by players who are not listed for it";
+        let warnings = [self.reversed.warning(reversed), self.unlisted.warning(unlisted)];
+        warnings.into_iter().flatten()
     }
 
     /// What is left to report after the last claim.

@@ -4,8 +4,10 @@
 
 mod check;
 mod details;
+mod examples;
 mod expectations;
 mod outside;
+mod period;
 mod report;
 mod spellings;
 #[cfg(test)]
@@ -17,6 +19,8 @@ use std::collections::VecDeque;
 pub use details::RecordDetails;
 pub use expectations::Expectations;
 pub use outside::OutsideRecords;
+#[cfg(feature = "server")]
+pub(crate) use period::Period;
 pub use report::AuditReport;
 pub use violation::Violation;
 

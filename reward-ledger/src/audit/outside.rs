@@ -1,6 +1,9 @@
 use std::collections::BTreeMap;
 
 use super::RecordDetails;
+use super::examples::Examples;
+use super::period::{Coverage, Period};
+use crate::types::UnixMillis;
 
 /// The records of downstream services and payment gateways, for an audit to compare with the ledger. They are kept in
 /// memory.
@@ -11,6 +14,7 @@ use super::RecordDetails;
 pub struct OutsideRecords {
     effects: Book,
     charges: Book,
+    pub(crate) period: Option<Period>,
 }
 
 /// How often things were done, by their keys.
@@ -54,6 +58,12 @@ impl OutsideRecords {
         self.charges.note(attempt_id, details);
     }
 
+    /// Declares that the records cover only this period, including both bounds. A delivery or payment from another
+    /// time may then be missing from them. Every record is still compared with the whole ledger.
+    pub fn limit_to(&mut self, from: UnixMillis, to: UnixMillis) {
+        self.period = Some(Period { from, to });
+    }
+
     pub(super) fn effects(&self) -> Option<&Book> {
         let is_shown = !self.effects.0.is_empty() || self.charges.0.is_empty();
         is_shown.then_some(&self.effects)
@@ -89,12 +99,46 @@ pub(super) struct Comparison<'a> {
     book: Option<&'a Book>,
     /// Keys that a row accounts for, by their numbers.
     accounted: Vec<bool>,
+    period: Option<Period>,
+    /// Whether the period has any row that was done.
+    has_covered: bool,
+    /// Rows that the book lacks, and that were under way at a bound of the period.
+    at_edge: Examples,
 }
 
 impl<'a> Comparison<'a> {
-    pub(super) fn with(book: Option<&'a Book>) -> Self {
+    pub(super) fn with(book: Option<&'a Book>, period: Option<Period>) -> Self {
         let accounted = vec![false; book.map_or(0, |book| book.0.len())];
-        Self { book, accounted }
+        Self {
+            book,
+            accounted,
+            period,
+            ..Self::default()
+        }
+    }
+
+    /// Whether `times` records are right for something that was done once, between `start` and `end`.
+    pub(super) fn is_once(&mut self, key: &str, times: u32, (start, end): (UnixMillis, UnixMillis)) -> bool {
+        let coverage = self
+            .period
+            .map_or(Coverage::Inside, |period| period.covers(start, end));
+        self.has_covered |= coverage != Coverage::Outside;
+        if times == 0 && coverage == Coverage::Edge {
+            self.at_edge.note(key);
+        }
+        times == 1 || (times == 0 && coverage != Coverage::Inside)
+    }
+
+    /// What the period left undecided about `rows`, such as `approved payments`.
+    pub(super) fn warning(&self, rows: &str) -> Option<String> {
+        if self.is_shown() && self.period.is_some() && !self.has_covered {
+            return Some(format!(
+                "the ledger has no {rows} in the period; check its bounds"
+            ));
+        }
+        self.at_edge.warning(&format!(
+            "{rows} that were under way at a bound of the period, and must be in the records before or after it"
+        ))
     }
 
     /// How often the outside did what a row of this key asks for; `None` where its book was not shown.

@@ -382,6 +382,19 @@ pub enum Violation {
         /// The expected item.
         expected: Item,
     },
+    /// The gateway charged a payment attempt that is neither approved nor failed.
+    #[error(
+        "payment attempt {attempt} of order {order} is {status}, but the gateway charged it; report or judge it as \
+         approved"
+    )]
+    ChargeUnrecorded {
+        /// The order id.
+        order: OrderId,
+        /// The attempt id.
+        attempt: AttemptId,
+        /// The payment status.
+        status: &'static str,
+    },
 }
 
 impl Violation {
@@ -422,6 +435,7 @@ impl Violation {
             Self::PaidTwice { .. }
             | Self::PaymentContradicted { .. }
             | Self::ChargesDiffer { .. }
+            | Self::ChargeUnrecorded { .. }
             | Self::ChargeWithoutAttempt { .. }
             | Self::ChargeValueDiffers { .. } => "payment",
             Self::UnreadableRow { .. } => "read",

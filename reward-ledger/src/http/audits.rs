@@ -17,9 +17,9 @@ use super::State;
 use super::problem::Problem;
 use super::request::{self, Json, read_body};
 use super::whole::JSON_LINES;
-use crate::audit::{AuditReport, Violation};
+use crate::audit::{AuditReport, Period, Violation};
 use crate::error::StoreError;
-use crate::json::{self, Books, Fields, Raw};
+use crate::json::{self, BadField, Books, Fields, Raw};
 use crate::ledger::Ledger;
 
 /// Bytes of the books that an audit is sent at the most: some 50,000 receipts. The command line takes files of any size.
@@ -46,6 +46,10 @@ struct AuditRequest {
     /// with the ledger. An empty list is a violation
     #[schema(value_type = Vec<Object>)]
     books: Vec<Raw>,
+    /// Start of the period that the effects and charges cover, inclusive, in Unix milliseconds
+    from_ms: Option<json::Millis>,
+    /// End of that period, inclusive
+    to_ms: Option<json::Millis>,
 }
 
 /// Audit the ledger against external records
@@ -61,7 +65,12 @@ pub(super) async fn audit_against(
     let body = read_body(body, BOOKS_BYTES_MAX).await?;
     let Json(mut fields) = Json::from_request(Request::from_parts(parts, body.into()), &state).await?;
     let mut books = Books::default();
-    let AuditRequest { books: lines } = fields.part()?;
+    let request: AuditRequest = fields.part()?;
+    let (lines, [from, to]) = (
+        request.books,
+        [request.from_ms, request.to_ms].map(|at| Some(at?.0.get())),
+    );
+    let period = Period::of(from, to).map_err(|why| BadField::new("from_ms", why))?;
     if lines.is_empty() {
         books.unusable("books is empty; use GET /v1/audit to check the ledger alone".to_owned());
     }
@@ -71,6 +80,7 @@ pub(super) async fn audit_against(
         taken.map_err(|bad| bad.within(&place))?;
     }
     fields.end()?;
+    books.limit_to(period);
     answer(state, &headers, books).await
 }
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::fields::{BadField, Fields};
 use super::{Item, Player};
-use crate::audit::{AuditReport, Expectations, OutsideRecords, RecordDetails, Violation};
+use crate::audit::{AuditReport, Expectations, OutsideRecords, Period, RecordDetails, Violation};
 use crate::event_id::RewardEventId;
 use crate::limits::VIOLATIONS_KEPT_MAX;
 use crate::types::{Amount, Receipt};
@@ -36,6 +36,7 @@ pub(crate) struct Books {
     problems: Vec<String>,
     /// Fields of effects and charges that are not compared.
     ignored: BTreeSet<String>,
+    warnings: Vec<String>,
 }
 
 impl Books {
@@ -152,6 +153,16 @@ impl Books {
         fields.end()
     }
 
+    /// Sets the period that the external records cover, after all of them are taken.
+    pub(crate) fn limit_to(&mut self, period: Option<Period>) {
+        match &mut self.outside {
+            Some(outside) => outside.period = period,
+            None => self.warnings.extend(period.map(|_| {
+                "the period was ignored, because it applies only to effects and charges".to_owned()
+            })),
+        }
+    }
+
     /// Records why the input cannot pass.
     pub(crate) fn unusable(&mut self, problem: String) {
         if self.problems.len() < VIOLATIONS_KEPT_MAX {
@@ -166,6 +177,7 @@ impl Books {
             found(&violation);
             report.note(violation);
         }
+        report.warnings.extend_from_slice(&self.warnings);
         if !self.ignored.is_empty() {
             let fields = Vec::from_iter(self.ignored.iter().map(String::as_str)).join(", ");
             let warning = format!("these fields of the external records were not compared: {fields}");

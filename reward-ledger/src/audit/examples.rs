@@ -1,0 +1,32 @@
+//! One warning about any number of rows.
+
+use std::fmt::Display;
+
+/// Rows that a warning names. The rest are counted.
+const NAMED_MAX: usize = 10;
+
+/// The number of rows that have something in common, and the first few.
+#[derive(Debug, Default)]
+pub(super) struct Examples {
+    count: u64,
+    named: Vec<String>,
+}
+
+impl Examples {
+    pub(super) fn note(&mut self, row: impl Display) {
+        self.count += 1;
+        if self.named.len() < NAMED_MAX {
+            self.named.push(row.to_string());
+        }
+    }
+
+    /// `None` if there is no such row.
+    pub(super) fn warning(&self, what: &str) -> Option<String> {
+        let more = if self.count > NAMED_MAX as u64 {
+            ", ..."
+        } else {
+            ""
+        };
+        (self.count > 0).then(|| format!("{what}: {} ({}{more})", self.count, self.named.join(", ")))
+    }
+}
