@@ -9,10 +9,11 @@ use lease_core::text::{Lines, TextError};
 use serde_json::{Value, json};
 
 use super::backend::Backend;
-use super::output::{Format, list, progress_every, say_progress, text};
+use super::output::{Format, list, printable, progress_every, say_progress, say_warning, text};
 use super::remote::{Problem, Remote};
-use super::{Common, Ended, Failure, of_file, with_ledger_read_only};
-use crate::audit::{AuditReport, Violation};
+use super::sheet::SheetArgs;
+use super::{BadArguments, Common, Ended, Failure, of_file, with_ledger_read_only};
+use crate::audit::{AuditReport, Period, Violation};
 use crate::json::{self, BookKind, Books, Fields};
 use crate::ledger::Ledger;
 use crate::payout::{Payout, PayoutOptions, PayoutRow};
@@ -25,9 +26,6 @@ pub(super) struct AuditArgs {
     /// "amount": ..}. Each line must match a claim
     #[arg(long, value_name = "FILE")]
     expected: Option<PathBuf>,
-    /// Encoding of a CSV file in --expected that is neither UTF-8 nor UTF-16, such as cp949
-    #[arg(long, value_name = "NAME", requires = "expected")]
-    encoding: Option<String>,
     /// External records as JSON lines: {"idempotency_key": ..} per downstream effect, {"payment_attempt_id": ..} per
     /// gateway charge. "amount" is compared if present
     #[arg(long, value_name = "FILE")]
@@ -35,6 +33,14 @@ pub(super) struct AuditArgs {
     /// Receipts that callers received, as JSON lines
     #[arg(long, value_name = "FILE")]
     receipts: Option<PathBuf>,
+    /// Start of the period that --outside covers, as Unix time in milliseconds; earlier rows may be missing from it
+    #[arg(long, value_name = "MS")]
+    from_ms: Option<u64>,
+    /// Last millisecond of that period; later rows may be missing from --outside
+    #[arg(long, value_name = "MS")]
+    to_ms: Option<u64>,
+    #[command(flatten)]
+    sheet: SheetArgs,
 }
 
 /// Rows between two lines of progress: some a second.
@@ -43,6 +49,14 @@ const PROGRESS_ROWS: u64 = 100_000;
 const RECEIPTS: usize = 4_096;
 
 pub(super) async fn audit(args: AuditArgs) -> Result<Ended, Failure> {
+    let period = Period::of(args.from_ms, args.to_ms).map_err(BadArguments)?;
+    if args.expected.is_none() && args.sheet != SheetArgs::default() {
+        return Err(BadArguments("the options for a CSV file require --expected").into());
+    }
+    let options = PayoutOptions {
+        allow_random_event_id: true,
+        ..args.sheet.options()
+    };
     let files = [
         (&args.expected, BookKind::Expected),
         (&args.outside, BookKind::Outside),
@@ -50,14 +64,14 @@ pub(super) async fn audit(args: AuditArgs) -> Result<Ended, Failure> {
     ];
     let inputs = files
         .into_iter()
-        .filter_map(|(file, kind)| Some(Input::open(file.as_deref()?, kind, args.encoding.as_deref())));
+        .filter_map(|(file, kind)| Some(Input::open(file.as_deref()?, kind, &options)));
     let inputs: Vec<_> = inputs.collect::<Result<_, _>>()?;
     let format = args.common.format();
     with_ledger_read_only(&args.common, async |backend| {
         let mut findings = Findings::new(format);
         let report = match backend {
-            Backend::Local(ledger) => audit_here(ledger, inputs, &mut findings).await?,
-            Backend::Remote(remote) => audit_there(remote, inputs, &mut findings).await?,
+            Backend::Local(ledger) => audit_here(ledger, inputs, period, &mut findings).await?,
+            Backend::Remote(remote) => audit_there(remote, inputs, period, &mut findings).await?,
         };
         findings.end(&report)?;
         Ok(match text(&report, "violations_found") {
@@ -72,6 +86,7 @@ pub(super) async fn audit(args: AuditArgs) -> Result<Ended, Failure> {
 async fn audit_here(
     ledger: &Ledger,
     inputs: Vec<Input<'_>>,
+    period: Option<Period>,
     findings: &mut Findings,
 ) -> Result<Value, Failure> {
     let mut say = |violation: &Violation| findings.say(&json!(json::Violation::from(violation)));
@@ -85,6 +100,7 @@ async fn audit_here(
             }
         }
     }
+    books.limit_to(period);
     let progress = progress_every(PROGRESS_ROWS);
     let (expected, outside) = (&books.expectations, books.outside.as_ref());
     let mut report = ledger.audit_with(expected, outside, &mut say, progress).await?;
@@ -102,6 +118,7 @@ async fn audit_here(
 async fn audit_there(
     remote: &Remote,
     inputs: Vec<Input<'_>>,
+    period: Option<Period>,
     findings: &mut Findings,
 ) -> Result<Value, Failure> {
     let (mut books, mut lines, mut report) = (Books::default(), Vec::new(), AuditReport::default());
@@ -117,9 +134,13 @@ async fn audit_there(
         report.warnings = vec!["the ledger was not audited, because the input is unusable".to_owned()];
         return Ok(json!(json::AuditReport::counts(&report)));
     }
-    let request = match lines.is_empty() {
-        true => remote.get(&["audit"], &Value::Null),
-        false => remote.post(&["audit"], &json!({ "books": lines })),
+    let request = match (lines.is_empty(), period) {
+        (true, _) => remote.get(&["audit"], &Value::Null),
+        (false, None) => remote.post(&["audit"], &json!({ "books": lines })),
+        (false, Some(Period { from, to })) => {
+            let body = json!({ "books": lines, "from_ms": json::Millis(from), "to_ms": json::Millis(to) });
+            remote.post(&["audit"], &body)
+        }
     };
     let mut progress = progress_every(PROGRESS_ROWS);
     let take = |line: &[u8]| {
@@ -180,7 +201,7 @@ impl Findings {
             Format::Words => say_progress(&format!(
                 "{}: {}",
                 text(violation, "check"),
-                text(violation, "detail")
+                printable(text(violation, "detail"))
             )),
             Format::Json if self.written.is_ok() => {
                 let before = if self.said == 0 { LIST } else { "," };
@@ -196,9 +217,9 @@ impl Findings {
         let mut out = io::stdout().lock();
         match self.format {
             Format::Words => {
-                for warning in list(report, "warnings").filter_map(Value::as_str) {
-                    say_progress(&format!("warning: {warning}"));
-                }
+                list(report, "warnings")
+                    .filter_map(Value::as_str)
+                    .for_each(say_warning);
                 writeln!(out, "{}", in_words(report))
             }
             Format::Json => {
@@ -224,24 +245,24 @@ enum Source {
 }
 
 impl<'a> Input<'a> {
-    fn open(file: &'a Path, kind: BookKind, encoding: Option<&str>) -> Result<Self, Failure> {
+    fn open(file: &'a Path, kind: BookKind, options: &PayoutOptions) -> Result<Self, Failure> {
         let mut reader = BufReader::new(File::open(file).map_err(of_file(file))?);
-        // Skips byte-order marks, whitespace and the zero bytes of UTF-16.
-        let first = reader
-            .fill_buf()
-            .map_err(of_file(file))?
-            .iter()
-            .find(|byte| byte.is_ascii_graphic());
-        let source = if kind == BookKind::Expected && first.is_some_and(|first| !b"{[".contains(first)) {
+        let is_json = is_json(reader.fill_buf().map_err(of_file(file))?);
+        let source = if kind == BookKind::Expected && !is_json {
             let mut bytes = Vec::new();
             reader.read_to_end(&mut bytes).map_err(of_file(file))?;
-            let options = PayoutOptions {
-                encoding: encoding.map(str::to_owned),
-                allow_random_event_id: true,
-            };
             let payout =
-                Payout::read(&bytes, &options).map_err(|error| format!("{}: {error}", file.display()))?;
+                Payout::read(&bytes, options).map_err(|error| format!("{}: {error}", file.display()))?;
+            payout.warnings().iter().for_each(|warning| say_warning(warning));
             Source::Payout(payout.into_rows().into_iter())
+        } else if kind == BookKind::Expected
+            && options
+                .expect_rows
+                .map(u128::from)
+                .or(options.expect_total)
+                .is_some()
+        {
+            return Err(BadArguments("--expect-rows and --expect-total apply only to a CSV file").into());
         } else {
             Source::JsonLines(Lines::new(reader).map_err(unreadable(file))?)
         };
@@ -274,10 +295,22 @@ impl<'a> Input<'a> {
         };
         let place = format!("{file} line {number}");
         let taken = line.and_then(|line| Ok((books.take(Fields::of(line.clone())?, &place)?, line)));
-        let (kind, line) = taken.map_err(|bad| format!("{place}: {bad}"))?;
+        let (kind, line) = taken.map_err(|bad| printable(&format!("{place}: {bad}")))?;
         self.awaited.take_if(|awaited| *awaited == kind);
         Ok(Some(line))
     }
+}
+
+/// Whether a file that starts like this is meant as JSON, even after a comment. A sheet's title may start with a bracket,
+/// but a quote inside its cells is doubled.
+fn is_json(start: &[u8]) -> bool {
+    // Skips byte-order marks, whitespace and the zero bytes of UTF-16.
+    let first = |bytes: &[u8]| Vec::from_iter(bytes.iter().copied().filter(u8::is_ascii_graphic).take(3));
+    let is_object = |line| matches!(first(line).as_slice(), [b'{', b'"', key] if *key != b'"');
+    matches!(
+        first(start).as_slice(),
+        [] | [b'{'] | [b'{', b'"' | b'\'', ..] | [b'[', b'{', ..]
+    ) || start.split(|byte| *byte == b'\n').any(is_object)
 }
 
 fn expectation(row: &PayoutRow) -> Value {

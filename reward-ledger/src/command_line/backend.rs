@@ -49,6 +49,10 @@ impl Payer for Backend {
             .flatten()
             .collect())
     }
+
+    async fn search(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, Failure> {
+        Self::search(self, filter, after).await
+    }
 }
 
 async fn batch(

@@ -16,6 +16,7 @@ mod publishing;
 mod remote;
 mod secrets;
 mod serve;
+mod sheet;
 mod support;
 mod watched;
 

@@ -136,6 +136,15 @@ impl StoreArgs {
         }))
     }
 
+    /// The directory in which opening would create a sled ledger.
+    pub(super) fn new_directory(&self) -> Option<&PathBuf> {
+        #[cfg(feature = "sled")]
+        if let StoreAddress::Sled(dir) = &self.store {
+            return matches!(SledStore::exists(dir), Ok(false)).then_some(dir);
+        }
+        None
+    }
+
     pub(super) async fn open(&self) -> Result<LedgerBuilder, Failure> {
         self.open_to(Intent::Create).await
     }

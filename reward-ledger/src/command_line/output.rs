@@ -6,6 +6,8 @@ use std::io::{self, Write as _};
 use lease_process::output::{self, Log};
 use serde_json::Value;
 
+use crate::types::spelling;
+
 /// How answers are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Format {
@@ -27,6 +29,24 @@ impl Format {
 pub(super) fn say_progress(line: &str) {
     // Nobody may be there to read it.
     let _gone = Log::Queued.write(format!("{line}\n").as_bytes());
+}
+
+/// Text from a file or a request as one line that a terminal shows and does not obey.
+pub(super) fn printable(text: &str) -> String {
+    let mut line = String::with_capacity(text.len());
+    for c in text.chars() {
+        let is_hidden = spelling::is_invisible(c) && !spelling::is_joiner(c);
+        match c.is_control() || is_hidden || matches!(c, '\u{2028}' | '\u{2029}') {
+            true => line.extend(c.escape_default()),
+            false => line.push(c),
+        }
+    }
+    line
+}
+
+/// A warning on the error output.
+pub(super) fn say_warning(warning: &str) {
+    say_progress(&format!("warning: {}", printable(warning)));
 }
 
 /// An error with its causes.

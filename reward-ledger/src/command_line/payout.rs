@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 
 use super::backend::Backend;
 use super::opening::Intent;
-use super::output::{list, progress_every, say_progress, text};
+use super::output::{list, printable, progress_every, say_progress, say_warning, text};
+use super::sheet::SheetArgs;
 use super::{BadArguments, Common, Ended, Failure, of_file, with_intent};
 use crate::json::PayoutSummary;
 use crate::payout::{Payout, PayoutOptions};
@@ -41,12 +42,11 @@ pub(super) struct PayoutArgs {
     /// CSV file for the result of each row; it is replaced [default: FILE.results.csv, or none with --dry-run]
     #[arg(long, value_name = "FILE")]
     results: Option<PathBuf>,
-    /// Encoding of a file that is neither UTF-8 nor UTF-16, such as cp949
-    #[arg(long, value_name = "NAME")]
-    encoding: Option<String>,
     /// Accept event ids that look random; every run must use the same ids, or they are paid again
     #[arg(long)]
     allow_random_event_id: bool,
+    #[command(flatten)]
+    sheet: SheetArgs,
 }
 
 pub(super) async fn payout(args: PayoutArgs) -> Result<Ended, Failure> {
@@ -55,8 +55,8 @@ pub(super) async fn payout(args: PayoutArgs) -> Result<Ended, Failure> {
         None => None,
     };
     let options = PayoutOptions {
-        encoding: args.encoding.clone(),
         allow_random_event_id: args.allow_random_event_id,
+        ..args.sheet.options()
     };
     let read = Payout::read(&fs::read(&args.file).map_err(of_file(&args.file))?, &options);
     let mut payout = read.map_err(|error| {
@@ -65,9 +65,7 @@ pub(super) async fn payout(args: PayoutArgs) -> Result<Ended, Failure> {
             args.file.display()
         )
     })?;
-    for warning in payout.warnings() {
-        say_progress(&format!("warning: {warning}"));
-    }
+    let new_directory = args.common.store.new_directory().filter(|_| !args.dry_run);
     let path = args
         .results
         .clone()
@@ -78,11 +76,24 @@ pub(super) async fn payout(args: PayoutArgs) -> Result<Ended, Failure> {
         Intent::Create
     };
     with_intent(&args.common, intent, async |backend| {
+        if let Some(dir) = new_directory {
+            payout.warn(format!(
+                "created a new ledger in {}; it knows no earlier payout, so check --store if there was one",
+                dir.display()
+            ));
+        }
+        payout.warnings().iter().for_each(|warning| say_warning(warning));
+        let said = payout.warnings().len();
         // Created before anything is paid, and written only if every outcome is known.
         let results = path.as_deref().map(|path| create(path, &args.file)).transpose()?;
         payout
             .check_with(backend, fence.as_ref(), progress("checking", &payout))
             .await?;
+        payout
+            .warnings()
+            .iter()
+            .skip(said)
+            .for_each(|warning| say_warning(warning));
         if let Some(fence) = fence.as_ref().filter(|_| !args.dry_run) {
             pay(&mut payout, backend, fence).await?;
         }
@@ -142,14 +153,14 @@ fn report(payout: &Payout, args: &PayoutArgs) -> Result<Ended, Failure> {
             row.number,
             row.event,
             row.player,
-            row.detail()
+            printable(&row.detail())
         ));
     }
     let summary = json!(PayoutSummary::from(payout));
     let line = |total: &Value| {
         let [result, amount, item, rows] =
             ["result", "amount", "item", "rows"].map(|field| text(total, field));
-        format!("\n{result}: {amount} {item} in {rows} rows")
+        format!("\n{result}: {amount} {} in {rows} rows", printable(item))
     };
     let words = format!(
         "{}{} rows for {} players{}",

@@ -35,6 +35,58 @@ struct PayoutParams {
     allow_random_event_id: Option<Flag>,
     /// Encoding of a file that is neither UTF-8 nor UTF-16, such as cp949
     encoding: Option<String>,
+    /// Accept cells that look damaged by a spreadsheet, with a warning
+    #[param(value_type = Option<bool>)]
+    allow_suspect_cells: Option<Flag>,
+    /// Mark that separates thousands in amounts: a comma, a period, a space or an apostrophe
+    thousands_separator: Option<String>,
+    /// Name of the `player_id` column in the file's header
+    player_id_column: Option<String>,
+    /// Name of the `reward_event_id` column in the file's header
+    reward_event_id_column: Option<String>,
+    /// Name of the `item` column in the file's header
+    item_column: Option<String>,
+    /// Name of the `amount` column in the file's header
+    amount_column: Option<String>,
+    /// Event id of every row, for a file without that column
+    event: Option<json::Event>,
+    /// Item of every row, for a file without that column
+    item: Option<json::Item>,
+    /// Refuse the file unless it has this many rows, including duplicates
+    expect_rows: Option<json::Count>,
+    /// Refuse the file unless its amounts add up to this, over all items and including duplicates
+    expect_total: Option<json::Count>,
+}
+
+impl PayoutParams {
+    fn options(&self) -> Result<PayoutOptions, BadField> {
+        let names = [
+            ("player_id", &self.player_id_column),
+            ("reward_event_id", &self.reward_event_id_column),
+            ("item", &self.item_column),
+            ("amount", &self.amount_column),
+        ];
+        let columns = names.map(|(column, name)| Some((column.to_owned(), name.clone()?)));
+        let separator = self.thousands_separator.as_deref().map(str::parse).transpose();
+        if self.item.as_ref().is_some_and(|item| item.0.as_str().is_empty()) {
+            return Err(BadField::new(
+                "item",
+                "is empty; name the item, or omit the parameter",
+            ));
+        }
+        Ok(PayoutOptions {
+            encoding: self.encoding.clone(),
+            allow_random_event_id: self.allow_random_event_id == Some(Flag::True),
+            allow_suspect_cells: self.allow_suspect_cells == Some(Flag::True),
+            thousands_separator: separator
+                .map_err(|_| BadField::new("thousands_separator", "must be one character"))?,
+            columns: columns.into_iter().flatten().collect(),
+            event: self.event.as_ref().map(|event| event.0.to_string()),
+            item: self.item.as_ref().map(|item| item.0.to_string()),
+            expect_rows: self.expect_rows.as_ref().map(|rows| rows.0),
+            expect_total: self.expect_total.as_ref().map(|total| total.0.into()),
+        })
+    }
 }
 
 #[derive(Deserialize, PartialEq)]
@@ -62,10 +114,7 @@ pub(super) async fn pay(
 ) -> Result<Response, Problem> {
     let params: PayoutParams = params.read()?;
     let file = read_body(body, BOOKS_BYTES_MAX).await?;
-    let options = PayoutOptions {
-        encoding: params.encoding,
-        allow_random_event_id: params.allow_random_event_id == Some(Flag::True),
-    };
+    let options = params.options()?;
     let read = tokio::task::spawn_blocking(move || Payout::read(&file, &options)).await;
     let mut payout = read
         .map_err(|error| BadField::new("body", error.to_string()))?

@@ -1,22 +1,38 @@
-//! Reads the numbers that spreadsheets reformat.
+//! Reads single cells: marked text, error values and the numbers that spreadsheets reformat.
 
-use crate::types::{Amount, PlayerId, spelling};
+use std::borrow::Cow;
 
-/// The significant digits that spreadsheets keep of a number.
-const EXACT_DIGITS: usize = 15;
-/// With this many trailing zeros, ids that were not rounded are taken for rounded once in a million files.
-const ROUNDED_DIGITS_MIN: usize = 6;
+use crate::types::{Amount, PlayerId, is_hex_id, spelling};
 
-pub(super) const AS_TEXT: &str = "format the column as text and copy the ids again from their source";
+/// Characters of a cell that a problem quotes.
+const VALUE_SHOWN_MAX: usize = 100;
+/// Error values of Excel and LibreOffice, in several languages, that have no `/`, `!` or `?`.
+const ERRORS: [&str; 6] = ["NV", "YOK", "HIÁNYZIK", "NENÍ_K_DISPOZICI", "GETTING_DATA", "FMT"];
 
-/// Reads a player id, which may be marked as text in a spreadsheet's way: `'123` or `="123"`.
-pub(super) fn player(cell: &str) -> Result<PlayerId, String> {
+pub(super) const AS_TEXT: &str = "format the column as text and copy the values again from their source";
+
+pub(super) fn problem(column: &str, cell: &str, problem: impl std::fmt::Display) -> String {
+    let shown = String::from_iter(cell.chars().take(VALUE_SHOWN_MAX));
+    format!("{column} {shown:?}: {problem}")
+}
+
+/// The text of a cell that is marked as text in a spreadsheet's way: `'123` or `="123"`.
+pub(super) fn unmarked(cell: &str) -> Cow<'_, str> {
     let formula = cell.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"'));
-    let text = formula.or(cell.strip_prefix('\'')).unwrap_or(cell);
+    match formula.filter(|text| !text.replace("\"\"", "").contains('"')) {
+        Some(text) => text.replace("\"\"", "\"").into(),
+        None => cell.strip_prefix('\'').unwrap_or(cell).into(),
+    }
+}
+
+/// Whether the text is a number with an exponent.
+pub(super) fn is_scientific(text: &str) -> bool {
+    text.contains(['e', 'E']) && text.replace(',', ".").parse::<f64>().is_ok()
+}
+
+pub(super) fn player(text: &str) -> Result<PlayerId, String> {
     // As text, `12E15` would be a valid id. Sixteen or more digits are a hexadecimal one.
-    let number = text.replace(',', ".");
-    let is_scientific = text.contains(['e', 'E']) && number.parse::<f64>().is_ok();
-    if is_scientific && !crate::types::is_hex_id(text) {
+    if is_scientific(text) && !is_hex_id(text) {
         return Err(format!("was rounded by a spreadsheet; {AS_TEXT}"));
     }
     PlayerId::parse(text).map_err(|error| error.to_string())
@@ -28,78 +44,75 @@ pub(super) fn is_guarded(cell: &str) -> bool {
     parts.any(|part| part.strip_prefix('\'').is_some_and(super::results::is_formula))
 }
 
-/// Detects long ids whose last digits a spreadsheet has replaced with zeros.
-#[derive(Debug, Default)]
-pub(super) struct Rounding {
-    /// Each distinct id that may be rounded, up to the number needed, and its row.
-    suspects: Vec<(u64, String)>,
-    /// Long ids that may be rounded, and those that cannot be.
-    round: usize,
-    exact: usize,
+/// `#N/A`, `#REF!`, `#NAME?`, `Err:502`, the `###` of a narrow column, and their translations.
+pub(super) fn is_error(text: &str) -> bool {
+    if let Some(name) = text.strip_prefix('#') {
+        let is_not_available = name.contains('/') && name.chars().all(|c| c == '/' || c.is_uppercase());
+        let is_overflow = !name.is_empty() && name.chars().all(|c| c == '#');
+        return name.ends_with(['!', '?']) || is_not_available || is_overflow || ERRORS.contains(&name);
+    }
+    text.split_once(':').is_some_and(|(word, code)| {
+        ["Err", "Error", "Errore", "Erro", "Fehler", "Fout"].contains(&word)
+            && matches!(code.parse(), Ok(501..=540_u16))
+    })
 }
 
-impl Rounding {
-    pub(super) fn note(&mut self, row: u64, cell: &str) {
-        if cell.len() <= EXACT_DIGITS || !cell.bytes().all(|b| b.is_ascii_digit()) {
-            return;
-        }
-        if cell.trim_matches('0').len() > EXACT_DIGITS {
-            self.exact += 1;
-            return;
-        }
-        self.round += 1;
-        if self.suspects.len() < ROUNDED_DIGITS_MIN && self.suspects.iter().all(|(_, id)| id != cell) {
-            self.suspects.push((row, cell.to_owned()));
-        }
-    }
-
-    /// The first such id, if three quarters of the long ids look rounded and there are too many for chance.
-    pub(super) fn first(&self) -> Option<&(u64, String)> {
-        let lost = self
-            .suspects
-            .iter()
-            .map(|(_, id)| id.trim_start_matches('0').len().saturating_sub(EXACT_DIGITS));
-        let is_rounded = self.exact <= self.round / 3 && lost.sum::<usize>() >= ROUNDED_DIGITS_MIN;
-        self.suspects.first().filter(|_| is_rounded)
-    }
-}
-
-/// Reads a whole number in any format that has only one reading: `1 000`, `1,000,000` and `500.00`, but not `1.000`.
-pub(super) fn amount(cell: &str) -> Result<Amount, String> {
+/// Reads a whole number in any format that has only one reading: `1 000`, `1,000,000` and `500.00`. `1,000` needs the
+/// thousands separator.
+pub(super) fn amount(cell: &str, separator: Option<char>) -> Result<Amount, String> {
     let text = spelling::fold(cell);
-    let text = text.strip_prefix(['+', '\'']).unwrap_or(&text);
-    // Either mark may be the decimal one.
-    let mut readings = Vec::from_iter(
-        [('.', ','), (',', '.')]
-            .into_iter()
-            .filter_map(|marks| reading(text, marks)),
-    );
+    let text = text.strip_prefix('+').unwrap_or(&text);
+    let digits = without_exponent(text);
+    let text = digits.as_deref().unwrap_or(text);
+    // Folding turns an exponent or a footnote, as in `500¹`, into one more digit.
+    let is_plain = !cell.contains(|c: char| c.is_numeric() && !matches!(c, '0'..='9' | '０'..='９'));
+    let separator = separator.filter(|mark| text.contains(*mark));
+    let mut readings = Vec::from_iter(readings(text, separator).filter(|_| is_plain));
     readings.dedup();
     match readings.as_slice() {
-        [(digits, true)] => {
+        [(digits, "")] => {
             let number = digits
                 .parse()
                 .map_err(|_| "is above the limit of 2^63 - 1".to_owned())?;
             Amount::new(number).map_err(|_| "must be 1 or more; remove a row that pays nothing".to_owned())
         }
-        [_, _] => {
-            Err("is ambiguous: the mark may separate thousands or decimals; write only the digits".to_owned())
-        }
+        [_, _] => Err(
+            "is ambiguous: the mark may separate thousands or decimals; write only the digits, or name \
+                       the mark with --thousands-separator"
+                .to_owned(),
+        ),
         _ => Err("must be a positive whole number; write only its digits".to_owned()),
     }
 }
 
-/// The digits before the decimal mark, and whether the fraction is zero.
-fn reading(text: &str, (decimal, group): (char, char)) -> Option<(String, bool)> {
-    let (whole, fraction) = text.split_once(decimal).unwrap_or((text, "0"));
-    let groups = Vec::from_iter(whole.split([group, ' ', '\'']));
-    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-    let is_grouped = match groups.as_slice() {
-        [first, rest @ ..] if !rest.is_empty() => {
-            first.len() <= 3 && !first.starts_with('0') && rest.iter().all(|group| group.len() == 3)
-        }
-        _ => true,
-    };
-    (is_grouped && is_digits(fraction) && groups.iter().all(|group| is_digits(group)))
-        .then(|| (groups.concat(), fraction.bytes().all(|b| b == b'0')))
+/// The digits of a number such as `1.234567E+06`, if it shows all of them. `1.23E+06` may be rounded.
+fn without_exponent(text: &str) -> Option<String> {
+    let (mantissa, exponent) = text.split_once(['e', 'E'])?;
+    let (first, rest) = mantissa.split_once(['.', ','])?;
+    (first.len() == 1 && is_digits(rest) && exponent.parse() == Ok(rest.len()))
+        .then(|| format!("{first}{rest}"))
+}
+
+/// The digits before the decimal mark and the fraction without trailing zeros, for each mark that may be the decimal one.
+pub(super) fn readings(text: &str, separator: Option<char>) -> impl Iterator<Item = (String, &str)> {
+    let decimals = ['.', ',']
+        .into_iter()
+        .filter(move |mark| Some(*mark) != separator);
+    decimals.filter_map(move |decimal| {
+        let (whole, fraction) = text.split_once(decimal).unwrap_or((text, "0"));
+        let mark = whole.chars().find(|c| ".,' ".contains(*c));
+        let groups = Vec::from_iter(whole.split(|c| Some(c) == mark));
+        let is_grouped = match groups.as_slice() {
+            [first, rest @ ..] if !rest.is_empty() => {
+                first.len() <= 3 && !first.starts_with('0') && rest.iter().all(|group| group.len() == 3)
+            }
+            _ => true,
+        };
+        (is_grouped && is_digits(fraction) && groups.iter().all(|group| is_digits(group)))
+            .then(|| (groups.concat(), fraction.trim_end_matches('0')))
+    })
+}
+
+pub(super) fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit())
 }

@@ -3,22 +3,31 @@
 //! The ledger is the only record of progress: a run asks it about every row, and then pays the rows that are unpaid.
 
 mod cells;
+#[cfg(test)]
+mod damage_tests;
+mod history;
+mod likeness;
+mod options;
 mod read;
 mod results;
+mod shape;
 mod sheet;
+mod suspects;
 #[cfg(test)]
 mod tests;
 
 use lease_core::Fence;
 use sha2::{Digest as _, Sha256};
 
-pub use read::{InvalidPayout, PayoutOptions};
+pub use options::PayoutOptions;
+pub use read::InvalidPayout;
 
 use crate::core::ClaimOutcome;
 use crate::error::ClaimError;
 use crate::event_id::RewardEventId;
-use crate::ledger::Ledger;
-use crate::limits::BATCH_CLAIMS_MAX;
+use crate::ledger::{ClaimFilter, Ledger};
+use crate::limits::{BATCH_CLAIMS_MAX, QUERY_ROWS_MAX};
+use crate::store::{Cursor, Records};
 use crate::types::{Amount, AttemptId, Authority, Claim, ClaimId, Item, PlayerId, Receipt};
 
 /// A CSV file with the columns `player_id`, `reward_event_id`, `item` and `amount`, and the result of each row.
@@ -41,7 +50,10 @@ use crate::types::{Amount, AttemptId, Authority, Claim, ClaimId, Item, PlayerId,
 pub struct Payout {
     rows: Vec<PayoutRow>,
     warnings: Vec<String>,
+    /// How many warnings are about the file alone. Each check replaces the rest.
+    file_warnings: usize,
     delimiter: u8,
+    allows_suspects: bool,
 }
 
 /// A row of a [`Payout`].
@@ -61,6 +73,9 @@ pub struct PayoutRow {
     /// The number of an earlier row that this one repeats. Only that row is paid.
     pub duplicate_of: Option<u64>,
     outcome: Option<ClaimOutcome>,
+    /// What the ledger's earlier claims say about the row.
+    note: Option<String>,
+    has_marked_event: bool,
 }
 
 impl PayoutRow {
@@ -85,6 +100,9 @@ impl PayoutRow {
 
     /// Why the row is not paid.
     pub(crate) fn detail(&self) -> String {
+        if let Some(note) = &self.note {
+            return note.clone();
+        }
         match (self.duplicate_of, self.outcome()) {
             (Some(first), _) => format!("repeats row {first}"),
             (None, Some(outcome)) if !outcome.is_accepted() => outcome.to_string(),
@@ -120,6 +138,7 @@ pub(crate) trait Payer {
     type Error;
     async fn preview(&self, claims: Vec<Claim>) -> Result<Vec<Option<ClaimOutcome>>, Self::Error>;
     async fn claim_each(&self, claims: Vec<Claim>) -> Result<Vec<ClaimOutcome>, Self::Error>;
+    async fn search(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, Self::Error>;
 }
 
 impl Payer for Ledger {
@@ -131,6 +150,10 @@ impl Payer for Ledger {
 
     async fn claim_each(&self, claims: Vec<Claim>) -> Result<Vec<ClaimOutcome>, ClaimError> {
         Self::claim_each(self, claims).await
+    }
+
+    async fn search(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, ClaimError> {
+        Ok(Self::search(self, filter, after, QUERY_ROWS_MAX).await?)
     }
 }
 
@@ -152,10 +175,16 @@ impl Payout {
             .filter(|row| row.outcome().is_some_and(|outcome| !outcome.is_accepted()))
     }
 
-    /// Returns what was ignored in the file.
+    /// Returns what was ignored or looks doubtful in the file, and what the last check found in the ledger.
     #[must_use]
     pub fn warnings(&self) -> &[String] {
         &self.warnings
+    }
+
+    /// Adds a warning that checks do not replace.
+    pub(crate) fn warn(&mut self, warning: String) {
+        self.warnings.insert(0, warning);
+        self.file_warnings += 1;
     }
 
     /// Finds the rows that are already paid or would be refused. `progress` receives the number of rows done.
@@ -207,11 +236,14 @@ impl Payout {
                 .await?;
             for (row, outcome) in rows.iter_mut().zip(outcomes) {
                 row.outcome = outcome.filter(|_| row.duplicate_of.is_none());
+                row.note = None;
             }
             done += rows.len() as u64;
             progress(done);
         }
-        Ok(())
+        self.warnings.truncate(self.file_warnings);
+        self.find_reversed(payer).await?;
+        self.find_damaged(payer, fence).await
     }
 
     pub(crate) async fn pay_with<P: Payer>(

@@ -1,31 +1,22 @@
 //! Checks a whole payout file.
 
-use std::collections::HashMap;
+use std::borrow::Cow;
 use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 
-use csv::StringRecord;
+use unicode_normalization::UnicodeNormalization as _;
 
-use super::cells::{self, AS_TEXT, Rounding};
-use super::sheet::{self, COLUMNS, Header, trimmed};
-use super::{Payout, PayoutRow};
+use super::cells::{self, problem};
+use super::shape::{self, SplitAmounts};
+use super::sheet::{self, COLUMNS, Header, Record, trimmed};
+use super::suspects::Suspects;
+use super::{Payout, PayoutOptions, PayoutRow, likeness};
 use crate::event_id::RewardEventId;
 use crate::types::{InvalidClaim, Item, spelling};
 
 /// Problems that an error lists. The rest are counted.
 const PROBLEMS_SHOWN_MAX: usize = 20;
-/// Characters of a cell that a problem quotes.
-const VALUE_SHOWN_MAX: usize = 100;
-
-/// How a payout file is read.
-#[derive(Debug, Clone, Default)]
-#[non_exhaustive]
-pub struct PayoutOptions {
-    /// The encoding of a file that is neither UTF-8 nor UTF-16, such as `cp949`.
-    pub encoding: Option<String>,
-    /// Accepts event ids that look random. Every run must use the same ids.
-    pub allow_random_event_id: bool,
-}
 
 /// A payout file that cannot be used. Nothing was paid.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -38,7 +29,7 @@ pub struct InvalidPayout {
 }
 
 impl InvalidPayout {
-    fn note(&mut self, problem: String) {
+    pub(super) fn note(&mut self, problem: String) {
         self.count += 1;
         if self.problems.len() < PROBLEMS_SHOWN_MAX {
             self.problems.push(problem);
@@ -51,15 +42,23 @@ impl InvalidPayout {
             count: 1,
         }
     }
+
+    fn append(&mut self, other: Self) {
+        self.count += other.count;
+        self.problems.extend(other.problems);
+        self.problems.truncate(PROBLEMS_SHOWN_MAX);
+    }
+
+    pub(super) fn lines(&self) -> Vec<String> {
+        let more = self.count.saturating_sub(self.problems.len());
+        let more = (more > 0).then(|| format!("and {more} more problems"));
+        self.problems.iter().cloned().chain(more).collect()
+    }
 }
 
 impl fmt::Display for InvalidPayout {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.problems.join("\n"))?;
-        match self.count.saturating_sub(self.problems.len()) {
-            0 => Ok(()),
-            more => write!(f, "\nand {more} more problems"),
-        }
+        f.write_str(&self.lines().join("\n"))
     }
 }
 
@@ -71,147 +70,180 @@ impl Payout {
     /// # Errors
     /// [`InvalidPayout`] if any row is invalid or ambiguous.
     pub fn read(file: &[u8], options: &PayoutOptions) -> Result<Self, InvalidPayout> {
-        let text = sheet::decode(file, options.encoding.as_deref()).map_err(InvalidPayout::of)?;
-        let header = sheet::header(&text).map_err(InvalidPayout::of)?;
-        let (mut rows, mut invalid, mut rounding) =
-            (Vec::new(), InvalidPayout::default(), Rounding::default());
-        for (number, record) in sheet::records(&text, header.delimiter) {
-            let cells = header
-                .places
-                .map(|at| trimmed(record.get(at).unwrap_or_default()));
+        if let Some(mark) = options.thousands_separator.filter(|mark| !",.' ".contains(*mark)) {
+            let why = "must be a comma, a period, a space or an apostrophe";
+            return Err(InvalidPayout::of(format!(
+                "--thousands-separator {mark:?}: {why}"
+            )));
+        }
+        let (text, misread_as) =
+            sheet::decode(file, options.encoding.as_deref()).map_err(InvalidPayout::of)?;
+        let header = sheet::header(&text, options).map_err(InvalidPayout::of)?;
+        let (mut rows, mut invalid) = (Vec::new(), InvalidPayout::default());
+        let (mut suspects, mut split) = (Suspects::default(), SplitAmounts::default());
+        for record in sheet::records(&text, header.delimiter) {
+            let (number, cells) = (record.number, cells_of(&record, &header, options));
             let cells = cells.each_ref().map(|cell| &**cell);
-            let is_header = || {
-                cells
-                    .iter()
-                    .zip(COLUMNS)
-                    .all(|(cell, column)| sheet::is_named(cell, column))
-            };
-            if number < header.number && row(number, cells, options).is_ok() {
+            if number < header.number && row(number, cells, options).is_ok_and(|row| !is_title(&row, options))
+            {
                 invalid.note(format!(
                     "row {number} is above the header; move the header to the top"
                 ));
             }
-            if number <= header.number || record.iter().all(|cell| trimmed(cell).is_empty()) || is_header() {
+            let is_empty = record.cells.iter().all(|cell| trimmed(cell).is_empty());
+            if number <= header.number || is_empty || header.is_repeated_by(&record.cells) {
                 continue;
             }
-            let [player, ..] = cells;
-            rounding.note(number, player);
-            match check_shape(&record, &header).and_then(|()| row(number, cells, options)) {
-                Ok(row) => rows.push(row),
+            match shape::check(&record, &header).and_then(|()| row(number, cells, options)) {
+                Ok(row) => {
+                    suspects.note(&row, cells, misread_as);
+                    split.note(&record, &header);
+                    rows.push(row);
+                }
                 Err(problem) => invalid.note(format!("row {number}: {problem}")),
             }
         }
-        if let Some((number, id)) = rounding.first() {
-            invalid.note(format!("row {number}: player_id {id:?} and most other long ids end in zeros, so a spreadsheet has rounded them; {AS_TEXT}"));
+        let ignored = header.names.iter().map(trimmed).enumerate();
+        let ignored = ignored.filter(|(at, name)| !header.places.contains(&Some(*at)) && !name.is_empty());
+        let mut warnings = Vec::from_iter(ignored.map(|(_, name)| format!("the column {name:?} is ignored")));
+        let mut suspect = suspects.finish(&mut warnings);
+        suspect.append(split.finish(&header));
+        if options.allow_suspect_cells {
+            warnings.extend(suspect.lines());
+        } else {
+            if let Some(first) = suspect.problems.first_mut() {
+                first.push_str("; if the file is correct, pass --allow-suspect-cells");
+            }
+            invalid.append(suspect);
         }
+        compose_items(&mut rows);
         compare(&mut rows, &mut invalid);
         if invalid.count > 0 {
             return Err(invalid);
         }
-        if rows.is_empty() {
-            return Err(InvalidPayout::of(
-                "the file has no rows below its header".to_owned(),
-            ));
-        }
-        let ignored = (0..)
-            .zip(&header.names)
-            .filter(|(at, name)| !header.places.contains(at) && !trimmed(name).is_empty());
-        let warnings = ignored
-            .map(|(_, name)| format!("the column {:?} is ignored", trimmed(name)))
-            .collect();
+        check_totals(&rows, options).map_err(InvalidPayout::of)?;
         Ok(Self {
             rows,
+            file_warnings: warnings.len(),
             warnings,
             delimiter: header.delimiter,
+            allows_suspects: options.allow_suspect_cells,
         })
     }
 }
 
-/// An unquoted delimiter shifts cells, and an unclosed quote swallows the rows after it.
-fn check_shape(record: &StringRecord, header: &Header) -> Result<(), String> {
-    let unnamed = |at: usize| header.names.get(at).is_none_or(|name| trimmed(name).is_empty());
-    let [.., amount] = header.places;
-    for (at, cell) in record.iter().enumerate() {
-        let is_thousands =
-            at == amount + 1 && record.len() > header.names.len() && cell.parse::<u16>().is_ok();
-        if at > amount && (unnamed(at) || is_thousands) && !trimmed(cell).is_empty() {
-            return Err(problem(
-                "the cell",
-                cell,
-                "is outside the header's columns; name the column, or quote a value that contains the delimiter",
-            ));
-        }
-        if cell
-            .lines()
-            .skip(1)
-            .any(|line| line.bytes().filter(|byte| *byte == header.delimiter).count() >= COLUMNS.len() - 1)
-        {
-            return Err(problem(
-                "the cell",
-                cell,
-                "seems to contain the next rows; close its quotes",
-            ));
+/// The cells of [`COLUMNS`], with an option's value in place of an empty or absent one.
+fn cells_of<'a>(record: &'a Record<'_>, header: &Header, options: &'a PayoutOptions) -> [Cow<'a, str>; 4] {
+    let mut cells = header
+        .places
+        .map(|at| trimmed(at.and_then(|at| record.cells.get(at)).unwrap_or_default()));
+    for (cell, constant) in cells.iter_mut().zip(options.constants()) {
+        if let Some(constant) = constant.filter(|_| cell.is_empty()) {
+            *cell = trimmed(constant);
         }
     }
-    Ok(())
+    cells
 }
 
-fn problem(column: &str, cell: &str, problem: impl fmt::Display) -> String {
-    format!(
-        "{column} {:?}: {problem}",
-        String::from_iter(cell.chars().take(VALUE_SHOWN_MAX))
-    )
+/// Without a column of event ids, a title such as `Season,34` reads as a row.
+fn is_title(row: &PayoutRow, options: &PayoutOptions) -> bool {
+    options.event.is_some() && !row.player.to_string().contains(char::is_numeric)
 }
 
-fn row(
-    number: u64,
-    [player, event, item, amount]: [&str; 4],
-    options: &PayoutOptions,
-) -> Result<PayoutRow, String> {
-    let player = cells::player(player).map_err(|why| problem("player_id", player, why))?;
-    let parsed = match options.allow_random_event_id {
-        true => RewardEventId::parse_allowing_random_look(event).map(|event| event.of(player)),
-        false => RewardEventId::parse_for(player, event),
-    };
-    let id = parsed.map_err(|why| problem("reward_event_id", event, why))?;
-    if let Some(named) = id.other_player(player) {
-        return Err(problem(
-            "reward_event_id",
-            event,
-            InvalidClaim::OtherPlayer {
-                named,
-                claimed: player,
-            },
-        ));
+fn check_totals(rows: &[PayoutRow], options: &PayoutOptions) -> Result<(), String> {
+    let count = rows.len() as u64;
+    let amounts = rows.iter().map(|row| u128::from(row.amount.get().unsigned_abs()));
+    let total: u128 = amounts.sum();
+    match (options.expect_rows, options.expect_total) {
+        _ if rows.is_empty() => Err("the file has no rows below its header".to_owned()),
+        (Some(expected), _) if expected != count => {
+            Err(format!("the file has {count} rows, but {expected} were expected"))
+        }
+        (_, Some(expected)) if expected != total => Err(format!(
+            "the amounts add up to {total}, but {expected} was expected"
+        )),
+        _ => Ok(()),
     }
-    for (column, cell) in [("reward_event_id", event), ("item", item)] {
-        if cells::is_guarded(cell) {
+}
+
+/// The text of each cell, without what marks it as text.
+fn texts<'a>(cells: [&'a str; 4], options: &PayoutOptions) -> Result<[Cow<'a, str>; 4], String> {
+    let mut texts = cells.map(cells::unmarked);
+    let [player, ..] = cells;
+    let columns = COLUMNS.into_iter().zip(cells).zip(options.constants());
+    for (text, ((column, cell), constant)) in texts.iter_mut().zip(columns) {
+        let is_name = matches!(column, "reward_event_id" | "item");
+        if is_name && cells::is_guarded(cell) {
             let why =
                 "has an apostrophe that marks text in a spreadsheet; remove it, or pay the original file";
             return Err(problem(column, cell, why));
         }
-        if is_error(cell) {
+        if cell.is_empty() && column != "item" {
+            return Err(problem(
+                column,
+                cell,
+                "is empty; fill it in, or remove the row if it is a total or a note",
+            ));
+        }
+        if cells::is_error(text) {
             return Err(problem(
                 column,
                 cell,
                 "is a spreadsheet's error value; correct the formula",
             ));
         }
+        // A name may start with an apostrophe. That is a mark only before a number or date, or in a marked row.
+        if is_name && cell.starts_with('\'') && !player.starts_with('\'') && !likeness::is_converted(text) {
+            *text = cell.into();
+        }
+        if let Some(constant) = constant.map(trimmed).filter(|it| it != cell && it != text) {
+            let why = format!("differs from {constant:?}, which was given for every row");
+            return Err(problem(column, cell, why));
+        }
     }
+    Ok(texts)
+}
+
+fn row(number: u64, cells: [&str; 4], options: &PayoutOptions) -> Result<PayoutRow, String> {
+    let [player, event, item, amount] = texts(cells, options)?;
+    let player = cells::player(&player).map_err(|why| problem("player_id", &player, why))?;
+    let parsed = match options.allow_random_event_id {
+        true => RewardEventId::parse_allowing_random_look(&event).map(|event| event.of(player)),
+        false => RewardEventId::parse_for(player, &event),
+    };
+    let id = parsed.map_err(|why| problem("reward_event_id", &event, why))?;
+    if let Some(named) = id.other_player(player) {
+        let claimed = player;
+        return Err(problem(
+            "reward_event_id",
+            &event,
+            InvalidClaim::OtherPlayer { named, claimed },
+        ));
+    }
+    let [_, written, ..] = cells;
     Ok(PayoutRow {
         number,
         player,
         event: id,
-        item: Item::new(item).map_err(|why| problem("item", item, why))?,
-        amount: cells::amount(amount).map_err(|why| problem("amount", amount, why))?,
+        item: Item::new(&item).map_err(|why| problem("item", &item, why))?,
+        amount: cells::amount(&amount, options.thousands_separator)
+            .map_err(|why| problem("amount", &amount, why))?,
         duplicate_of: None,
         outcome: None,
+        note: None,
+        has_marked_event: written != event,
     })
 }
 
-/// `#N/A`, `#REF!`, `#NAME?` and the like.
-fn is_error(cell: &str) -> bool {
-    cell == "#N/A" || (cell.starts_with('#') && cell.ends_with(['!', '?']))
+/// Text that was pasted on macOS has separate accents. If the file has an item in both forms, the composed one is paid.
+fn compose_items(rows: &mut [PayoutRow]) {
+    let items = HashSet::<_>::from_iter(rows.iter().map(|row| row.item.clone()));
+    for row in rows.iter_mut().filter(|row| !row.item.as_str().is_ascii()) {
+        let composed = Item::new(String::from_iter(row.item.as_str().nfc()));
+        if let Some(item) = composed.ok().filter(|item| items.contains(item)) {
+            row.item = item;
+        }
+    }
 }
 
 /// Marks repeated rows, and refuses rows that contradict others.

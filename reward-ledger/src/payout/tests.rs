@@ -185,6 +185,10 @@ impl Payer for Overtaken {
             .unwrap();
         outcomes
     }
+
+    async fn search(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, ClaimError> {
+        Payer::search(&self.0, filter, after).await
+    }
 }
 
 #[tokio::test]

@@ -1,0 +1,404 @@
+//! Files that a spreadsheet has damaged, and correct files that resemble them.
+
+use lease_core::{FenceToken, LeaseName};
+
+use super::*;
+use crate::store::MemoryStore;
+use crate::types::Reason;
+
+const HEADER: &str = "player_id,reward_event_id,item,amount";
+
+fn options(set: impl FnOnce(&mut PayoutOptions)) -> PayoutOptions {
+    let mut options = PayoutOptions::default();
+    set(&mut options);
+    options
+}
+
+/// The rows, or the problems.
+fn read_with(file: impl AsRef<[u8]>, options: &PayoutOptions) -> String {
+    let row = |row: &PayoutRow| format!("{} {} {} {}", row.player, row.event, row.item, row.amount);
+    match Payout::read(file.as_ref(), options) {
+        Ok(payout) => Vec::from_iter(payout.rows.iter().map(row)).join(" / "),
+        Err(invalid) => invalid.to_string(),
+    }
+}
+
+fn read(file: impl AsRef<[u8]>) -> String {
+    read_with(file, &PayoutOptions::default())
+}
+
+async fn pay_with(ledger: &Ledger, file: &[u8], options: &PayoutOptions) -> Payout {
+    let fence = Fence::new(LeaseName::new("lock").unwrap(), FenceToken::new(1).unwrap());
+    let mut payout = Payout::read(file, options).unwrap();
+    payout.pay(ledger, &fence, |_| {}).await.unwrap();
+    payout
+}
+
+async fn pay(ledger: &Ledger, rows: &str) -> Payout {
+    pay_with(
+        ledger,
+        format!("{HEADER}\n{rows}\n").as_bytes(),
+        &PayoutOptions::default(),
+    )
+    .await
+}
+
+fn results(payout: &Payout) -> Vec<&'static str> {
+    payout.rows.iter().map(PayoutRow::result).collect()
+}
+
+#[test]
+fn marked_text_is_read_in_every_column() {
+    for (row, expected) in [
+        (r#"="1001",="20261225",="3001",500"#, "1001 20261225 3001 500"),
+        (r#"1,"=""0042""","=""a """"b""""""",="500""#, "1 0042 a \"b\" 500"),
+        ("1,'0042,'3001,'500", "1 0042 3001 500"),
+        ("'1,'s34,'gold,'500", "1 s34 gold 500"),
+        (r#"1,="1.5E+3",="'tis",5"#, "1 1.5E+3 'tis 5"),
+        ("1,5E3,'Tis the season,5", "1 5E3 'Tis the season 5"),
+        ("1,#1,#GOLD,５", "1 #1 #GOLD 5"),
+    ] {
+        assert_eq!(read(format!("{HEADER}\n{row}\n")), expected);
+    }
+}
+
+#[test]
+fn an_error_value_is_refused_in_every_column() {
+    let lenient = options(|it| it.allow_suspect_cells = true);
+    for error in [
+        "#N/A",
+        "#NV",
+        "#Н/Д",
+        "#DIV/0!",
+        "#¿NOMBRE?",
+        "Err:502",
+        "Fehler:508",
+        "#####",
+        "=\"#REF!\"",
+    ] {
+        for (at, column) in sheet::COLUMNS.into_iter().enumerate() {
+            let mut cells = ["1", "e", "gold", "5"];
+            cells[at] = error;
+            let problem = read_with(format!("{HEADER}\n{}\n", cells.join(",")), &lenient);
+            let expected = format!("row 2: {column} {error:?}: is a spreadsheet's error");
+            assert!(problem.starts_with(&expected), "{problem}");
+        }
+    }
+}
+
+#[test]
+fn a_suspect_cell_is_refused_unless_it_is_allowed() {
+    let rounded = String::from_iter((1..7).map(|n| format!("{n},20000008123456{n}0,gold,5,\n")));
+    for (rows, expected) in [
+        (
+            "1,2.02612E+16,gold,5",
+            "row 2: reward_event_id \"2.02612E+16\": was rounded",
+        ),
+        (
+            "1,1E+016,gold,5",
+            "row 2: reward_event_id \"1E+016\": was rounded",
+        ),
+        ("1,e,\"3,001E+15\",5", "row 2: item \"3,001E+15\": was rounded"),
+        (&rounded, "row 2: reward_event_id \"2000000812345610\" and most"),
+        (
+            "1,fÃªte,gold,5",
+            "row 2: reward_event_id \"fÃªte\": is \"fête\" read in the wrong",
+        ),
+        (
+            "1,??-2026,gold,5",
+            "row 2: reward_event_id \"??-2026\": has lost characters",
+        ),
+        (
+            "1,e,\u{fffd}p\u{fffd}e,5",
+            "row 2: item \"\u{fffd}p\u{fffd}e\": has lost characters",
+        ),
+        ("1,e,'gold,5", "row 2: item \"'gold\": starts with an apostrophe"),
+        (
+            "1,NULL,gold,5",
+            "row 2: reward_event_id \"NULL\": looks like a missing",
+        ),
+        (
+            "Total,season-34-rank,gold,1200",
+            "row 2: player_id \"Total\": looks like a row of totals",
+        ),
+        (
+            "1,e,a,5\nGRAND_TOTAL:,e,a,9",
+            "row 3: player_id \"GRAND_TOTAL:\": looks like",
+        ),
+        (
+            "1,e,a,5\n2,e,a,7\nYhteensa,e,a,12",
+            "row 4: player_id \"Yhteensa\": looks like",
+        ),
+        ("2,e,gold,12,500", "row 2: amount \"12,500\": may be one number"),
+        (
+            "1,e,gold,5,first\n2,e,gold,1,000.00",
+            "row 3: amount \"1,000.00\": may be one number",
+        ),
+        (
+            "1,e,gold,5,\n2,e,gold,5,2026\n3,e,gold,2,500",
+            "row 4: amount \"2,500\": may be one number",
+        ),
+    ] {
+        let file = format!("{HEADER},note\n{rows}\n");
+        assert!(read(&file).starts_with(expected), "{}", read(&file));
+        let allowed = Payout::read(file.as_bytes(), &options(|it| it.allow_suspect_cells = true)).unwrap();
+        assert!(
+            allowed
+                .warnings
+                .iter()
+                .any(|warning| warning.starts_with(expected))
+        );
+    }
+}
+
+#[test]
+fn long_numbers_that_all_end_in_zero_get_a_warning() {
+    let warnings = |rows| {
+        Payout::read(format!("{HEADER}\n{rows}").as_bytes(), &options(|_| {}))
+            .unwrap()
+            .warnings
+    };
+    let found = warnings("76561198000000010,e,a,5\n76561198000000020,e,a,5");
+    assert!(found[0].starts_with("row 2: player_id \"76561198000000010\" ends in 0"));
+    assert!(warnings("1,e,a,1234567890123450")[0].starts_with("row 2: amount"));
+    assert!(warnings("76561198000000010,e,a,5\n76561198000000021,1766620800000000,a,5").is_empty());
+}
+
+#[test]
+fn correct_rows_that_resemble_damage_are_read() {
+    for (file, expected) in [
+        (format!("{HEADER}\n1,e,e\u{301},5\n2,e,é,5"), "1 e é 5 / 2 e é 5"),
+        (format!("{HEADER},rank\n1,e,a,500,100"), "1 e a 500"),
+        (
+            format!("{HEADER},순위\n1,e,a,500,1\n2,e,a,5,100"),
+            "1 e a 500 / 2 e a 5",
+        ),
+        (format!("{HEADER},note\n1,e,a,\"12\",500"), "1 e a 12"),
+        (
+            "player_id,reward_event_id,amount,item\n1,e,5,100\n2,e,5,a".to_owned(),
+            "1 e 100 5 / 2 e a 5",
+        ),
+        (
+            format!("{HEADER}\nann,e,a,5\nbo,e,a,5\ncy,e,a,10"),
+            "ann e a 5 / bo e a 5 / cy e a 10",
+        ),
+        (
+            format!("{HEADER},note\n1,e,a,5,\"won\ngold, gems, keys, 5, and more\"\n2,e,a,5,"),
+            "1 e a 5 / 2 e a 5",
+        ),
+        (
+            format!("note,{HEADER}\n\"a,b\nc,d,e,f,g\",1,fête,a,5"),
+            "1 fête a 5",
+        ),
+    ] {
+        assert_eq!(read(file), expected);
+    }
+}
+
+#[test]
+fn rows_inside_a_stray_quote_are_refused() {
+    for file in [
+        format!("{HEADER},note\n1,e,a,5,\"open\n2,e,a,five,\n"),
+        format!("{HEADER},note\n1,e,a,5,\"open\n2,e,a,5,close\"\n"),
+        format!("note,{HEADER}\n\"open,1,e,a,5\nclose\",2,e,a,5\n"),
+    ] {
+        assert!(read(&file).contains("seems to contain the next rows"), "{file}");
+    }
+}
+
+#[test]
+fn an_amount_is_never_read_as_another_number() {
+    for (cell, separator, expected) in [
+        ("12,500", Some(','), Some(12_500)),
+        ("12,500.00", Some(','), Some(12_500)),
+        ("12.500", Some('.'), Some(12_500)),
+        ("12 500", Some(','), Some(12_500)),
+        ("12,500", None, None),
+        ("12.500", Some(','), None),
+        ("12.000", Some(','), None),
+        ("12,50", Some(','), None),
+        ("500,00", Some(','), None),
+        ("1.500,00", Some(','), None),
+        ("1 500,000", Some(','), None),
+        ("1.234567E+06", None, Some(1_234_567)),
+        ("1.23E+06", None, None),
+        ("1.2345E+02", None, None),
+        ("500¹", None, None),
+        ("10³", None, None),
+    ] {
+        assert_eq!(
+            cells::amount(cell, separator).ok().map(Amount::get),
+            expected,
+            "{cell}"
+        );
+    }
+}
+
+#[test]
+fn options_name_the_columns_and_check_the_totals() {
+    let file = "Season,34\n유저ID,수량,amount\n1,\"12,500\",x\n유저ID,수량\n2,5\n2,5\n";
+    let with = |change: fn(&mut PayoutOptions)| {
+        let mut options = options(|it| {
+            it.columns = vec![
+                ("player_id".into(), "유저ID".into()),
+                ("amount".into(), "수량".into()),
+            ];
+            (it.event, it.item, it.thousands_separator) = (Some("e".into()), Some("a".into()), Some(','));
+            (it.expect_rows, it.expect_total) = (Some(3), Some(12_510));
+        });
+        change(&mut options);
+        read_with(file, &options)
+    };
+    assert_eq!(with(|_| {}), "1 e a 12500 / 2 e a 5 / 2 e a 5");
+    assert_eq!(
+        with(|it| it.expect_rows = Some(2)),
+        "the file has 3 rows, but 2 were expected"
+    );
+    assert!(with(|it| it.expect_total = Some(1)).starts_with("the amounts add up to 12510,"));
+    assert!(with(|it| it.item = None).starts_with("no header row has the column item;"));
+    assert!(with(|it| it.columns[0].0 = "user".into()).starts_with("--column user="));
+    assert!(with(|it| it.columns[1].1 = "유저ID".into()).contains("cannot be two columns"));
+    assert!(with(|it| it.thousands_separator = Some('0')).starts_with("--thousands-separator"));
+    let other = read_with(
+        format!("{HEADER}\n1,e,a,5"),
+        &options(|it| it.event = Some("f".into())),
+    );
+    assert!(other.starts_with("row 2: reward_event_id \"e\": differs from \"f\""));
+}
+
+#[test]
+fn a_utf8_file_is_not_read_in_another_encoding() {
+    for encoding in ["windows-1252", "windows-1251", "cp949", "shift_jis"] {
+        let options = options(|it| it.encoding = Some(encoding.into()));
+        let problem = read_with(format!("{HEADER}\n1,fête-été,gold,500\n"), &options);
+        assert!(problem.contains("omit --encoding"), "{problem}");
+    }
+    let options = options(|it| it.encoding = Some("windows-1252".into()));
+    assert_eq!(
+        read_with(format!("{HEADER},note\n1,e,a,5,été\n"), &options),
+        "1 e a 5"
+    );
+    assert_eq!(
+        read_with(format!("\u{feff}{HEADER}\n1,été,a,5\n"), &options),
+        "1 été a 5"
+    );
+}
+
+#[tokio::test]
+async fn a_row_that_was_paid_before_its_ids_were_damaged_is_refused() {
+    for (paid, damaged) in [
+        ("1,2000000812345671", "1,2000000812345670"),
+        ("1,2000000812345679", "1,2000000812345670"),
+        ("1,2000000812345679", "1,2000000812345680"),
+        ("1,2026.10", "1,2026.1"),
+        ("1,2026.10", "1,\"2026,1\""),
+        ("1,0042", "1,42"),
+        ("1,42", "1,0042"),
+        ("1,42", "1,42.0"),
+        ("1,+5", "1,5"),
+        ("1,(5)", "1,-5"),
+        ("1,12E3", "1,12000"),
+        ("1,50%", "1,50.00%"),
+        ("1,20261225", "1,\"20,261,225\""),
+        ("1,true", "1,TRUE"),
+        ("1,2026-12-25", "1,12/25/2026"),
+        ("1,2026-12-25", "1,25.12.26"),
+        ("1,2026-12-25", "1,46381"),
+        ("1,2026-1-5", "1,2026-01-05"),
+        ("1,2026-10", "1,Oct-26"),
+        ("1,3-4", "1,4-Mar"),
+        ("1,1/2", "1,01/02/26"),
+        ("1,DEC1", "1,1-Dec"),
+        ("1,10:30", "1,10:30:00"),
+        ("1,fête", "1,f√™te"),
+        ("1,fête", "1,fкte"),
+        ("1,łódź-1", "1,?ód?-1"),
+        ("1,\"=\"\"=\"\"\"\"s34\"\"\"\"\"\"\"", "1,=\"s34\""),
+        ("76561198000000001,e", "76561198000000000,e"),
+        ("76561198000000071,e", "76561198000000100,e"),
+        ("76561198000000001,0042", "76561198000000000,42"),
+    ] {
+        let ledger = Ledger::open(MemoryStore::new());
+        assert_eq!(results(&pay(&ledger, &format!("{paid},a,5")).await), ["applied"]);
+        let rows = format!("7,new,a,5\n{damaged},a,6");
+        let again = pay(&ledger, &rows).await;
+        assert_eq!(results(&again), ["unpaid", "conflict"], "{damaged}");
+        assert!(again.rows[1].detail().contains("resembles claim 1"));
+        let (file, lenient) = (
+            format!("{HEADER}\n{rows}"),
+            options(|it| it.allow_suspect_cells = true),
+        );
+        let allowed = pay_with(&ledger, file.as_bytes(), &lenient).await;
+        assert_eq!(results(&allowed), ["applied", "applied"]);
+        assert!(allowed.warnings.last().unwrap().contains("resembles claim 1"));
+    }
+}
+
+#[tokio::test]
+async fn different_ids_that_are_close_are_paid() {
+    for (paid, next) in [
+        ("1,2000000812345671", "1,2000000812345672"),
+        ("1,2000000812345670", "1,2000000812345671"),
+        ("1,2026.1", "1,2026.10"),
+        ("1,0042", "2,42"),
+        ("1,42", "1,420"),
+        ("1,2026-01-02", "1,2026-02-01"),
+        ("1,12/25/2025", "1,12/25/2026"),
+        ("1,2026-10", "1,2026-10-01"),
+        ("1,1-2", "1,2-1"),
+        ("1,추석-2026", "1,설날-2026"),
+        ("1,0042", "1,0042,a,5\n1,42"),
+        ("76561198000000001,e", "76561198000000000,f"),
+        ("76561198000000000,42", "76561198000000001,42"),
+        (
+            "76561198000000099,e",
+            "76561198000000100,e,a,5\n76561198000000101,e,a,5\n76561198000000102,e",
+        ),
+    ] {
+        let ledger = Ledger::open(MemoryStore::new());
+        pay(&ledger, &format!("{paid},a,5")).await;
+        let payout = pay(&ledger, &format!("{next},a,5")).await;
+        assert_eq!(results(&payout).last(), Some(&"applied"), "{next}");
+    }
+}
+
+#[tokio::test]
+async fn a_damaged_id_that_was_reversed_does_not_block_the_correct_one() {
+    let ledger = Ledger::open(MemoryStore::new());
+    pay(&ledger, "1,42,a,5\n2,e,a,5").await;
+    let (event, reason) = (
+        RewardEventId::parse("42").unwrap(),
+        Reason::new("wrong id").unwrap(),
+    );
+    let _reversed = ledger.reverse(1, &event, reason).await.unwrap();
+    assert_eq!(results(&pay(&ledger, "1,0042,a,5").await), ["applied"]);
+    let rerun = pay(&ledger, "2,e,a,5\n1,42,a,5").await;
+    let details = Vec::from_iter(rerun.rows.iter().map(PayoutRow::detail));
+    assert_eq!(details, ["", "reversed since it was paid: wrong id"]);
+    assert!(rerun.warnings[0].starts_with("rows that were paid and then reversed: 1, the first is row 3"));
+}
+
+#[tokio::test]
+async fn a_reversed_row_is_not_paid_again_under_a_rounded_id() {
+    let ledger = Ledger::open(MemoryStore::new());
+    pay(&ledger, "1,2000000812345671,a,5").await;
+    let (event, reason) = (
+        RewardEventId::parse("2000000812345671").unwrap(),
+        Reason::new("refund").unwrap(),
+    );
+    let _reversed = ledger.reverse(1, &event, reason).await.unwrap();
+    assert_eq!(
+        results(&pay(&ledger, "1,2000000812345670,a,5").await),
+        ["conflict"]
+    );
+}
+
+#[tokio::test]
+async fn one_damaged_row_is_found_in_a_file_that_is_only_sampled() {
+    let ledger = Ledger::open(MemoryStore::new());
+    pay(&ledger, "1,0042,a,5").await;
+    let rows = String::from_iter((2..5_000).map(|player| format!("{player},20261225,a,5\n")));
+    let payout = pay(&ledger, &format!("{rows}1,42,a,5")).await;
+    assert_eq!(Vec::from_iter(payout.refused().map(|row| row.number)), [5_000]);
+    assert!(payout.warnings[0].contains("a sample of the rows"));
+}

@@ -1,0 +1,267 @@
+//! Compares a file with the ledger's earlier claims, for what a preview of its rows cannot show.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use lease_core::Fence;
+
+use super::cells::{AS_TEXT, problem};
+use super::likeness::{self, Reading};
+use super::{InvalidPayout, Payer, Payout, PayoutRow};
+use crate::core::{ClaimOutcome, ConflictSubject};
+use crate::event_id::RewardEventId;
+use crate::ledger::ClaimFilter;
+use crate::store::ClaimRecord;
+use crate::types::{ClaimField, PlayerId, Receipt, UnixMillis};
+
+/// Rows whose players' claims are all read. A spreadsheet damages a whole column, so a sample of a larger file finds it.
+const SAMPLE_ROWS_MAX: usize = 2_000;
+/// Claims that are at most this far apart are read in one search.
+const GAP_MS_MAX: u64 = 1_000;
+
+/// Passes each claim that matches one of the filters to `take`.
+async fn search<P: Payer>(
+    payer: &P,
+    filters: Vec<ClaimFilter>,
+    mut take: impl FnMut(ClaimRecord),
+) -> Result<(), P::Error> {
+    for filter in filters {
+        let mut after = None;
+        loop {
+            let page = payer.search(&filter, after).await?;
+            page.records.into_iter().for_each(&mut take);
+            after = page.next;
+            if after.is_none() {
+                break;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn filter(set: impl FnOnce(&mut ClaimFilter)) -> ClaimFilter {
+    let mut filter = ClaimFilter::default();
+    set(&mut filter);
+    filter
+}
+
+/// The player's id, and the numbers that it is rounded to if it is long.
+fn player_readings(player: PlayerId) -> Vec<Reading> {
+    let id = player.canonical().to_string();
+    let mut readings = likeness::numbers(if likeness::is_long(&id) { &id } else { "" });
+    readings.dedup();
+    readings.push(Reading::Text(id));
+    readings
+}
+
+/// The positions of rows, by each reading of their player and then of their event.
+type Index = HashMap<Reading, HashMap<Reading, Vec<usize>>>;
+
+fn add(index: &mut Index, at: usize, row: &PayoutRow) {
+    let readings = likeness::readings(row.event.as_str());
+    // Only a round id can be another player's.
+    let players = player_readings(row.player).into_iter();
+    for player in players.filter(|it| matches!(it, Reading::Text(_)) || row.has_round_player()) {
+        let events = index.entry(player).or_default();
+        for event in &readings {
+            events.entry(event.clone()).or_default().push(at);
+        }
+    }
+}
+
+fn rows_like(index: &Index, paid: &Receipt) -> Vec<usize> {
+    let (mut rows, id) = (Vec::new(), paid.event().as_str());
+    for events in player_readings(paid.player())
+        .iter()
+        .filter_map(|player| index.get(player))
+    {
+        let readings = likeness::readings(id)
+            .into_iter()
+            .chain(likeness::with_question_marks(id));
+        rows.extend(readings.filter_map(|event| events.get(&event)).flatten());
+    }
+    rows
+}
+
+impl PayoutRow {
+    fn is_unpaid(&self) -> bool {
+        self.duplicate_of.is_none() && self.outcome.is_none()
+    }
+
+    fn has_round_player(&self) -> bool {
+        likeness::is_round(&self.player.to_string())
+    }
+
+    /// Whether an earlier version of the file may have had another event id in this row.
+    fn has_fragile_event(&self) -> bool {
+        let id = self.event.as_str();
+        self.has_marked_event || !id.is_ascii() || id.contains('?') || likeness::is_converted(id)
+    }
+
+    /// Whether this row may be `paid` again, given that their ids share a reading.
+    fn resembles(&self, paid: &Receipt) -> bool {
+        self.event == *paid.event() || !likeness::are_distinct(self.event.as_str(), paid.event().as_str())
+    }
+}
+
+impl Payout {
+    /// Notes the replayed rows whose claims have been reversed.
+    pub(super) async fn find_reversed<P: Payer>(&mut self, payer: &P) -> Result<(), P::Error> {
+        let receipts = self.rows.iter().filter_map(|row| row.outcome()?.receipt());
+        let times = Vec::from_iter(BTreeSet::from_iter(receipts.map(Receipt::recorded_at)));
+        let runs = times.chunk_by(|one: &UnixMillis, next| next.get() - one.get() <= GAP_MS_MAX);
+        let filters =
+            runs.map(|run| filter(|it| (it.from, it.to) = (run.first().copied(), run.last().copied())));
+        let (filters, mut reversed) = (filters.collect(), HashMap::new());
+        search(payer, filters, |record| {
+            reversed.extend(record.reversal.map(|it| (record.receipt.claim_id(), it.reason)));
+        })
+        .await?;
+        let (mut count, mut first) = (0, None);
+        for row in &mut self.rows {
+            if let Some(reason) = row.claim_id().and_then(|id| reversed.get(&id)) {
+                row.note = Some(format!("reversed since it was paid: {reason}"));
+                count += 1;
+                first.get_or_insert(row.number);
+            }
+        }
+        self.warnings.extend(first.map(|first| {
+            format!(
+                "rows that were paid and then reversed: {count}, the first is row {first}; they are not paid again, \
+                 so use a new event id to reissue them"
+            )
+        }));
+        Ok(())
+    }
+
+    /// Refuses the unpaid rows that the ledger has paid under ids which a spreadsheet would turn into theirs.
+    pub(super) async fn find_damaged<P: Payer>(
+        &mut self,
+        payer: &P,
+        fence: Option<&Fence>,
+    ) -> Result<(), P::Error> {
+        let (sampled, filters) = self.searches(fence);
+        if filters.is_empty() {
+            return Ok(());
+        }
+        let mut index = Index::new();
+        for (at, row) in self.rows.iter().enumerate() {
+            if row.is_unpaid() && (sampled.contains(&row.player) || row.has_round_player()) {
+                add(&mut index, at, row);
+            }
+        }
+        let key = |player: PlayerId, event: &RewardEventId| (player.canonical(), event.to_canonical());
+        let listed = HashSet::<_>::from_iter(self.rows.iter().map(|row| key(row.player, &row.event)));
+        let mut twins = BTreeMap::<usize, ClaimRecord>::new();
+        search(payer, filters, |record| {
+            let paid = &record.receipt;
+            // A claim that the file also has intact is not being paid twice by accident.
+            if listed.contains(&key(paid.player(), paid.event())) {
+                return;
+            }
+            for at in rows_like(&index, paid) {
+                let is_first = twins.get(&at).is_none_or(|twin| twin.reversal.is_some());
+                if is_first && self.rows.get(at).is_some_and(|row| row.resembles(paid)) {
+                    twins.insert(at, record.clone());
+                }
+            }
+        })
+        .await?;
+        self.refuse(twins);
+        Ok(())
+    }
+
+    /// The players whose claims are all read, and the searches that find the claims which unpaid rows may repeat.
+    fn searches(&mut self, fence: Option<&Fence>) -> (BTreeSet<PlayerId>, Vec<ClaimFilter>) {
+        let unpaid = || self.rows.iter().filter(|row| row.is_unpaid());
+        let fragile = Vec::from_iter(unpaid().filter(|row| row.has_fragile_event()));
+        let step = fragile.len().div_ceil(SAMPLE_ROWS_MAX);
+        let (mut players, mut seen) = (BTreeSet::new(), HashSet::new());
+        for (at, row) in fragile.iter().enumerate() {
+            let is_first = seen.len() < SAMPLE_ROWS_MAX && seen.insert(row.event.as_str());
+            if is_first || at % step == 0 || likeness::is_round(row.event.as_str()) {
+                players.insert(row.player);
+            }
+        }
+        let round = unpaid().filter(|row| row.has_round_player());
+        let events = BTreeSet::from_iter(round.map(|row| &row.event));
+        let mut filters = Vec::from_iter(players.iter().map(|id| filter(|it| it.player = Some(*id))));
+        filters.extend(
+            events
+                .into_iter()
+                .map(|id| filter(|it| it.event = Some(id.clone()))),
+        );
+        // If both ids are damaged, only the lease's name leads to the claim.
+        if let Some(fence) = fence
+            && fragile.iter().any(|row| row.has_round_player())
+        {
+            filters.push(filter(|it| it.resource = Some(fence.resource.clone())));
+        }
+        let left_out = fragile
+            .iter()
+            .filter(|row| !players.contains(&row.player))
+            .count();
+        if left_out > 0 {
+            self.warnings.push(format!(
+                "a spreadsheet can change event ids like these, so a sample of the rows was compared with earlier \
+                 claims; {left_out} rows were not"
+            ));
+        }
+        (players, filters)
+    }
+
+    /// Refuses each row that has a twin. It only warns if the file has digits that a spreadsheet would have dropped, or
+    /// if the twin may be a damaged row that was reversed.
+    fn refuse(&mut self, twins: BTreeMap<usize, ClaimRecord>) {
+        let unpaid = self.rows.iter().filter(|row| row.is_unpaid());
+        let intact = unpaid.filter(|row| likeness::is_intact(&row.player.to_string()));
+        let are_players_intact = !twins.is_empty() && intact.count() > twins.len();
+        let mut accepted = InvalidPayout::default();
+        for (
+            at,
+            ClaimRecord {
+                receipt: paid,
+                reversal,
+                ..
+            },
+        ) in twins
+        {
+            let Some(row) = self.rows.get_mut(at) else {
+                continue;
+            };
+            let (event, player) = (paid.event(), paid.player());
+            let (column, cell, field, is_intact) = match row.player.is(player) {
+                true => {
+                    let id = row.event.to_string();
+                    let is_original = likeness::is_intact(event.as_str()) || event.as_str().starts_with("00");
+                    let is_intact = likeness::is_intact(&id) || (reversal.is_some() && !is_original);
+                    ("reward_event_id", id, ClaimField::Event, is_intact)
+                }
+                false => (
+                    "player_id",
+                    row.player.to_string(),
+                    ClaimField::Player,
+                    are_players_intact,
+                ),
+            };
+            let why = format!(
+                "resembles claim {}, which paid {:?} to player {player}; a spreadsheet or an encoding may have changed \
+                 the id",
+                paid.claim_id(),
+                event.as_str(),
+            );
+            let note = problem(column, &cell, why);
+            if is_intact || self.allows_suspects {
+                accepted.note(format!("row {}: {note}", row.number));
+            } else {
+                row.note = Some(format!(
+                    "{note}; {AS_TEXT}, or pass --allow-suspect-cells if it is correct"
+                ));
+                row.outcome = Some(ClaimOutcome::Conflict {
+                    subject: ConflictSubject::Event,
+                    fields: vec![field],
+                });
+            }
+        }
+        self.warnings.extend(accepted.lines());
+    }
+}

@@ -1,0 +1,94 @@
+//! Finds rows whose cells an unquoted delimiter has shifted, or that an unclosed quote has joined.
+
+use super::InvalidPayout;
+use super::cells::{self, is_digits, problem};
+use super::sheet::{Header, Record, trimmed};
+
+/// Endings of the names of columns that hold numbers.
+const NUMERIC: [&str; 9] = [
+    "id", "item", "rank", "level", "score", "points", "count", "number", "position",
+];
+
+/// Refuses a record that has cells outside the header's columns, or that contains several rows.
+pub(super) fn check(record: &Record<'_>, header: &Header) -> Result<(), String> {
+    let unnamed = |at: usize| header.names.get(at).is_none_or(|name| trimmed(name).is_empty());
+    let is_long = record.cells.len() > header.names.len();
+    for (at, cell) in record.cells.iter().enumerate() {
+        let is_thousands = at == header.amount() + 1 && is_long && cell.parse::<u16>().is_ok();
+        if at > header.amount() && (unnamed(at) || is_thousands) && !trimmed(cell).is_empty() {
+            let why = "is outside the header's columns; name the column, or quote a value that contains the delimiter";
+            return Err(problem("the cell", cell, why));
+        }
+        if cell.contains('\n') && has_several_rows(record.text, header) {
+            let why = "seems to contain the next rows; close its quotes";
+            return Err(problem("the cell", cell, why));
+        }
+    }
+    Ok(())
+}
+
+/// Whether a record of several lines has an unclosed quote, or two lines that have a player and an amount.
+fn has_several_rows(text: &str, header: &Header) -> bool {
+    let is_row = |line: &&str| {
+        let line = line.replace('"', "");
+        let parts = Vec::from_iter(line.split(char::from(header.delimiter)));
+        let [player, event, _, amount] = header.places.map(|at| Some(parts.get(at?)?.trim()));
+        let has_digit = |cell: Option<&str>| cell.is_some_and(|cell| cell.contains(char::is_numeric));
+        // Words in a note have no digits, and have a space after each comma.
+        let is_prose = !has_digit(player) && !has_digit(event) && line.contains(", ");
+        let amount = amount.map(cells::unmarked).unwrap_or_default();
+        let is_amount = cells::readings(&amount, None).next().is_some();
+        is_amount && !is_prose && player.is_some_and(|id| cells::player(&cells::unmarked(id)).is_ok())
+    };
+    text.contains('\n') && (text.matches('"').count() % 2 == 1 || text.lines().filter(is_row).count() > 1)
+}
+
+/// Detects an unquoted `12,500` whose last digits fill the column after the amount.
+#[derive(Debug, Default)]
+pub(super) struct SplitAmounts {
+    found: InvalidPayout,
+    /// The other rows, by what they have in that column.
+    numbers: usize,
+    words: usize,
+    blanks: usize,
+}
+
+impl SplitAmounts {
+    pub(super) fn note(&mut self, record: &Record<'_>, header: &Header) {
+        let [amount, next] = [0, 1].map(|at| record.cells.get(header.amount() + at).unwrap_or_default());
+        let joined = format!("{amount}{}{next}", char::from(header.delimiter));
+        let is_number = || {
+            cells::readings(joined.trim().trim_start_matches('+'), Some(','))
+                .next()
+                .is_some()
+        };
+        if header.delimiter == b',' && is_number() && record.text.contains(&joined) {
+            let why = "may be one number that its comma has split into two cells; write only its digits, or quote the amount";
+            let problem = problem("amount", &joined, why);
+            self.found.note(format!("row {}: {problem}", record.number));
+        } else if is_digits(&trimmed(next)) {
+            self.numbers += 1;
+        } else if trimmed(next).is_empty() {
+            self.blanks += 1;
+        } else {
+            self.words += 1;
+        }
+    }
+
+    /// The suspect rows, unless the column's name or its other rows show that it holds numbers of its own.
+    pub(super) fn finish(self, header: &Header) -> InvalidPayout {
+        let next = header.amount() + 1;
+        let is_needed = |at| header.places.contains(&Some(at));
+        let name = trimmed(header.names.get(next).unwrap_or_default()).to_lowercase();
+        let is_named = is_needed(next) || NUMERIC.iter().any(|ending| name.ends_with(ending));
+        // Without an optional column to fill, a split amount makes its row too long.
+        let is_numeric = (next..header.names.len()).all(is_needed)
+            || (is_named && self.words == 0)
+            || self.numbers > self.words + self.blanks;
+        if is_numeric {
+            InvalidPayout::default()
+        } else {
+            self.found
+        }
+    }
+}

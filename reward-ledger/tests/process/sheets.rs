@@ -1,0 +1,142 @@
+//! Sheets that a spreadsheet has saved, paid and audited on each store and through a service.
+
+use serde_json::Value;
+
+use crate::archive::{fails, sled};
+use crate::done;
+use crate::program::{Exit, Serving, run};
+use crate::spellings::on_each_store;
+
+const HEADER: &str = "player_id,reward_event_id,item,amount";
+const KOREAN: &str =
+    "[시즌 34] 보상\n유저ID,수량,비고\n7,\"12,500\",\"1위\n금화, 보석, 열쇠, 칭호\"\n8,500,\n";
+
+/// Runs `words` with a file that has `text` as their last argument.
+pub(crate) fn with_file(store: &str, words: &str, text: &str) -> Exit {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("input");
+    std::fs::write(&path, text).unwrap();
+    let words = Vec::from_iter(words.split_whitespace().chain(path.to_str()));
+    run(store, &words)
+}
+
+pub(crate) fn pay(store: &str, options: &str, rows: &str) -> Exit {
+    let words = format!("payout --resource lock --fence-token 1 {options}");
+    with_file(store, &words, &format!("{HEADER},note\n{rows}\n"))
+}
+
+pub(crate) async fn on_each_store_and_service(test: impl Fn(&str)) {
+    on_each_store(&test).await;
+    let service = Serving::start("memory:");
+    test(&format!("http://{}", service.address));
+}
+
+#[tokio::test]
+async fn a_sheet_that_was_saved_again_does_not_pay_again() {
+    on_each_store_and_service(|store| {
+        let paid = "1,2000000812345671,gold,500\n2,2026.10,gold,500\n3,0042,gold,500\n\
+                    4,20261225123456789,gold,500\n5,fête-été,gold,500\n76561198000000001,e,gold,500";
+        done(&pay(store, "", paid), "applied: 3000 gold");
+        for (ids, code, named) in [
+            ("1,2000000812345670", 3, "reward_event_id \"2000000812345670\""),
+            ("2,2026.1", 3, "reward_event_id \"2026.1\""),
+            ("3,42", 3, "reward_event_id \"42\""),
+            ("4,2.02612E+16", 1, "reward_event_id \"2.02612E+16\""),
+            ("5,fÃªte-Ã©tÃ©", 1, "reward_event_id \"fÃªte-Ã©tÃ©\""),
+            ("76561198000000000,e", 3, "player_id \"76561198000000000\""),
+        ] {
+            let exit = pay(store, "", &format!("9,new,gold,1\n{ids},gold,500"));
+            fails(&exit, code, named);
+            fails(&exit, code, "row 3: ");
+        }
+        let garbled = pay(store, "--encoding windows-1252", "5,fête-été,gold,500");
+        fails(&garbled, 1, "omit --encoding");
+        done(&pay(store, "", paid), "replayed: 3000 gold");
+        done(&run(store, &["audit"]), "6 claims");
+        done(
+            &pay(store, "--allow-suspect-cells", "3,42,gold,500"),
+            "applied: 500",
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn only_what_the_cells_say_is_paid() {
+    on_each_store_and_service(|store| {
+        done(
+            &pay(store, "", r#"="1001",="20261225",="3001",500"#),
+            "applied: 500 3001 in",
+        );
+        fails(&pay(store, "", "2,e,gold,12,500"), 1, "row 2: amount \"12,500\"");
+        fails(
+            &pay(store, "", "Total,e,gold,1200"),
+            1,
+            "row 2: player_id \"Total\"",
+        );
+        fails(&pay(store, "", "2,e,Err:502,5"), 1, "row 2: item \"Err:502\"");
+        fails(&pay(store, "--expect-rows 2", "2,e,gold,5"), 1, "has 1 rows");
+        fails(&pay(store, "--expect-total 6", "2,e,gold,5"), 1, "add up to 5");
+        let zeros = pay(
+            store,
+            "--dry-run",
+            "76561198000000010,e,a,5\n76561198000000020,e,a,5",
+        );
+        fails(
+            &zeros,
+            0,
+            "warning: row 2: player_id \"76561198000000010\" ends in 0",
+        );
+        done(&run(store, &["audit"]), "1 claims");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_sheet_with_its_own_headers_is_paid_and_audited() {
+    on_each_store_and_service(|store| {
+        let options = "--column player_id=유저ID --column amount=수량 --event s34 --item gold \
+                       --thousands-separator , --expect-rows 2 --expect-total 13000";
+        let words = format!("payout --resource lock --fence-token 1 {options}");
+        done(&with_file(store, &words, KOREAN), "applied: 13000 gold in 2 rows");
+        let words = format!("audit {options} --expected");
+        done(&with_file(store, &words, KOREAN), "no violation");
+        assert_eq!(
+            with_file(store, &words.replace("gold", "gems"), KOREAN).code,
+            Some(4)
+        );
+    })
+    .await;
+}
+
+#[test]
+fn a_posted_sheet_takes_the_same_options() {
+    let service = Serving::start("memory:");
+    let post = |query: &str, file: &str| {
+        let (status, body) = service.post(&format!("/v1/payouts?resource=lock&fence_token=1&{query}"), file);
+        (status, serde_json::from_str::<Value>(&body).unwrap())
+    };
+    let file = "user,n\n7,\"12,500\"\n";
+    let query = "player_id_column=user&amount_column=n&item=gold&thousands_separator=,&expect_rows=1";
+    assert_eq!(post(&format!("{query}&event=0042&expect_total=12"), file).0, 400);
+    let (status, paid) = post(&format!("{query}&event=0042&expect_total=12500"), file);
+    assert_eq!(
+        (status, &paid["summary"]["totals"][0]["amount"]),
+        (200, &"12500".into())
+    );
+    assert_eq!(post(&format!("{query}&event=42"), file).0, 422);
+    assert_eq!(
+        post(&format!("{query}&event=42&allow_suspect_cells=true"), file).0,
+        200
+    );
+}
+
+#[test]
+fn a_payout_says_that_it_created_the_ledger() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = sled(dir.path());
+    let first = pay(&store, "--json", "1,e,gold,5");
+    done(&first, "created a new ledger in");
+    fails(&first, 0, "warning: created a new ledger in");
+    assert!(!pay(&store, "", "2,e,gold,5").stderr.contains("created"));
+}
