@@ -107,6 +107,11 @@ def on_own_nodes(*command):
     return output
 
 
+def late_unlock():
+    with cluster() as nodes:
+        return call(JAVA, "late-unlock", nodes=nodes)
+
+
 def redis_py_suite():
     with cluster(1, flags=["--allow-flush"]) as [node]:
         pytest = [PYTHON, "-m", "pytest", "-q", "--disable-warnings", f"--redis-url=redis://{node.client}/0"]
@@ -160,6 +165,7 @@ LANGUAGES = {
         partial(call, JAVA, "build"),
         locks=[JAVA, "locks"],
         probes={name: [JAVA, "probe", name] for name in ("jedis", "lettuce", "redisson", "redisson3")},
+        suites={"Redisson with a paused leader": late_unlock},
     ),
 }
 

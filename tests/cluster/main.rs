@@ -26,6 +26,7 @@ mod formation;
 mod forwarding;
 mod handover;
 mod kills;
+mod late_writes;
 mod latency;
 mod ledger_files;
 mod ledger_health;

@@ -40,8 +40,8 @@ fn reads_that_arrive_together_share_one_read_index() {
 
 #[test]
 fn a_read_that_is_resent_does_not_see_the_writes_behind_it() {
-    let mut trio = Trio::form_on_wires_with(&["--heartbeat-interval", "50ms", "--election-timeout", "600ms"]);
-    // An attempt proves nothing if the election outlasts the request.
+    let mut trio = Trio::form_on_wires_with(&["--heartbeat-interval", "50ms", "--election-timeout", "300ms"]);
+    // An attempt proves nothing if the election outlasts the stall limit.
     wait_until("a resent read is answered", || {
         let leader = trio.leader();
         let [follower, _] = others(leader);

@@ -64,7 +64,10 @@ const WAITS_FOR: Duration = Duration::from_millis(1_400);
 
 #[test]
 fn a_long_pipeline_takes_no_more_of_a_node_at_once_than_its_bound() {
-    let trio = Trio::form(NODES);
+    // The stall limit must outlast both parts, or the second is refused without waiting.
+    let trio = Trio::form_by(NODES, |trio, id| {
+        trio.spawn_as(id, trio.launch(id).args(["--election-timeout", "5s"]));
+    });
     let [alone, _] = others(trio.leader());
     for id in others(alone) {
         trio.pause(id);

@@ -90,6 +90,11 @@ fn reset_connections_and_one_refused_follower_do_not_depose_a_live_leader() {
 }
 
 #[test]
+fn writes_that_queue_behind_a_slow_disk_are_not_refused() {
+    expect_played(Scene::SlowDisks);
+}
+
+#[test]
 fn seeds_with_every_kind_of_fault_break_no_rule_and_get_going_again() {
     let (mut attempts, mut met) = (0, Coverage::default());
     for seed in seeds().chain(FOUND) {

@@ -26,6 +26,7 @@ use crate::node::proposer::{ProposerHandle, Request};
 use crate::node::reader::ReaderHandle;
 use crate::node::replica::{Node, Replica};
 use crate::node::role::Role;
+use crate::node::stalls::Stalls;
 use crate::node::supervisor::SupervisorHandle;
 use crate::node::waiters::Waiters;
 use crate::raft::failure::NodeFailure;
@@ -40,6 +41,8 @@ pub type LeaseStore = Store<Tokio>;
 #[derive(Debug)]
 pub struct Store<R: Rt> {
     parts: Arc<Parts<R>>,
+    /// The earliest arrival of the requests that this handle serves; `None` if each call is a new request.
+    pub(crate) received_at: Option<R::Instant>,
 }
 
 /// The local and the cluster time of the last successful readiness probe; `None` in an embedded store, which does not probe.
@@ -96,7 +99,26 @@ impl<R: Rt> Store<R> {
     pub(crate) fn new(parts: Parts<R>) -> Self {
         Self {
             parts: Arc::new(parts),
+            received_at: None,
         }
+    }
+
+    /// Returns a handle for one request that has just been read from a remote client.
+    ///
+    /// In a cluster, its writes fail with [`StoreError::Unavailable`] once this node has been paused or partitioned for
+    /// longer than the election timeout since the request arrived. Other handles count from the start of each write.
+    #[must_use]
+    pub fn for_request(&self) -> Self {
+        Self {
+            received_at: self.earliest_arrival(),
+            ..self.clone()
+        }
+    }
+
+    /// The earliest arrival of input that a waiting reader sees now; `None` if this node has no peers.
+    pub(crate) fn earliest_arrival(&self) -> Option<R::Instant> {
+        let stalls = self.parts.proposer.stalls.borrow();
+        stalls.as_ref().map(Stalls::earliest_arrival)
     }
 
     /// Commits one command and gives its outcome. The command is encoded at once, which keeps the future small, and is
@@ -120,7 +142,11 @@ impl<R: Rt> Store<R> {
 
     async fn commit(&self, request: Result<Request, CodecError>) -> Result<Outcome, StoreError> {
         let (request, asked_at) = (request.map_err(too_large)?, R::now());
-        let outcome = self.parts.proposer.propose_since::<R>(request, asked_at).await?;
+        let received_at = self.received_at.or_else(|| self.earliest_arrival());
+        let proposer = &self.parts.proposer;
+        let outcome = proposer
+            .propose_since::<R>(request, asked_at, received_at.unwrap_or(asked_at))
+            .await?;
         self.parts.metrics.committed(R::now() - asked_at);
         Ok(outcome)
     }
@@ -376,6 +402,7 @@ impl<R: Rt> Clone for Store<R> {
     fn clone(&self) -> Self {
         Self {
             parts: Arc::clone(&self.parts),
+            received_at: self.received_at,
         }
     }
 }

@@ -71,6 +71,12 @@ impl RaftTimeouts {
         self.election
     }
 
+    /// How long a write may wait through a pause or a partition. A short election timeout does not lower it, because a
+    /// busy node would then refuse writes.
+    pub(crate) fn stall_limit(self) -> Duration {
+        self.election.max(Self::DEFAULT.election)
+    }
+
     /// The newest acknowledged heartbeat is up to two round trips old; the third is the margin.
     pub(crate) fn round_trip_max(self) -> Duration {
         self.election / 3

@@ -10,8 +10,9 @@ use crate::raft::failure::NodeFailure;
 #[derive(Debug, Clone, Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// There is no leader, or this node is not the leader. Nothing was applied.
-    #[error("no leader: nothing was applied, try again")]
+    /// The command did not reach a leader in time, because there is none or a node was paused or partitioned. Nothing was
+    /// applied.
+    #[error("no leader was reached in time: nothing was applied, try again")]
     Unavailable {
         /// The leader known to this node.
         leader: Option<u64>,

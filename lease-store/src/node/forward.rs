@@ -13,6 +13,8 @@ use lease_core::machine::Outcome;
 use lease_core::machine::codec::EncodedCommand;
 
 use crate::node::error::StoreError;
+use crate::node::role::Leading;
+use crate::runtime::Instant;
 
 /// One command on its way to the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +22,34 @@ pub(crate) struct Forwarded {
     pub(crate) command: EncodedCommand,
     /// How long its caller has waited: the leader does not propose what comes too late for an answer.
     pub(crate) age: Duration,
+    /// The leader refuses the command if it arrives later, or in another term. A node's own commands have no deadline.
+    pub(crate) deadline: Option<LeaderTime>,
+}
+
+/// A time on the clock of one term's leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LeaderTime {
+    pub(crate) term: u64,
+    pub(crate) time: Timestamp,
+}
+
+impl LeaderTime {
+    pub(crate) fn of<I: Instant>(leading: &Leading<I>, now: I) -> Self {
+        Self {
+            term: leading.id.term,
+            time: leading.time(now),
+        }
+    }
+}
+
+/// The answer to a ping.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pong {
+    /// The peer leads and is not stalled.
+    Leader(LeaderTime),
+    NotServing,
+    /// The peer runs a release that reports neither its role nor its time.
+    OlderRelease,
 }
 
 /// Every change that a leader performs. [`crate::MemberChange`] is exhaustive and public, so it cannot grow.
@@ -68,6 +98,11 @@ pub(crate) trait Forward: Send + Sync + 'static {
 
     /// Has the leader prove that it leads.
     fn barrier(&self, leader: u64) -> Answer<'_, Result<Barrier, StoreError>>;
+
+    /// Makes a round trip to any peer, without touching a disk. `None` if it does not answer.
+    fn ping(&self, _peer: u64) -> Answer<'_, Option<Pong>> {
+        Box::pin(std::future::ready(None))
+    }
 
     /// Sends this node's client addresses to any peer, and returns the peer's if it answers.
     fn exchange_addresses(&self, _peer: u64, _own: Bytes) -> Answer<'_, Option<Bytes>> {

@@ -106,6 +106,7 @@ impl<R: Rt> Leadership<R> {
         let introduction = Forwarded {
             command: EncodedCommand::new(&self.node_started())?,
             age: Duration::ZERO,
+            deadline: None,
         };
         match self.forward.submit(leader, vec![introduction]).await.pop() {
             Some(Ok(Outcome::Refused(refusal))) => Err(OpenError::Refused(refusal)),

@@ -14,6 +14,7 @@ pub(crate) mod proposer;
 pub(crate) mod reader;
 pub(crate) mod replica;
 pub(crate) mod role;
+pub(crate) mod stalls;
 pub(crate) mod supervisor;
 pub(crate) mod timers;
 pub(crate) mod waiters;

@@ -22,6 +22,7 @@ use crate::node::proposer::{Life, Proposer};
 use crate::node::reader::Reader;
 use crate::node::replica::{LeaseApplier, Replica};
 use crate::node::role::Role;
+use crate::node::stalls::SharedStalls;
 use crate::node::supervisor::Supervisor;
 use crate::node::waiters::Waiters;
 use crate::raft::applier::Applier as _;
@@ -137,6 +138,7 @@ async fn follower() -> LeaseStore {
             incarnation: 1,
         },
         metrics: Arc::clone(&metrics),
+        stalls: SharedStalls::default(),
     }
     .with_mailbox();
     let (reader, read) = Reader::<Tokio> {

@@ -14,6 +14,7 @@ mod grants;
 mod linear;
 mod over;
 mod record;
+pub(crate) mod reused_owner;
 #[cfg(test)]
 mod tests;
 mod times;

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::failure::{Failure, Result};
-use super::faults::Chronicle;
+use super::faults::{Chronicle, Kind};
 use super::outages::{allow_for_loss, outages};
 use super::report::Report;
 use super::system::Host;
-use super::workload::{CLAIMS, Entry, Exchange, Journal, Store};
+use super::workload::{CLAIMS, Entry, Exchange, Journal, Observed, Store};
 use crate::books::{self, Answer, Attempt, Books, Receipt, Reversal};
 use crate::history::{self, Op, Outcome, Promise, REQUESTS_REMEMBERED, Record};
 
@@ -78,6 +78,23 @@ fn has_late_claim(journal: &Journal, store: Store) -> bool {
     found
         .iter()
         .any(|violation| violation.rule == books::Rule::TokensNeverFall)
+}
+
+/// No abandoned write of a Redis client took effect after its later ones. A restore loses keys, which explains any change.
+pub(super) fn late_writes(observed: &Observed, chronicle: &Chronicle, report: &mut Report) {
+    for effect in &observed.effects {
+        report.count(format!("reused owner {effect:?}").to_lowercase(), 1);
+    }
+    for late in &observed.late_writes {
+        let (from, to) = (*late.between.start(), *late.between.end());
+        let mut restores = chronicle
+            .faults
+            .iter()
+            .filter(|fault| fault.kind == Kind::Restore);
+        if !restores.any(|restore| restore.from_micros <= to && from <= restore.to_micros) {
+            report.violated("late write", format!("{} between {from} and {to} us", late.what));
+        }
+    }
 }
 
 /// K1 to K9, and linearizability.

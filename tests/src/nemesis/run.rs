@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::control::Protection;
@@ -10,7 +11,7 @@ use super::faults::{Family, Kind, Nemesis};
 use super::pace::{Pace, lock};
 use super::report::{Report, seconds};
 use super::system::{Binaries, System};
-use super::workload::Store;
+use super::workload::{REDIS_CLIENTS, Store, reuse_owner};
 use super::{judge, liveness};
 use crate::books::Books;
 use crate::clock::SOON;
@@ -118,15 +119,35 @@ fn phases(nemesis: Nemesis<'_>, report: &mut Report) -> Result<Vec<(Store, Books
     let began = pace.clock.now();
     let end = began.saturating_add(u64::try_from(plan.safety.as_micros()).unwrap_or(u64::MAX));
     let mut random = Random::new(plan.seed);
-    std::thread::scope(|scope| {
-        for family in Family::ALL {
+    let nodes: Vec<_> = system
+        .cluster
+        .seats
+        .iter()
+        .map(|seat| seat.clients.listen)
+        .collect();
+    let is_healed = AtomicBool::new(false);
+    let (healed, observed) = std::thread::scope(|scope| {
+        let families = Family::ALL.map(|family| {
             let seed = random.bits();
-            scope.spawn(move || or_fail(pace, || nemesis.inject_family(family, seed, end)));
-        }
+            scope.spawn(move || or_fail(pace, || nemesis.inject_family(family, seed, end)))
+        });
+        let (nodes, is_done) = (&nodes, || is_healed.load(Ordering::Relaxed));
+        let clients = [(); REDIS_CLIENTS].map(|()| {
+            let seed = random.bits();
+            scope.spawn(move || or_fail(pace, || reuse_owner(seed, nodes, pace, is_done)))
+        });
+        families.into_iter().for_each(|family| drop(family.join()));
+        is_healed.store(true, Ordering::Relaxed);
+        (
+            pace.clock.now(),
+            clients.map(|client| client.join().ok().flatten()),
+        )
     });
-    let healed = pace.clock.now();
     report.safety_seconds = seconds(healed - began);
     pace.failure().map_or(Ok(()), Err)?;
+    for observed in observed.iter().flatten() {
+        judge::late_writes(observed, &lock(nemesis.chronicle), report);
+    }
 
     tell("liveness phase: all faults are healed");
     liveness::wait_until_all_work(system, pace)?;

@@ -24,6 +24,7 @@ mod hash_locks;
 mod judge;
 mod keys;
 mod lasting;
+mod late_writes;
 mod lease_work;
 mod lists;
 mod locks;

@@ -21,7 +21,7 @@ use super::orders::without_order;
 use super::plan::{Length, Plan};
 use super::scenes::{Scene, act};
 use super::stage::{NODES, Phase, Stage, skew};
-use super::{branches, final_phase, rewards, watch};
+use super::{branches, final_phase, late_writes, rewards, watch};
 use crate::random::Random;
 
 /// The number of the first client's process; nodes, ledger and publishers are below.
@@ -227,6 +227,10 @@ fn start_clients(
                 second().run_locks(burst).await
             }));
         }
+    }
+    for id in 0..late_writes::CLIENTS {
+        let random = Random::new(of_locks.bits());
+        tasks.push(NodeRt::spawn(late_writes::reuse_owner(stage.clone(), id, random)));
     }
     tasks
 }

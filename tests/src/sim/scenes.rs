@@ -12,9 +12,9 @@ use lease_store::simulation::{self, NodeJoinHandle, NodeRt};
 use lease_store::{ClusterConfig, MemberChange};
 
 use super::client::{lease_name, millis, owner_id, ttl_of};
-use super::failover;
 use super::note::{now, wait_until};
 use super::stage::{NODES, SimStore, Stage, address};
+use super::{failover, late_writes};
 use crate::random::Random;
 
 /// Long enough for an election that is split a few times.
@@ -47,6 +47,8 @@ pub enum Scene {
     KilledLeader,
     /// The connections of a live leader are reset, and one follower cannot reconnect.
     FalseAlarms,
+    /// Writes queue behind commits that take longer than the stall limit.
+    SlowDisks,
 }
 
 pub(super) async fn act(scene: Scene, stage: &Stage) {
@@ -59,6 +61,7 @@ pub(super) async fn act(scene: Scene, stage: &Stage) {
         Scene::CutOffChange => cut_off_change(stage).await,
         Scene::KilledLeader => failover::killed_leader(stage).await,
         Scene::FalseAlarms => failover::false_alarms(stage).await,
+        Scene::SlowDisks => late_writes::slow_disks(stage).await,
     }
 }
 

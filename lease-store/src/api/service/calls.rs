@@ -55,11 +55,14 @@ impl<R: Rt> Store<R> {
             .events
             .blocked
             .register(call.keys(), Wake::OnCreation);
+        let mut store = self.clone();
         loop {
-            let reply = self.call(call.clone()).await?;
+            let reply = store.call(call.clone()).await?;
             if reply != ScriptReply::Nil || R::timeout_at(deadline, registration.next()).await.is_err() {
                 return Ok(reply);
             }
+            // The client asked to wait, so earlier stalls do not make the next attempt late.
+            store = self.for_request();
         }
     }
 

@@ -18,6 +18,7 @@ use crate::node::proposer::{Life, Proposer};
 use crate::node::reader::Reader;
 use crate::node::replica::{LeaseApplier, Node, Replica, Schedule};
 use crate::node::role::Role;
+use crate::node::stalls::{Detector, SharedStalls, Stalls};
 use crate::node::supervisor::{PeerServing, Supervisor};
 use crate::node::timers::Timers;
 use crate::node::waiters::Waiters;
@@ -83,7 +84,8 @@ impl<R: Rt> Assembly<R> {
     pub(super) fn complete(self) -> Store<R> {
         let mut tasks = Tasks::new(self.config.node);
         let mut roles = Roles(Vec::new());
-        let (proposer, propose) = self.proposer(roles.add()).with_mailbox();
+        let stalls = self.detect_stalls(&mut tasks, &mut roles);
+        let (proposer, propose) = self.proposer(roles.add(), stalls).with_mailbox();
         let (reader, read) = self.reader(roles.add()).with_mailbox();
         let timers = Timers::<R>::new(roles.add(), self.schedule.clone(), proposer.clone());
         let failure_detector = self.failure_detector(roles.add());
@@ -140,7 +142,28 @@ impl<R: Rt> Assembly<R> {
         })
     }
 
-    fn proposer(&self, role: watch::Receiver<Role<R::Instant>>) -> Proposer<R> {
+    /// Starts the stall detector, if this node has peers.
+    fn detect_stalls(&self, tasks: &mut Tasks<R>, roles: &mut Roles<R::Instant>) -> SharedStalls<R::Instant> {
+        if self.peers.is_none() {
+            return SharedStalls::default();
+        }
+        let limit = self.config.timeouts.stall_limit();
+        let stalls = SharedStalls::new(Some(Stalls::new(limit, R::now())));
+        let detector = Detector {
+            node: self.node.clone(),
+            forward: Arc::clone(&self.forward),
+            stalls: stalls.clone(),
+            limit,
+        };
+        tasks.spawn("stall_detector", detector.run(roles.add()));
+        stalls
+    }
+
+    fn proposer(
+        &self,
+        role: watch::Receiver<Role<R::Instant>>,
+        stalls: SharedStalls<R::Instant>,
+    ) -> Proposer<R> {
         Proposer {
             node: self.node.clone(),
             replica: self.shared.replica.clone(),
@@ -153,6 +176,7 @@ impl<R: Rt> Assembly<R> {
                 incarnation: self.incarnation,
             },
             metrics: Arc::clone(&self.shared.metrics),
+            stalls,
         }
     }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::cluster::directory::Directory;
 use crate::cluster::formation::{OwnStanding, Stage};
-use crate::cluster::forward::RequestHandler;
+use crate::cluster::forward::{PING, RequestHandler};
 use crate::node::replica::LeaseApplier;
 use crate::peers::{Kind, PeerHandler, Refusal};
 use crate::raft::data_dir::DataDir;
@@ -60,7 +60,9 @@ impl<R: Rt> PeerHandler for NodeHandler<R> {
             Kind::ClientAddresses => self.directory.answer(from, &body),
             Kind::Request => match self.requests.get() {
                 Some(requests) => {
-                    self.raft.peer_has_clients(from);
+                    if body != PING {
+                        self.raft.peer_has_clients(from);
+                    }
                     requests.handle(body).await.ok_or(Refusal::Malformed)
                 }
                 None => Err(Refusal::NotReady),

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use super::wire::{Request, encode_barrier, encode_outcomes};
+use super::wire::{Request, encode_barrier, encode_outcomes, encode_pong};
 use super::wire_members::encode_attempt;
 use crate::cluster::members::ControllerHandle;
 use crate::disk::crash_point::CrashPoint;
 use crate::node::error::StoreError;
-use crate::node::forward::{Barrier, Forwarded, Outcomes};
+use crate::node::forward::{Barrier, Forwarded, LeaderTime, Outcomes};
 use crate::node::proposer::ProposerHandle;
 use crate::node::replica::Node;
 use crate::node::role::Role;
@@ -40,6 +40,7 @@ impl<R: Rt> RequestHandler<R> {
     /// The answer to one request; `None` if it is none that this build knows.
     pub(crate) async fn handle(&self, request: Bytes) -> Option<Bytes> {
         match Request::decode(request) {
+            Ok(Request::Submit(commands)) if commands.is_empty() => Some(encode_pong(self.time())),
             Ok(Request::Submit(commands)) => Some(encode_outcomes(&self.submit(commands).await)),
             Ok(Request::ChangeMembers(change)) => {
                 Some(encode_attempt(&self.controller.change_for_peer(change).await))
@@ -60,9 +61,16 @@ impl<R: Rt> RequestHandler<R> {
             let refused = commands.iter().map(|_| Err(StoreError::Unavailable { leader }));
             return refused.collect();
         }
-        let outcomes = self.proposer.propose_for_peer::<R>(commands).await;
+        let outcomes = self.proposer.propose_for_peer::<R>(commands, role).await;
         CrashPoint::ForwardedApplied.pass();
         outcomes
+    }
+
+    /// This node's time, if it leads and is not stalled.
+    fn time(&self) -> Option<LeaderTime> {
+        let (leading, now) = (*self.role.borrow().leading()?, R::now());
+        let stalls = (*self.proposer.stalls.borrow())?;
+        (!stalls.is_stalled(now)).then(|| LeaderTime::of(&leading, now))
     }
 
     async fn barrier(&self) -> Result<Barrier, StoreError> {

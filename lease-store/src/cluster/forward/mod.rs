@@ -11,3 +11,4 @@ mod wire_members;
 
 pub(crate) use handler::RequestHandler;
 pub(crate) use peer::OverPeers;
+pub(crate) use wire::PING;

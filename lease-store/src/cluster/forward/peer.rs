@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::wire::{Request, decode_barrier, decode_outcomes};
+use super::wire::{Request, decode_barrier, decode_outcomes, decode_pong};
 use super::wire_members::decode_attempt;
 use crate::node::error::StoreError;
-use crate::node::forward::{Answer, Attempt, Barrier, Change, Forward, Forwarded, Outcomes};
+use crate::node::forward::{Answer, Attempt, Barrier, Change, Forward, Forwarded, Outcomes, Pong};
 use crate::peers::{Kind, Lane, PeerError, PeerTransport, Refusal};
 
 /// How long a leader may take. Shorter than its callers wait here, so that they are told what is known.
@@ -78,6 +78,10 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
                 Err(StoreError::Unavailable { leader: None })
             })
         })
+    }
+
+    fn ping(&self, peer: u64) -> Answer<'_, Option<Pong>> {
+        Box::pin(async move { decode_pong(self.call(peer, Request::Submit(Vec::new())).await.ok()?).ok() })
     }
 
     fn exchange_addresses(&self, peer: u64, own: Bytes) -> Answer<'_, Option<Bytes>> {

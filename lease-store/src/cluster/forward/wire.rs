@@ -14,7 +14,7 @@ use thiserror::Error;
 
 use super::wire_members::{put_change, take_change};
 use crate::node::error::StoreError;
-use crate::node::forward::{Barrier, Change, Forwarded, Outcomes};
+use crate::node::forward::{Barrier, Change, Forwarded, LeaderTime, Outcomes, Pong};
 
 /// The format of these messages.
 pub(super) const FORMAT: u8 = 1;
@@ -22,6 +22,11 @@ pub(super) const FORMAT: u8 = 1;
 const SUBMIT: u8 = 1;
 const BARRIER: u8 = 2;
 pub(super) const CHANGE_MEMBERS: u8 = 3;
+/// Like [`SUBMIT`], with a deadline after each age. It is sent only to a leader that has reported its time.
+const SUBMIT_WITH_DEADLINES: u8 = 4;
+
+/// A submission without commands. Older releases answer it too, but without their time.
+pub(crate) const PING: &[u8] = &[FORMAT, SUBMIT];
 
 const APPLIED: u8 = 1;
 const UNAVAILABLE: u8 = 2;
@@ -47,10 +52,18 @@ impl Request {
         out.put_u8(FORMAT);
         match self {
             Self::Submit(commands) => {
-                out.put_u8(SUBMIT);
-                for Forwarded { command, age } in commands {
-                    out.put_u32_le(u32::try_from(age.as_millis()).unwrap_or(u32::MAX));
-                    put_bytes(&mut out, command.as_bytes());
+                let has_deadlines = commands.iter().any(|forwarded| forwarded.deadline.is_some());
+                out.put_u8(if has_deadlines {
+                    SUBMIT_WITH_DEADLINES
+                } else {
+                    SUBMIT
+                });
+                for forwarded in commands {
+                    out.put_u32_le(u32::try_from(forwarded.age.as_millis()).unwrap_or(u32::MAX));
+                    if has_deadlines {
+                        put_time(&mut out, forwarded.deadline);
+                    }
+                    put_bytes(&mut out, forwarded.command.as_bytes());
                 }
             }
             Self::Barrier => out.put_u8(BARRIER),
@@ -64,17 +77,23 @@ impl Request {
 
     pub(super) fn decode(mut bytes: Bytes) -> Result<Self, Malformed> {
         match take_head(&mut bytes)? {
-            SUBMIT => {
+            kind @ (SUBMIT | SUBMIT_WITH_DEADLINES) => {
                 let mut commands = Vec::new();
                 while bytes.has_remaining() {
                     if commands.len() >= BATCH_COMMANDS_MAX {
                         return Err(Malformed);
                     }
                     let age = bytes.try_get_u32_le().map_err(|_| Malformed)?;
+                    let deadline = if kind == SUBMIT {
+                        None
+                    } else {
+                        take_time(&mut bytes)?
+                    };
                     let command = EncodedCommand::from_bytes(take_bytes(&mut bytes)?);
                     commands.push(Forwarded {
                         command: command.map_err(|_| Malformed)?,
                         age: Duration::from_millis(u64::from(age)),
+                        deadline,
                     });
                 }
                 Ok(Self::Submit(commands))
@@ -118,6 +137,33 @@ pub(super) fn decode_outcomes(mut bytes: Bytes, asked: usize) -> Result<Outcomes
     } else {
         Err(Malformed)
     }
+}
+
+/// The answer to [`PING`]: the leader's time, or `None` from a node that is not a leader with a quorum.
+pub(super) fn encode_pong(time: Option<LeaderTime>) -> Bytes {
+    let mut out = BytesMut::from(PING);
+    put_time(&mut out, time);
+    out.freeze()
+}
+
+pub(super) fn decode_pong(mut bytes: Bytes) -> Result<Pong, Malformed> {
+    match take_head(&mut bytes)? {
+        SUBMIT if bytes.is_empty() => Ok(Pong::OlderRelease),
+        SUBMIT => Ok(take_time(&mut bytes)?.map_or(Pong::NotServing, Pong::Leader)),
+        _ => Err(Malformed),
+    }
+}
+
+/// No leader has term zero, which stands for `None`.
+fn put_time(out: &mut BytesMut, time: Option<LeaderTime>) {
+    out.put_u64_le(time.map_or(0, |at| at.term));
+    out.put_u64_le(time.map_or(0, |at| at.time.as_millis()));
+}
+
+fn take_time(bytes: &mut Bytes) -> Result<Option<LeaderTime>, Malformed> {
+    let term = bytes.try_get_u64_le().map_err(|_| Malformed)?;
+    let time = Timestamp::from_millis(bytes.try_get_u64_le().map_err(|_| Malformed)?);
+    Ok((term != 0).then_some(LeaderTime { term, time }))
 }
 
 /// The answer to [`Request::Barrier`].
@@ -235,6 +281,7 @@ mod tests {
         Forwarded {
             command: EncodedCommand::new(&Command::Tick).unwrap(),
             age: Duration::from_millis(1_234),
+            deadline: None,
         }
     }
 

@@ -11,7 +11,7 @@ use lease_core::{Database, FenceToken, LeaseName, SharedBytes, Timestamp};
 use super::wire::{Request, decode_barrier, decode_outcomes, encode_barrier, encode_outcomes};
 use super::wire_members::{decode_attempt, encode_attempt};
 use crate::node::error::StoreError;
-use crate::node::forward::{Attempt, Barrier, Change, Forwarded, Outcomes};
+use crate::node::forward::{Attempt, Barrier, Change, Forwarded, LeaderTime, Outcomes};
 use crate::tests::bent::{Random, cases, recorded, settles, try_readers};
 
 fn forwarded(random: &mut Random) -> Forwarded {
@@ -30,6 +30,10 @@ fn forwarded(random: &mut Random) -> Forwarded {
     Forwarded {
         command: EncodedCommand::new(&command).unwrap(),
         age: Duration::from_millis(random.number() >> 32),
+        deadline: random.maybe(|random| LeaderTime {
+            term: random.number().max(1),
+            time: Timestamp::from_millis(random.number()),
+        }),
     }
 }
 

@@ -7,22 +7,48 @@ use lease_core::machine::codec::EncodedCommand;
 use lease_core::machine::{Command, Outcome, Refusal};
 use lease_core::{FenceToken, Timestamp};
 
-use super::wire::{Request, decode_barrier, decode_outcomes, encode_barrier, encode_outcomes};
+use super::wire::{
+    PING, Request, decode_barrier, decode_outcomes, decode_pong, encode_barrier, encode_outcomes, encode_pong,
+};
 use super::wire_members::{decode_attempt, encode_attempt};
 use crate::node::error::StoreError;
-use crate::node::forward::{Attempt, Barrier, Change, Forwarded};
+use crate::node::forward::{Attempt, Barrier, Change, Forwarded, LeaderTime, Pong};
 use crate::tests::recorded::recorded;
+
+const LEADER_TIME: LeaderTime = LeaderTime {
+    term: 7,
+    time: Timestamp::from_millis(70_000),
+};
+
+#[test]
+fn a_ping_is_an_empty_submission_that_older_releases_answer_without_a_time() {
+    assert_eq!(Request::Submit(Vec::new()).encode(), PING);
+    assert_eq!(decode_pong(encode_outcomes(&Vec::new())), Ok(Pong::OlderRelease));
+    assert_eq!(decode_pong(encode_pong(None)), Ok(Pong::NotServing));
+    let bytes = Bytes::from(recorded("sent/forward-pong", &encode_pong(Some(LEADER_TIME))));
+    assert_eq!(decode_pong(bytes.clone()), Ok(Pong::Leader(LEADER_TIME)));
+    assert!(decode_pong(bytes.slice(..10)).is_err());
+}
 
 #[test]
 fn every_request_that_is_forwarded() {
     let forwarded = |command, age_ms| Forwarded {
         command: EncodedCommand::new(&command).unwrap(),
         age: Duration::from_millis(age_ms),
+        deadline: None,
     };
     let tick = forwarded(Command::Tick, 0);
     let floor = forwarded(Command::RaiseTokenFloor { floor: 300 }, 1_500);
+    let with_deadline = Forwarded {
+        deadline: Some(LEADER_TIME),
+        ..floor.clone()
+    };
     let address = "10.0.0.4:7422".to_owned();
     for (name, request) in [
+        (
+            "submit-deadlines",
+            Request::Submit(vec![tick.clone(), with_deadline]),
+        ),
         ("submit", Request::Submit(vec![tick, floor])),
         ("barrier", Request::Barrier),
         (

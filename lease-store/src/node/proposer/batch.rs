@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use lease_core::limits::BATCH_COMMANDS_MAX;
 use lease_core::machine::Outcome;
+use lease_core::machine::codec::EncodedCommand;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::LEADER_WITHIN;
 use super::handle::{ANSWER_WITHIN, Request};
 use crate::node::error::StoreError;
+use crate::node::forward::Forwarded;
 use crate::node::orphans::{Orphans, Undoing};
+use crate::node::stalls::Stalls;
 use crate::runtime::Instant;
 
 /// Bytes of one entry, unless a single command is larger: keeps the log's cache and a follower's frame small.
@@ -30,6 +33,10 @@ pub(super) struct Ask<I> {
     /// Its place among all that was asked here.
     pub(super) sequence: u64,
     pub(super) asked_at: I,
+    /// The earliest time at which its request may have reached the cluster.
+    pub(super) received_at: I,
+    /// It is not sent or proposed from this time on.
+    pub(super) deadline: I,
     pub(super) reply: ReplyTo,
     /// Holds the bytes of its command.
     pub(super) _room: Option<OwnedSemaphorePermit>,
@@ -38,11 +45,17 @@ pub(super) struct Ask<I> {
 impl<I: Instant> Ask<I> {
     /// How long it waits for a leader.
     pub(super) fn waits_until(&self) -> I {
-        self.asked_at
-            + match self.doubt {
-                Doubt::None => LEADER_WITHIN,
-                Doubt::MayBeApplied => ANSWER_WITHIN,
-            }
+        match self.doubt {
+            Doubt::None => self.deadline.min(self.asked_at + LEADER_WITHIN),
+            Doubt::MayBeApplied => self.deadline,
+        }
+    }
+
+    /// Applies the stall limit to a command that has reached the head of the queue. Retries cannot extend its deadline.
+    pub(super) fn limit_deadline(&mut self, stalls: Option<&Stalls<I>>) {
+        if let Some(stalls) = stalls {
+            self.deadline = self.deadline.min(stalls.deadline(self.received_at));
+        }
     }
 }
 
@@ -70,11 +83,19 @@ pub(super) enum Whose<I> {
 }
 
 impl<I: Instant> Whose<I> {
-    /// How long its caller has waited. What undoes something is never too old.
-    pub(super) fn age(&self, now: I) -> Duration {
-        match self {
-            Self::Caller(ask) => now - ask.asked_at,
-            Self::Orphans(_) => Duration::ZERO,
+    /// Its command as it is sent to the leader. What undoes something is never too old.
+    pub(super) fn forwarded(&self, command: EncodedCommand, stalls: Option<&Stalls<I>>, now: I) -> Forwarded {
+        let (age, deadline) = match self {
+            Self::Caller(ask) => (
+                now - ask.asked_at,
+                stalls.and_then(|stalls| stalls.leader_time(ask.deadline)),
+            ),
+            Self::Orphans(_) => (Duration::ZERO, None),
+        };
+        Forwarded {
+            command,
+            age,
+            deadline,
         }
     }
 }
@@ -138,11 +159,24 @@ impl<I: Instant> Batch<I> {
         }
     }
 
+    /// Takes out the commands that have waited too long through a stall.
+    pub(super) fn take_late(&mut self, stalls: Option<&Stalls<I>>, now: I) -> Vec<Ask<I>> {
+        self.take(|ask| {
+            ask.limit_deadline(stalls);
+            now >= ask.deadline
+        })
+    }
+
     /// Takes out what other nodes forwarded.
     pub(super) fn take_of_peers(&mut self) -> Vec<Ask<I>> {
-        let is_of_peer =
-            |whose: &mut Whose<I>| matches!(whose, Whose::Caller(ask) if ask.origin == Origin::Peer);
-        let taken = self.whose.extract_if(.., is_of_peer);
+        self.take(|ask| ask.origin == Origin::Peer)
+    }
+
+    fn take(&mut self, mut is_taken: impl FnMut(&mut Ask<I>) -> bool) -> Vec<Ask<I>> {
+        let taken = self.whose.extract_if(.., |whose| match whose {
+            Whose::Caller(ask) => is_taken(ask),
+            Whose::Orphans(_) => false,
+        });
         let asks = taken.filter_map(|whose| match whose {
             Whose::Caller(ask) => Some(ask),
             Whose::Orphans(_) => None,
@@ -159,7 +193,7 @@ impl<I: Instant> Batch<I> {
 #[cfg(test)]
 mod tests {
     use lease_core::machine::Repeat;
-    use lease_core::machine::codec::{self, EncodedCommand};
+    use lease_core::machine::codec;
     use lease_core::{Attachment, limits};
 
     use super::*;
@@ -183,6 +217,8 @@ mod tests {
                 doubt: Doubt::None,
                 sequence,
                 asked_at: Tokio::now() + Duration::ZERO,
+                received_at: Tokio::now(),
+                deadline: Tokio::now() + ANSWER_WITHIN,
                 reply,
                 _room: None,
             };

@@ -16,7 +16,8 @@ use crate::runtime::Rt;
 /// A batch that has its outcomes, or will not have them.
 pub(super) struct Done<I> {
     pub(super) whose: Vec<Whose<I>>,
-    pub(super) completion: Completion<I>,
+    pub(super) sent_at: I,
+    pub(super) completion: Completion,
 }
 
 impl<I: Copy> Done<I> {
@@ -25,18 +26,17 @@ impl<I: Copy> Done<I> {
     pub(super) fn proposed_at(&self) -> Option<I> {
         let is_of_peer = |whose: &Whose<I>| matches!(whose, Whose::Caller(ask) if ask.origin == Origin::Peer);
         match self.completion {
-            Completion::Proposed { at, .. } => (!self.whose.iter().any(is_of_peer)).then_some(at),
+            Completion::Proposed { .. } => (!self.whose.iter().any(is_of_peer)).then_some(self.sent_at),
             Completion::Forwarded(_) => None,
         }
     }
 }
 
 /// What became of a batch.
-pub(super) enum Completion<I> {
+pub(super) enum Completion {
     /// Proposed here.
     Proposed {
         id: LeadershipId,
-        at: I,
         result: Result<Vec<Outcome>, ProposeError>,
     },
     /// Forwarded.
@@ -47,9 +47,19 @@ impl<R: Rt> Proposer<R> {
     /// Answers the callers of a batch.
     pub(super) fn on_done(
         &self,
-        Done { whose, completion }: Done<R::Instant>,
+        Done {
+            whose,
+            sent_at,
+            completion,
+        }: Done<R::Instant>,
         state: &mut State<R::Instant>,
     ) {
+        self.stalls.send_if_modified(|stalls| {
+            stalls
+                .iter_mut()
+                .for_each(|stalls| stalls.note_batch(sent_at, R::now()));
+            false
+        });
         match completion {
             Completion::Proposed {
                 result: Ok(outcomes), ..
@@ -61,7 +71,6 @@ impl<R: Rt> Proposer<R> {
             Completion::Proposed {
                 id,
                 result: Err(error),
-                ..
             } => {
                 tracing::debug!(%error, commands = whose.len(), "proposal failed or has an unknown outcome");
                 if error.is_retryable() {
@@ -73,7 +82,13 @@ impl<R: Rt> Proposer<R> {
                 }
             }
             Completion::Forwarded(outcomes) => {
-                for (whose, outcome) in whose.into_iter().zip(outcomes) {
+                let last_applied = outcomes.iter().rposition(Result::is_ok);
+                for (position, (whose, outcome)) in whose.into_iter().zip(outcomes).enumerate() {
+                    // A retry would take effect after a command that was sent behind it.
+                    if Some(position) < last_applied {
+                        self.deliver(whose, outcome, state);
+                        continue;
+                    }
                     if outcome.as_ref().is_err_and(StoreError::is_retryable) {
                         state
                             .not_before
@@ -104,7 +119,8 @@ impl<R: Rt> Proposer<R> {
     }
 
     /// Keeps a caller until there is a leader, or its time is over.
-    pub(super) fn put_aside(&self, ask: Ask<R::Instant>, state: &mut State<R::Instant>) {
+    pub(super) fn put_aside(&self, mut ask: Ask<R::Instant>, state: &mut State<R::Instant>) {
+        ask.limit_deadline(self.stalls.borrow().as_ref());
         let late = R::now() >= ask.waits_until();
         if late || ask.origin == Origin::Peer || self.node.failure().is_some() {
             self.refuse(ask, state);

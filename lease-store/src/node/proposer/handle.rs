@@ -13,8 +13,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use super::BYTES_ASKED_MAX;
 use super::batch::{Ask, Doubt, Origin};
 use crate::node::error::StoreError;
-use crate::node::forward::{Forwarded, Outcomes};
+use crate::node::forward::{Forwarded, LeaderTime, Outcomes};
 use crate::node::orphans::{IfUndelivered, Orphans};
+use crate::node::role::Role;
+use crate::node::stalls::SharedStalls;
 use crate::runtime::{Instant, Rt};
 
 /// How long a caller waits for an outcome. Longer than a caller waits for a leader, so that whoever was surely not applied
@@ -90,6 +92,7 @@ pub(crate) struct ProposerHandle<I> {
     pub(super) asked: Arc<AtomicU64>,
     /// Counts what had to wait for a place.
     pub(super) delayed: Arc<AtomicU64>,
+    pub(crate) stalls: SharedStalls<I>,
 }
 
 impl<I: Instant> ProposerHandle<I> {
@@ -102,16 +105,20 @@ impl<I: Instant> ProposerHandle<I> {
     /// A command that is not in the log yet is dropped. One that is stays; a grant that nobody waits for any more is
     /// treated as its request says.
     pub(crate) async fn propose<R: Rt<Instant = I>>(&self, request: Request) -> Result<Outcome, StoreError> {
-        self.propose_since::<R>(request, R::now()).await
+        let now = R::now();
+        self.propose_since::<R>(request, now, now).await
     }
 
-    /// As [`ProposerHandle::propose`], for a caller that has just read the clock.
+    /// As [`ProposerHandle::propose`], for a caller that has just read the clock, and whose request may have reached
+    /// this node as early as `received_at`.
     pub(crate) async fn propose_since<R: Rt<Instant = I>>(
         &self,
         request: Request,
         asked_at: I,
+        received_at: I,
     ) -> Result<Outcome, StoreError> {
-        let mut answer = self.ask(self.place::<R>(&request, asked_at).await?, request, Origin::Here);
+        let place = self.place::<R>(&request, asked_at).await?;
+        let mut answer = self.ask(place, request, Origin::Here, received_at);
         until_awaited().await;
         if let Ok(outcome) = answer.answer.try_recv() {
             return outcome;
@@ -128,15 +135,30 @@ impl<I: Instant> ProposerHandle<I> {
 
     /// Proposes what another node forwarded, in its order, but for what is too old for an answer. That node bounds how long
     /// it waits for the outcomes.
-    pub(crate) async fn propose_for_peer<R: Rt<Instant = I>>(&self, commands: Vec<Forwarded>) -> Outcomes {
+    pub(crate) async fn propose_for_peer<R: Rt<Instant = I>>(
+        &self,
+        commands: Vec<Forwarded>,
+        role: Role<I>,
+    ) -> Outcomes {
         let arrived_at = R::now();
         let mut answers = Vec::with_capacity(commands.len());
-        for Forwarded { command, age } in commands {
+        for Forwarded {
+            command,
+            age,
+            deadline,
+        } in commands
+        {
+            let Some(received_at) = self.received_at(deadline, role, arrived_at) else {
+                answers.push(Err(StoreError::Unavailable {
+                    leader: role.leader(),
+                }));
+                continue;
+            };
             let request = Request::of_peer(command);
             let place = self
                 .place::<R>(&request, arrived_at - age.min(ANSWER_WITHIN))
                 .await;
-            answers.push(place.map(|place| self.ask(place, request, Origin::Peer)));
+            answers.push(place.map(|place| self.ask(place, request, Origin::Peer, received_at)));
         }
         let mut outcomes = Vec::with_capacity(answers.len());
         for answer in answers {
@@ -146,6 +168,18 @@ impl<I: Instant> ProposerHandle<I> {
             });
         }
         outcomes
+    }
+
+    /// When a forwarded command that arrives at `now` counts as received; `None` if it has missed its deadline.
+    fn received_at(&self, deadline: Option<LeaderTime>, role: Role<I>, now: I) -> Option<I> {
+        let (Some(deadline), Some(stalls)) = (deadline, *self.stalls.borrow()) else {
+            return Some(now);
+        };
+        let leading = role
+            .leading()
+            .filter(|leading| leading.id.term == deadline.term)?;
+        let left = leading.clock.until(deadline.time, now).min(ANSWER_WITHIN);
+        (!left.is_zero()).then(|| stalls.received_at(now + left))
     }
 
     /// Takes a place for a command: first there must be room for its bytes, then in the mailbox.
@@ -192,7 +226,7 @@ impl<I: Instant> ProposerHandle<I> {
     }
 
     /// Hands a command to the proposer.
-    fn ask(&self, place: Place<'_, I>, request: Request, origin: Origin) -> Answer {
+    fn ask(&self, place: Place<'_, I>, request: Request, origin: Origin, received_at: I) -> Answer {
         let (reply, answer) = oneshot::channel();
         let if_undelivered = request.if_undelivered.clone();
         place.slot.send(Ask {
@@ -202,6 +236,8 @@ impl<I: Instant> ProposerHandle<I> {
             doubt: Doubt::None,
             sequence: place.sequence,
             asked_at: place.asked_at,
+            received_at,
+            deadline: place.asked_at + ANSWER_WITHIN,
             reply,
             _room: Some(place.room),
         });
@@ -232,6 +268,7 @@ impl<I> Clone for ProposerHandle<I> {
             orphans: Arc::clone(&self.orphans),
             asked: Arc::clone(&self.asked),
             delayed: Arc::clone(&self.delayed),
+            stalls: self.stalls.clone(),
         }
     }
 }

@@ -10,6 +10,8 @@
 //! Nobody waits here for long: without a leader a caller is refused after [`LEADER_WITHIN`], and a caller whose command
 //! has no outcome after [`handle::ANSWER_WITHIN`] is told that it is unknown. Its grant, if one comes later, is an orphan.
 //!
+//! In a cluster, a command that has waited through a pause or a partition is refused sooner; see [`crate::node::stalls`].
+//!
 //! What a follower forwards can be forwarded again when no answer came: it is harmless twice, or goes under a number by
 //! which the machine knows it ([`sequence`]). So a leader that is killed is not noticed by who waits, as long as another one
 //! takes over in time.
@@ -37,11 +39,12 @@ use self::batch::{Ask, Batch, Origin, Whose};
 use self::completion::{Completion, Done};
 use self::route::State;
 use crate::node::error::StoreError;
-use crate::node::forward::{Forward, Forwarded};
+use crate::node::forward::Forward;
 use crate::node::metrics::Metrics;
 use crate::node::orphans::Orphans;
 use crate::node::replica::{Node, Replica};
 use crate::node::role::{Leading, Role};
+use crate::node::stalls::SharedStalls;
 use crate::node::waiters::Waiters;
 use crate::raft::error::{ProposeError, Refusal};
 use crate::runtime::{Rt, unix_millis};
@@ -93,6 +96,7 @@ pub(crate) struct Proposer<R: Rt> {
     /// Whose commands these are, where they are forwarded.
     pub(crate) life: Life,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) stalls: SharedStalls<R::Instant>,
 }
 
 impl<R: Rt> Proposer<R> {
@@ -105,11 +109,13 @@ impl<R: Rt> Proposer<R> {
             orphans: Arc::clone(&self.orphans),
             asked: Arc::default(),
             delayed: Arc::default(),
+            stalls: self.stalls.clone(),
         };
         (handle, self.run(inbox))
     }
 
     async fn run(mut self, mut inbox: mpsc::Receiver<Ask<R::Instant>>) {
+        let mut leader_reached = self.stalls.subscribe();
         let mut under_way = UnderWay::new();
         let mut state = State::new(self.life);
         let orphans = Arc::clone(&self.orphans);
@@ -140,6 +146,7 @@ impl<R: Rt> Proposer<R> {
                     self.on_done(done, &mut state);
                 }
                 changed = self.role.changed() => if changed.is_err() { break },
+                Ok(()) = leader_reached.changed(), if !sends => {}
                 () = orphans_ready::<R>(&orphans), if sends => {
                     let batch = Batch::fill(R::now(), &orphans, None, &mut state.waiting, &mut inbox);
                     under_way.extend(self.send(batch, route, &mut state).await);
@@ -197,7 +204,9 @@ impl<R: Rt> Proposer<R> {
         route: Route<R::Instant>,
         state: &mut State<R::Instant>,
     ) -> Option<OnItsWay<R::Instant>> {
-        for ask in std::mem::take(&mut batch.gone) {
+        let stalls = *self.stalls.borrow();
+        let late = batch.take_late(stalls.as_ref(), R::now());
+        for ask in std::mem::take(&mut batch.gone).into_iter().chain(late) {
             self.give_up(ask, state);
         }
         if matches!(route, Route::To(_)) {
@@ -244,7 +253,8 @@ impl<R: Rt> Proposer<R> {
             };
             Done {
                 whose,
-                completion: Completion::Proposed { id, at, result },
+                sent_at: at,
+                completion: Completion::Proposed { id, result },
             }
         })
     }
@@ -259,10 +269,9 @@ impl<R: Rt> Proposer<R> {
         let forward = Arc::clone(&self.forward);
         let (recall, recalled) = oneshot::channel();
         state.recall = Some(recall);
-        let (asked, now) = (commands.len(), R::now());
-        let ages = whose.iter().map(|whose| whose.age(now));
-        let commands = commands.into_iter().zip(ages);
-        let commands = commands.map(|(command, age)| Forwarded { command, age });
+        let (asked, now, stalls) = (commands.len(), R::now(), *self.stalls.borrow());
+        let commands = whose.iter().zip(commands);
+        let commands = commands.map(|(whose, command)| whose.forwarded(command, stalls.as_ref(), now));
         let commands = commands.collect();
         Box::pin(async move {
             let outcomes = tokio::select! {
@@ -272,6 +281,7 @@ impl<R: Rt> Proposer<R> {
             };
             Done {
                 whose,
+                sent_at: now,
                 completion: Completion::Forwarded(outcomes),
             }
         })

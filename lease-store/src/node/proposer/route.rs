@@ -88,9 +88,14 @@ impl<R: Rt> Proposer<R> {
             Role::Leading(leading) if is_refused(state, &leading) => Route::Nowhere,
             Role::Following { .. } if state.not_before.is_some() => Route::Nowhere,
             Role::Leading(leading) => Route::Here(leading),
-            Role::Following { leader: Some(leader) } => Route::To(leader),
-            Role::Following { leader: None } => Route::Nowhere,
+            Role::Following { leader: Some(leader) } if self.has_reached(leader) => Route::To(leader),
+            Role::Following { .. } => Route::Nowhere,
         }
+    }
+
+    /// A forwarded command needs a deadline on the leader's clock, which the first ping brings.
+    fn has_reached(&self, leader: u64) -> bool {
+        self.stalls.borrow().is_none_or(|stalls| stalls.knows(leader))
     }
 }
 

@@ -22,6 +22,7 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 use super::answer::{Answer, Unclaimed};
+use super::arrival;
 use super::buffers::{NoRoom, Share};
 use super::listener::Flushing;
 use super::plan::Call;
@@ -35,7 +36,7 @@ use super::sentinel::{Mode, Sentinel};
 use super::session::{Session, Standing};
 use crate::api::store::LeaseStore;
 use crate::disk::crash_point::CrashPoint;
-use crate::runtime::{AsyncRuntime, Tokio};
+use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
 use crate::server::access::User;
 use crate::server::access::audit::Denials;
 
@@ -111,7 +112,9 @@ impl Connection {
     pub(super) async fn run(mut self, mut stop: watch::Receiver<()>) {
         // In this set the future stays registered, and is polled only when it is woken.
         let mut signals = FuturesUnordered::from_iter([self.next_signal(&stop)]);
+        let mut waiting_since = Some(Tokio::now());
         let end = loop {
+            let input = read(&mut self.socket, &mut self.decoder);
             tokio::select! {
                 biased;
                 Some(signal) = signals.next() => match signal {
@@ -126,7 +129,7 @@ impl Connection {
                     }
                 },
                 () = self.registration.auth_timed_out() => break End::Gone,
-                read = read(&mut self.socket, &mut self.decoder) => if let Ok(0) | Err(_) = read {
+                read = arrival::timed(&mut self.store, waiting_since, input) => if let Ok(0) | Err(_) = read {
                     break End::Gone;
                 },
                 message = heard(self.session.subscriber.as_mut()) => match Box::pin(self.pass_on(message)).await {
@@ -137,6 +140,7 @@ impl Connection {
             if let Err(end) = self.serve_all(&mut stop).await {
                 break end;
             }
+            waiting_since = (!self.decoder.is_idle()).then(Tokio::now);
         };
         Box::pin(self.close(end, stop)).await;
     }

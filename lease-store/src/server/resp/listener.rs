@@ -17,6 +17,7 @@ use lease_tls::Stream;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
+use super::arrival;
 use super::buffers::Buffers;
 use super::connection::{Connection, Facts};
 use super::pubsub::{Announcer, Pubsub};
@@ -171,16 +172,24 @@ impl Listener {
 
     /// Accepts until `stop` is closed or set. Connections end by themselves then.
     pub(crate) async fn run(self, mut stop: watch::Receiver<()>) {
+        // Requests can wait in the accept queue too.
+        let mut store = self.store.for_request();
         loop {
+            let next = async {
+                tokio::select! {
+                    biased;
+                    accepted = accept(self.sentinel.as_ref()) => accepted,
+                    accepted = accept(Some(&self.client)) => accepted,
+                }
+            };
             let accepted = tokio::select! {
                 biased;
                 // A change or a closed channel: the server stops.
                 _ = stop.changed() => break,
-                accepted = accept(self.sentinel.as_ref()) => accepted,
-                accepted = accept(Some(&self.client)) => accepted,
+                accepted = arrival::timed(&mut store, None, next) => accepted,
             };
             match accepted {
-                Ok((socket, peer, facts)) => self.admit(socket, peer, facts).await,
+                Ok((socket, peer, facts)) => self.admit(socket, peer, facts, &store).await,
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
                     Tokio::sleep(PAUSE_AFTER_FAILURE).await;
@@ -193,7 +202,7 @@ impl Listener {
         self.client.facts.connections.load(Ordering::Relaxed) >= self.config.connections_max
     }
 
-    async fn admit(&self, socket: TcpStream, peer: SocketAddr, facts: &Facts) {
+    async fn admit(&self, socket: TcpStream, peer: SocketAddr, facts: &Facts, store: &LeaseStore) {
         // Lettuce asks only the first sentinel that accepts its connection.
         if facts.mode == Mode::Sentinel && !facts.sentinel.names_master() {
             return self.store.metrics().connection_refused();
@@ -213,7 +222,7 @@ impl Listener {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         tracing::debug!(client = id, %peer, "connected");
         connections::configure(&socket);
-        let connection = self.connection(id, socket, (peer, local), facts.clone());
+        let connection = self.connection(id, socket, (peer, local), facts.clone(), store.clone());
         let stop = facts.sentinel.disconnect();
         let tls = self.config.tls.clone();
         let served = async move {
@@ -232,11 +241,12 @@ impl Listener {
         socket: TcpStream,
         (peer, local): (SocketAddr, SocketAddr),
         facts: Facts,
+        store: LeaseStore,
     ) -> Connection {
         let max_value = self.config.max_value;
         let session = Session::new(id, self.config.databases, self.config.accounts.clone());
         Connection {
-            store: self.store.clone(),
+            store,
             max_value,
             socket: Stream::Plain(socket),
             decoder: RequestDecoder::new(RequestLimits::for_values(max_value), session.access)

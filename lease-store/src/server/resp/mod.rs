@@ -5,6 +5,7 @@
 //! [`crate::api::service`]; nothing here knows Raft.
 
 mod answer;
+mod arrival;
 mod buffers;
 mod client;
 mod client_admin;

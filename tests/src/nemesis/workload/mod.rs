@@ -2,6 +2,7 @@
 
 mod journal;
 mod observer;
+mod redis_client;
 mod worker;
 
 use std::time::Duration;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 pub(super) use journal::{Entry, Exchange, Journal};
+pub(super) use redis_client::{Observed, REDIS_CLIENTS, reuse_owner};
 pub use worker::Assignment;
 
 /// Of every lease: a holder outlasts a quick change of leaders, and not a slow one.

@@ -4,6 +4,8 @@
     reason = "callers run beside the proposer, on tokio's paused clock"
 )]
 
+mod deadlines;
+
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
@@ -16,7 +18,7 @@ use lease_core::{Attachment, Database, LeaseName, OwnerId, RequestId, Timestamp,
 use super::*;
 use crate::node::clock::ClusterClock;
 use crate::node::events::Events;
-use crate::node::forward::{Attempt, Barrier, Change, Outcomes};
+use crate::node::forward::{Attempt, Barrier, Change, Forwarded, Outcomes};
 use crate::node::orphans::IfUndelivered;
 use crate::node::replica::{LeaseApplier, Replica};
 use crate::raft::leadership::Role as RaftRole;
@@ -35,6 +37,8 @@ enum Lost {
     TheAnswer,
     /// Applied, and then the leader stands still.
     TheLeader,
+    /// The first command is refused, and the others are applied.
+    TheFirstCommand,
 }
 
 /// The machine of the other nodes, and what they do with the next submissions; with the ones after those, nothing is lost.
@@ -109,11 +113,20 @@ impl Forward for Others {
             if lost == Lost::TheRequest {
                 return commands.iter().map(|_| Err(StoreError::Unknown)).collect();
             }
+            if lost == Lost::TheFirstCommand {
+                let applied = self.apply(leader, &commands[1..]).into_iter().map(Ok);
+                return [Err(StoreError::Unavailable { leader: None })]
+                    .into_iter()
+                    .chain(applied)
+                    .collect();
+            }
             let outcomes = self.apply(leader, &commands);
             match lost {
                 Lost::TheAnswer => commands.iter().map(|_| Err(StoreError::Unknown)).collect(),
                 Lost::TheLeader => pending().await,
-                Lost::Nothing | Lost::TheRequest => outcomes.into_iter().map(Ok).collect(),
+                Lost::Nothing | Lost::TheRequest | Lost::TheFirstCommand => {
+                    outcomes.into_iter().map(Ok).collect()
+                }
             }
         })
     }
@@ -168,6 +181,7 @@ impl Follower {
                 incarnation: 1,
             },
             metrics: Arc::new(Metrics::default()),
+            stalls: SharedStalls::default(),
         };
         let (proposer, run) = proposer.with_mailbox();
         tokio::spawn(run);
@@ -195,9 +209,14 @@ impl Follower {
     /// What another node is told that has forwarded a command.
     async fn of_peer(&self, age: Duration) -> Result<Outcome, StoreError> {
         let command = EncodedCommand::tick();
-        let forwarded = Forwarded { command, age };
+        let forwarded = Forwarded {
+            command,
+            age,
+            deadline: None,
+        };
+        let role = *self.role.borrow();
         self.proposer
-            .propose_for_peer::<Tokio>(vec![forwarded])
+            .propose_for_peer::<Tokio>(vec![forwarded], role)
             .await
             .remove(0)
     }

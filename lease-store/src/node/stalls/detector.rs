@@ -1,0 +1,121 @@
+//! Keeps a node's [`Stalls`](super::Stalls) current: a timer shows that the process runs, and pings that the leader is
+//! reachable.
+//!
+//! Stops when the role is no longer published.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use tokio::sync::watch;
+
+use super::{Contact, SharedStalls};
+use crate::node::forward::{Forward, LeaderTime, Pong};
+use crate::node::replica::Node;
+use crate::node::role::Role;
+use crate::raft::node::Standing;
+use crate::runtime::Rt;
+
+const TICK: Duration = Duration::from_millis(50);
+const PING_INTERVAL: Duration = Duration::from_millis(100);
+const HEARTBEAT_AGE_MAX: Duration = Duration::from_millis(150);
+
+/// The task of a node that has peers.
+pub(crate) struct Detector<R: Rt> {
+    pub(crate) node: Node<R>,
+    pub(crate) forward: Arc<dyn Forward>,
+    pub(crate) stalls: SharedStalls<R::Instant>,
+    pub(crate) limit: Duration,
+}
+
+impl<R: Rt> Detector<R> {
+    pub(crate) async fn run(self, roles: watch::Receiver<Role<R::Instant>>) {
+        tokio::select! {
+            biased;
+            () = self.ping(roles) => {}
+            () = self.tick() => {}
+        }
+    }
+
+    async fn tick(&self) {
+        loop {
+            R::sleep(TICK).await;
+            // Connections that are ready to read run first.
+            tokio::task::yield_now().await;
+            self.stalls.send_if_modified(|stalls| {
+                stalls.iter_mut().for_each(|stalls| stalls.tick(R::now()));
+                false
+            });
+        }
+    }
+
+    async fn ping(&self, mut roles: watch::Receiver<Role<R::Instant>>) {
+        loop {
+            let role = *roles.borrow_and_update();
+            let round = async {
+                let began = R::now();
+                let contact = R::timeout(self.limit, self.contact(role, began))
+                    .await
+                    .ok()
+                    .flatten();
+                contact.into_iter().for_each(|contact| self.record(contact));
+                R::sleep_until(began + contact.map_or(TICK, |_| PING_INTERVAL)).await;
+            };
+            tokio::select! {
+                biased;
+                changed = roles.changed() => if changed.is_err() { return },
+                () = round => {}
+            }
+        }
+    }
+
+    async fn contact(&self, role: Role<R::Instant>, began: R::Instant) -> Option<Contact<R::Instant>> {
+        let leader = role.leader()?;
+        let (began, time) = match role.leading() {
+            Some(leading) => (
+                self.reach_quorum(began).await?,
+                Some(LeaderTime::of(leading, R::now())),
+            ),
+            None => match self.forward.ping(leader).await? {
+                Pong::Leader(time) => (began, Some(time)),
+                Pong::OlderRelease => (began, None),
+                Pong::NotServing => return None,
+            },
+        };
+        Some(Contact { leader, began, time })
+    }
+
+    /// Returns the start of a recent round trip to a quorum. Heartbeats usually provide one, but their replies wait for
+    /// the followers' disks, and a slow disk is not a stall.
+    async fn reach_quorum(&self, now: R::Instant) -> Option<R::Instant> {
+        let status = self.node.status();
+        if let Some(ago) = status.quorum_heard_ago.filter(|ago| *ago < HEARTBEAT_AGE_MAX) {
+            return Some(now - ago);
+        }
+        let voters = status
+            .members
+            .iter()
+            .filter(|member| member.standing != Standing::Learner);
+        let needed = voters.clone().count() / 2;
+        let peers = voters.filter(|member| member.node != status.node);
+        let pings: FuturesUnordered<_> = peers.map(|peer| self.forward.ping(peer.node)).collect();
+        let answered = pings.filter_map(ready).take(needed).count().await;
+        (answered == needed).then_some(now)
+    }
+
+    fn record(&self, contact: Contact<R::Instant>) {
+        self.stalls.send_if_modified(|stalls| {
+            let Some(stalls) = stalls else { return false };
+            let is_new_leader = !stalls.knows(contact.leader);
+            if let Some(stalled) = stalls.note_contact(contact, R::now()) {
+                tracing::warn!(
+                    stalled_ms = stalled.as_millis(),
+                    "node was paused or had no contact with a leader; writes that waited through this are refused"
+                );
+            }
+            is_new_leader
+        });
+    }
+}

@@ -1,0 +1,109 @@
+use lease_core::Timestamp;
+
+use super::*;
+use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
+
+type Instant = <Tokio as AsyncRuntime>::Instant;
+
+/// A follower whose times are milliseconds since its start.
+struct Follower {
+    start: Instant,
+    stalls: Stalls<Instant>,
+}
+
+impl Follower {
+    fn new() -> Self {
+        let start = Tokio::now();
+        let stalls = Stalls::new(Duration::from_millis(750), start);
+        let mut follower = Self { start, stalls };
+        follower.pings(0..=1_000);
+        follower
+    }
+
+    fn at(&self, ms: u64) -> Instant {
+        self.start + Duration::from_millis(ms)
+    }
+
+    /// A ping that the leader answers at once with `leader_ms`, and whose reply arrives at `ended`.
+    fn ping(&mut self, began: u64, ended: u64, leader_ms: u64) -> Option<Duration> {
+        let time = Timestamp::from_millis(leader_ms);
+        let contact = Contact {
+            leader: 1,
+            began: self.at(began),
+            time: Some(LeaderTime { term: 1, time }),
+        };
+        self.stalls.note_contact(contact, self.at(ended))
+    }
+
+    fn pings(&mut self, during: std::ops::RangeInclusive<u64>) {
+        for ms in during.step_by(100) {
+            self.ping(ms, ms, 50_000 + ms);
+        }
+    }
+
+    fn is_late(&self, received: u64, now: u64) -> bool {
+        self.at(now) >= self.stalls.deadline(self.at(received))
+    }
+
+    fn leader_ms(&self, at: u64) -> u64 {
+        self.stalls.leader_time(self.at(at)).unwrap().time.as_millis()
+    }
+}
+
+#[test]
+fn a_write_may_wait_any_time_on_a_node_that_is_not_stalled() {
+    let mut follower = Follower::new();
+    follower.pings(1_000..=60_000);
+    assert!(!follower.is_late(0, 60_050));
+}
+
+#[test]
+fn a_write_is_late_once_it_has_waited_for_the_limit_through_a_stall() {
+    let mut follower = Follower::new();
+    assert!(!follower.is_late(500, 1_749) && follower.is_late(500, 1_750));
+    assert!(!follower.is_late(3_000, 3_749) && follower.is_late(3_000, 3_750));
+    assert_eq!(follower.ping(4_000, 4_000, 54_000), Some(Duration::from_secs(3)));
+    follower.pings(4_000..=9_000);
+    assert!(follower.is_late(3_249, 9_000) && !follower.is_late(3_250, 9_000));
+}
+
+#[test]
+fn a_reply_that_was_held_back_does_not_end_the_stall_or_set_the_clock_back() {
+    let mut follower = Follower::new();
+    assert_eq!(follower.ping(1_100, 3_000, 51_100), None);
+    assert!(follower.is_late(2_300, 3_050));
+    assert_eq!(follower.leader_ms(3_750), 53_750);
+}
+
+#[test]
+fn the_leaders_clock_reveals_a_suspended_host() {
+    let mut follower = Follower::new();
+    follower.ping(1_100, 1_100, 56_100);
+    assert!(follower.is_late(1_090, 1_100) && !follower.is_late(1_100, 1_100));
+}
+
+#[test]
+fn deadlines_follow_a_leaders_clock_that_has_stopped_for_a_while() {
+    let mut follower = Follower::new();
+    follower.ping(1_500, 1_510, 51_050);
+    assert_eq!(follower.leader_ms(1_510), 51_060);
+}
+
+#[test]
+fn a_hung_commit_is_a_stall_and_a_slow_one_is_not() {
+    let mut follower = Follower::new();
+    follower.pings(1_000..=3_000);
+    follower.stalls.note_batch(follower.at(1_000), follower.at(2_500));
+    assert!(!follower.is_late(1_000, 3_000));
+    follower.stalls.note_batch(follower.at(1_000), follower.at(2_501));
+    assert!(follower.is_late(1_000, 3_000) && !follower.is_late(2_000, 3_000));
+}
+
+#[test]
+fn input_counts_as_received_before_a_pause_until_the_second_tick_after_it() {
+    let mut follower = Follower::new();
+    for (tick, earliest) in [(1_000, 0), (5_000, 1_000), (5_050, 5_000)] {
+        follower.stalls.tick(follower.at(tick));
+        assert_eq!(follower.stalls.earliest_arrival(), follower.at(earliest));
+    }
+}

@@ -1,0 +1,216 @@
+//! A write that waited through a pause or a partition is refused, and one that waited for other reasons is not.
+
+use std::io::Write as _;
+use std::time::{Duration, Instant};
+
+use tests::Client;
+use tests::clock::{now, wait_until};
+use tests::resp::{encoded, words};
+
+use crate::trio::{NODES, Trio, others};
+use crate::wires::Wires;
+
+/// The client timeout in `docs/sentinel.md`.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(1);
+/// It has no spaces, so that it is one word of a command.
+const RELEASE_SCRIPT: &str = "return(redis.call('DELEX',KEYS[1],'IFEQ',ARGV[1]))";
+
+fn wait_until_elapsed(since: Instant, time: Duration) {
+    wait_until("the time has passed", || (since.elapsed() >= time).then_some(()));
+}
+
+/// Repeats a command until it has a result.
+fn retry(client: &mut Client, command: &str) -> String {
+    wait_until(command, || {
+        Some(client.say(command)).filter(|reply| !reply.starts_with('-'))
+    })
+}
+
+fn hold(client: &mut Client, key: &str) {
+    wait_until("the lock is acquired", || {
+        retry(client, &format!("DELEX {key} IFEQ A"));
+        (client.say(&format!("SET {key} A NX PX 600000")) == "+OK").then_some(())
+    });
+}
+
+/// Keys, and the commands that end their holds.
+fn releases() -> Vec<(&'static str, Vec<String>)> {
+    let one = |key, command: &str| (key, vec![command.to_owned()]);
+    vec![
+        one("command", "DELEX command IFEQ A"),
+        one("expiry", "PEXPIRE expiry 1"),
+        one("forced", "LEASE.FORCE forced reason"),
+        one("script", &format!("EVAL {RELEASE_SCRIPT} 1 script A")),
+        ("exec", ["MULTI", "DEL exec", "EXEC"].map(String::from).into()),
+    ]
+}
+
+/// A client that has been served, so that its connection is accepted and idle.
+fn connected(trio: &Trio, id: u64) -> Client {
+    let mut client = trio.client(id);
+    assert_eq!(client.say("PING"), "+PONG");
+    client
+}
+
+/// Sends releases to `stalled` during a fault, takes the locks again elsewhere, and ends the fault after `lasts`.
+fn expect_new_holds_to_stay(trio: &Trio, stalled: u64, lasts: Duration, begin: impl Fn(), end: impl Fn()) {
+    let mut elsewhere = trio.client(others(stalled)[0]);
+    let mut keys = vec!["closed", "queued", "behind"];
+    keys.extend(releases().iter().map(|(key, _)| *key));
+    keys.iter().for_each(|key| hold(&mut elsewhere, key));
+    assert_eq!(
+        retry(&mut elsewhere, &format!("EVAL {RELEASE_SCRIPT} 1 free A")),
+        ":0"
+    );
+    let mut open: Vec<_> = releases().iter().map(|_| connected(trio, stalled)).collect();
+    let (mut closed, mut shared) = (connected(trio, stalled), connected(trio, stalled));
+
+    begin();
+    let began = now();
+    shared.send("SET ahead 1");
+    for ((_, commands), client) in releases().iter().zip(&mut open) {
+        commands.iter().for_each(|command| client.send(command));
+    }
+    closed.send("DELEX closed IFEQ A");
+    let mut queued = trio.client(stalled);
+    queued.send("DELEX queued IFEQ A");
+    // A running node leaves this in the socket until it has answered the command ahead.
+    wait_until_elapsed(began, Duration::from_millis(50));
+    shared.send("DELEX behind IFEQ A");
+    wait_until_elapsed(now(), CLIENT_TIMEOUT);
+    drop(closed);
+    keys.iter().for_each(|key| hold(&mut elsewhere, key));
+    wait_until_elapsed(began, lasts);
+    end();
+
+    let mut replies = vec![queued.hear(), shared.hear(), shared.hear()];
+    for ((_, commands), client) in releases().iter().zip(&mut open) {
+        replies.extend(commands.iter().map(|_| client.hear()));
+    }
+    trio.wait_for_write(stalled);
+    keys.retain(|key| retry(&mut elsewhere, &format!("GET {key}")) != "\"A\"");
+    assert!(keys.is_empty(), "lost {keys:?} after the replies {replies:?}");
+}
+
+#[test]
+fn a_release_that_waited_in_a_paused_leader_does_not_end_the_next_hold() {
+    let trio = Trio::form(NODES);
+    let leader = trio.leader();
+    let (pause, resume) = (|| trio.pause(leader), || trio.resume(leader));
+    expect_new_holds_to_stay(&trio, leader, CLIENT_TIMEOUT, pause, resume);
+}
+
+#[test]
+fn a_release_that_waited_in_a_paused_follower_does_not_end_the_next_hold() {
+    let trio = Trio::form(NODES);
+    let [follower, _] = others(trio.leader());
+    let (pause, resume) = (|| trio.pause(follower), || trio.resume(follower));
+    expect_new_holds_to_stay(&trio, follower, CLIENT_TIMEOUT, pause, resume);
+}
+
+#[test]
+fn a_release_that_waited_on_a_followers_links_does_not_end_the_next_hold() {
+    let trio = Trio::form_on_wires();
+    for cut in [Wires::isolate, Wires::silence, Wires::deafen] {
+        for lasts in [1_300, 2_500].map(Duration::from_millis) {
+            let [follower, _] = others(trio.leader());
+            let (begin, heal) = (|| cut(trio.wires(), follower), || trio.wires().heal());
+            expect_new_holds_to_stay(&trio, follower, lasts, begin, heal);
+        }
+    }
+}
+
+#[test]
+fn a_release_that_waited_in_a_partitioned_leader_does_not_end_the_next_hold() {
+    let trio = Trio::form_on_wires();
+    let leader = trio.leader();
+    let (isolate, heal) = (|| trio.wires().isolate(leader), || trio.wires().heal());
+    expect_new_holds_to_stay(&trio, leader, CLIENT_TIMEOUT, isolate, heal);
+}
+
+#[test]
+fn an_acquire_that_waited_in_a_paused_node_is_refused_and_its_retry_succeeds() {
+    let trio = Trio::form(NODES);
+    let [paused, other] = others(trio.leader());
+    let (mut late, mut elsewhere) = (connected(&trio, paused), trio.client(other));
+    trio.pause(paused);
+    late.send("SET k A NX PX 600000");
+    wait_until_elapsed(now(), CLIENT_TIMEOUT);
+    hold(&mut elsewhere, "k");
+    retry(&mut elsewhere, "DELEX k IFEQ A");
+    trio.resume(paused);
+    let reply = late.hear();
+    assert!(reply.starts_with("-CLUSTERDOWN"), "{reply}");
+    assert_eq!(retry(&mut elsewhere, "EXISTS k"), ":0");
+    assert_eq!(retry(&mut late, "SET k A NX PX 600000"), "+OK");
+}
+
+/// The pipeline is larger than the socket's receive buffer, so most of it reaches the node only after the pause.
+#[test]
+fn a_long_pipeline_that_waited_in_a_paused_node_is_refused_to_its_end() {
+    const COMMANDS: usize = 2_000;
+    let trio = Trio::form(NODES);
+    let [paused, other] = others(trio.leader());
+    let mut late = connected(&trio, paused);
+    trio.pause(paused);
+    let command = encoded(&words(&format!("SET k {}", "v".repeat(1_000))));
+    let mut socket = late.socket().try_clone().unwrap();
+    std::thread::scope(|scope| {
+        scope.spawn(move || socket.write_all(&command.repeat(COMMANDS)).unwrap());
+        wait_until_elapsed(now(), CLIENT_TIMEOUT);
+        trio.resume(paused);
+        let refused = (0..COMMANDS).filter(|_| late.hear().starts_with("-CLUSTERDOWN"));
+        assert_eq!(refused.count(), COMMANDS);
+    });
+    assert_eq!(retry(&mut trio.client(other), "EXISTS k"), ":0");
+}
+
+#[test]
+fn waiters_and_idle_connections_are_served_after_a_pause() {
+    let trio = Trio::form(NODES);
+    let [paused, other] = others(trio.leader());
+    let mut elsewhere = trio.client(other);
+    hold(&mut elsewhere, "k");
+    let [mut idle, mut popper, mut waiter] = [(); 3].map(|()| connected(&trio, paused));
+    let mut unused = trio.client(paused);
+    popper.send("BLPOP list 0");
+    waiter.send("LEASE.ACQUIRE k B 600000 WAIT 600000");
+    wait_until("the waiter is queued", || {
+        (tests::http::metric(trio.node(paused).admin(), "lease_waiters") == Some(1.0)).then_some(())
+    });
+    trio.wait_for_write(paused);
+    trio.pause(paused);
+    wait_until_elapsed(now(), CLIENT_TIMEOUT);
+    trio.resume(paused);
+    trio.wait_for_write(paused);
+
+    assert_eq!(idle.say("SET idle 1"), "+OK");
+    assert_eq!(unused.say("SET unused 1"), "+OK");
+    assert_eq!(elsewhere.say("RPUSH list element"), ":1");
+    assert!(popper.hear().contains("element"));
+    assert_eq!(elsewhere.say("DEL k"), ":1");
+    assert!(waiter.hear().contains("granted"));
+    assert_eq!(waiter.say("SET waiter 1"), "+OK");
+}
+
+#[test]
+fn a_healthy_node_refuses_nothing_of_a_half_closed_pipeline_behind_a_long_wait() {
+    const COMMANDS: usize = 20_000;
+    let trio = Trio::form(NODES);
+    let leader = trio.leader();
+    for id in [leader, others(leader)[0]] {
+        let mut client = connected(&trio, id);
+        let mut socket = client.socket().try_clone().unwrap();
+        let pipeline = encoded(&words("SET k v")).repeat(COMMANDS);
+        client.send("BLPOP nothing 1.5");
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                socket.write_all(&pipeline).unwrap();
+                socket.shutdown(std::net::Shutdown::Write).unwrap();
+            });
+            assert!(!client.hear().starts_with('-'));
+            let applied = (0..COMMANDS).filter(|_| client.hear() == "+OK");
+            assert_eq!(applied.count(), COMMANDS);
+        });
+    }
+}
