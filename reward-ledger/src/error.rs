@@ -352,7 +352,7 @@ pub enum OpenError {
     /// claims. They are delivered again under the same idempotency keys, so do this within the target's
     /// deduplication window. Do not restore a copy of the directory instead: it would redeliver rows that were
     /// pending in it.
-    #[error("the ledger in {} is corrupt: keep it aside and import the newest export", dir.display())]
+    #[error("the ledger in {} is corrupt: keep it aside and import the newest export; later claims can then be paid again", dir.display())]
     Corrupt {
         /// The ledger's directory.
         dir: PathBuf,

@@ -59,6 +59,7 @@ pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
     create_private(&database).map_err(files(dir, "create the directory"))?;
     let lock = lock(dir)?;
     Barrier::settle(&database).map_err(files(dir, "sync the database"))?;
+    remove_torn_snapshots(&database).map_err(files(dir, "remove an unfinished snapshot"))?;
     let (witness, acknowledged) =
         Witness::open(&dir.join("witness")).map_err(files(dir, "open the witness"))?;
     let receipts = Receipts::create(dir).map_err(files(dir, "create the receipt cache"))?;
@@ -99,6 +100,29 @@ fn create_private(database: &Path) -> io::Result<()> {
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
     builder.recursive(true).create(database)
+}
+
+/// sled writes a snapshot at each start, and would take an unfinished one for corruption. The previous snapshot and the log
+/// are still there. A complete one stays, because an earlier start may have recovered from it.
+///
+/// Source: `pagecache/snapshot.rs` of sled 0.34. A snapshot ends with its length (8 bytes) and its CRC-32.
+fn remove_torn_snapshots(database: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(database)? {
+        let path = entry?.path();
+        if path.extension().is_none_or(|extension| extension != "generating") {
+            continue;
+        }
+        let is_complete = fs::read(&path)?
+            .split_last_chunk::<12>()
+            .is_some_and(|(body, end)| {
+                !body.is_empty() && end.ends_with(&crc32fast::hash(body).to_le_bytes())
+            });
+        if !is_complete {
+            tracing::warn!(file = %path.display(), "removing the snapshot of an interrupted start");
+            fs::remove_file(path)?;
+        }
+    }
+    Ok(())
 }
 
 /// Removes group and other access from the ledger's files. sled has no setting for file modes, so files that it creates

@@ -101,6 +101,39 @@ async fn an_old_copy_beside_a_newer_witness_is_refused() {
     assert!(accepted.get(42, &event("b")).await.unwrap().is_none());
 }
 
+/// A start that is killed, or finds the disk full, leaves some of the snapshot that it was writing.
+#[tokio::test]
+async fn a_ledger_opens_after_an_interrupted_start() {
+    let snapshot = |dir: &std::path::Path| {
+        let mut files = fs::read_dir(dir.join("sled")).unwrap().map(Result::unwrap);
+        files.find(|file| file.file_name().to_string_lossy().starts_with("snap."))
+    };
+    let (stopped, mut receipts) = (tempfile::tempdir().unwrap(), Vec::new());
+    for name in ["a", "b", "c"] {
+        let ledger = open(stopped.path());
+        receipts.push(grant(&ledger, name).await);
+        ledger.close().await.unwrap();
+        let started = tempfile::tempdir().unwrap();
+        copy_dir(stopped.path(), started.path());
+        open(started.path()).close().await.unwrap();
+        let next = snapshot(started.path()).unwrap();
+        let whole = fs::read(next.path()).unwrap();
+        let zeros = vec![0; whole.len()];
+        let parts = [0, 1, 12, 13, whole.len() - 12, whole.len() - 1, whole.len()].map(|len| &whole[..len]);
+        for written in parts.into_iter().chain([zeros.as_slice()]) {
+            let dir = tempfile::tempdir().unwrap();
+            copy_dir(stopped.path(), dir.path());
+            let name = format!("sled/{}.generating", next.file_name().display());
+            fs::write(dir.path().join(name), written).unwrap();
+            for _start in 0..2 {
+                let ledger = open(dir.path());
+                assert_eq!(unreadable(&ledger, &receipts, written.len()).await, 0);
+                ledger.close().await.unwrap();
+            }
+        }
+    }
+}
+
 /// Wherever a byte of the files changes or they are cut: opening says so, or reading says so, or nothing is missing.
 #[tokio::test]
 async fn l17_damage_is_noticed_or_harmless() {
