@@ -44,6 +44,11 @@ pub(super) const MIGRATIONS: &[Migration] = &[
         name: "pruned outbox",
         text: include_str!("../../../migrations/0005_pruned_outbox.sql"),
     },
+    Migration {
+        version: 6,
+        name: "outbox trigger schema",
+        text: include_str!("../../../migrations/0006_outbox_trigger_schema.sql"),
+    },
 ];
 
 /// Taken for as long as tables are changed.

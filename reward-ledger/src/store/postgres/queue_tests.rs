@@ -180,6 +180,18 @@ async fn rows_that_waited_before_there_were_heads_are_found() {
 }
 
 #[tokio::test]
+async fn heads_that_went_into_another_ledger_are_rebuilt_by_the_migration() {
+    let (url, admin) = waiting(PostgresServer::shared().await, 3, 1).await;
+    let astray = "UPDATE reward_outbox_head SET player_id = 99 WHERE player_id = 1";
+    admin.batch_execute(astray).await.unwrap();
+    let migration = include_str!("../../../migrations/0006_outbox_trigger_schema.sql");
+    admin.batch_execute(migration).await.unwrap();
+    let ledger = ledger(&url).await;
+    is_sound(&ledger).await;
+    assert_eq!(lease(&ledger).await.len(), 3);
+}
+
+#[tokio::test]
 async fn a_change_by_hand_moves_the_heads_from_any_search_path_and_never_under_an_old_snapshot() {
     let server = PostgresServer::shared().await;
     let (_, admin) = waiting(server, 2, 2).await;

@@ -140,3 +140,38 @@ async fn pruning_deletes_rows_and_needs_a_privilege_that_serving_does_not() {
     sql(&owner, "DELETE FROM reward_outbox").await;
     assert!(run(&app, "audit").stderr.contains("claim 3 has no outbox row"));
 }
+
+#[tokio::test]
+async fn a_renamed_schema_keeps_its_outbox_to_itself() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    for (created, old) in [("", "public"), ("--schema first", "first")] {
+        let owner = server.uri("postgres", &empty_database(server).await);
+        done(&run(&owner, &format!("{} {created}", claim(1))), "applied");
+        sql(&owner, &format!(r#"ALTER SCHEMA {old} RENAME TO "Moved;""#)).await;
+        done(&run(&owner, &format!("{} --schema Moved;", claim(2))), "applied");
+
+        done(&run(&owner, &format!("migrate --schema {old}")), "up to date");
+        done(&run(&owner, &format!("{} --schema Moved;", claim(3))), "applied");
+        done(&run(&owner, "audit --schema Moved;"), "no violation");
+        let heads = format!("SELECT count(*) FROM {old}.reward_outbox_head");
+        assert_eq!(sql(&owner, &heads).await, ["0"]);
+    }
+}
+
+#[tokio::test]
+async fn a_role_with_a_ledger_of_its_own_writes_only_to_the_one_that_it_names() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = empty_database(server).await;
+    let (owner, second) = (server.uri("postgres", &name), server.uri(&name, &name));
+    done(&run(&owner, "migrate"), "up to date");
+    sql(&owner, &format!("CREATE ROLE {name} LOGIN SUPERUSER")).await;
+    done(&run(&second, &format!("migrate --schema {name}")), "up to date");
+    done(&run(&second, &format!("{} --schema public", claim(1))), "applied");
+    done(&run(&owner, "audit --schema public"), "no violation");
+    let heads = format!("SELECT count(*) FROM {name}.reward_outbox_head");
+    assert_eq!(sql(&owner, &heads).await, ["0"]);
+}
