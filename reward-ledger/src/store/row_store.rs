@@ -77,6 +77,11 @@ pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
         })
     }
 
+    /// Whether it was opened only for reading.
+    fn is_read_only(&self) -> bool {
+        false
+    }
+
     /// How far the ledger has come.
     fn standing(&self) -> StoreFuture<'_, Standing> {
         self.serve(Scope::Read, |transaction| transaction.standing())
@@ -133,7 +138,12 @@ impl<S: RowStore> Store for S {
     }
 
     fn preview(&self, claims: Vec<Claim>) -> StoreFuture<'_, Vec<Option<ClaimOutcome>>> {
-        self.serve(Scope::Read, move |transaction| {
+        // Callers take a replay as proof of payment, so it must wait for a synchronous standby as a claim does.
+        let scope = match self.is_read_only() {
+            true => Scope::Read,
+            false => Scope::of(&claims),
+        };
+        self.serve(scope, move |transaction| {
             // All are tried before an error counts, so that a database fetches their rows together.
             let outcomes: Vec<_> = claims.iter().map(|claim| transaction.preview(claim)).collect();
             outcomes.into_iter().collect()

@@ -217,6 +217,10 @@ impl RowStore for PostgresStore {
         })
     }
 
+    fn is_read_only(&self) -> bool {
+        self.config.access() == Access::ReadOnly
+    }
+
     fn standing(&self) -> StoreFuture<'_, Standing> {
         Box::pin(self.lanes.standing(Wait::ForNobody))
     }

@@ -65,6 +65,40 @@ async fn a_commit_that_the_standby_never_confirmed_has_an_unknown_outcome() {
 }
 
 #[tokio::test]
+async fn a_payout_rerun_waits_for_the_standby() {
+    let Some(primary) = own_server().await else { return };
+    let admin = primary.uri("postgres", "postgres");
+    done(&run(&admin, "migrate"), "up to date");
+    let standby = primary.standby().await.unwrap();
+    configure(&primary, "synchronous_standby_names", "*").await;
+    configure(&standby, "primary_conninfo", "").await;
+    wait_for_value(&admin, "SELECT count(*) FROM pg_stat_replication", "0").await;
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("payout.csv");
+    std::fs::write(&file, "player_id,reward_event_id,item,amount\n1,rank,gold,500\n").unwrap();
+    let payout = format!("payout {} --resource lock --fence-token 7", file.display());
+    // Leaves a commit that only the primary has, as an interrupted run does.
+    let local = format!("{admin}?options=-c%20synchronous_commit%3Dlocal");
+    done(&run(&local, &payout), "applied: 500");
+    done(&run(&admin, &format!("{payout} --dry-run")), "replayed: 500");
+
+    let rerun = {
+        let (admin, payout) = (admin.clone(), payout.clone());
+        std::thread::spawn(move || run(&admin, &payout))
+    };
+    let cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
+    wait_until("the rerun", async || {
+        sql(&admin, cancel).await;
+        rerun.is_finished()
+    })
+    .await;
+    fails(rerun.join().unwrap(), &["standby"]);
+
+    configure(&primary, "synchronous_standby_names", "").await;
+    done(&run(&admin, &payout), "replayed: 500");
+}
+
+#[tokio::test]
 async fn a_standby_can_be_read_and_is_skipped_for_writes() {
     let Some(primary) = own_server().await else { return };
     done(&run(&primary.uri("postgres", "postgres"), &claim(1)), "applied");
