@@ -22,6 +22,8 @@ ALTER TABLE order_payment
     -- The gateway reported the opposite of the final status, and nobody has settled it yet.
     ADD COLUMN IF NOT EXISTS contradicted   BOOLEAN NOT NULL DEFAULT FALSE,
     ADD COLUMN IF NOT EXISTS settled_reason TEXT CHARACTER SET utf8mb4,
+    -- A worker with a stale token reported the attempt as approved.
+    ADD COLUMN IF NOT EXISTS stale_approval BOOLEAN NOT NULL DEFAULT FALSE,
     ADD UNIQUE IF NOT EXISTS order_payment_spelled_once (order_key, active_key, duplicate_id);
 UPDATE IGNORE order_payment SET order_key = order_id_canonical(order_id) WHERE order_key IS NULL ORDER BY started_at;
 UPDATE order_payment SET order_key = order_id_canonical(order_id), duplicate_id = attempt_id WHERE order_key IS NULL;
@@ -77,13 +79,31 @@ END //
 
 -- Records the gateway's result: 'approved', 'failed', or 'unknown' if its response was lost. A final status is kept; the opposite
 -- result marks the attempt as contradicted.
+--
+-- A stale token fails with 45001. A stale approval is evidence of a charge, which the caller's rollback must not undo: the
+-- procedure first rolls the transaction back itself and commits only the evidence.
 DROP PROCEDURE IF EXISTS order_payment_report //
 CREATE PROCEDURE order_payment_report(
     lease VARBINARY(1024), shown BIGINT, attempt VARCHAR(128) CHARACTER SET ascii COLLATE ascii_bin, finding VARCHAR(8))
     MODIFIES SQL DATA
 BEGIN
+    DECLARE EXIT HANDLER FOR SQLSTATE '45001'
+    BEGIN
+        DECLARE was_in_transaction BOOLEAN DEFAULT @@in_transaction;
+        IF finding = 'approved' THEN
+            ROLLBACK AND CHAIN;
+            UPDATE order_payment SET stale_approval = TRUE, contradicted = (status = 'failed')
+                WHERE attempt_id = attempt AND status <> 'approved';
+            COMMIT AND NO CHAIN NO RELEASE;
+            IF was_in_transaction THEN
+                START TRANSACTION;
+            END IF;
+        END IF;
+        RESIGNAL;
+    END;
     CALL fence_advance(lease, shown);
-    UPDATE order_payment SET active_key = IF(finding = 'failed', NULL, 'active'), status = finding
+    UPDATE order_payment SET active_key = IF(finding = 'failed', NULL, 'active'), status = finding,
+            contradicted = (stale_approval AND finding = 'failed')
         WHERE attempt_id = attempt AND status IN ('READY', 'unknown');
     UPDATE order_payment SET contradicted = TRUE
         WHERE attempt_id = attempt AND (status, finding) IN (('approved', 'failed'), ('failed', 'approved'));

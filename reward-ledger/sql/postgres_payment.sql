@@ -35,6 +35,9 @@ BEGIN
 END
 $$;
 
+-- A worker with a stale token reported the attempt as approved.
+ALTER TABLE order_payment ADD COLUMN IF NOT EXISTS stale_approval boolean NOT NULL DEFAULT false;
+
 -- 'started': call the gateway. 'existing': this attempt was started before, by whomever; its status says what to do, and it
 -- is under the token shown from now on. 'approved' is paid and 'failed' wants an attempt with a new id; 'READY' and 'unknown'
 -- may have been charged: ask the gateway for the attempt's status first. Raises FN001 for a stale token, FN003 where the
@@ -82,13 +85,33 @@ $$;
 
 -- Records the gateway's result: 'approved', 'failed', or 'unknown' if its response was lost. Returns whether the status was set.
 -- A final status is kept; the opposite result marks the attempt as contradicted, so commit whatever this returns.
+--
+-- A stale token raises FN001. An error would roll back the evidence of a charge, so a stale approval is instead recorded with a
+-- warning, and the rest of the transaction is read-only. That needs a transaction that has not written anything yet.
 CREATE OR REPLACE FUNCTION order_payment_report(lease text, shown bigint, attempt text, finding text) RETURNS boolean
 LANGUAGE plpgsql AS $$
 DECLARE
-    changed bigint;
+    changed     bigint;
+    has_written boolean := txid_current_if_assigned() IS NOT NULL;
+    is_stale    boolean := false;
 BEGIN
-    PERFORM fence_advance(lease, shown);
-    UPDATE order_payment SET status = finding, active_key = CASE finding WHEN 'failed' THEN NULL ELSE 'active' END
+    BEGIN
+        PERFORM fence_advance(lease, shown);
+    EXCEPTION WHEN SQLSTATE 'FN001' THEN
+        IF has_written OR finding IS DISTINCT FROM 'approved' THEN
+            RAISE;
+        END IF;
+        RAISE WARNING '%; the approval is recorded', SQLERRM USING ERRCODE = 'FN001';
+        is_stale := true;
+    END;
+    IF is_stale THEN
+        UPDATE order_payment SET stale_approval = true, contradicted = (status = 'failed')
+            WHERE attempt_id = attempt AND status <> 'approved';
+        SET LOCAL transaction_read_only = on;
+        RETURN false;
+    END IF;
+    UPDATE order_payment SET status = finding, active_key = CASE finding WHEN 'failed' THEN NULL ELSE 'active' END,
+            contradicted = (stale_approval AND finding = 'failed')
         WHERE attempt_id = attempt AND status IN ('READY', 'unknown');
     GET DIAGNOSTICS changed = ROW_COUNT;
     UPDATE order_payment SET contradicted = true

@@ -248,7 +248,7 @@ pub enum Judgement {
 pub enum ReportOutcome {
     /// The attempt has the reported status.
     Recorded(PaymentAttempt),
-    /// A higher token has been seen for the resource, so the status is unchanged. An approval of a failed attempt is still
+    /// A higher token has been seen for the resource, so the status is unchanged. An approval is still
     /// recorded in [`PaymentAttempt::contradiction`].
     Stale {
         /// The token of the request.
@@ -285,10 +285,7 @@ pub(crate) fn report(
             if let Some(seen) = seen.filter(|&seen| presented < seen) {
                 // A stale worker decides nothing, but its approval is evidence of a charge that must not be repeated.
                 let mut attempt = same.clone();
-                if matches!(
-                    (&same.status, report.result),
-                    (PaymentStatus::Failed(_), PaymentResult::Approved)
-                ) {
+                if report.result == PaymentResult::Approved {
                     let finding = Finding::new(at, FoundBy::Worker(presented), report.note.clone());
                     review(&mut attempt, report.result, finding);
                 }
@@ -313,7 +310,11 @@ pub(crate) fn report(
         next.fence.token = next.fence.token.max(token);
     }
     match (&same.status, report.result) {
-        (PaymentStatus::Ready | PaymentStatus::Unknown(_), result) => next.status = status(result, finding),
+        (PaymentStatus::Ready | PaymentStatus::Unknown(_), result) => {
+            next.status = status(result, finding);
+            // A stale worker's approval contradicts a failure, and is confirmed by an approval.
+            next.contradiction.take_if(|_| result == PaymentResult::Approved);
+        }
         (PaymentStatus::Approved(_) | PaymentStatus::Failed(_), PaymentResult::Unknown) => {}
         (PaymentStatus::Approved(_) | PaymentStatus::Failed(_), result) => review(&mut next, result, finding),
     }
@@ -330,7 +331,7 @@ pub(crate) fn report(
     }
 }
 
-/// Applies a definite report to an attempt that is already approved or failed.
+/// Applies a definite report that cannot simply set the status, because that is final or the token is stale.
 fn review(attempt: &mut PaymentAttempt, result: PaymentResult, finding: Finding) {
     let agrees = agrees(&attempt.status, result);
     // A retry neither reopens a settled contradiction nor settles one, whichever side of it the retry is on.

@@ -107,7 +107,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 proptest! {
     /// At most one attempt is active; only a judgement of a contradiction changes a final status;
-    /// a stale worker changes nothing, except that its approval of a failed attempt is recorded.
+    /// a stale worker changes nothing, except that its approval is recorded.
     #[test]
     fn one_attempt_is_active_and_what_is_final_stays(steps in steps()) {
         let mut books = Books::default();
@@ -131,8 +131,8 @@ proptest! {
                     let _outcome = books.report(&told);
                     if seen.is_some_and(|seen| token(*number) < seen) {
                         let mut expected = before.clone();
-                        let is_failed = |was: &&mut PaymentAttempt| was.attempt == told.attempt && !was.is_active();
-                        let approved = expected.iter_mut().find(is_failed).filter(|_| *result == PaymentResult::Approved);
+                        let is_unpaid = |was: &&mut PaymentAttempt| was.attempt == told.attempt && was.status.name() != "approved";
+                        let approved = expected.iter_mut().find(is_unpaid).filter(|_| *result == PaymentResult::Approved);
                         if let Some(was) = approved {
                             was.contradiction = books.find(&told.attempt).unwrap().contradiction;
                             prop_assert!(was.contradiction.is_some());

@@ -232,7 +232,10 @@ pub(super) fn payment(row: PaymentAttempt) -> Result<types::PaymentAttempt, BadF
     };
     let contradiction = row.contradiction.map(|row| match (&status, row.result) {
         (PaymentStatus::Approved(_), FinalResult::Failed)
-        | (PaymentStatus::Failed(_), FinalResult::Approved) => Ok(Box::new(Contradiction {
+        | (
+            PaymentStatus::Ready | PaymentStatus::Unknown(_) | PaymentStatus::Failed(_),
+            FinalResult::Approved,
+        ) => Ok(Box::new(Contradiction {
             report: finding(row.finding)?,
             settled: row.settled.map(|settled| (settled.at_ms.0, settled.reason.0)),
         })),

@@ -399,7 +399,7 @@ impl From<&types::PaymentAttempt> for PaymentAttempt {
             fence_token: Token(attempt.fence.token),
             finding: attempt.status.finding().map(Into::into),
             contradiction: attempt.contradiction.as_ref().map(|contradiction| Contradiction {
-                result: if attempt.is_active() {
+                result: if matches!(attempt.status, types::PaymentStatus::Approved(_)) {
                     FinalResult::Failed
                 } else {
                     FinalResult::Approved

@@ -33,7 +33,9 @@ impl Ledger {
     pub async fn report_payment(&self, report: PaymentReport) -> Result<ReportOutcome, StoreError> {
         let at = self.now();
         let outcome = self.store().report_payment(report, at).await?;
-        if let ReportOutcome::Final(attempt) | ReportOutcome::Stale { attempt, .. } = &outcome
+        if let ReportOutcome::Recorded(attempt)
+        | ReportOutcome::Final(attempt)
+        | ReportOutcome::Stale { attempt, .. } = &outcome
             && attempt.is_contradicted()
         {
             tracing::warn!(

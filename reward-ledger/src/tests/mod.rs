@@ -1,3 +1,4 @@
 mod co_holders;
+mod payment_orders;
 #[cfg(feature = "postgres")]
 mod sql_kit;

@@ -20,7 +20,8 @@ pub struct PaymentAttempt {
     pub started_at: UnixMillis,
     /// The current status.
     pub status: PaymentStatus,
-    /// The latest report that contradicted the final status, if any.
+    /// The latest report that contradicted the final status, if any. While the attempt is ready or unknown, this is an
+    /// approval under a stale token, which becomes a contradiction if the attempt fails.
     pub contradiction: Option<Box<Contradiction>>,
 }
 
@@ -49,9 +50,8 @@ impl PaymentAttempt {
     /// Returns whether the attempt has an unsettled contradiction.
     #[must_use]
     pub fn is_contradicted(&self) -> bool {
-        self.contradiction
-            .as_ref()
-            .is_some_and(|contradiction| contradiction.settled.is_none())
+        let contradiction = self.contradiction.as_ref();
+        !self.is_unresolved() && contradiction.is_some_and(|contradiction| contradiction.settled.is_none())
     }
 }
 

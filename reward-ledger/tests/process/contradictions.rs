@@ -189,3 +189,35 @@ async fn a_stale_workers_approval_of_a_failed_attempt_is_recorded() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_stale_approval_before_a_failure_blocks_a_second_charge_and_survives_an_export() {
+    on_each_store(|store| {
+        let service = Serving::start(store);
+        assert_eq!(pay(&service, "order-1", "a").0, 201);
+        let unknown = json!({ "result": "unknown", "fence_token": "8" });
+        assert_eq!(post(&service, "/v1/payments/order-1/a/report", &unknown).0, 200);
+        let held = is_conflict(report(&service, "order-1/a", "approved", "ch_1"), "stale-token");
+        assert_eq!(held["status"], "unknown");
+        assert_eq!(held["contradiction"]["result"], "approved");
+        has_unsettled(&service, 0);
+        assert_eq!(service.stop(), Some(0));
+
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("export").display().to_string();
+        let copy = format!("sled:{}/copy", dir.path().display());
+        assert_eq!(run(store, &["export", "--to", &file]).code, Some(0));
+        assert_eq!(run(&copy, &["import", "--from", &file]).code, Some(0));
+        for store in [store, &copy] {
+            let service = Serving::start(store);
+            let failed = json!({ "result": "failed", "fence_token": "8" });
+            assert_eq!(post(&service, "/v1/payments/order-1/a/report", &failed).0, 200);
+            let blocking = is_conflict(pay(&service, "order-1", "b"), "payment-contradicted");
+            assert_eq!(blocking["contradiction"]["finding"]["note"], "ch_1");
+            has_unsettled(&service, 1);
+            assert_eq!(service.stop(), Some(0));
+            assert_eq!(run(store, &["audit"]).code, Some(4));
+        }
+    })
+    .await;
+}

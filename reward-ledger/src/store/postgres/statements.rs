@@ -29,7 +29,8 @@ pub(super) const LAST_NUMBER: &str = "SELECT CASE WHEN is_called THEN last_value
 
 pub(super) const COUNT_OUTBOX: &str = "SELECT (SELECT count(*) FROM reward_outbox WHERE due_ms IS NOT NULL), \
      (SELECT count(*) FROM reward_outbox WHERE state = 'dead'), \
-     (SELECT count(*) FROM payment_attempt WHERE contradicted_at_ms IS NOT NULL AND settled_at_ms IS NULL)";
+     (SELECT count(*) FROM payment_attempt WHERE contradicted_at_ms IS NOT NULL AND settled_at_ms IS NULL \
+       AND status IN ('approved', 'failed'))";
 
 /// Draws `count` consecutive numbers and returns the first and the last.
 ///

@@ -5,6 +5,9 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
+use super::payment_orders;
+use crate::tests::payment_orders::{Order, Payments, Step, check_every_order};
+
 const KIT: &str = include_str!("../../../sql/mariadb.sql");
 const REWARD: &str = include_str!("../../../sql/mariadb_reward.sql");
 const PAYMENT: &str = include_str!("../../../sql/mariadb_payment.sql");
@@ -249,7 +252,7 @@ fn on_mariadb_a_reward_is_granted_once_and_an_order_charged_by_one_attempt() {
     failed("45004", &b.run(&start(102, "try-b")));
     assert_eq!(b.run(&report(102, "unknown")), [""; 0]);
     failed("45004", &b.run(&start(102, "try-b")));
-    failed("45001", &a.run(&report(101, "approved")));
+    failed("45001", &a.run(&report(101, "failed")));
     assert_eq!(b.run(&start(103, "try-a")), ["existing\tunknown"]);
     assert_eq!(b.run(&report(103, "failed")), [""; 0]);
     assert_eq!(b.run(&report(103, "approved")), [""; 0]);
@@ -295,4 +298,50 @@ fn an_upgraded_mariadb_kit_refuses_second_spellings_and_records_contradictions()
         assert!(is_right, "{text}: {told:?}");
     }
     assert_eq!(session.run(super::GRANTS), ["6"]);
+}
+
+impl Payments for Session {
+    async fn send(&mut self, order: &str, step: Step, note: &str) {
+        let call = payment_orders::call(order, step, note).replace('#', ", @result");
+        for line in self.run(&format!("CALL {call}")) {
+            assert!(!line.starts_with("ERROR") || line.contains("(4500"), "{line}");
+        }
+    }
+
+    async fn read(&mut self, order: &str) -> Order {
+        payment_orders::order(&self.run(&payment_orders::query(order)))
+    }
+}
+
+#[tokio::test]
+async fn no_order_of_requests_drops_a_charge_in_the_mariadb_kit() {
+    let server = Server::start();
+    let mut session = server.session();
+    session.run("CREATE DATABASE game; USE game; SET GLOBAL innodb_flush_log_at_trx_commit = 0");
+    assert_eq!(session.run(&[KIT, PAYMENT].concat()), [""; 0]);
+    check_every_order(session).await;
+}
+
+#[test]
+fn on_mariadb_a_stale_approval_outlasts_the_callers_rollback() {
+    let server = Server::start();
+    let mut session = server.session();
+    session.run("CREATE DATABASE game; USE game; CREATE TABLE shipped (id INT)");
+    assert_eq!(session.run(&[KIT, PAYMENT].concat()), [""; 0]);
+    for (order, begin) in [("a", "START TRANSACTION"), ("b", "SET autocommit = 0")] {
+        let call = |step| {
+            format!(
+                "CALL {}",
+                payment_orders::call(order, step, "").replace('#', ", @result")
+            )
+        };
+        session.run(&call(Step::Start(0, 5)));
+        session.run(&call(Step::Start(0, 6)));
+        session.run(&format!("{begin}; INSERT INTO shipped VALUES (1)"));
+        failed("45001", &session.run(&call(Step::Report(0, 5, "approved"))));
+        session.run("INSERT INTO shipped VALUES (2); ROLLBACK");
+        assert_eq!(session.run("SELECT count(*) FROM shipped"), ["0"]);
+        assert_eq!(session.run(&call(Step::Report(0, 6, "failed"))), [""; 0]);
+        failed("45004", &session.run(&call(Step::Start(1, 6))));
+    }
 }

@@ -1,6 +1,7 @@
 //! The SQL kit (`sql/`), on real servers: what it promises, asked by two sessions that know nothing of this crate.
 
 mod mariadb;
+mod payment_orders;
 mod postgres;
 
 use crate::event_id::RewardEventId;

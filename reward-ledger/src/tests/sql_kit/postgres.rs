@@ -2,7 +2,9 @@
 
 use std::fmt::Debug;
 
+use super::payment_orders;
 use crate::testing::server::{PostgresServer, connect, execute};
+use crate::tests::payment_orders::{Order, Payments, Step, check_every_order};
 
 const KIT: &str = include_str!("../../../sql/postgres.sql");
 const REWARD: &str = include_str!("../../../sql/postgres_reward.sql");
@@ -164,11 +166,7 @@ async fn an_order_has_one_active_attempt_and_a_stale_worker_touches_nothing() {
         "FN004"
     );
     assert_eq!(
-        code(
-            session
-                .query_one(report, &[&101_i64, &"try-a", &"approved"])
-                .await
-        ),
+        code(session.query_one(report, &[&101_i64, &"try-a", &"failed"]).await),
         "FN001"
     );
     session
@@ -281,4 +279,58 @@ async fn an_upgraded_kit_refuses_second_spellings_and_records_contradictions() {
         assert!(is_right, "{text}: {told}");
     }
     assert_eq!(execute(&url, super::GRANTS).await.unwrap(), ["6"]);
+}
+
+struct Kit(tokio_postgres::Client);
+
+impl Payments for Kit {
+    async fn send(&mut self, order: &str, step: Step, note: &str) {
+        let call = payment_orders::call(order, step, note).replace('#', "");
+        if let Err(error) = self.0.batch_execute(&format!("SELECT {call}")).await {
+            assert!(error.code().unwrap().code().starts_with("FN"), "{error:?}");
+        }
+    }
+
+    async fn read(&mut self, order: &str) -> Order {
+        let rows = self.0.query(&payment_orders::query(order), &[]).await.unwrap();
+        payment_orders::order(&Vec::from_iter(rows.iter().map(|row| row.get(0))))
+    }
+}
+
+#[tokio::test]
+async fn no_order_of_requests_drops_a_charge_in_the_postgresql_kit() {
+    let url = PostgresServer::shared().await.database().await;
+    let session = connect(&url).await.unwrap();
+    let kit = format!("{KIT}{PAYMENT}; SET synchronous_commit = off");
+    session.batch_execute(&kit).await.unwrap();
+    check_every_order(Kit(session)).await;
+}
+
+#[tokio::test]
+async fn a_stale_approval_commits_without_the_callers_own_writes() {
+    let url = PostgresServer::shared().await.database().await;
+    let setup = format!(
+        "{KIT}{PAYMENT}; CREATE TABLE shipped (); \
+         SELECT order_payment_start('lock', 5, 'order', 'a', 900), order_payment_start('lock', 6, 'order', 'a', 900)"
+    );
+    execute(&url, &setup).await.unwrap();
+    let report = "SELECT order_payment_report('lock', 5, 'a', 'approved')";
+    let ship = "INSERT INTO shipped DEFAULT VALUES";
+    let before = execute(&url, &format!("BEGIN; {ship}; {report}; COMMIT")).await;
+    assert_eq!(code(before), "FN001");
+    let after = execute(&url, &format!("BEGIN; {report}; {ship}; COMMIT")).await;
+    assert!(code(after).contains("read-only"));
+    assert_eq!(
+        execute(&url, "SELECT count(*) FROM shipped").await.unwrap(),
+        ["0"]
+    );
+
+    let session = connect(&url).await.unwrap();
+    session.batch_execute("BEGIN").await.unwrap();
+    assert!(!session.query_one(report, &[]).await.unwrap().get::<_, bool>(0));
+    session.batch_execute("COMMIT").await.unwrap();
+    let failed = "SELECT order_payment_report('lock', 6, 'a', 'failed')";
+    session.batch_execute(failed).await.unwrap();
+    let second = "SELECT order_payment_start('lock', 6, 'order', 'b', 900)";
+    assert_eq!(code(session.batch_execute(second).await), "FN004");
 }

@@ -128,7 +128,10 @@ public final class PaymentWorker {
             case 422 -> "failed";
             default -> "unknown";
         };
-        query("SELECT order_payment_report(?, ?, ?, ?)", lock.getName(), token, payment.attempt(), result);
+        if (query("SELECT order_payment_report(?, ?, ?, ?)::text", lock.getName(), token, payment.attempt(), result).equals("false")) {
+            // An approval under a stale token is kept as evidence and raises no error, so check the token.
+            query("SELECT fence_advance(?, ?)", lock.getName(), token);
+        }
         return result;
     }
 

@@ -1,0 +1,220 @@
+//! Every order of starts, reports and judgements for one order with two attempts and two lease holders.
+//!
+//! The search tries each step in each reachable state until it finds no new state, so it covers sequences of any length.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use lease_core::{Fence, FenceToken, LeaseName};
+
+use crate::core::{Judgement, PaymentReport};
+use crate::ledger::Ledger;
+use crate::store::MemoryStore;
+use crate::types::{Amount, AttemptId, Item, Note, OrderId, PaymentResult, PaymentStart, Reason};
+
+const APPROVED: &str = "approved";
+const FAILED: &str = "failed";
+
+/// A request about attempt 0 or 1, with a worker's token and the result, if it has them.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Step {
+    Start(usize, u64),
+    Report(usize, u64, &'static str),
+    Judge(usize, &'static str),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Attempt {
+    pub(super) status: String,
+    pub(super) is_contradicted: bool,
+    /// Other stored state that can affect later steps.
+    pub(super) rest: String,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Order {
+    pub(super) fence: u64,
+    pub(super) attempts: [Option<Attempt>; 2],
+}
+
+/// The ledger or an SQL kit. `order` also names the fenced resource, and its attempts are `ORDER-0` and `ORDER-1`.
+pub(super) trait Payments {
+    /// Sends a request, which may be refused. `note` differs for each step, so that none is a retry.
+    async fn send(&mut self, order: &str, step: Step, note: &str);
+
+    async fn read(&mut self, order: &str) -> Order;
+}
+
+/// For each attempt, whether a worker has reported a charge that no operator has overruled.
+type Charged = [bool; 2];
+
+fn steps() -> Vec<Step> {
+    let mut steps = Vec::new();
+    for attempt in [0, 1] {
+        for token in [5, 6] {
+            steps.push(Step::Start(attempt, token));
+            steps.extend([APPROVED, FAILED, "unknown"].map(|result| Step::Report(attempt, token, result)));
+        }
+        steps.extend([APPROVED, FAILED].map(|result| Step::Judge(attempt, result)));
+    }
+    steps
+}
+
+/// Checks one step, and returns what is charged after it.
+fn check(before: &Order, mut charged: Charged, step: Step, after: &Order) -> Result<Charged, &'static str> {
+    let ensure = |holds: bool, rule| holds.then_some(()).ok_or(rule);
+    let (Step::Start(at, _) | Step::Report(at, ..) | Step::Judge(at, _)) = step;
+    let is_stale = matches!(step, Step::Start(_, token) | Step::Report(_, token, _) if token < before.fence);
+    let blocks = |attempt: &Attempt| attempt.status != FAILED || attempt.is_contradicted;
+    let other = &before.attempts[1 - at];
+    ensure(
+        *other == after.attempts[1 - at],
+        "a step changes only its own attempt",
+    )?;
+    let (Some(was), Some(is)) = (&before.attempts[at], &after.attempts[at]) else {
+        let may_start = matches!(step, Step::Start(..)) && !is_stale && !other.as_ref().is_some_and(blocks);
+        ensure(
+            after.attempts[at].is_some() == may_start,
+            "an attempt starts exactly if nothing blocks it",
+        )?;
+        return Ok(charged);
+    };
+    let is_unresolved = ![APPROVED, FAILED].contains(&was.status.as_str());
+    match step {
+        Step::Report(.., result) if is_unresolved && !is_stale => {
+            ensure(is.status == result, "the lease holder sets the status")?;
+        }
+        Step::Report(..) | Step::Start(..) => ensure(is.status == was.status, "the status stays")?,
+        Step::Judge(..) => {}
+    }
+    let disagrees = match step {
+        Step::Report(.., APPROVED) | Step::Judge(_, APPROVED) => was.status == FAILED,
+        Step::Report(.., FAILED) | Step::Judge(_, FAILED) => {
+            !is_stale && (was.status == APPROVED || charged[at])
+        }
+        Step::Start(..) | Step::Report(..) | Step::Judge(..) => false,
+    };
+    ensure(
+        !is.is_contradicted || was.is_contradicted || disagrees,
+        "only opposite results open a contradiction",
+    )?;
+    match step {
+        Step::Report(.., APPROVED) => charged[at] = true,
+        Step::Judge(_, FAILED) if was.is_contradicted => {
+            ensure(!blocks(is), "a judgement settles a contradiction")?;
+            charged[at] = false;
+        }
+        Step::Start(..) | Step::Report(..) | Step::Judge(..) => {}
+    }
+    ensure(
+        !charged[at] || blocks(is),
+        "a reported charge blocks new attempts",
+    )?;
+    let active = after.attempts.iter().flatten().filter(|it| it.status != FAILED);
+    ensure(active.count() <= 1, "at most one attempt is active")?;
+    Ok(charged)
+}
+
+pub(super) async fn check_every_order(mut payments: impl Payments) {
+    let mut seen = BTreeSet::new();
+    let mut queue = VecDeque::from([(Vec::new(), Order::default(), Charged::default())]);
+    let mut orders = (0..).map(|number| format!("order-{number}"));
+    while let Some((path, before, charged)) = queue.pop_front() {
+        // An order that is in this state. A step without effect leaves it for the next one.
+        let mut unchanged = None;
+        for step in steps() {
+            let (order, done) = match unchanged.take() {
+                Some(order) => (order, path.len()),
+                None => (orders.next().unwrap(), 0),
+            };
+            // The attempts are alike, so attempt 0 starts first.
+            if path.is_empty() && !matches!(step, Step::Start(0, _)) {
+                continue;
+            }
+            let path = [path.as_slice(), &[step]].concat();
+            for (place, step) in path.iter().enumerate().skip(done) {
+                payments.send(&order, *step, &format!("{place} {step:?}")).await;
+            }
+            let after = payments.read(&order).await;
+            let checked = check(&before, charged, step, &after);
+            let charged = checked.unwrap_or_else(|rule| panic!("{rule}: {path:?} gives {after:?}"));
+            unchanged = (after == before).then_some(order);
+            if seen.insert((after.clone(), charged)) {
+                queue.push_back((path, after, charged));
+            }
+        }
+    }
+    assert!(seen.len() > 50, "only {} states were reached", seen.len());
+}
+
+impl Payments for Ledger {
+    async fn send(&mut self, order: &str, step: Step, note: &str) {
+        let id = |attempt| AttemptId::new(format!("{order}-{attempt}")).unwrap();
+        let token = |number| FenceToken::new(number).unwrap();
+        let report = match step {
+            Step::Start(attempt, number) => {
+                let fence = Fence::new(LeaseName::new(order).unwrap(), token(number));
+                let (currency, amount) = (Item::new("EUR").unwrap(), Amount::new(900).unwrap());
+                let start =
+                    PaymentStart::new(OrderId::new(order).unwrap(), id(attempt), fence, currency, amount);
+                let _outcome = self.start_payment(start).await.unwrap();
+                return;
+            }
+            Step::Report(attempt, number, result) => {
+                let result = match result {
+                    APPROVED => PaymentResult::Approved,
+                    FAILED => PaymentResult::Failed,
+                    _ => PaymentResult::Unknown,
+                };
+                PaymentReport::of_worker(id(attempt), result, token(number), Note::new(note))
+            }
+            Step::Judge(attempt, result) => {
+                let judgement = match result {
+                    APPROVED => Judgement::Approved,
+                    _ => Judgement::Failed,
+                };
+                PaymentReport::of_person(id(attempt), judgement, Reason::new(note).unwrap())
+            }
+        };
+        let _outcome = self.report_payment(report).await.unwrap();
+    }
+
+    async fn read(&mut self, order: &str) -> Order {
+        let fence = self.fence(&LeaseName::new(order).unwrap()).await.unwrap();
+        let stored = self.payments(&OrderId::new(order).unwrap()).await.unwrap();
+        let attempts = ["-0", "-1"].map(|end| {
+            let attempt = stored.iter().find(|it| it.attempt.as_str().ends_with(end))?;
+            Some(Attempt {
+                status: attempt.status.name().to_owned(),
+                is_contradicted: attempt.is_contradicted(),
+                rest: attempt.contradiction.is_some().to_string(),
+            })
+        });
+        let fence = fence.and_then(|fence| fence.seen).map_or(0, FenceToken::get);
+        Order { fence, attempts }
+    }
+}
+
+#[tokio::test]
+async fn no_order_of_requests_drops_a_charge_in_memory() {
+    check_every_order(Ledger::open(MemoryStore::new())).await;
+}
+
+#[cfg(feature = "sled")]
+#[tokio::test]
+async fn no_order_of_requests_drops_a_charge_on_sled() {
+    let dir = tempfile::tempdir().unwrap();
+    check_every_order(Ledger::open(crate::store::SledStore::open(dir.path()).unwrap())).await;
+}
+
+#[cfg(feature = "postgres")]
+#[tokio::test]
+async fn no_order_of_requests_drops_a_charge_on_postgresql() {
+    let url = crate::testing::server::PostgresServer::shared()
+        .await
+        .database()
+        .await;
+    check_every_order(Ledger::open(
+        crate::store::PostgresStore::open(url).await.unwrap(),
+    ))
+    .await;
+}
