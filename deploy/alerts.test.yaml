@@ -147,6 +147,18 @@ tests:
           - {labels: '{alertname="RewardLedgerOutboxStalled"}', value: 1}
           - {labels: '{alertname="RewardLedgerDeliveriesGivenUp"}', value: 1}
 
+  - name: one delivery is stuck while others flow
+    interval: 1m
+    input_series:
+      - {series: 'reward_ledger_outbox_oldest_age_seconds', values: 0x4 60+60x30}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 19m, exp_samples: []}
+      - expr: *firing
+        eval_time: 26m
+        exp_samples:
+          - {labels: '{alertname="RewardLedgerDeliveryOverdue"}', value: 1}
+
   - name: a payment is reported as both approved and failed
     interval: 1m
     input_series:

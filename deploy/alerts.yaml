@@ -103,6 +103,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The outbox has not shrunk for 15 minutes. Check the publishers and the downstream service."
+      - alert: RewardLedgerDeliveryOverdue
+        expr: max by (job) (reward_ledger_outbox_oldest_age_seconds) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A delivery has been open for over 15 minutes. Find it with: reward-ledger outbox list --all"
       - alert: RewardLedgerDeliveriesGivenUp
         expr: reward_ledger_outbox_dead > 0
         labels: {severity: warning}

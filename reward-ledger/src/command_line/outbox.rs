@@ -18,7 +18,7 @@ pub(super) enum OutboxCommand {
     List(ListArgs),
     /// Requeue a dead letter ahead of the player's pending deliveries and reset its tries
     Retry(RetryArgs),
-    /// Close a dead letter without delivering it; the row and the reason are kept
+    /// Close a dead letter or a pending row without delivering it; the row and the reason are kept
     Discard(DiscardArgs),
     /// Remove the delivery details of old delivered grants; claims are kept
     Prune(PruneArgs),
@@ -56,8 +56,8 @@ pub(super) struct RetryArgs {
     all: bool,
     #[command(flatten)]
     filter: Filter,
-    /// Send it even though it may have been applied or was discarded, and record why. With --all, this covers reversals
-    /// only together with --kind reverse
+    /// Send it even though it is marked as delivered, may have been applied or was discarded, and record why. With --all,
+    /// this covers reversals only together with --kind reverse
     #[arg(long)]
     reason: Option<String>,
 }

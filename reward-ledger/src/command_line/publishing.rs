@@ -8,6 +8,7 @@ use clap::Args;
 use super::Failure;
 use super::watched::{self, Watched};
 use crate::ledger::Ledger;
+use crate::limits::LEASED_ROWS_MAX;
 use crate::outbox::{HttpTarget, HttpTargetBuilder, PublishPolicy, Publisher, Territory};
 
 /// How long a stop waits until the leases of partitions are given back.
@@ -42,6 +43,9 @@ pub(super) struct PublishArgs {
     /// Request timeout; a crashed service's in-flight deliveries are taken over after six times this
     #[arg(long, value_name = "SECONDS", default_value_t = 5, requires = "target")]
     target_timeout: u64,
+    /// Deliveries that this service sends at once, up to 1024 [default: 16, and up to 256 while the target keeps up]
+    #[arg(long, value_name = "N", requires = "target")]
+    target_concurrency: Option<usize>,
     /// How long the target retains an idempotency key; too high a value can cause duplicates
     #[arg(long, value_name = "SECONDS", default_value_t = 86_400, requires = "target")]
     target_remembers: u64,
@@ -186,6 +190,9 @@ impl PublishArgs {
         }
         if let Some(tries) = self.target_tries {
             policy = policy.tries_max(tries);
+        }
+        if let Some(deliveries) = self.target_concurrency {
+            policy = policy.concurrency(deliveries).rows_in_flight_max(LEASED_ROWS_MAX);
         }
         if self.target_no_status {
             policy = policy.without_status();

@@ -38,12 +38,12 @@ pub(crate) fn pruned_by(row: &DeliveryProgress) -> Option<UnixMillis> {
     (row.tries == 0 && *row == pruned(at)).then_some(at)
 }
 
-/// When the row was delivered, if that was before `before` and it is not pruned yet.
+/// When the row was delivered, if that was before `before` and it is not pruned yet. A row with an operator's reason is kept.
 pub(crate) fn prunable(row: &DeliveryProgress, before: UnixMillis) -> Option<UnixMillis> {
     let DeliveryState::Delivered { at } = row.state else {
         return None;
     };
-    (at < before && pruned_by(row).is_none()).then_some(at)
+    (at < before && pruned_by(row).is_none() && row.resend_reason.is_none()).then_some(at)
 }
 
 /// When a publisher may take the row; `None` for one that is not to be delivered any more.
@@ -150,36 +150,44 @@ pub(crate) fn corrected(mut row: DeliveryProgress) -> DeliveryProgress {
     row
 }
 
-/// A dead or discarded row that a person wants tried again, with all its tries before it; `None` for any other. It is due
+/// A closed row that a person wants tried again, with all its tries before it; `None` for any other. It is due
 /// at once, or when `front`, the player's row that is first in line, is: so nothing else of the player is under way when it
 /// is sent.
 ///
 /// What surely was not done begins anew. Otherwise the outside's memory of the key has not grown longer: without a `reason`
 /// the row goes on from when it was first sent, and past the horizon it is only asked about. With one it begins anew as well,
 /// on that person's word, and is still asked about first.
+///
+/// A delivered row needs a new reason, since a repeat may be a retry of the request. It is sent without a status query: the
+/// target has already claimed once that it was applied.
 pub(crate) fn retry(
     row: &DeliveryProgress,
     at: UnixMillis,
     front: Option<UnixMillis>,
     reason: Option<&Reason>,
 ) -> Option<DeliveryProgress> {
-    match row.state {
-        DeliveryState::Dead { .. } | DeliveryState::Discarded { .. } => Some(DeliveryProgress {
-            state: DeliveryState::Pending {
-                due: front.map_or(at, |front| front.max(at)),
-            },
-            tries: 0,
-            first_sent: match (row.doubt, reason) {
-                (Doubt::NotDone, _) | (Doubt::Unknown, Some(_)) => None,
-                (Doubt::Unknown, None) => row.first_sent,
-            },
-            resend_reason: reason.or(row.resend_reason.as_ref()).cloned(),
-            ..row.clone()
-        }),
-        DeliveryState::Pending { .. } | DeliveryState::Leased { .. } | DeliveryState::Delivered { .. } => {
-            None
+    let doubt = match row.state {
+        DeliveryState::Dead { .. } | DeliveryState::Discarded { .. } => row.doubt,
+        DeliveryState::Delivered { .. } if reason.is_some() && reason != row.resend_reason.as_ref() => {
+            Doubt::NotDone
         }
-    }
+        DeliveryState::Pending { .. } | DeliveryState::Leased { .. } | DeliveryState::Delivered { .. } => {
+            return None;
+        }
+    };
+    Some(DeliveryProgress {
+        state: DeliveryState::Pending {
+            due: front.map_or(at, |front| front.max(at)),
+        },
+        tries: 0,
+        first_sent: match (doubt, reason) {
+            (Doubt::NotDone, _) | (Doubt::Unknown, Some(_)) => None,
+            (Doubt::Unknown, None) => row.first_sent,
+        },
+        doubt,
+        resend_reason: reason.or(row.resend_reason.as_ref()).cloned(),
+        ..row.clone()
+    })
 }
 
 /// A row out of an export that was made at `exported_at`. What was not delivered then may have been since, by the ledger that
@@ -217,19 +225,20 @@ pub(crate) const fn may_be_done(row: &DeliveryProgress) -> bool {
     }
 }
 
-/// A dead row that a person gives up for good; `None` for any other.
+/// An undelivered row that a person gives up for good; `None` if it is in flight, delivered or already discarded.
 pub(crate) fn discard(row: &DeliveryProgress, reason: &Reason, at: UnixMillis) -> Option<DeliveryProgress> {
-    match row.state {
-        DeliveryState::Dead { .. } => Some(DeliveryProgress {
-            state: DeliveryState::Discarded { at },
-            note: Note::new(reason.as_str()),
-            ..row.clone()
-        }),
-        DeliveryState::Pending { .. }
-        | DeliveryState::Leased { .. }
-        | DeliveryState::Delivered { .. }
-        | DeliveryState::Discarded { .. } => None,
-    }
+    let row = match row.state {
+        DeliveryState::Pending { .. } | DeliveryState::Dead { .. } => row.clone(),
+        DeliveryState::Leased { since, until, .. } if until <= at => sent(row, since, Doubt::Unknown),
+        DeliveryState::Leased { .. } | DeliveryState::Delivered { .. } | DeliveryState::Discarded { .. } => {
+            return None;
+        }
+    };
+    Some(DeliveryProgress {
+        state: DeliveryState::Discarded { at },
+        note: Note::new(reason.as_str()),
+        ..row
+    })
 }
 
 /// One more try, begun at `since`. The outside may know the key from the first on.

@@ -110,7 +110,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
-    /// Epochs only rise; a verdict of an earlier lease, or none, touches nothing; what is delivered stays so; a leased row
+    /// Epochs only rise; a verdict of an earlier lease, or none, touches nothing; only a reason reopens what is delivered; a leased row
     /// is nobody else's before its end; a row that may have been done reads as never sent on a person's word alone.
     #[test]
     fn a_row_moves_only_for_whom_it_is_leased_to(steps in steps()) {
@@ -143,8 +143,12 @@ proptest! {
             }
             prop_assert!(next.resend_reason == before.resend_reason || matches!(step, Step::Resend));
             match (&before.state, &step) {
+                (DeliveryState::Delivered { .. }, Step::Resend) => prop_assert!(before.resend_reason.is_none()),
                 (DeliveryState::Delivered { .. }, _) => prop_assert!(false, "{step:?} moved a delivered row"),
                 (DeliveryState::Leased { until, .. }, Step::Lease) => prop_assert!(until.get() <= now),
+                (DeliveryState::Leased { until, .. }, Step::Discard) => {
+                    prop_assert!(until.get() <= now && next.doubt == Doubt::Unknown);
+                }
                 (DeliveryState::Leased { .. }, Step::Settle(age, _)) => prop_assert_eq!(*age, 0),
                 (_, Step::Settle(..)) => prop_assert!(false, "{step:?} moved a row that was not leased"),
                 (DeliveryState::Dead { .. } | DeliveryState::Discarded { .. }, Step::Lease) => {
@@ -155,7 +159,7 @@ proptest! {
                     let due = due(&next).unwrap();
                     prop_assert!(due >= at(now) && front.is_none_or(|front| due >= at(front)));
                 }
-                (state, Step::Resend | Step::Discard) => prop_assert!(!state.is_open()),
+                (state, Step::Resend) => prop_assert!(!state.is_open()),
                 _ => {}
             }
             row = next;

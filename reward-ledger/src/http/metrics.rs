@@ -159,6 +159,12 @@ pub(super) async fn metrics(Shared(state): Shared<State>) -> Response {
         out.gauge("reward_ledger_last_number", help, standing.last.get());
         let help = "Outbox rows that are pending or leased.";
         out.gauge("reward_ledger_outbox_open", help, standing.outbox_open);
+        let help = "Seconds since the claim or reversal of the oldest open outbox row; 0 if there is none.";
+        let now = state.ledger.now();
+        let age_ms = now
+            .get()
+            .saturating_sub(standing.outbox_oldest.unwrap_or(now).get());
+        out.gauge("reward_ledger_outbox_oldest_age_seconds", help, age_ms / 1_000);
         out.gauge("reward_ledger_outbox_dead", "Dead letters.", standing.outbox_dead);
         let (help, count) = (
             "Unsettled payment contradictions.",

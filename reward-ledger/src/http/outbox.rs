@@ -75,15 +75,15 @@ struct RetryRequest {
     reason: Option<json::Reason>,
 }
 
-/// Requeue a dead letter; a reason also resends one that was discarded or may have been delivered
+/// Requeue a dead letter; a reason also resends a row that was discarded or delivered, or may have been
 #[utoipa::path(
     post, path = "/v1/outbox/{delivery_id}/retry", operation_id = "retryDelivery",
     params(("delivery_id" = json::Id, Path)), request_body = Option<RetryRequest>,
     responses(
         (status = 200, description = "The outbox row", body = json::Delivery),
         (status = 404),
-        (status = 409, description = "The row is not a dead letter (delivery-state), was discarded and no reason is \
-            given (delivery-discarded), is a grant that was reversed (delivery-taken-back), or reverses an \
+        (status = 409, description = "The row is open, or delivered and no new reason is given (delivery-state), was \
+            discarded and no reason is given (delivery-discarded), is a grant that was reversed (delivery-taken-back), or reverses an \
             undelivered grant (delivery-held)"),
     ),
 )]
@@ -100,7 +100,7 @@ pub(super) async fn retry(
     })
 }
 
-/// Discard a dead letter
+/// Discard a dead letter or a pending row
 #[utoipa::path(
     post, path = "/v1/outbox/{delivery_id}/discard", operation_id = "discardDelivery",
     params(("delivery_id" = json::Id, Path)), request_body = ReasonRequest,

@@ -48,6 +48,9 @@ impl Ledger {
     /// Like [`Ledger::retry_delivery`], but also sends a discarded row, or one that may have been applied and whose key may
     /// have expired. It is not sent if a status query confirms that it was applied. The reason is stored.
     ///
+    /// It also resends a delivered row that the target did not really apply, without a status query. That needs a reason
+    /// other than the stored one, so repeating a call does not resend the row again.
+    ///
     /// # Errors
     /// As for [`Ledger::retry_delivery`].
     ///
@@ -57,7 +60,8 @@ impl Ledger {
         self.amend(id, Amendment::Resend(reason)).await
     }
 
-    /// Closes a dead letter without delivering it. The row and the reason are kept.
+    /// Closes a dead letter or a pending row without delivering it. A row in flight is [refused](Amended::Refused).
+    /// The row and the reason are kept.
     ///
     /// # Errors
     /// As for [`Ledger::retry_delivery`].
@@ -72,7 +76,7 @@ impl Ledger {
     /// with [`Pruned::next`] until that is `None`.
     ///
     /// A pruned row still reads as delivered, with the note `pruned`, no tries, and a time no earlier than its delivery.
-    /// Reversals and undelivered rows are kept.
+    /// Reversals, undelivered rows and rows that were resent with a reason are kept.
     ///
     /// # Errors
     /// [`StoreError`]. It is safe to repeat the call.
@@ -102,18 +106,27 @@ impl Amended {
         let (kind, why, row) = match self {
             Self::Done(_) | Self::NotFound => return None,
             Self::Refused(row) => {
+                use crate::types::DeliveryState;
                 let state = row.progress.state();
-                let remedy = if state.is_open() {
-                    "wait for the publisher to finish it"
-                } else {
-                    "it needs no action"
+                let remedy = match (state, row.progress.resend_reason()) {
+                    (DeliveryState::Pending { .. }, _) => "wait for the publisher to finish it",
+                    (DeliveryState::Leased { .. }, _) => {
+                        "it is in flight, so try again when its request has ended"
+                    }
+                    (DeliveryState::Delivered { .. }, None) => {
+                        "if the target did not apply it, give a reason to resend it"
+                    }
+                    (DeliveryState::Delivered { .. }, Some(_)) => {
+                        "it was already resent; another resend needs a new reason"
+                    }
+                    (DeliveryState::Dead { .. } | DeliveryState::Discarded { .. }, _) => "it needs no action",
                 };
                 let why = format!("the delivery is {}, not a dead letter; {remedy}", state.name());
                 return Some(("delivery-state", why, row));
             }
             Self::TakenBack(row) => (
                 "delivery-taken-back",
-                "this grant was reversed, and its reversal would not follow it; discard the grant",
+                "this grant was reversed, and its reversal would not follow it; discard the grant if it is a dead letter",
                 row,
             ),
             Self::Unexplained(row) => (

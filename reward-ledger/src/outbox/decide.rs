@@ -51,7 +51,7 @@ pub struct Reply {
     pub answer: Answer,
     /// The minimum delay before the next try. It is cut short at the give-up time.
     pub retry_after: Option<Duration>,
-    /// With [`Answer::Unreachable`]: the credentials were rejected. The publisher pauses, and the try does not count.
+    /// With [`Answer::Unreachable`]: the credentials were rejected. The try does not count, and many such tries slow the publisher.
     pub unauthorized: bool,
 }
 

@@ -195,6 +195,7 @@ pub(crate) fn http_client(url: &Url, roots: Vec<Certificate>) -> reqwest::Client
     // Another part of the process may have chosen one already; then that one is used.
     let _chosen = rustls::crypto::ring::default_provider().install_default();
     let client = Client::builder()
+        .user_agent(concat!("reward-ledger/", env!("CARGO_PKG_VERSION")))
         .redirect(redirect::Policy::none())
         .connect_timeout(CONNECT_TIMEOUT)
         .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);

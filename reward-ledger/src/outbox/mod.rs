@@ -19,7 +19,10 @@ mod guard;
 mod http_exchange;
 #[cfg(feature = "http-target")]
 mod http_target;
+#[cfg(test)]
+mod load_tests;
 mod memory_target;
+mod pace;
 mod policy;
 mod publisher;
 #[cfg(feature = "http-target")]

@@ -20,6 +20,7 @@ pub struct PublishPolicy {
     pub(super) backoff_cap: Duration,
     pub(super) poll_every: Duration,
     pub(super) rows_in_flight_max: usize,
+    pub(super) concurrency: Option<usize>,
     pub(super) has_status: bool,
 }
 
@@ -40,6 +41,7 @@ impl PublishPolicy {
                 backoff_cap: Duration::from_secs(60),
                 poll_every: Duration::from_millis(100),
                 rows_in_flight_max: 256,
+                concurrency: None,
                 has_status: true,
             },
         }
@@ -149,6 +151,13 @@ impl PublishPolicyBuilder {
         self
     }
 
+    /// Sets how many deliveries are sent at once, from 1 to [`LEASED_ROWS_MAX`], within [`Self::rows_in_flight_max`].
+    /// Default: 16, and more while the target confirms them quickly.
+    pub const fn concurrency(mut self, deliveries: usize) -> Self {
+        self.policy.concurrency = Some(deliveries);
+        self
+    }
+
     /// Builds the policy.
     ///
     /// # Errors
@@ -190,11 +199,15 @@ impl PublishPolicyBuilder {
         if policy.tries_max == 0 {
             return says("the maximum number of tries must be at least 1".to_owned());
         }
-        if !(1..=LEASED_ROWS_MAX).contains(&policy.rows_in_flight_max) {
-            return says(format!(
-                "the number of rows in flight must be from 1 to {LEASED_ROWS_MAX}, not {}",
-                policy.rows_in_flight_max
-            ));
+        for (name, count) in [
+            ("concurrency", policy.concurrency.unwrap_or(1)),
+            ("number of rows in flight", policy.rows_in_flight_max),
+        ] {
+            if !(1..=LEASED_ROWS_MAX).contains(&count) {
+                return says(format!(
+                    "the {name} must be from 1 to {LEASED_ROWS_MAX}, not {count}"
+                ));
+            }
         }
         Ok(policy)
     }

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::task::{self, JoinError, JoinSet};
 use tracing::Instrument as _;
 
+use super::pace::{Pace, Try};
 use super::policy::PublishPolicy;
 use super::run::{Courier, Tokio, is_within, random};
 use super::target::Target;
@@ -24,8 +25,6 @@ use crate::types::{
 
 /// The wait after a store that did not answer.
 const STORE_PAUSE: Duration = Duration::from_millis(500);
-/// No rows are leased for this long after the target has rejected the credentials, unless it accepts another row.
-const UNAUTHORIZED_PAUSE: Duration = Duration::from_secs(1);
 /// Tries that will be repeated are logged this often at the most.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
@@ -124,7 +123,8 @@ impl Publisher {
             rows_of: HashMap::new(),
             rows_in_flight: 0,
             unreadable: Vec::new(),
-            unauthorized_at: None,
+            pace: Pace::new(&policy),
+            rounds: 0,
             warned: [None; 2],
             tell,
         };
@@ -181,12 +181,13 @@ struct Task {
     territory: Territory,
     under_way: JoinSet<Vec<Keyed>>,
     /// How many rows each task has: one that panics settles none, and they are no longer in flight all the same.
-    rows_of: HashMap<task::Id, usize>,
+    rows_of: HashMap<task::Id, (usize, Try)>,
     rows_in_flight: usize,
     /// What was last passed over, in words.
     unreadable: Vec<String>,
-    /// When the target last rejected the credentials, if it has accepted no row since.
-    unauthorized_at: Option<UnixMillis>,
+    pace: Pace,
+    /// Leases so far. Each begins with another partition, because a small one is filled from the first few.
+    rounds: usize,
     /// When a failed try was last logged: for other causes, and for rejected credentials.
     warned: [Option<UnixMillis>; 2],
     tell: watch::Sender<Published>,
@@ -256,7 +257,13 @@ impl Task {
                 (error.id(), Vec::new())
             }
         };
-        let rows = self.rows_of.remove(&id).unwrap_or_default();
+        let (rows, tried) = self.rows_of.remove(&id).unwrap_or((0, Try::First));
+        if let Some((_, last)) = settlements
+            .iter()
+            .rfind(|(_, it)| it.verdict != Verdict::Released)
+        {
+            self.pace.ended(tried, last, self.courier.ledger.now());
+        }
         self.rows_in_flight = self.rows_in_flight.saturating_sub(rows);
         settlements
     }
@@ -267,24 +274,23 @@ impl Task {
     }
 
     async fn lease(&mut self) -> Result<Found, StoreError> {
-        if is_within(
-            self.unauthorized_at,
-            UNAUTHORIZED_PAUSE,
-            self.courier.ledger.now(),
-        ) {
+        let (policy, at) = (&self.courier.policy, self.courier.ledger.now());
+        let room = self.pace.room(self.rows_of.values().map(|(_, tried)| *tried), at);
+        if room == 0 {
             return Ok(Found::Nothing);
         }
-        let shares = self.territory.shares();
+        let mut shares = self.territory.shares();
         if shares.is_empty() {
             self.count(|published| published.idle_rounds += 1);
             return Ok(Found::Nothing);
         }
-        let policy = &self.courier.policy;
-        let at = self.courier.ledger.now();
+        self.rounds = self.rounds.wrapping_add(1);
+        let first = self.rounds % shares.len();
+        shares.rotate_left(first);
         let request = LeaseRequest {
             owner: self.id.clone(),
             shares,
-            rows_max: policy.rows_in_flight_max.saturating_sub(self.rows_in_flight),
+            rows_max: room.min(policy.rows_in_flight_max.saturating_sub(self.rows_in_flight)),
             at,
             until: at.after(policy.lease_for),
         };
@@ -317,9 +323,15 @@ impl Task {
             self.count(|published| published.idle_rounds += 1);
             return Ok(Found::Nothing);
         }
-        self.rows_in_flight = self.rows_in_flight.saturating_add(leased.deliveries.len());
+        self.start(leased.deliveries);
+        Ok(Found::Rows)
+    }
+
+    /// Starts one task for each player.
+    fn start(&mut self, leased: Vec<Delivery>) {
+        self.rows_in_flight = self.rows_in_flight.saturating_add(leased.len());
         let mut players: BTreeMap<_, Vec<Delivery>> = BTreeMap::new();
-        for delivery in leased.deliveries {
+        for delivery in leased {
             players
                 .entry(delivery.receipt.player().key())
                 .or_default()
@@ -327,14 +339,17 @@ impl Task {
         }
         for deliveries in players.into_values() {
             let rows = deliveries.len();
+            let tried = match deliveries.iter().any(|row| row.progress.tries() > 0) {
+                true => Try::Repeated,
+                false => Try::First,
+            };
             let keys: Vec<_> = deliveries.iter().map(Delivery::idempotency_key).collect();
             let settlements = self.courier.clone().deliver_all(deliveries);
             let task = self
                 .under_way
                 .spawn(async { keys.into_iter().zip(settlements.await).collect() });
-            self.rows_of.insert(task.id(), rows);
+            self.rows_of.insert(task.id(), (rows, tried));
         }
-        Ok(Found::Rows)
     }
 
     /// Writes verdicts. If that fails the rows stay leased until their time is over, and are tried again by somebody.
@@ -374,21 +389,19 @@ impl Task {
         }
     }
 
-    /// Logs a verdict that was written, and pauses or resumes leasing.
+    /// Logs a verdict that was written.
     fn observe(&mut self, key: &str, settlement: &Settlement) {
         let (id, now) = (settlement.id, self.courier.ledger.now());
         match &settlement.verdict {
-            Verdict::Delivered => self.unauthorized_at = None,
             Verdict::Dead { doubt, note } => {
                 tracing::error!(%id, key, outcome = doubt.name(), %note, "{DEAD_LETTER}");
             }
             Verdict::Again { note, .. } | Verdict::Unheard { note, .. } => {
                 let [other, credentials] = &mut self.warned;
                 let (warned, message) = if settlement.unauthorized {
-                    self.unauthorized_at = Some(now);
                     (
                         credentials,
-                        "the target rejected the credentials; deliveries pause and retry until they are updated",
+                        "the target rejected the credentials; the row is retried until they are updated or it is discarded",
                     )
                 } else {
                     (other, "delivery failed and will be retried")
@@ -398,7 +411,7 @@ impl Task {
                     tracing::warn!(%id, key, %note, "{message}");
                 }
             }
-            Verdict::Released => {}
+            Verdict::Delivered | Verdict::Released => {}
         }
     }
 

@@ -41,7 +41,7 @@ impl Clock for PausedClock {
     }
 }
 
-fn ledger() -> Ledger {
+pub(super) fn ledger() -> Ledger {
     Ledger::builder(MemoryStore::new())
         .clock(PausedClock::new())
         .open()
@@ -77,7 +77,7 @@ impl Target for Shared {
     }
 }
 
-async fn claim(ledger: &Ledger, player: i64, event: &str) {
+pub(super) async fn claim(ledger: &Ledger, player: i64, event: &str) {
     let fence = Fence::new(LeaseName::new("lock").unwrap(), FenceToken::new(1).unwrap());
     let event = RewardEventId::parse(event).unwrap();
     let claim = Claim::builder(fence, player, event, 500)

@@ -131,7 +131,8 @@ pub(crate) enum Amendment {
 pub enum Amended {
     /// The row was changed.
     Done(Delivery),
-    /// The row is unchanged: only a dead letter can be discarded, and only a dead or discarded row retried.
+    /// The row is unchanged: an open row cannot be retried, a delivered one only with a new reason, and only a pending row or
+    /// a dead letter can be discarded.
     Refused(Delivery),
     /// The row is unchanged: its reversal is closed or may have been applied, so the grant would never be undone.
     TakenBack(Delivery),
@@ -151,6 +152,8 @@ pub struct Standing {
     pub last: ClaimId,
     /// Outbox rows that are pending or leased.
     pub outbox_open: u64,
+    /// When the claim or reversal of the first such row was recorded.
+    pub outbox_oldest: Option<UnixMillis>,
     /// Dead letters.
     pub outbox_dead: u64,
     /// Payment attempts with an unsettled contradiction.

@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use super::schema::{Index, Key, Range, Row};
 use crate::error::StorageFailure;
-use crate::types::Receipt;
+use crate::types::{ClaimId, Partition, Receipt};
 
 /// A change to one row.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,6 +48,19 @@ pub(crate) trait Rows {
 
     /// The first `rows_max` rows of a range, or of its part after a key.
     fn scan(&self, range: &Range, after: Option<&Key>, rows_max: usize) -> Result<Vec<Row>, StorageFailure>;
+
+    /// The lowest id of an open outbox row. An overlay's writes do not count.
+    fn first_open(&self) -> Result<Option<ClaimId>, StorageFailure> {
+        let mut firsts = Vec::new();
+        for partition in Partition::all() {
+            for head in self.scan(&Range::Due(partition), None, usize::MAX)? {
+                if let Row::Index(Index::Due(_, player)) = head {
+                    firsts.extend(self.scan(&Range::Open(player), None, 1)?);
+                }
+            }
+        }
+        Ok(firsts.iter().filter_map(|row| row.key().last_id()).min())
+    }
 
     /// The number of attempts that [`Range::StoredAttempts`] leaves out.
     fn derived_attempts(&self) -> u64 {
@@ -161,6 +174,10 @@ impl Rows for Overlay<'_> {
         // Every removed row may hide one of the base, so that many more are read.
         let base = self.base.scan(range, after, rows_max.saturating_add(removed))?;
         Ok(merge(base, written, rows_max))
+    }
+
+    fn first_open(&self) -> Result<Option<ClaimId>, StorageFailure> {
+        self.base.first_open()
     }
 
     fn derived_attempts(&self) -> u64 {

@@ -19,6 +19,7 @@ mod program;
 mod publishing;
 mod reconciling;
 mod remote;
+mod resolving;
 mod secrets;
 mod service;
 mod sheets;

@@ -17,6 +17,10 @@ pub(crate) enum Mood {
     Well,
     /// 422, for good.
     Refuses,
+    /// 200, without applying the delivery.
+    Pretends,
+    /// 403 for an event called `forbidden`.
+    ForbidsOne,
 }
 
 #[derive(Debug)]
@@ -25,6 +29,7 @@ struct Books {
     /// How often each key was done, and under which token last.
     done: BTreeMap<String, (u32, String)>,
     refused: u32,
+    user_agent: String,
 }
 
 /// A running server. It ends with the process.
@@ -84,6 +89,7 @@ impl Outside {
             mood,
             done: BTreeMap::new(),
             refused: 0,
+            user_agent: String::new(),
         };
         let outside = Self {
             address: socket.local_addr().unwrap(),
@@ -124,6 +130,11 @@ impl Outside {
         waited.unwrap().0.refused
     }
 
+    /// The `User-Agent` of the last request.
+    pub(crate) fn user_agent(&self) -> String {
+        self.books.0.lock().unwrap().user_agent.clone()
+    }
+
     /// One request, one answer.
     fn answer(&self, socket: impl Read + Write) -> std::io::Result<()> {
         let mut socket = BufReader::new(socket);
@@ -140,6 +151,7 @@ impl Outside {
         let said = |name: &str| headers.get(name).cloned().unwrap_or_default();
         let mut body = vec![0; said("content-length").parse().unwrap_or(0)];
         socket.read_exact(&mut body)?;
+        self.books.0.lock().unwrap().user_agent = said("user-agent");
         let status = self.status_of(&first, &said("idempotency-key"), &said("fence-token"));
         let answer = format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
         socket.get_mut().write_all(answer.as_bytes())?;
@@ -156,7 +168,9 @@ impl Outside {
             };
         }
         let status = match books.mood {
-            Mood::Well => {
+            Mood::Pretends => "200 OK",
+            Mood::ForbidsOne if key.ends_with("/forbidden") => "403 Forbidden",
+            Mood::Well | Mood::ForbidsOne => {
                 let done = books.done.entry(key.to_owned()).or_default();
                 *done = (done.0 + 1, token.to_owned());
                 "200 OK"

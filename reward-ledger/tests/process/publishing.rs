@@ -45,10 +45,6 @@ fn dead_letters_are_listed_retried_and_discarded(store: &str) {
     refused(&outbox(store, &["retry", "1"]), "pending");
     let none = outbox(store, &["list"]);
     assert_eq!((none.code, none.stdout.as_str()), (Some(0), ""), "{none:#?}");
-    refused(
-        &outbox(store, &["discard", "1", "--reason", "too early"]),
-        "pending",
-    );
 
     let serving = Serving::start_with(store, &target);
     listed(&serving, "dead");

@@ -266,6 +266,41 @@ pub(super) async fn a_reversal_waits_until_the_outcome_of_its_grant_is_known(ope
     is_sound(&ledger).await;
 }
 
+pub(super) async fn the_oldest_open_row_is_known(open: LedgerBuilder) {
+    let clock = ManualClock::at(0);
+    let ledger = open.clock(clock.clone()).open();
+    let oldest = async || {
+        let standing = ledger.standing().await.ok();
+        standing.map(|standing| standing.outbox_oldest.map(UnixMillis::get))
+    };
+    assert_eq!(oldest().await, Some(None));
+    for id in 1..=70 {
+        clock.set(id);
+        applied(claim(&ledger, gold(1, -id.cast_signed(), "a")).await);
+    }
+    clock.set(71);
+    assert!(
+        ledger
+            .reverse(-1, &event("a"), reason("a chargeback"))
+            .await
+            .is_ok()
+    );
+    for id in 1..=71 {
+        assert_eq!(oldest().await, Some(Some(id)));
+        let discarded = ledger
+            .discard_delivery(ClaimId::new(id), reason("withdrawn"))
+            .await;
+        assert!(matches!(discarded, Ok(Amended::Done(_))), "{discarded:?}");
+    }
+    assert_eq!(oldest().await, Some(None));
+    let resent = ledger
+        .resend_delivery(ClaimId::new(65), reason("a mistake"))
+        .await;
+    assert!(matches!(resent, Ok(Amended::Done(_))), "{resent:?}");
+    assert_eq!(oldest().await, Some(Some(65)));
+    is_sound(&ledger).await;
+}
+
 /// The notes are those that version 0.1.0 wrote.
 pub(super) async fn old_dead_letters_show_no_url_and_no_unverified_outcome(open: LedgerBuilder) {
     let ledger = four_claims(open).await;

@@ -103,6 +103,7 @@ async fn check_support_and_purchases(fresh: &impl AsyncFn() -> LedgerBuilder) {
     purchases::a_void_and_a_grant_never_both_stand(fresh().await).await;
     purchases::a_bundle_is_granted_and_cancelled_whole(fresh().await).await;
     purchases::an_import_keeps_voids_and_source_keys(fresh().await, fresh().await).await;
+    dead_letters::the_oldest_open_row_is_known(fresh().await).await;
     retention::pruning_keeps_claims_replays_audits_and_exports_whole(fresh().await, fresh().await).await;
 }
 

@@ -145,8 +145,11 @@ impl Changes {
                 self.pruned.push(id, delivered_by);
                 self.pruned.stored += u64::from(before.is_some());
             }
-            (None, Some(before)) => self.outbox_moved.push(id, &before, row),
-            (None, None) => self.outbox.push(id, row),
+            (None, Some(before)) if delivery::pruned_by(&before.progress()).is_none() => {
+                self.outbox_moved.push(id, &before, row);
+            }
+            // A pruned row that is resent is stored again. It stays in its run, and is never pruned a second time.
+            (None, _) => self.outbox.push(id, row),
         }
         Ok(())
     }

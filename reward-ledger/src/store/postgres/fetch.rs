@@ -264,11 +264,12 @@ impl Found {
         for row in &self.ledger {
             put_ledger(rows, row)?;
         }
-        for row in &self.outbox {
-            further.extend(put_outbox(rows, row)?);
-        }
         for row in &self.pruned {
             further.extend(put_pruned(rows, row)?);
+        }
+        // A row that was resent replaces its pruned form.
+        for row in &self.outbox {
+            further.extend(put_outbox(rows, row)?);
         }
         for row in &self.reversals {
             further.push(put_reversal(rows, row, 0)?);

@@ -5,7 +5,7 @@
 //! fails, is the lane's business.
 
 use super::changes::Changes;
-use super::decode::column;
+use super::decode::{column, time};
 use super::fetch::{self, Hold};
 use super::link::{Link, Params, insert_claims};
 use super::rows::{LoadedRows, OpenRows};
@@ -324,13 +324,14 @@ pub(super) async fn standing(link: &Link, wait: Wait) -> Result<Standing, Troubl
     }
     let counted = link.rows(action, sql::COUNT_OUTBOX, &[]).await?;
     link.roll_back().await?;
-    let (open, dead, contradicted) = match counted.first() {
-        Some(row) => (column(row, 0)?, column(row, 1)?, column(row, 2)?),
-        None => (0, 0, 0),
+    let (open, dead, contradicted, oldest) = match counted.first() {
+        Some(row) => (column(row, 0)?, column(row, 1)?, column(row, 2)?, column(row, 3)?),
+        None => (0, 0, 0, None),
     };
     Ok(Standing {
         last: ClaimId::new(begun.last),
         outbox_open: number("outbox", open)?,
+        outbox_oldest: oldest.map(|at| time("outbox", at)).transpose()?,
         outbox_dead: number("outbox", dead)?,
         payments_contradicted: number("payment attempt", contradicted)?,
     })

@@ -30,7 +30,10 @@ pub(super) const LAST_NUMBER: &str = "SELECT CASE WHEN is_called THEN last_value
 pub(super) const COUNT_OUTBOX: &str = "SELECT (SELECT count(*) FROM reward_outbox WHERE due_ms IS NOT NULL), \
      (SELECT count(*) FROM reward_outbox WHERE state = 'dead'), \
      (SELECT count(*) FROM payment_attempt WHERE contradicted_at_ms IS NOT NULL AND settled_at_ms IS NULL \
-       AND status IN ('approved', 'failed'))";
+       AND status IN ('approved', 'failed')), \
+     (SELECT coalesce((SELECT recorded_at_ms FROM reward_claim WHERE claim_id = id), \
+         (SELECT at_ms FROM reward_reversal WHERE reversal_id = id)) \
+       FROM (SELECT min(claim_id) AS id FROM reward_outbox_head) AS first)";
 
 /// Draws `count` consecutive numbers and returns the first and the last.
 ///

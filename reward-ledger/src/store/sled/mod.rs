@@ -23,6 +23,7 @@ mod group;
 #[cfg(target_os = "linux")]
 mod growth_tests;
 mod hold;
+mod id_set;
 mod index;
 #[cfg(test)]
 mod layout_tests;

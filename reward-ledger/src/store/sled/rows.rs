@@ -8,6 +8,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use super::grant::{self, GRANTS, Grant};
+use super::id_set::IdSet;
 use super::index::CompactMap;
 use super::receipts::Receipts;
 use super::tree::Tree;
@@ -30,6 +31,8 @@ pub(super) struct SledRows {
     tree: Tree,
     /// The keys of derived rows, all [`Index::Open`] entries, and all [`Index::Due`] entries, which are never stored.
     index: CompactMap,
+    /// The ids of the [`Index::Open`] entries, which the index orders by player.
+    open: IdSet,
     receipts: Receipts,
     /// Entries that are about to be added to the index.
     staged: Vec<(Vec<u8>, u64)>,
@@ -47,6 +50,7 @@ impl SledRows {
             tree: Tree(db),
             receipts,
             index: CompactMap::new(),
+            open: IdSet::default(),
             staged: Vec::new(),
             stored_kinds: [true; 256],
             grants: 0,
@@ -119,6 +123,7 @@ impl SledRows {
     }
 
     fn stage(&mut self, key: Vec<u8>, value: u64) {
+        open_id(&key).into_iter().for_each(|id| self.open.insert(id));
         self.staged.push((key, value));
         if self.staged.len() == STAGED_MAX {
             self.index.append(&mut self.staged);
@@ -156,11 +161,13 @@ impl SledRows {
         for (key, write) in writes {
             let Write::Put(row) = write else {
                 self.index.remove(&key);
+                open_id(&key).into_iter().for_each(|id| self.open.remove(id));
                 batch.extend(self.may_store(&key).then_some((key, None)));
                 continue;
             };
             if let Row::Index(Index::Open(..) | Index::Due(..)) = row {
                 self.index.insert(&key, 0);
+                open_id(&key).into_iter().for_each(|id| self.open.insert(id));
             }
             let grant = if let Row::Outbox(id, _) | Row::Index(Index::Open(_, id)) = row {
                 self.grant(id)?
@@ -250,6 +257,11 @@ impl SledRows {
     }
 }
 
+/// The id in the key of an [`Index::Open`] entry.
+fn open_id(key: &[u8]) -> Option<ClaimId> {
+    key.starts_with(b"q").then(|| Key::decode(key).last_id())?
+}
+
 const fn slot(id: ClaimId) -> usize {
     let [low, high, ..] = id.get().to_le_bytes();
     u16::from_le_bytes([low, high]) as usize % RECENT_GRANTS
@@ -296,6 +308,10 @@ impl Rows for SledRows {
         let offset = self.index.get(&Key::Ledger(receipt.player().key(), id).encode());
         let packed = offset.map(|offset| self.receipts.get(offset)).transpose()?;
         Ok(packed.as_ref() == Some(receipt) && self.stored(&Key::Outbox(id).encode())?.is_none())
+    }
+
+    fn first_open(&self) -> Result<Option<ClaimId>, StorageFailure> {
+        Ok(self.open.first())
     }
 
     fn derived_attempts(&self) -> u64 {

@@ -67,6 +67,11 @@ impl<'a> Transaction<'a> {
         Ok(Standing {
             last: self.last_number(),
             outbox_open: self.head.outbox_open,
+            outbox_oldest: match self.oldest_open() {
+                // The audit reports a corrupt row.
+                Err(failure) if failure.is_of_one_request() => None,
+                oldest => oldest?,
+            },
             outbox_dead: self.head.outbox_dead,
             payments_contradicted: self.rows.scan(&Range::Contradicted, None, usize::MAX)?.len() as u64,
         })

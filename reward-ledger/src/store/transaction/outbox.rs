@@ -116,6 +116,17 @@ impl Transaction<'_> {
         })
     }
 
+    /// When the claim or reversal of the first open row was recorded.
+    pub(super) fn oldest_open(&self) -> Result<Option<UnixMillis>, StorageFailure> {
+        let Some(id) = self.rows.first_open()? else {
+            return Ok(None);
+        };
+        let (_, row) = listed_outbox_row(&self.rows, &Key::Outbox(id))?;
+        let delivery = join_delivery(&self.rows, id, &row)?;
+        let reversed_at = delivery.reversal.map(|reversal| reversal.recorded_at);
+        Ok(Some(reversed_at.unwrap_or(delivery.receipt.recorded_at())))
+    }
+
     /// The outbox row that reverses this row, if it is a grant and was reversed.
     fn reversal_row(
         &self,
