@@ -69,6 +69,11 @@ pub(crate) async fn yield_sometimes() {
     tokio::task::coop::consume_budget().await;
 }
 
+/// Whether the caller has used up Tokio's budget, so that sockets are pending even if they have input.
+pub(crate) fn must_yield() -> bool {
+    !tokio::task::coop::has_budget_remaining()
+}
+
 /// A task's time on its thread, for loops whose cost a client decides.
 pub(crate) struct TimeSlice<R: Rt>(R::Instant);
 

@@ -6,7 +6,7 @@ use std::future::poll_fn;
 use std::pin::pin;
 
 use crate::api::store::LeaseStore;
-use crate::runtime::{AsyncRuntime, Tokio};
+use crate::runtime::{AsyncRuntime, Tokio, must_yield};
 
 /// Awaits `input`. If it had to wait, there was no older input, and the handle's `received_at` advances.
 ///
@@ -20,7 +20,7 @@ pub(super) async fn timed<T>(
     let (mut input, mut was_empty) = (pin!(input), false);
     let output = poll_fn(|context| {
         let poll = input.as_mut().poll(context);
-        was_empty |= poll.is_pending() && tokio::task::coop::has_budget_remaining();
+        was_empty |= poll.is_pending() && !must_yield();
         poll
     })
     .await;
