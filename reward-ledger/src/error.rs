@@ -122,6 +122,9 @@ pub enum StoreError {
         /// The row limit.
         rows_max: usize,
     },
+    /// A value in the request is invalid. Nothing was applied.
+    #[error(transparent)]
+    Field(#[from] InvalidField),
 }
 
 impl StoreError {
@@ -131,7 +134,7 @@ impl StoreError {
         match self {
             Self::Stalled { .. } => true,
             Self::Unavailable { failure, .. } => !matches!(**failure, StorageFailure::CorruptRow { .. }),
-            Self::Closed | Self::Stopped { .. } | Self::Full { .. } => false,
+            Self::Closed | Self::Stopped { .. } | Self::Full { .. } | Self::Field(_) => false,
         }
     }
 
@@ -144,7 +147,7 @@ impl StoreError {
             | Self::Unavailable { certainty, .. } => {
                 matches!(certainty, Certainty::Unknown)
             }
-            Self::Closed | Self::Full { .. } => false,
+            Self::Closed | Self::Full { .. } | Self::Field(_) => false,
         }
     }
 
@@ -165,7 +168,8 @@ impl StoreError {
             | Self::Closed
             | Self::Stopped { .. }
             | Self::Stalled { .. }
-            | Self::Full { .. } => None,
+            | Self::Full { .. }
+            | Self::Field(_) => None,
         }
     }
 

@@ -83,7 +83,8 @@ mod types;
 
 pub use crate::core::{
     BatchOutcome, ClaimOutcome, ConflictSubject, Judgement, PaymentField, PaymentOutcome, PaymentReport,
-    PaymentWitness, RefusedClaim, ReportOutcome, ReversalOutcome, VoidOutcome,
+    PaymentWitness, RefusedClaim, ReportOutcome, ReversalOutcome, SourceVoidOutcome, VoidOutcome,
+    VoidRefusal,
 };
 #[cfg(feature = "server")]
 pub use archive::{Exporter, ImportError, import};
@@ -95,7 +96,7 @@ pub use event_id::{EventIdBuilder, EventParts, InvalidEventId, RandomLook, Rewar
 #[cfg(feature = "server")]
 pub use http::{Access, BearerTokens, Service, ServiceError};
 pub use lease_core::{Fence, FenceToken, LeaseName};
-pub use ledger::{ClaimFilter, ItemTotal, Ledger, Reversals, Selected};
+pub use ledger::{ClaimFilter, CountedReversals, ItemTotal, Ledger, Reversals, Selected};
 #[cfg(feature = "lease-guard")]
 pub use outbox::LeaseGuard;
 pub use outbox::{
@@ -119,5 +120,5 @@ pub use types::{
     DeliveryProgress, DeliveryState, Doubt, FenceReset, FenceState, Finding, FoundBy, InvalidClaim,
     InvalidField, InvalidReceipt, Item, Note, OrderId, Partition, PaymentAttempt, PaymentResult,
     PaymentStart, PaymentStatus, PlayerId, PublisherId, Reason, Receipt, Reversal, Settled, Settlement,
-    UnixMillis, Verdict, Void,
+    SourceVoid, UnixMillis, Verdict, Void,
 };

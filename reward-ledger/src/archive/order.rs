@@ -1,6 +1,7 @@
 //! The order of an export's rows: by table, then strictly ascending by key.
 
 use crate::json::BadField;
+use crate::store::records::{SOURCE_VOID_PLAYER, source_void_key};
 use crate::store::schema::Key;
 use crate::store::{Archived, ArchivedClaim};
 
@@ -36,6 +37,10 @@ impl AttemptOrder {
                 Key::Void(void.player.key(), void.event.canonical().to_owned()).encode(),
                 0,
             ),
+            Archived::Claim(ArchivedClaim::SourceVoided(void)) => {
+                let key = Key::Void(SOURCE_VOID_PLAYER, source_void_key(&void.source_key));
+                (1, 0, key.encode(), 0)
+            }
             Archived::Attempt(attempt) => {
                 let id = attempt.attempt.as_str();
                 let length = if self == Self::Length { id.len() } else { 0 };

@@ -10,7 +10,7 @@ use super::remote::Remote;
 use crate::core::{BatchOutcome, ClaimOutcome};
 use crate::event_id::RewardEventId;
 use crate::json::{self, Fields, Response};
-use crate::ledger::{ClaimFilter, Ledger, Reversals};
+use crate::ledger::{ClaimFilter, CountedReversals, Ledger, Reversals};
 use crate::limits::QUERY_ROWS_MAX;
 use crate::payout::Payer;
 use crate::store::{
@@ -76,6 +76,14 @@ fn merged(mut object: Value, more: Value) -> Value {
     object
 }
 
+fn reversal_request(filter: &ClaimFilter, reason: Option<&Reason>) -> Result<Value, Failure> {
+    Ok(json!({
+        "filter": json::without_nulls(json!(json::ClaimFilter::of(filter.clone())?)),
+        "reason": reason.map(Reason::as_str),
+        "dry_run": reason.is_none(),
+    }))
+}
+
 /// Gets one object; `None` if the service has no such `what`.
 async fn get<T: Response>(remote: &Remote, path: &[&str], what: &str) -> Result<Option<T>, Failure> {
     match remote.try_ask(remote.get(path, &Value::Null)).await? {
@@ -106,15 +114,7 @@ impl Backend {
             json!({ "items": Vec::from_iter(bundle.claims().iter().map(item)) }),
         );
         match remote.try_ask(remote.post(&["bundles"], &body)).await? {
-            Ok(mut granted) => {
-                let is_new = granted.get::<String>("outcome")? == "applied";
-                let outcome = if is_new {
-                    ClaimOutcome::Applied
-                } else {
-                    ClaimOutcome::Replayed
-                };
-                Ok(granted.objects("receipts")?.into_iter().map(outcome).collect())
-            }
+            Ok(mut granted) => Ok(Response::read(&mut granted)?),
             Err(problem) => {
                 let mut result = Fields::of(json!({ "outcome": problem.kind, "refusal": problem.body }))?;
                 Ok(Vec::from_iter(
@@ -155,12 +155,10 @@ impl Backend {
         after: Option<Cursor>,
     ) -> Result<Reversals, Failure> {
         let remote = remote!(self, ledger => ledger.reverse_matching(filter, reason, after).await?);
-        let body = json!({
-            "filter": json::ClaimFilter::of(filter.clone())?,
-            "reason": reason.map(Reason::as_str),
-            "dry_run": reason.is_none(),
-            "after": after.map(json::Cursor),
-        });
+        let body = merged(
+            reversal_request(filter, reason)?,
+            json!({ "after": after.map(json::Cursor) }),
+        );
         let mut page = remote.ask(remote.post(&["reversals"], &body)).await?;
         Ok(Reversals {
             claims: page.objects("claims")?,
@@ -168,19 +166,51 @@ impl Backend {
         })
     }
 
-    /// A [`json::VoidResult`].
+    pub(super) async fn reverse_exactly(
+        &self,
+        filter: &ClaimFilter,
+        reason: Option<&Reason>,
+        expected: u64,
+    ) -> Result<CountedReversals, Failure> {
+        let remote = remote!(self, ledger => ledger.reverse_exactly(filter, reason, expected).await?);
+        let body = merged(
+            reversal_request(filter, reason)?,
+            json!({ "expect": json::Count(expected) }),
+        );
+        Ok(match remote.try_ask(remote.post(&["reversals"], &body)).await? {
+            Err(problem) if problem.kind == "unexpected-count" => {
+                CountedReversals::Unexpected(Fields::of(problem.body)?.get::<json::Count>("matched")?.0)
+            }
+            page => CountedReversals::Done(page?.objects("claims")?),
+        })
+    }
+
+    /// A [`json::VoidResult`], or why the void was refused.
     pub(super) async fn void(
         &self,
         player: PlayerId,
         event: &RewardEventId,
         reason: Reason,
-    ) -> Result<Value, Failure> {
-        let remote = remote!(self, ledger => json!(json::VoidResult::from(&ledger.void(player, event, reason).await?)));
+    ) -> Result<Result<Value, String>, Failure> {
+        let remote = remote!(self, ledger => {
+            let result = json::VoidResult::try_from(ledger.void(player, event, reason).await?);
+            result.map(|result| json!(result)).map_err(|refusal| refusal.to_string())
+        });
         let request = remote.post(
             &["claims", &player.to_string(), event.as_str(), "void"],
             &json!({ "reason": reason.as_str() }),
         );
-        Ok(remote.ask(request).await?.into_value())
+        Ok(match remote.try_ask(request).await? {
+            Err(problem) if matches!(problem.kind.as_str(), "conflict" | "bad-field") => Err(problem.detail),
+            result => Ok(result?.into_value()),
+        })
+    }
+
+    /// A [`json::SourceVoidResult`].
+    pub(super) async fn void_source(&self, source_key: &str, reason: Reason) -> Result<Value, Failure> {
+        let remote = remote!(self, ledger => json!(json::SourceVoidResult::from(ledger.void_source(source_key, reason).await?)));
+        let body = json!({ "source_key": source_key, "reason": reason.as_str() });
+        Ok(remote.ask(remote.post(&["voids"], &body)).await?.into_value())
     }
 
     /// A [`json::Totals`].

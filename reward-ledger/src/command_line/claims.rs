@@ -14,6 +14,7 @@ use crate::store::ClaimRecord;
 use crate::types::{Amount, Claim, Item, PlayerId};
 
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
 pub(super) struct ClaimArgs {
     #[command(flatten)]
     common: Common,
@@ -44,6 +45,9 @@ pub(super) struct ClaimArgs {
     /// What paid for the reward, such as a transaction id; only one player can redeem it
     #[arg(long, value_name = "KEY")]
     source_key: Option<String>,
+    /// Let the source key pay for this event or bundle only
+    #[arg(long, requires = "source_key")]
+    source_once: bool,
     /// An entry to keep in the receipt; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = entry)]
     metadata: Vec<(String, String)>,
@@ -89,6 +93,9 @@ pub(super) async fn claim(args: ClaimArgs) -> Result<Ended, Failure> {
     if let Some(key) = args.source_key {
         claim = claim.source_key(key);
     }
+    if args.source_once {
+        claim = claim.source_once();
+    }
     for (key, value) in args.metadata {
         claim = claim.metadata(key, value);
     }
@@ -100,10 +107,12 @@ pub(super) async fn claim(args: ClaimArgs) -> Result<Ended, Failure> {
             _ => ledger.claim_bundle(&bundle).await?,
         };
         for outcome in &outcomes {
-            format.say(
-                &in_words(outcome),
-                &json!({ "outcome": outcome.name(), "answer": json::refused_outcome(outcome) }),
-            )?;
+            let (answer, reversal) = (
+                json::refused_outcome(outcome),
+                outcome.reversal().map(json::Reversal::from),
+            );
+            let line = json!({ "outcome": outcome.name(), "answer": answer, "reversal": reversal });
+            format.say(&in_words(outcome), &json::without_nulls(line))?;
         }
         Ok(match outcomes.iter().all(ClaimOutcome::is_accepted) {
             true => Ended::Done,

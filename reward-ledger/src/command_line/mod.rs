@@ -14,6 +14,7 @@ mod output;
 mod payout;
 mod publishing;
 mod remote;
+mod reversals;
 mod secrets;
 mod serve;
 mod sheet;
@@ -81,9 +82,9 @@ enum Command {
     /// Show a player's totals by item, net of reversals
     Totals(support::TotalsArgs),
     /// Reverse one claim, or all that match the filters
-    Reverse(support::ReverseArgs),
-    /// Cancel an event: reverse it if it was granted, and otherwise refuse its claim in future
-    Void(support::VoidArgs),
+    Reverse(reversals::ReverseArgs),
+    /// Cancel an event or a source key: reverse it if it was granted, and otherwise refuse its claim in future
+    Void(reversals::VoidArgs),
     /// Pay the rows of a CSV file, each at most once
     Payout(payout::PayoutArgs),
     /// List payment attempts
@@ -166,8 +167,8 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
         Command::Get(args) => claims::get(args).await,
         Command::Find(args) => support::find(args).await,
         Command::Totals(args) => support::totals(args).await,
-        Command::Reverse(args) => support::reverse(args).await,
-        Command::Void(args) => support::void(args).await,
+        Command::Reverse(args) => reversals::reverse(args).await,
+        Command::Void(args) => reversals::void(args).await,
         Command::Payout(args) => payout::payout(args).await,
         Command::Payments(args) => support::payments(args).await,
         Command::Audit(args) => audit::audit(args).await,

@@ -3,23 +3,27 @@
 use std::path::Path;
 use std::time::Duration;
 
-use reqwest::header::{ACCEPT, CONTENT_TYPE};
+use reqwest::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
 use reqwest::{Client, RequestBuilder, Response, Url};
 use serde_json::Value;
 
 use super::watched::{self, Watched};
 use super::{BadArguments, Failure};
+use crate::http::OPERATOR_HEADER;
 use crate::json::Fields;
 use crate::outbox::{http_client, parse_roots};
 
 /// The service answers or reports progress within 30 s, but an export waits for the one before it.
 const SILENCE_MAX: Duration = Duration::from_secs(600);
+/// The first of these variables that is set names the operator in the service's log.
+const OPERATOR_VARIABLES: [&str; 4] = ["REWARD_LEDGER_OPERATOR", "SUDO_USER", "USER", "LOGNAME"];
 
 /// A service.
 pub(super) struct Remote {
     client: Client,
     url: Url,
     token: Option<String>,
+    operator: Option<HeaderValue>,
 }
 
 /// A problem response.
@@ -29,7 +33,7 @@ pub(super) struct Problem {
     status: u16,
     /// The end of its type.
     pub(super) kind: String,
-    detail: String,
+    pub(super) detail: String,
     pub(super) body: Value,
 }
 
@@ -70,13 +74,29 @@ impl Remote {
             client: client.build()?,
             url,
             token: token.and_then(|file| file.value.into_iter().next()),
+            operator: OPERATOR_VARIABLES.iter().find_map(|name| {
+                HeaderValue::try_from(std::env::var(name).ok()?)
+                    .ok()
+                    .filter(|value| !value.is_empty())
+            }),
         })
     }
 
     fn url(&self, path: &[&str]) -> Url {
         let mut url = self.url.clone();
+        // A URL's path loses dot segments, tabs and line breaks. Only an event id or a resource can have them.
+        let is_lost = |id: &str| matches!(id, "." | "..") || id.contains(char::is_control);
         if let Ok(mut segments) = url.path_segments_mut() {
+            let path = path.iter().map(|id| if is_lost(id) { "-" } else { id });
             segments.pop_if_empty().push("v1").extend(path);
+        }
+        if let Some(id) = path.iter().find(|id| is_lost(id)) {
+            let name = if path.starts_with(&["fences"]) {
+                "resource"
+            } else {
+                "reward_event_id"
+            };
+            url.query_pairs_mut().append_pair(name, id);
         }
         url
     }
@@ -102,6 +122,9 @@ impl Remote {
     async fn send(&self, mut request: RequestBuilder) -> Result<Result<Response, Problem>, Failure> {
         if let Some(token) = &self.token {
             request = request.bearer_auth(token);
+        }
+        if let Some(operator) = &self.operator {
+            request = request.header(OPERATOR_HEADER, operator);
         }
         let response = request.send().await.map_err(failed)?;
         let status = response.status();

@@ -12,7 +12,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use super::backend::Backend;
 use super::publishing::PublishArgs;
 use super::watched::{Watched, token_forms};
-use super::{Common, Ended, Failure};
+use super::{BadArguments, Common, Ended, Failure};
 use crate::http::{Access, BearerTokens, Service};
 use crate::ledger::Ledger;
 use crate::outbox::spawn;
@@ -39,9 +39,17 @@ pub(super) struct ServeArgs {
         default_value = "127.0.0.1:7430"
     )]
     listen: SocketAddr,
-    /// File with the bearer token that clients must send; reloaded when it changes
+    /// File with the operator's bearer token, which allows everything; reloaded when it changes
     #[arg(long, env = "REWARD_LEDGER_TOKEN_FILE", value_name = "FILE")]
     token_file: Option<PathBuf>,
+    /// File with the applications' bearer token, which allows claims, voids, payments and reading single records
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_APP_TOKEN_FILE",
+        value_name = "FILE",
+        requires = "token_file"
+    )]
+    app_token_file: Option<PathBuf>,
     /// Server certificate (PEM); the service then accepts only HTTPS
     #[arg(
         long,
@@ -73,13 +81,7 @@ pub(super) struct ServeArgs {
 
 pub(super) async fn serve(args: ServeArgs) -> Result<Ended, Failure> {
     let hangup = signal(SignalKind::hangup())?;
-    let token_file = Watched::open(args.token_file.as_deref(), token_forms)?;
-    let mut token = token_file.map(|file| (BearerTokens::new(file.value.clone()), file));
-    let access = match (&token, args.insecure) {
-        (Some((tokens, _)), _) => Access::Tokens(tokens.clone()),
-        (None, true) => Access::Everybody,
-        (None, false) => Access::LoopbackOnly,
-    };
+    let (access, mut token_files) = open_access(&args)?;
     let tls = open_tls(&args)?;
     if tls.is_none() && !args.insecure && !args.listen.ip().is_loopback() {
         return Err(format!(
@@ -103,10 +105,10 @@ pub(super) async fn serve(args: ServeArgs) -> Result<Ended, Failure> {
     }
     let (publishing, mut target) = args.publish.start(&ledger)?.unzip();
     spawn(keep_reloading(hangup, move || {
-        if let Some((tokens, file)) = &mut token
-            && file.reload()
-        {
-            tokens.replace(file.value.clone());
+        for (tokens, file) in &mut token_files {
+            if file.reload() {
+                tokens.replace(file.value.clone());
+            }
         }
         if let Some(target) = &mut target {
             target.reload();
@@ -147,6 +149,30 @@ fn retention(text: &str) -> Result<Duration, String> {
         Ok(Duration::ZERO) => Err("must be above zero; omit the option to keep all rows".to_owned()),
         age => age.map_err(|error| error.to_string()),
     }
+}
+
+/// Tokens that the service accepts, and the file that they are reloaded from.
+type TokenFile = (BearerTokens, Watched<Vec<String>>);
+
+fn open_access(args: &ServeArgs) -> Result<(Access, Vec<TokenFile>), Failure> {
+    let mut files = Vec::new();
+    for path in [&args.token_file, &args.app_token_file] {
+        let file = Watched::open(path.as_deref(), token_forms)?;
+        files.extend(file.map(|file| (BearerTokens::new(file.value.clone()), file)));
+    }
+    let access = match files.as_slice() {
+        [] if args.insecure => Access::Everybody,
+        [] => Access::LoopbackOnly,
+        [(tokens, _)] => Access::Tokens(tokens.clone()),
+        [(_, one), (_, other), ..] if one.value.first() == other.value.first() => {
+            return Err(BadArguments("--token-file and --app-token-file must hold different tokens").into());
+        }
+        [(operator, _), (application, _), ..] => Access::Roles {
+            operator: operator.clone(),
+            application: application.clone(),
+        },
+    };
+    Ok((access, files))
 }
 
 fn open_tls(args: &ServeArgs) -> Result<Option<lease_tls::Server>, Failure> {

@@ -1,23 +1,20 @@
-//! `find`, `totals`, `reverse`, `void` and `payments`.
-
-use std::collections::BTreeMap;
+//! `find`, `totals` and `payments`.
 
 use clap::Args;
 use lease_core::{FenceToken, LeaseName};
 use serde_json::json;
 
 use super::claims::say_record;
-use super::opening::Intent;
-use super::output::{list, say_progress, text};
-use super::{BadArguments, Common, Ended, Failure, with_intent, with_ledger, with_ledger_read_only};
+use super::output::{list, text};
+use super::{Common, Ended, Failure, with_ledger_read_only};
 use crate::event_id::RewardEventId;
 use crate::json;
 use crate::ledger::ClaimFilter;
 use crate::store::PaymentQuery;
-use crate::types::{Item, PlayerId, Reason, UnixMillis};
+use crate::types::{Item, PlayerId, UnixMillis};
 
 #[derive(Debug, Args)]
-struct Filter {
+pub(super) struct Filter {
     /// Only claims of this player
     #[arg(long, allow_negative_numbers = true, value_parser = super::player)]
     player: Option<PlayerId>,
@@ -48,7 +45,7 @@ struct Filter {
 }
 
 impl Filter {
-    fn checked(self) -> Result<ClaimFilter, Failure> {
+    pub(super) fn checked(self) -> Result<ClaimFilter, Failure> {
         Ok(ClaimFilter {
             player: self.player,
             event: self
@@ -87,93 +84,6 @@ pub(super) async fn find(FindArgs { common, filter }: FindArgs) -> Result<Ended,
                 return Ok(Ended::Done);
             }
         }
-    })
-    .await
-}
-
-#[derive(Debug, Args)]
-pub(super) struct ReverseArgs {
-    #[command(flatten)]
-    common: Common,
-    #[command(flatten)]
-    filter: Filter,
-    /// Why the claims are reversed; stored and delivered with each reversal
-    #[arg(long, required_unless_present = "dry_run")]
-    reason: Option<String>,
-    /// List the claims and their totals, and change nothing
-    #[arg(long)]
-    dry_run: bool,
-}
-
-pub(super) async fn reverse(args: ReverseArgs) -> Result<Ended, Failure> {
-    let (filter, format) = (args.filter.checked()?, args.common.format());
-    if filter == ClaimFilter::default() {
-        return Err(
-            BadArguments("select the claims, as with --player and --event, or --event-prefix").into(),
-        );
-    }
-    let reason = args
-        .reason
-        .map(Reason::new)
-        .transpose()?
-        .filter(|_| !args.dry_run);
-    let intent = if args.dry_run { Intent::Read } else { Intent::Write };
-    with_intent(&args.common, intent, async |ledger| {
-        let (mut totals, mut after) = (BTreeMap::<_, (u64, i128)>::new(), None);
-        loop {
-            let page = ledger.reverse(&filter, reason.as_ref(), after).await?;
-            for claim in &page.claims {
-                format.say(
-                    &format!("{}: {}", claim.outcome(), claim.receipt),
-                    &json!(json::Selected::from(claim)),
-                )?;
-                let (claims, amount) = totals
-                    .entry((claim.outcome(), claim.receipt.item().clone()))
-                    .or_default();
-                *claims += 1;
-                *amount += i128::from(claim.receipt.amount().get());
-            }
-            after = page.next;
-            if after.is_none() {
-                break;
-            }
-        }
-        for ((outcome, item), (claims, amount)) in &totals {
-            say_progress(&format!("total {outcome}: {amount} {item} in {claims} claims"));
-        }
-        if totals.is_empty() {
-            say_progress("no claim matches");
-            return Ok(Ended::Refused);
-        }
-        Ok(Ended::Done)
-    })
-    .await
-}
-
-#[derive(Debug, Args)]
-pub(super) struct VoidArgs {
-    #[command(flatten)]
-    common: Common,
-    /// Player id
-    #[arg(allow_negative_numbers = true, value_parser = super::player)]
-    player: PlayerId,
-    /// Reward event id, in any spelling
-    event: String,
-    /// Why the event is cancelled; stored with the void or the reversal
-    #[arg(long)]
-    reason: String,
-}
-
-pub(super) async fn void(args: VoidArgs) -> Result<Ended, Failure> {
-    let (event, reason) = (
-        RewardEventId::parse_allowing_random_look(&args.event)?,
-        Reason::new(&args.reason)?,
-    );
-    with_ledger(&args.common, async |ledger| {
-        let result = ledger.void(args.player, &event, reason).await?;
-        let words = format!("{}: {event} of player {}", text(&result, "outcome"), args.player);
-        args.common.format().say(&words, &result)?;
-        Ok(Ended::Done)
     })
     .await
 }

@@ -1,5 +1,5 @@
 use super::{Attempt, ClaimOutcome, ConflictSubject, Decision, Effects, Protection, Protections, View};
-use crate::types::{Authority, Claim, ClaimField, Receipt};
+use crate::types::{Authority, Bundle, Claim, ClaimField, Receipt};
 
 /// Decides a claim. The order of the checks is the contract: the attempt first, then the fence, then the event key,
 /// then voids and the source key, then the grant.
@@ -20,8 +20,8 @@ pub(crate) fn decide(view: &View, claim: &Claim, protections: Protections) -> De
     if let Some(void) = view.void.clone() {
         return unstored(view, claim, ClaimOutcome::Voided(void));
     }
-    if view.redeemer.is_some_and(|redeemer| !redeemer.is(claim.player())) {
-        let (subject, fields) = (ConflictSubject::SourceKey, vec![ClaimField::Player]);
+    if let Some(field) = check_source(view, claim) {
+        let (subject, fields) = (ConflictSubject::SourceKey, vec![field]);
         return unstored(view, claim, ClaimOutcome::Conflict { subject, fields });
     }
     let receipt = Receipt::issue(claim, view.next.claim_id, view.next.at);
@@ -130,6 +130,17 @@ fn check_event(view: &View, claim: &Claim) -> Option<Decision> {
 fn check_spelling(view: &View, claim: &Claim) -> Option<Decision> {
     let earlier = view.earlier.clone()?;
     Some(unstored(view, claim, ClaimOutcome::SpellingConflict { earlier }))
+}
+
+/// A source key pays one player. If this claim or the first grant has `source_once`, it also pays one event or bundle.
+fn check_source(view: &View, claim: &Claim) -> Option<ClaimField> {
+    if !view.redeemer?.is(claim.player()) {
+        return Some(ClaimField::Player);
+    }
+    let first = view.redeemed.as_ref()?;
+    let is_once = claim.extras.source_once || first.source_once();
+    let is_same = Bundle::event_of(claim.event(), &claim.extras) == first.event().as_str();
+    (is_once && !is_same).then_some(ClaimField::Event)
 }
 
 /// A refusal that follows from permanent rows, so that a retry gets it again without a stored answer.

@@ -22,6 +22,6 @@ mod view;
 pub(crate) use decide::decide;
 pub use outcome::{BatchOutcome, ClaimOutcome, ConflictSubject, RefusedClaim};
 pub use payment::{Judgement, PaymentField, PaymentOutcome, PaymentReport, PaymentWitness, ReportOutcome};
-pub use reversal::{ReversalOutcome, VoidOutcome};
+pub use reversal::{ReversalOutcome, SourceVoidOutcome, VoidOutcome, VoidRefusal};
 pub use rules::{Protection, Protections};
 pub(crate) use view::{Attempt, Decision, Effects, NextClaim, View};

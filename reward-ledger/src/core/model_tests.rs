@@ -43,6 +43,7 @@ impl Rows {
             earlier: None,
             void: None,
             redeemer: None,
+            redeemed: None,
             next: NextClaim {
                 claim_id: ClaimId::new(self.last_claim + 1),
                 at: AT,

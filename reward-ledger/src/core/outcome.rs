@@ -3,7 +3,7 @@ use std::fmt;
 use lease_core::FenceToken;
 
 use crate::event_id::RewardEventId;
-use crate::types::{ClaimField, Receipt, Void};
+use crate::types::{ClaimField, Receipt, Reversal, Void};
 
 /// The result of a claim. A refusal is a result, not an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,7 +12,8 @@ use crate::types::{ClaimField, Receipt, Void};
 pub enum ClaimOutcome {
     /// Granted now.
     Applied(Receipt),
-    /// Already granted with the same item and amount. Contains the original receipt.
+    /// Already granted with the same item and amount. Contains the original receipt. The grant may since have
+    /// been [reversed](Self::reversal).
     Replayed(Receipt),
     /// A higher token has been seen for the resource, so the lease has had a newer holder.
     Stale {
@@ -35,7 +36,7 @@ pub enum ClaimOutcome {
         /// The id under which the event was granted.
         earlier: RewardEventId,
     },
-    /// The event was voided before it was granted. Retrying does not help.
+    /// The event or its source key was voided before the grant. Retrying does not help.
     Voided(Void),
 }
 
@@ -49,6 +50,12 @@ impl ClaimOutcome {
                 None
             }
         }
+    }
+
+    /// Returns the reversal if the claim was replayed and its grant has been reversed.
+    #[must_use]
+    pub fn reversal(&self) -> Option<&Reversal> {
+        self.receipt()?.reversal()
     }
 
     /// Whether the reward is granted, now or before.
@@ -74,7 +81,10 @@ impl ClaimOutcome {
 impl fmt::Display for ClaimOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Applied(receipt) | Self::Replayed(receipt) => receipt.fmt(f),
+            Self::Applied(receipt) | Self::Replayed(receipt) => match self.reversal() {
+                Some(reversal) => write!(f, "{receipt}; reversed: {}", reversal.reason),
+                None => receipt.fmt(f),
+            },
             Self::Stale { presented, seen, .. } => {
                 write!(
                     f,
@@ -83,8 +93,11 @@ impl fmt::Display for ClaimOutcome {
             }
             Self::Conflict {
                 subject: ConflictSubject::SourceKey,
-                ..
-            } => f.write_str("the source key was already redeemed by another player"),
+                fields,
+            } => f.write_str(match fields.contains(&ClaimField::Player) {
+                true => "the source key was already redeemed by another player",
+                false => "the source key has already paid this player under another event id",
+            }),
             Self::Conflict { fields, .. } => {
                 let names = Vec::from_iter(fields.iter().map(|field| field.name())).join(", ");
                 write!(
@@ -111,7 +124,7 @@ pub enum ConflictSubject {
     Attempt,
     /// Player and event: the reward was granted with another item or amount.
     Event,
-    /// The source key: another player has redeemed it.
+    /// The source key: another player has redeemed it, or it pays once and has paid for another event.
     SourceKey,
 }
 

@@ -1,7 +1,10 @@
 //! Taking a grant back: a linked row, at most one a claim.
 
 use crate::core::NextClaim;
-use crate::types::{DeliveryProgress, DeliveryState, Doubt, Reason, Receipt, Reversal, UnixMillis, Void};
+use crate::types::{
+    Bundle, DeliveryProgress, DeliveryState, Doubt, PlayerId, Reason, Receipt, Reversal, SourceVoid,
+    UnixMillis, Void,
+};
 
 /// The result of a reversal.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,6 +29,56 @@ pub enum VoidOutcome {
     Replayed(Void),
     /// The event was granted, and is reversed, now or before. A bundle has one reversal for each item.
     Reversed(Vec<Reversal>),
+    /// Nothing was changed, because a claim with these ids would be refused too.
+    Refused(VoidRefusal),
+}
+
+/// Why a void was refused. Retrying does not help.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum VoidRefusal {
+    /// The event id names this other player.
+    #[error("the event id names player {0}, but the void is for another player")]
+    OtherPlayer(PlayerId),
+    /// Another player, whose id has the same hash, uses the event id.
+    #[error("the event id was already used with a different player_id")]
+    SharedHash,
+    /// The event id was derived for an item of the bundle with this event id.
+    #[error("the event id belongs to one item of the bundle {0}; void the bundle, or reverse the item")]
+    BundleItem(String),
+}
+
+/// The result of voiding a source key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SourceVoidOutcome {
+    /// The first void of the key, with its reason.
+    pub void: SourceVoid,
+    /// Whether the key was already voided before this call.
+    pub was_voided: bool,
+    /// One for each claim with the key, reversed now or before.
+    pub reversals: Vec<Reversal>,
+}
+
+/// Checks a void as a claim is checked. `granted` and `earlier` are the receipt and the void under its key.
+pub(crate) fn check_void(
+    void: &Void,
+    granted: Option<&Receipt>,
+    earlier: Option<&Void>,
+) -> Option<VoidRefusal> {
+    let holder = granted.map(Receipt::player).or(earlier.map(|void| void.player));
+    if holder.is_some_and(|holder| !holder.is(void.player)) {
+        return Some(VoidRefusal::SharedHash);
+    }
+    // An older version may have granted an id that names another player, and that grant can be voided.
+    let Some(granted) = granted else {
+        return void.event.other_player(void.player).map(VoidRefusal::OtherPlayer);
+    };
+    let bundle = Bundle::event_of(granted.event(), granted.extras());
+    granted
+        .extras()
+        .is_later_item()
+        .then(|| VoidRefusal::BundleItem(bundle.to_owned()))
 }
 
 /// Decides a reversal of `claim`, which becomes number `next` if it is made.

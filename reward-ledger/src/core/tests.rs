@@ -50,6 +50,7 @@ fn blank() -> View {
         earlier: None,
         void: None,
         redeemer: None,
+        redeemed: None,
         next: NextClaim {
             claim_id: ClaimId::new(7),
             at: AT,

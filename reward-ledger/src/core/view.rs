@@ -15,10 +15,12 @@ pub(crate) struct View {
     pub(crate) applied: Option<Receipt>,
     /// If there is no such receipt, another spelling under which the event was granted.
     pub(crate) earlier: Option<RewardEventId>,
-    /// The void of the event, if it is not granted.
+    /// The void of the event or of its source key, if the event is not granted.
     pub(crate) void: Option<Void>,
     /// The player who has redeemed the claim's source key.
     pub(crate) redeemer: Option<PlayerId>,
+    /// The grant that redeemed it, if it is this player's and the event is not granted.
+    pub(crate) redeemed: Option<Receipt>,
     /// What the claim becomes if it is granted.
     pub(crate) next: NextClaim,
 }

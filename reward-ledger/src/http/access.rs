@@ -12,6 +12,7 @@ use axum::response::Response;
 
 use super::State;
 use super::problem::Problem;
+use super::roles::Role;
 
 /// Which clients the HTTP service accepts.
 #[derive(Clone, PartialEq, Eq)]
@@ -25,6 +26,13 @@ pub enum Access {
     Everybody,
     /// Like [`Access::Token`], for any of several tokens that can be replaced while the service runs.
     Tokens(BearerTokens),
+    /// Like [`Access::Tokens`], with two roles. A token that is in both sets is an application's.
+    Roles {
+        /// These may use every route.
+        operator: BearerTokens,
+        /// These may claim, void, start and report payments, and read single records.
+        application: BearerTokens,
+    },
 }
 
 /// The tokens of [`Access::Tokens`]. Clones share them, and only clones are equal.
@@ -36,6 +44,14 @@ impl BearerTokens {
     #[must_use]
     pub fn new(tokens: Vec<String>) -> Self {
         Self(Arc::new(RwLock::new(tokens)))
+    }
+
+    fn any(&self, is_shown: impl Fn(&String) -> bool) -> bool {
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .iter()
+            .any(is_shown)
     }
 
     /// Accepts only `tokens` from the next request on.
@@ -65,12 +81,13 @@ impl std::fmt::Debug for Access {
             Self::Token(_) => "Token(..)",
             Self::Everybody => "Everybody",
             Self::Tokens(_) => "Tokens(..)",
+            Self::Roles { .. } => "Roles { .. }",
         })
     }
 }
 
 impl Access {
-    fn lets_in(&self, shown: Option<&[u8]>) -> bool {
+    fn role(&self, shown: Option<&[u8]>) -> Option<Role> {
         // The scheme is case-insensitive, and one or more spaces follow it (RFC 9110, section 11).
         let shown = shown.and_then(|shown| shown.split_at_checked("bearer ".len()));
         let shown = shown.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"bearer "));
@@ -79,16 +96,13 @@ impl Access {
                 are_equal(shown.trim_ascii_start(), token.as_bytes().trim_ascii_start())
             })
         };
-        match self {
+        let is_operator = match self {
             Self::LoopbackOnly | Self::Everybody => true,
             Self::Token(token) => is_shown(token),
-            Self::Tokens(tokens) => tokens
-                .0
-                .read()
-                .unwrap_or_else(PoisonError::into_inner)
-                .iter()
-                .any(is_shown),
-        }
+            Self::Roles { application, .. } if application.any(is_shown) => return Some(Role::Application),
+            Self::Tokens(operator) | Self::Roles { operator, .. } => operator.any(is_shown),
+        };
+        is_operator.then_some(Role::Operator)
     }
 }
 
@@ -111,7 +125,7 @@ fn may_be_of_a_page(headers: &HeaderMap) -> bool {
 
 pub(super) async fn check(
     Shared(state): Shared<State>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
     if *state.access == Access::LoopbackOnly && may_be_of_a_page(request.headers()) {
@@ -120,7 +134,8 @@ pub(super) async fn check(
         ));
     }
     let shown = request.headers().get(AUTHORIZATION);
-    if state.access.lets_in(shown.map(|value| value.as_bytes())) {
+    if let Some(role) = state.access.role(shown.map(|value| value.as_bytes())) {
+        request.extensions_mut().insert(role);
         Ok(next.run(request).await)
     } else {
         Err(Problem::unauthorized(

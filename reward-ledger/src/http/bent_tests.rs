@@ -37,6 +37,11 @@ fn requests() -> Vec<(&'static str, Value)> {
         ("/v1/claims/batch", json!({ "mode": "each", "claims": claims })),
         ("/v1/claims/batch", json!({ "mode": "all", "claims": claims })),
         (REVERSAL, reason.clone()),
+        (
+            "/v1/reversals",
+            json!({ "filter": { "item": "gold" }, "reason": "a bug", "expect": 1 }),
+        ),
+        ("/v1/voids", json!({ "source_key": "pi_1", "reason": "a refund" })),
         ("/v1/fences/lock:reward:player-42/reset", reset),
         ("/v1/outbox/1/retry", reason.clone()),
         ("/v1/outbox/1/discard", reason),

@@ -1,4 +1,4 @@
-//! Claims, batches, bundles, reversals and voids.
+//! Claims, batches and bundles.
 #![expect(
     unused_qualifications,
     reason = "in the code that utoipa generates for params"
@@ -16,7 +16,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::State;
 use super::problem::Problem;
 use super::request::{Json, Path, answer};
-use crate::core::{BatchOutcome, ClaimOutcome, ReversalOutcome};
+use crate::core::{BatchOutcome, ClaimOutcome};
 use crate::json::{self, BadField, Fields, Raw};
 use crate::types::{Amount, Claim, ClaimBuilder, InvalidClaim};
 
@@ -32,6 +32,8 @@ struct ClaimRequest {
     attempt_id: json::Attempt,
     unfenced: Option<bool>,
     source_key: Option<json::SourceKey>,
+    /// Let the source key pay for this event or bundle only; requires `source_key`
+    source_once: Option<bool>,
     /// Kept in the receipt: at most 16 entries and 1,024 bytes in all. A retry may have other metadata
     metadata: Option<BTreeMap<String, String>>,
 }
@@ -62,6 +64,9 @@ fn builder(request: ClaimRequest, mut fields: Fields, amount: Amount) -> Result<
     if let Some(key) = request.source_key {
         builder = builder.source_key(key.0);
     }
+    if request.source_once == Some(true) {
+        builder = builder.source_once();
+    }
     for (key, value) in request.metadata.unwrap_or_default() {
         builder = builder.metadata(key, value);
     }
@@ -75,6 +80,7 @@ fn invalid(error: InvalidClaim) -> BadField {
         InvalidClaim::NoRandomness => "attempt_id",
         InvalidClaim::Field(error) => match error.what().split(' ').next() {
             Some("metadata") => "metadata",
+            Some("source_once") => "source_key",
             Some("bundle") => "items",
             Some("attempt") => "attempt_id",
             Some("reward") => "reward_event_id",
@@ -87,16 +93,15 @@ fn invalid(error: InvalidClaim) -> BadField {
 /// Grant a reward at most once
 #[utoipa::path(post, path = "/v1/claims", request_body = ClaimRequest, responses(
     (status = 201, description = "Granted", body = json::Receipt),
-    (status = 200, description = "Already granted; the original receipt", body = json::Receipt),
+    (status = 200, description = "Already granted; the original receipt, with its reversal if it has one", body = json::Receipt),
     (status = 403), (status = 409), (status = 422),
 ))]
 pub(super) async fn claim(Shared(state): Shared<State>, Json(body): Json) -> Result<Response, Problem> {
     let outcome = state.ledger.claim(read_claim(body)?).await?;
     state.metrics.note(&outcome);
-    match outcome.receipt() {
-        Some(receipt) => Ok(answer(status(&outcome), json::Receipt::from(receipt))),
-        None => Err(refusal(&outcome)),
-    }
+    let mut receipt = json::Receipt::from(outcome.receipt().ok_or_else(|| refusal(&outcome))?);
+    receipt.reversal = outcome.reversal().map(Into::into);
+    Ok(answer(status(&outcome), receipt))
 }
 
 const fn status(outcome: &ClaimOutcome) -> StatusCode {
@@ -135,6 +140,9 @@ struct BundleReceipts {
     outcome: &'static str,
     /// One for each item, in the order of their names
     receipts: Vec<json::Receipt>,
+    /// One for each item that has been reversed; omitted if there are none
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    reversals: Vec<json::Reversal>,
 }
 
 /// Grant several items at most once, under one event id and attempt id
@@ -168,7 +176,19 @@ pub(super) async fn bundle(Shared(state): Shared<State>, Json(mut body): Json) -
     } else {
         "applied"
     };
-    Ok(answer(code, BundleReceipts { outcome, receipts }))
+    let reversals = outcomes
+        .iter()
+        .filter_map(ClaimOutcome::reversal)
+        .map(Into::into)
+        .collect();
+    Ok(answer(
+        code,
+        BundleReceipts {
+            outcome,
+            receipts,
+            reversals,
+        },
+    ))
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -264,14 +284,17 @@ fn result(outcome: &ClaimOutcome) -> Value {
     } else {
         "refusal"
     };
-    json!({ "outcome": outcome.name(), what: json::refused_outcome(outcome) })
+    let reversal = outcome.reversal().map(json::Reversal::from);
+    json::without_nulls(
+        json!({ "outcome": outcome.name(), what: json::refused_outcome(outcome), "reversal": reversal }),
+    )
 }
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
-struct ClaimPath {
-    player_id: json::Player,
-    reward_event_id: json::Event,
+pub(super) struct ClaimPath {
+    pub(super) player_id: json::Player,
+    pub(super) reward_event_id: json::Event,
 }
 
 /// Get a claim with its delivery and reversal
@@ -296,49 +319,4 @@ pub(super) async fn record(Shared(state): Shared<State>, Path(path): Path) -> Re
 #[schema(as = Reason)]
 pub(super) struct ReasonRequest {
     pub(super) reason: json::Reason,
-}
-
-/// Reverse a grant at most once
-#[utoipa::path(
-    post, path = "/v1/claims/{player_id}/{reward_event_id}/reversal", operation_id = "reverseClaim",
-    params(ClaimPath), request_body = ReasonRequest,
-    responses(
-        (status = 201, description = "Reversed", body = json::Reversal),
-        (status = 200, description = "Already reversed; the original reversal", body = json::Reversal),
-        (status = 404),
-    ),
-)]
-pub(super) async fn reverse(
-    Shared(state): Shared<State>,
-    Path(path): Path,
-    Json(body): Json,
-) -> Result<Response, Problem> {
-    let key: ClaimPath = path.read()?;
-    let ReasonRequest { reason } = body.read()?;
-    let (player, event) = (key.player_id.0, key.reward_event_id.0);
-    let (status, reversal) = match state.ledger.reverse(player, &event, reason.0).await? {
-        ReversalOutcome::Reversed(reversal) => (StatusCode::CREATED, reversal),
-        ReversalOutcome::Replayed(reversal) => (StatusCode::OK, reversal),
-        ReversalOutcome::NotFound => return Err(Problem::not_found("claim")),
-    };
-    Ok(answer(status, json::Reversal::from(&reversal)))
-}
-
-/// Cancel an event: reverse it if it was granted, and otherwise refuse its claim in future
-#[utoipa::path(
-    post, path = "/v1/claims/{player_id}/{reward_event_id}/void", operation_id = "voidEvent",
-    params(ClaimPath), request_body = ReasonRequest,
-    responses((status = 200, description = "The void or the reversals", body = json::VoidResult)),
-)]
-pub(super) async fn void(
-    Shared(state): Shared<State>,
-    Path(path): Path,
-    Json(body): Json,
-) -> Result<Response, Problem> {
-    let (key, ReasonRequest { reason }): (ClaimPath, _) = (path.read()?, body.read()?);
-    let outcome = state
-        .ledger
-        .void(key.player_id.0, &key.reward_event_id.0, reason.0)
-        .await?;
-    Ok(answer(StatusCode::OK, json::VoidResult::from(&outcome)))
 }

@@ -3,6 +3,7 @@
 //! A peer that sends no request, sends one a byte at a time, or never reads its answer costs one of a bounded number of
 //! places for a bounded time, and holds up no shutdown.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -105,7 +106,7 @@ pub(super) async fn serve(
                 let (tls, routes, stop) = (tls.clone(), routes.clone(), stop.clone());
                 let served = Arc::clone(&slot).run(Box::pin(async move {
                     if let Some(peer) = encrypted(peer, tls).await {
-                        connection(peer, routes, patience, slot, stop).await;
+                        connection(peer, routes, patience, (slot, address), stop).await;
                     }
                 }));
                 connections.spawn(panics::contained(served));
@@ -152,13 +153,14 @@ async fn connection(
     peer: Stream<TcpStream>,
     routes: Router,
     patience: Patience,
-    slot: Arc<Slot>,
+    (slot, address): (Arc<Slot>, SocketAddr),
     mut stop: watch::Receiver<()>,
 ) {
     let peer = TokioIo::new(Moving::new(peer, patience.read_within));
     let routes = TowerToHyperService::new(routes);
     let service = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
         request.extensions_mut().insert(Arc::clone(&slot));
+        request.extensions_mut().insert(address);
         routes.call(request)
     });
     let served = http1::Builder::new()

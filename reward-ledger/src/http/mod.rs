@@ -23,6 +23,8 @@ mod payments;
 mod payouts;
 mod problem;
 mod request;
+mod reversals;
+mod roles;
 mod search;
 mod stalls;
 #[cfg(test)]
@@ -48,13 +50,14 @@ use utoipa_axum::routes;
 pub use self::access::{Access, BearerTokens};
 use self::connections::{Door, Patience};
 use self::metrics::Metrics;
+pub(crate) use self::roles::OPERATOR_HEADER;
 use crate::ledger::Ledger;
 
 /// Bytes of a request's body at the most: a batch of the longest claims.
 const BODY_BYTES_MAX: usize = 1024 * 1024;
 /// Requests that are worked on at once at the most; more are told to come back.
 const REQUESTS_MAX: usize = 1_024;
-/// How long a request may take from its first byte to its answer, an audit and an export excepted. A client that sends
+/// How long a request may take from its first byte to its answer, except for those over many claims. A client that sends
 /// its body a byte at a time ends here.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -163,61 +166,70 @@ impl Service {
     }
 }
 
-/// The routes, grouped by their middleware, and the OpenAPI description generated from them.
+/// The routes with and without authentication, and the OpenAPI description generated from them.
 struct Api {
-    quick: Router<State>,
-    slow: Router<State>,
+    guarded: Router<State>,
     public: Router<State>,
     description: String,
 }
 
 static API: LazyLock<Api> = LazyLock::new(|| {
-    let (quick, guarded) = OpenApiRouter::default()
-        .routes(routes!(claims::claim, search::find))
+    // A layer applies to the routes above it.
+    let (application, of_application) = OpenApiRouter::default()
+        .routes(routes!(reversals::void))
+        .routes(routes!(reversals::void_source))
+        .layer(from_fn(roles::log))
+        .routes(routes!(claims::claim))
         .routes(routes!(claims::bundle))
-        .routes(routes!(claims::void))
-        .routes(routes!(search::totals))
-        .routes(routes!(search::reverse))
         .routes(routes!(claims::batch))
         .routes(routes!(claims::record))
-        .routes(routes!(claims::reverse))
+        .routes(routes!(search::totals))
         .routes(routes!(fences::get))
+        .routes(routes!(payments::start))
+        .routes(routes!(payments::list))
+        .routes(routes!(payments::report))
+        .layer(from_fn(request::in_time))
+        .split_for_parts();
+    let (quick, guarded) = OpenApiRouter::with_openapi(of_application.clone())
+        .routes(routes!(search::find))
+        .routes(routes!(reversals::reverse_one))
         .routes(routes!(fences::reset))
         .routes(routes!(outbox::list))
         .routes(routes!(outbox::retry))
         .routes(routes!(outbox::discard))
         .routes(routes!(outbox::prune))
-        .routes(routes!(payments::start, payments::find))
-        .routes(routes!(payments::list))
-        .routes(routes!(payments::report))
+        .routes(routes!(payments::find))
         .routes(routes!(payments::judge))
+        .layer(from_fn(request::in_time))
         .split_for_parts();
     let (slow, guarded) = OpenApiRouter::with_openapi(guarded)
+        .routes(routes!(reversals::reverse))
+        .layer(map_request(request::buffered))
         .routes(routes!(audits::audit, audits::audit_against))
         .routes(routes!(payouts::pay))
         .routes(routes!(whole::export))
+        .layer(DefaultBodyLimit::max(audits::BOOKS_BYTES_MAX))
         .split_for_parts();
+    let operator = quick
+        .merge(slow)
+        .layer(from_fn(roles::require_operator))
+        .layer(from_fn(roles::log));
     let (public, unguarded) = OpenApiRouter::default()
         .routes(routes!(metrics::healthz))
         .routes(routes!(metrics::metrics))
         .routes(routes!(openapi::description))
         .split_for_parts();
     Api {
-        quick,
-        slow,
+        guarded: application.merge(operator),
         public,
-        description: openapi::document(guarded, &unguarded),
+        description: openapi::document(guarded, &of_application, &unguarded),
     }
 });
 
 fn routes(state: State) -> Router {
-    let quick = API.quick.clone().layer(from_fn(request::in_time));
-    let slow = API
-        .slow
+    let guarded = API
+        .guarded
         .clone()
-        .layer(DefaultBodyLimit::max(audits::BOOKS_BYTES_MAX));
-    let guarded = quick
-        .merge(slow)
         .layer(from_fn_with_state(state.clone(), request::admit))
         .layer(map_request(connections::protect))
         .layer(from_fn_with_state(state.clone(), access::check));

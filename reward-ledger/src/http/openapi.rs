@@ -35,19 +35,24 @@ pub(super) async fn description() -> Response {
     ([(header::CONTENT_TYPE, "application/json")], text).into_response()
 }
 
-/// The document for the routes that require authentication and those that do not.
-pub(super) fn document(guarded: OpenApi, public: &OpenApi) -> String {
+/// The document for the routes that require authentication, those of them that applications may use, and the public ones.
+pub(super) fn document(guarded: OpenApi, application: &OpenApi, public: &OpenApi) -> String {
+    let application = json!(application.paths);
     let mut api = json!(guarded.merge_from(public.clone()));
     api["info"] = json!({
         "title": "reward-ledger",
         "version": "1",
         "description": "A reward ledger that refuses stale fencing tokens. 64-bit integers are JSON strings; requests may \
-            also use JSON integers below 2^53. Errors are RFC 9457 problem details.",
+            also use JSON integers below 2^53. Errors are RFC 9457 problem details. A path parameter may be given as -, \
+            with its value in the query parameter of the same name.",
     });
     api["security"] = json!([{}, { "bearer": [] }]);
     api["components"]["securitySchemes"] = json!({ "bearer": { "type": "http", "scheme": "bearer" } });
     for (path, item) in entries(&mut api["paths"]) {
-        for (_, operation) in entries(item) {
+        for (method, operation) in entries(item) {
+            if application[path][method].is_null() && !public.paths.paths.contains_key(path) {
+                operation["responses"]["403"] = json!({ "description": "Requires the operator's token" });
+            }
             match public.paths.paths.contains_key(path) {
                 true => operation["security"] = json!([]),
                 false => complete(operation),

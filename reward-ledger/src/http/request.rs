@@ -46,11 +46,16 @@ pub(super) async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, Pro
     }
 }
 
-/// Ends a request that takes too long. Its body is read here, so that what is cut off while it is sent applied nothing.
-pub(super) async fn in_time(request: Request, next: Next) -> Result<Response, Problem> {
+/// The request with its whole body, so that one that is cut off while it is sent has applied nothing.
+pub(super) async fn buffered(request: Request) -> Result<Request, Problem> {
     let (parts, body) = request.into_parts();
     let bytes = read_body(body, BODY_BYTES_MAX).await?;
-    let request = Request::from_parts(parts, Body::from(bytes));
+    Ok(Request::from_parts(parts, Body::from(bytes)))
+}
+
+/// Ends a request that takes too long.
+pub(super) async fn in_time(request: Request, next: Next) -> Result<Response, Problem> {
+    let request = buffered(request).await?;
     match tokio::time::timeout(REQUEST_TIMEOUT, next.run(request)).await {
         Ok(response) => Ok(response),
         Err(_) => Err(Problem::new(
@@ -138,7 +143,8 @@ impl<S: Send + Sync> axum::extract::FromRequestParts<S> for Params {
     }
 }
 
-/// The parameters in the path, as fields.
+/// The parameters in the path, as fields. Clients and proxies rewrite some segments, such as `..`, so a segment `-` stands
+/// for the query parameter of the same name, if there is one.
 pub(super) struct Path(pub(super) Fields);
 
 impl<S: Send + Sync> axum::extract::FromRequestParts<S> for Path {
@@ -146,7 +152,14 @@ impl<S: Send + Sync> axum::extract::FromRequestParts<S> for Path {
 
     async fn from_request_parts(parts: &mut axum::http::request::Parts, state: &S) -> Result<Self, Problem> {
         let pairs = axum::extract::Path::from_request_parts(parts, state).await;
-        let axum::extract::Path(pairs) = pairs.map_err(|error| BadField::new("path", error.body_text()))?;
+        let axum::extract::Path::<Vec<(String, String)>>(mut pairs) =
+            pairs.map_err(|error| BadField::new("path", error.body_text()))?;
+        for (name, value) in pairs.iter_mut().filter(|(_, value)| value == "-") {
+            let Params(mut params) = Params::from_request_parts(parts, state).await?;
+            if let Some(given) = params.get(name)? {
+                *value = given;
+            }
+        }
         Ok(Self(Fields::of_pairs(pairs)?))
     }
 }

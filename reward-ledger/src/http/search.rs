@@ -1,4 +1,4 @@
-//! Searches, totals and reversals by query.
+//! Searches and totals.
 #![expect(
     unused_qualifications,
     reason = "in the code that utoipa generates for params"
@@ -12,9 +12,8 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::State;
 use super::problem::Problem;
-use super::request::{Json, Params, Path, answer};
-use crate::json::{self, BadField};
-use crate::ledger::ClaimFilter;
+use super::request::{Params, Path, answer};
+use crate::json;
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -62,40 +61,4 @@ pub(super) async fn totals(Shared(state): Shared<State>, Path(mut path): Path) -
     let json::Player(player) = path.get("player_id")?;
     let totals = state.ledger.totals(player).await?;
     Ok(answer(StatusCode::OK, json::Totals::new(player, &totals)))
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct ReversalsRequest {
-    filter: json::ClaimFilter,
-    /// Required unless `dry_run` is true
-    reason: Option<json::Reason>,
-    /// List the claims and change nothing
-    dry_run: Option<bool>,
-    /// The next value of the previous page
-    #[schema(inline)]
-    after: Option<json::Cursor>,
-}
-
-/// Reverse up to 500 claims that match a filter
-#[utoipa::path(post, path = "/v1/reversals", operation_id = "reverseClaims", request_body = ReversalsRequest, responses(
-    (status = 200, description = "A page of claims, possibly empty; pass next as after until it is null", body = json::ReversalPage),
-))]
-pub(super) async fn reverse(Shared(state): Shared<State>, Json(body): Json) -> Result<Response, Problem> {
-    let request: ReversalsRequest = body.read()?;
-    let filter = request.filter.checked().map_err(|bad| bad.within("filter"))?;
-    if filter == ClaimFilter::default() {
-        return Err(BadField::new("filter", "is empty, and would reverse every claim").into());
-    }
-    let reason = match (request.dry_run, request.reason) {
-        (Some(true), _) => None,
-        (_, Some(reason)) => Some(reason.0),
-        (_, None) => return Err(BadField::new("reason", "is required unless dry_run is true").into()),
-    };
-    let after = request.after.map(|after| after.0);
-    let page = state
-        .ledger
-        .reverse_matching(&filter, reason.as_ref(), after)
-        .await?;
-    Ok(answer(StatusCode::OK, json::ReversalPage::from(page)))
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::fields::{BadField, Fields, REQUIRED, lease_name};
 use super::{
     Amount, Attempt, Fence, FinalResult, Finding, Item, Millis, PaymentAttempt, Player, Progress, Raw,
-    Receipt, ReceiptHex, Resource, ResourceHex, Reversal, StoredEvent, Token, Void,
+    Receipt, ReceiptHex, Resource, ResourceHex, Reversal, SourceVoid, StoredEvent, Token, Void,
 };
 use crate::store::{Archived, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Shown};
 use crate::types::{
@@ -44,6 +44,9 @@ struct AttemptRow {
 pub(crate) fn write_archived(row: &Archived) -> Value {
     match row {
         Archived::Claim(ArchivedClaim::Voided(void)) => json!({ "row": "void", "void": Void::from(void) }),
+        Archived::Claim(ArchivedClaim::SourceVoided(void)) => {
+            json!({ "row": "source_void", "void": SourceVoid::from(void) })
+        }
         Archived::Claim(ArchivedClaim::Granted(claim)) => {
             let mut line = json!(ClaimRow {
                 receipt_hex: ReceiptHex(claim.receipt.clone()),
@@ -93,13 +96,16 @@ pub(crate) fn read_archived(line: Value) -> Result<Archived, BadField> {
     let row = match fields.get::<String>("row")?.as_str() {
         "claim" => Archived::Claim(ArchivedClaim::Granted(claim(fields.part()?)?)),
         "void" => Archived::Claim(ArchivedClaim::Voided(fields.get::<Void>("void")?.into())),
+        "source_void" => Archived::Claim(ArchivedClaim::SourceVoided(
+            fields.get::<SourceVoid>("void")?.into(),
+        )),
         "attempt" => Archived::Attempt(attempt(fields.part()?)?),
         "payment" => Archived::Payment(payment(fields.get("payment")?)?),
         "fence" => fence(fields.get("fence")?).map(|(resource, state)| Archived::Fence(resource, state))?,
         _ => {
             return Err(BadField::new(
                 "row",
-                "expected claim, void, attempt, payment or fence",
+                "expected claim, void, source_void, attempt, payment or fence",
             ));
         }
     };

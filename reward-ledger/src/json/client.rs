@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::archive::{fence, payment, progress, reversal};
 use super::fields::REQUIRED;
-use super::{BadField, Fields, Id, Raw, Receipt, StoredEvent, Token, Void, resource};
+use super::{BadField, Fields, Id, Raw, Receipt, Reversal, StoredEvent, Token, Void, resource};
 use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::ledger::Selected;
 use crate::store::ClaimRecord;
@@ -13,7 +13,7 @@ use crate::types::{self, Claim, ClaimField, Delivery, FenceState, PaymentAttempt
 /// The request for a claim whose event id has been checked.
 pub(crate) fn claim_request(claim: &Claim) -> Value {
     let (resource, resource_hex) = claim.resource().map_or((None, None), resource);
-    let mut request = json!({
+    without_nulls(json!({
         "resource": resource,
         "resource_hex": resource_hex,
         "fence_token": claim.token().map(Token),
@@ -25,12 +25,17 @@ pub(crate) fn claim_request(claim: &Claim) -> Value {
         "amount": claim.amount().to_string(),
         "attempt_id": claim.attempt().as_str(),
         "source_key": claim.extras.source_key,
+        "source_once": claim.extras.source_once.then_some(true),
         "metadata": claim.extras.metadata,
-    });
-    if let Some(fields) = request.as_object_mut() {
+    }))
+}
+
+/// `object` without its null fields, which a service may refuse or not know.
+pub(crate) fn without_nulls(mut object: Value) -> Value {
+    if let Some(fields) = object.as_object_mut() {
         fields.retain(|_, value| !value.is_null());
     }
-    request
+    object
 }
 
 /// An object in a response.
@@ -70,6 +75,27 @@ impl Response for types::Receipt {
     }
 }
 
+/// The results of a bundle that was granted, now or before.
+impl Response for Vec<ClaimOutcome> {
+    fn read(fields: &mut Fields) -> Result<Self, BadField> {
+        let is_new = fields.get::<String>("outcome")? == "applied";
+        let mut reversals = fields
+            .get::<Option<Vec<Reversal>>>("reversals")?
+            .unwrap_or_default();
+        let outcome = |receipt: types::Receipt| {
+            let own = reversals
+                .extract_if(.., |row| row.claim_id.0 == receipt.claim_id())
+                .next();
+            let own = own.map(|row| reversal(row, &receipt)).transpose()?;
+            Ok(match is_new {
+                true => ClaimOutcome::Applied(receipt),
+                false => ClaimOutcome::Replayed(receipt.reversed_by(own)),
+            })
+        };
+        fields.objects("receipts")?.into_iter().map(outcome).collect()
+    }
+}
+
 /// A result in a batch; `None` if a dry run would apply the claim.
 impl Response for Option<ClaimOutcome> {
     fn read(fields: &mut Fields) -> Result<Self, BadField> {
@@ -78,7 +104,11 @@ impl Response for Option<ClaimOutcome> {
         Ok(Some(match outcome.as_str() {
             "would-apply" => return Ok(None),
             "applied" => ClaimOutcome::Applied(fields.receipt()?),
-            "replayed" => ClaimOutcome::Replayed(fields.receipt()?),
+            "replayed" => {
+                let receipt = fields.receipt()?;
+                let reversal = fields.reversal(&receipt)?;
+                ClaimOutcome::Replayed(receipt.reversed_by(reversal))
+            }
             "stale-token" => ClaimOutcome::Stale {
                 presented: refusal.get::<Token>("fence_token")?.0,
                 seen: refusal.get::<Token>("highest_fence_token")?.0,
@@ -131,6 +161,10 @@ impl Response for Selected {
         Ok(Self {
             was_reversed: fields.get::<String>("outcome")? == "already-reversed",
             reversal: fields.reversal(&receipt)?,
+            left_in_bundle: match fields.has("left_in_bundle") {
+                true => fields.objects("left_in_bundle")?,
+                false => Vec::new(),
+            },
             receipt,
         })
     }

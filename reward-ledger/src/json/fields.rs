@@ -78,7 +78,7 @@ impl Fields {
         self.0.contains_key(field)
     }
 
-    pub(super) fn first_null(&self) -> Option<&String> {
+    pub(crate) fn first_null(&self) -> Option<&String> {
         self.0
             .iter()
             .find_map(|(field, value)| value.is_null().then_some(field))

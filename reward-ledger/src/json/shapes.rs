@@ -31,7 +31,7 @@ pub(crate) fn one_of<const N: usize>(names: [&str; N]) -> ObjectBuilder {
         .enum_values(Some(names))
 }
 
-/// The record of a grant. Its bytes never change
+/// The record of a grant. Its own fields never change
 #[derive(Serialize, Deserialize, ToSchema)]
 pub(crate) struct Receipt {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,6 +59,9 @@ pub(crate) struct Receipt {
     source_key: Option<SourceKey>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
+    source_once: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     metadata: Option<BTreeMap<String, String>>,
     /// The item's position in its bundle, from 1
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -67,6 +70,10 @@ pub(crate) struct Receipt {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     bundle_size: Option<u8>,
+    /// Not part of the receipt. POST /v1/claims adds it when it replays a grant that has been reversed
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) reversal: Option<Reversal>,
 }
 
 impl From<&types::Receipt> for Receipt {
@@ -88,9 +95,11 @@ impl From<&types::Receipt> for Receipt {
             amount: Amount(receipt.amount()),
             attempt_id: Attempt(receipt.attempt().clone()),
             source_key: receipt.source_key().map(|key| SourceKey(key.to_owned())),
+            source_once: receipt.source_once().then_some(true),
             metadata: Some(receipt.metadata().clone()).filter(|metadata| !metadata.is_empty()),
             bundle_position: receipt.bundle().map(|(position, _)| position),
             bundle_size: receipt.bundle().map(|(_, size)| size),
+            reversal: None,
         }
     }
 }
@@ -112,6 +121,7 @@ impl Receipt {
         let receipt: Self = fields.read()?;
         let extras = Extras {
             source_key: receipt.source_key.map(|key| key.0),
+            source_once: receipt.source_once == Some(true),
             metadata: receipt.metadata.unwrap_or_default(),
             bundle: receipt.bundle_position.zip(receipt.bundle_size),
         };

@@ -7,7 +7,7 @@ use super::{
     BadField, Cursor, Event, Item, Millis, Player, Reason, Receipt, Resource, ResourceHex, Reversal,
     SourceKey, StoredEvent, Token, lease_name, one_of, resource,
 };
-use crate::core::VoidOutcome;
+use crate::core::{SourceVoidOutcome, VoidOutcome, VoidRefusal};
 use crate::{ledger, types};
 
 /// Selects the claims that match every field
@@ -122,19 +122,73 @@ fn void_outcomes() -> utoipa::openapi::ObjectBuilder {
     one_of(["voided", "already-voided", "reversed"])
 }
 
-impl From<&VoidOutcome> for VoidResult {
-    fn from(outcome: &VoidOutcome) -> Self {
-        let (outcome, void, reversals) = match outcome {
+impl TryFrom<VoidOutcome> for VoidResult {
+    type Error = VoidRefusal;
+
+    fn try_from(outcome: VoidOutcome) -> Result<Self, VoidRefusal> {
+        let (outcome, void, reversals) = match &outcome {
+            VoidOutcome::Refused(refusal) => return Err(refusal.clone()),
             VoidOutcome::Voided(void) => ("voided", Some(void.into()), Vec::new()),
             VoidOutcome::Replayed(void) => ("already-voided", Some(void.into()), Vec::new()),
             VoidOutcome::Reversed(reversals) => {
                 ("reversed", None, reversals.iter().map(Into::into).collect())
             }
         };
-        Self {
+        Ok(Self {
             outcome,
             void,
             reversals,
+        })
+    }
+}
+
+/// A source key that was cancelled
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(crate) struct SourceVoid {
+    source_key: SourceKey,
+    recorded_at_ms: Millis,
+    reason: Reason,
+}
+
+impl From<&types::SourceVoid> for SourceVoid {
+    fn from(void: &types::SourceVoid) -> Self {
+        Self {
+            source_key: SourceKey(void.source_key.clone()),
+            recorded_at_ms: Millis(void.recorded_at),
+            reason: Reason(void.reason.clone()),
+        }
+    }
+}
+
+impl From<SourceVoid> for types::SourceVoid {
+    fn from(void: SourceVoid) -> Self {
+        Self {
+            source_key: void.source_key.0,
+            recorded_at: void.recorded_at_ms.0,
+            reason: void.reason.0,
+        }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SourceVoidResult {
+    #[schema(schema_with = void_outcomes)]
+    outcome: &'static str,
+    void: SourceVoid,
+    /// One for each claim that had been granted with the key
+    reversals: Vec<Reversal>,
+}
+
+impl From<SourceVoidOutcome> for SourceVoidResult {
+    fn from(result: SourceVoidOutcome) -> Self {
+        Self {
+            outcome: match (result.reversals.is_empty(), result.was_voided) {
+                (false, _) => "reversed",
+                (true, true) => "already-voided",
+                (true, false) => "voided",
+            },
+            void: (&result.void).into(),
+            reversals: result.reversals.iter().map(Into::into).collect(),
         }
     }
 }
@@ -184,6 +238,9 @@ pub(crate) struct Selected {
     receipt: Receipt,
     #[schema(required)]
     reversal: Option<Reversal>,
+    /// The other items of the claim's bundle that the player keeps; omitted if there are none
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    left_in_bundle: Vec<Receipt>,
 }
 
 fn reversal_outcomes() -> utoipa::openapi::ObjectBuilder {
@@ -196,6 +253,7 @@ impl From<&ledger::Selected> for Selected {
             outcome: claim.outcome(),
             receipt: (&claim.receipt).into(),
             reversal: claim.reversal.as_ref().map(Into::into),
+            left_in_bundle: claim.left_in_bundle.iter().map(Into::into).collect(),
         }
     }
 }

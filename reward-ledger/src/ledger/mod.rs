@@ -3,16 +3,18 @@
 mod outbox;
 mod payments;
 mod receipts;
+mod reversals;
 mod search;
 
 use std::sync::Arc;
 
 use lease_core::{FenceToken, LeaseName};
 
-pub use self::search::{ClaimFilter, ItemTotal, Reversals, Selected};
+pub use self::reversals::{CountedReversals, Reversals, Selected};
+pub use self::search::{ClaimFilter, ItemTotal};
 use crate::audit::{Against, AuditReport, Expectations, OutsideRecords, Violation, audit};
 use crate::config::{LedgerBuilder, LedgerConfig, UnfencedPolicy};
-use crate::core::{BatchOutcome, ClaimOutcome, ReversalOutcome, VoidOutcome};
+use crate::core::{BatchOutcome, ClaimOutcome, ReversalOutcome, SourceVoidOutcome, VoidOutcome};
 use crate::error::{ClaimError, ResetError, StoreError};
 use crate::event_id::RewardEventId;
 use crate::limits::{BATCH_CLAIMS_MAX, QUERY_ROWS_MAX, RESOURCE_BYTES_MAX};
@@ -21,7 +23,8 @@ use crate::store::{
     Standing, Store,
 };
 use crate::types::{
-    Authority, Bundle, Claim, FenceState, PlayerId, Reason, Receipt, UnixMillis, Void, check_length,
+    Authority, Bundle, Claim, FenceState, PlayerId, Reason, Receipt, SourceVoid, UnixMillis, Void,
+    check_length, check_source_key,
 };
 
 /// A reward ledger. Clones are cheap and share the store.
@@ -126,7 +129,8 @@ impl Ledger {
     }
 
     /// Cancels an event, as a refund does. If it was granted under any spelling, it is reversed, with all items of its
-    /// bundle. Otherwise it is voided, and a later claim gets [`ClaimOutcome::Voided`].
+    /// bundle. Otherwise it is voided, and a later claim gets [`ClaimOutcome::Voided`]. An id that names another player
+    /// or one item of a bundle is [refused](VoidOutcome::Refused).
     ///
     /// # Errors
     /// [`StoreError`]. The request may have been applied; retrying is safe.
@@ -142,6 +146,28 @@ impl Ledger {
         self.store
             .void(Void::new(player.into(), event, self.now(), reason))
             .await
+    }
+
+    /// Cancels a source key, as a store's refund notice does. Every grant with the key is reversed, and a later claim with
+    /// it gets [`ClaimOutcome::Voided`].
+    ///
+    /// # Errors
+    /// [`StoreError::Field`] for an invalid key. After any other error the request may have been applied; retrying is safe.
+    ///
+    /// # Cancel safety
+    /// A dropped call may or may not have cancelled the key.
+    pub async fn void_source(
+        &self,
+        source_key: &str,
+        reason: Reason,
+    ) -> Result<SourceVoidOutcome, StoreError> {
+        check_source_key(source_key)?;
+        let void = SourceVoid {
+            source_key: source_key.to_owned(),
+            recorded_at: self.now(),
+            reason,
+        };
+        self.store.void_source(void).await
     }
 
     fn batch(&self, claims: Vec<Claim>) -> Result<BatchRequest, ClaimError> {
@@ -165,7 +191,7 @@ impl Ledger {
     }
 
     /// Reverses a grant at most once, by adding a linked ledger row. The claim is kept, so its event cannot be
-    /// granted again. `event` must have the stored spelling.
+    /// granted again. `event` may have any spelling. Of a bundle, this reverses one item; [`Ledger::void`] reverses all.
     ///
     /// # Errors
     /// [`StoreError`]. The reversal may have been applied; retrying is safe.

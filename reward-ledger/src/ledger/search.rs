@@ -1,16 +1,15 @@
-//! Searches, totals and corrections for support and incident work.
+//! Searches and totals for support and incident work.
 
 use std::collections::BTreeMap;
 
 use lease_core::{Fence, FenceToken, LeaseName};
 
 use super::Ledger;
-use crate::core::ReversalOutcome;
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::limits::QUERY_ROWS_MAX;
-use crate::store::{ClaimRecord, Cursor, Query, Records, ReversalRequest};
-use crate::types::{Authority, Item, PlayerId, Reason, Receipt, Reversal, UnixMillis, check_source_key};
+use crate::store::{Cursor, Query, Records};
+use crate::types::{Authority, Item, PlayerId, Receipt, UnixMillis, check_source_key};
 
 /// Pages without a match after which a search returns an empty page, which bounds the time of one call.
 pub(super) const EMPTY_PAGES_MAX: usize = 32;
@@ -65,7 +64,7 @@ impl ClaimFilter {
     }
 
     /// Whether a claim matches the fields other than player and event, which the lookup has applied.
-    fn matches(&self, receipt: &Receipt) -> bool {
+    pub(super) fn matches(&self, receipt: &Receipt) -> bool {
         let resource = match receipt.authority() {
             Authority::Fenced(fence) => Some(&fence.resource),
             Authority::Unfenced => None,
@@ -99,50 +98,6 @@ impl ItemTotal {
     #[must_use]
     pub const fn net(&self) -> i128 {
         self.granted - self.reversed
-    }
-}
-
-/// A page of [`Ledger::reverse_matching`].
-#[derive(Debug)]
-#[non_exhaustive]
-pub struct Reversals {
-    /// The matching claims.
-    pub claims: Vec<Selected>,
-    /// The start of the next page; `None` on the last page.
-    pub next: Option<Cursor>,
-}
-
-/// A claim that matched the filter of a reversal.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Selected {
-    /// The receipt.
-    pub receipt: Receipt,
-    /// Its reversal; `None` if a dry run would have made it.
-    pub reversal: Option<Reversal>,
-    /// Whether it was already reversed before this call.
-    pub was_reversed: bool,
-}
-
-impl Selected {
-    /// Returns `reversed`, `already-reversed` or `would-reverse`, as in JSON.
-    #[must_use]
-    pub const fn outcome(&self) -> &'static str {
-        match (self.was_reversed, &self.reversal) {
-            (true, _) => "already-reversed",
-            (false, Some(_)) => "reversed",
-            (false, None) => "would-reverse",
-        }
-    }
-}
-
-impl From<ClaimRecord> for Selected {
-    fn from(record: ClaimRecord) -> Self {
-        Self {
-            receipt: record.receipt,
-            was_reversed: record.reversal.is_some(),
-            reversal: record.reversal,
-        }
     }
 }
 
@@ -217,42 +172,5 @@ impl Ledger {
                 return Ok(totals.into_iter().map(total).collect());
             }
         }
-    }
-
-    /// Reverses one page of matching claims in one commit. Without a `reason` it is a dry run, which changes nothing. Pass
-    /// the page's `next` as `after` until it is `None`. An empty filter matches every claim.
-    ///
-    /// # Errors
-    /// [`StoreError`]. The page may have been reversed; retrying is safe.
-    ///
-    /// # Cancel safety
-    /// A dropped call may or may not have reversed the page.
-    pub async fn reverse_matching(
-        &self,
-        filter: &ClaimFilter,
-        reason: Option<&Reason>,
-        after: Option<Cursor>,
-    ) -> Result<Reversals, StoreError> {
-        let Records { records, next } = self.search(filter, after, QUERY_ROWS_MAX).await?;
-        let mut claims: Vec<Selected> = records.into_iter().map(Into::into).collect();
-        if let Some(reason) = reason {
-            let request = |claim: &Selected| ReversalRequest {
-                player: claim.receipt.player(),
-                event: claim.receipt.event().clone(),
-                reason: reason.clone(),
-                at: self.now(),
-            };
-            let outcomes = self
-                .store
-                .reverse_each(claims.iter().map(request).collect())
-                .await?;
-            for (claim, outcome) in claims.iter_mut().zip(outcomes) {
-                claim.was_reversed = matches!(outcome, ReversalOutcome::Replayed(_));
-                if let ReversalOutcome::Reversed(reversal) | ReversalOutcome::Replayed(reversal) = outcome {
-                    claim.reversal = Some(reversal);
-                }
-            }
-        }
-        Ok(Reversals { claims, next })
     }
 }

@@ -27,7 +27,9 @@ fn stored<R: Record + PartialEq + Debug>(row: &R) -> R {
 
 fn say_the_same(row: &Archived) -> Result<(), TestCaseError> {
     match row {
-        Archived::Claim(super::ArchivedClaim::Voided(_)) => unreachable!("the strategy has no voids"),
+        Archived::Claim(super::ArchivedClaim::Voided(_) | super::ArchivedClaim::SourceVoided(_)) => {
+            unreachable!("the strategy has no voids")
+        }
         Archived::Claim(super::ArchivedClaim::Granted(claim)) => {
             stored(&LedgerRow::of(&claim.receipt));
             let row = stored(&OutboxRow::of_grant(&claim.receipt, &claim.progress));

@@ -10,8 +10,8 @@ use super::codec::{self, CodecError, Record};
 use super::outbox_records::{DoubtRow, OutboxRow, ReversalRow, StateRow, SubjectRow};
 use super::payment_records::{ContradictionRow, FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
 use super::records::{
-    AnswerRow, AttemptRow, FenceRow, HeadRow, ImportRow, LedgerRow, ReceiptShown, ResetRow, SourceRow,
-    VoidRow,
+    AnswerRow, AttemptRow, FenceRow, HeadRow, ImportRow, LedgerRow, ReceiptShown, ResetRow,
+    SOURCE_VOID_PLAYER, SourceRow, VoidRow, source_void_key,
 };
 use super::schema::{Index, Key, Range};
 use crate::event_id::RewardEventId;
@@ -339,6 +339,17 @@ fn bytes_that_are_not_the_records_are_refused() {
         codec::decode::<LedgerRow>(&bytes),
         Err(CodecError::Decode(_))
     ));
+}
+
+#[test]
+fn source_once_and_the_void_of_a_source_key_are_stored_as_they_were() {
+    let claim = Claim::unfenced_builder(42, RewardEventId::parse("pack").unwrap(), 500).attempt("a");
+    let claim = claim.source_key("GPA.1").source_once().build().unwrap();
+    let receipt = Receipt::issue(&claim, ClaimId::new(7), UnixMillis::new(9));
+    matches_golden("receipt-source-once-v2", receipt.as_bytes());
+    assert!(Receipt::from_bytes(receipt.as_bytes()).unwrap().source_once());
+    let key = Key::Void(SOURCE_VOID_PLAYER, source_void_key("GPA.1"));
+    assert_eq!(key.encode(), b"y\x80\0\0\0\0\0\0\0source_key GPA.1");
 }
 
 #[test]

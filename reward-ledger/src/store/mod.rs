@@ -64,13 +64,14 @@ pub use self::sled::{SledConfig, SledConfigBuilder, SledStore};
 #[cfg(all(feature = "sled", any(test, feature = "test-util")))]
 pub use self::testing::SimulatedStore;
 use crate::core::{
-    BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome, VoidOutcome,
+    BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
+    SourceVoidOutcome, VoidOutcome,
 };
 use crate::error::{StorageFailure, StoreError};
 use crate::event_id::RewardEventId;
 use crate::types::{
     AttemptId, Claim, ClaimBody, ClaimId, Delivery, FenceState, OrderId, PaymentAttempt, PaymentStart,
-    PlayerId, Receipt, Reversal, Settled, UnixMillis, Void,
+    PlayerId, Receipt, Reversal, Settled, SourceVoid, UnixMillis, Void,
 };
 
 /// The answer of a store, later.
@@ -106,6 +107,14 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     /// Reverses an event if it was granted, and otherwise prevents its grant.
     #[doc(hidden)]
     fn void(&self, void: Void) -> StoreFuture<'_, VoidOutcome>;
+
+    /// Reverses every grant with a source key, and prevents further ones.
+    #[doc(hidden)]
+    fn void_source(&self, void: SourceVoid) -> StoreFuture<'_, SourceVoidOutcome>;
+
+    /// Returns, for each receipt, the other items of its bundle that are not reversed.
+    #[doc(hidden)]
+    fn rest_of_bundles(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<Vec<Receipt>>>;
 
     /// Returns the player who has redeemed a source key.
     #[doc(hidden)]
@@ -336,7 +345,7 @@ pub(crate) struct ClaimEntry {
     pub(crate) has_answer: bool,
     /// The player to whom its source key is bound.
     pub(crate) redeemer: Option<PlayerId>,
-    /// A void of its event, which only an older version can have ignored.
+    /// A void of its event, which only an older version can have ignored, or of its source key.
     pub(crate) void: Option<Void>,
 }
 

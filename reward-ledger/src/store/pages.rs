@@ -8,7 +8,7 @@ use super::rows::Rows;
 use super::schema::{Index, Key, PlayerKey, Range, Row, Tables as _};
 use super::transaction::{
     has_answer, join_delivery, listed_payment, read_fence_state, read_payments, read_redeemer, read_reversal,
-    read_void,
+    read_void_against,
 };
 use super::{
     AttemptEntry, ClaimEntry, Cursor, Entry, LedgerEntry, LedgerLine, Listing, OutboxEntry, Page,
@@ -102,7 +102,7 @@ fn claim(rows: &dyn Rows, player: PlayerKey, event: String, receipt: Receipt) ->
         event,
         reversal,
         redeemer: read_redeemer(rows, receipt.source_key())?,
-        void: read_void(rows, receipt.player(), receipt.event())?,
+        void: read_void_against(rows, receipt.player(), receipt.event(), receipt.extras())?,
         has_answer: has_answer(rows, &receipt)?,
         receipt,
         ledger: ledger.map(line),

@@ -9,12 +9,13 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::codec::Record;
+use super::schema::PlayerKey;
 use super::{ArchivedAnswer, ArchivedAttempt, AttemptStanding, Shown};
 use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::event_id::RewardEventId;
 use crate::types::{
     Amount, ClaimBody, ClaimField, FenceReset, FenceState, InvalidField, Item, PlayerId, Reason, Receipt,
-    UnixMillis, Void,
+    SourceVoid, UnixMillis, Void,
 };
 
 /// Where the ledger stands: one row.
@@ -120,7 +121,16 @@ impl Record for SourceRow {
     const VERSION: u8 = 1;
 }
 
-/// An event that must not be granted.
+/// The void of a source key is stored under this player, with [`SOURCE_VOID_PREFIX`] and the key in place of the event.
+pub(crate) const SOURCE_VOID_PLAYER: PlayerKey = 0;
+/// No canonical event id starts with this text, because of the space.
+pub(crate) const SOURCE_VOID_PREFIX: &str = "source_key ";
+
+pub(crate) fn source_void_key(source_key: &str) -> String {
+    format!("{SOURCE_VOID_PREFIX}{source_key}")
+}
+
+/// An event or a source key that must not be granted. For a source key, `player` and `event` are empty.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VoidRow {
     pub(crate) player: String,
@@ -141,6 +151,23 @@ impl VoidRow {
             at_ms: void.recorded_at.get(),
             reason: void.reason.to_string(),
         }
+    }
+
+    pub(crate) fn of_source(void: &SourceVoid) -> Self {
+        Self {
+            player: String::new(),
+            event: String::new(),
+            at_ms: void.recorded_at.get(),
+            reason: void.reason.to_string(),
+        }
+    }
+
+    pub(crate) fn source_void(&self, source_key: &str) -> Result<SourceVoid, InvalidField> {
+        Ok(SourceVoid {
+            source_key: source_key.to_owned(),
+            recorded_at: UnixMillis::new(self.at_ms),
+            reason: Reason::new(&self.reason)?,
+        })
     }
 
     pub(crate) fn void(&self) -> Result<Void, InvalidField> {

@@ -8,7 +8,8 @@ use super::Cursor;
 use crate::event_id::RewardEventId;
 use crate::types::{
     AttemptId, Claim, ClaimBody, ClaimField, ClaimId, Delivery, DeliveryProgress, FenceState, Partition,
-    PaymentAttempt, PlayerId, PublisherId, Reason, Receipt, Reversal, Settlement, UnixMillis, Void,
+    PaymentAttempt, PlayerId, PublisherId, Reason, Receipt, Reversal, Settlement, SourceVoid, UnixMillis,
+    Void,
 };
 
 /// A claim with the times that its transaction needs.
@@ -331,6 +332,8 @@ pub enum ArchivedClaim {
     Granted(ArchivedGrant),
     /// It was voided.
     Voided(Void),
+    /// Its source key was voided.
+    SourceVoided(SourceVoid),
 }
 
 /// A claim with all its rows.

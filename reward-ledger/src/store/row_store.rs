@@ -16,14 +16,15 @@ use super::{
     Store, StoreFuture, Table, pages, queries,
 };
 use crate::core::{
-    BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome, VoidOutcome,
+    BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
+    SourceVoidOutcome, VoidOutcome,
 };
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
 use crate::limits::PAGE_ROWS_MAX;
 use crate::types::{
     AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, Receipt, Settled,
-    UnixMillis, Void,
+    SourceVoid, UnixMillis, Void,
 };
 
 /// What a job touches: a store that runs several transactions at once keeps those apart that would only meet.
@@ -161,6 +162,19 @@ impl<S: RowStore> Store for S {
 
     fn void(&self, void: Void) -> StoreFuture<'_, VoidOutcome> {
         self.serve(Scope::Rest, move |transaction| transaction.void(&void))
+    }
+
+    fn void_source(&self, void: SourceVoid) -> StoreFuture<'_, SourceVoidOutcome> {
+        self.serve(Scope::Rest, move |transaction| transaction.void_source(&void))
+    }
+
+    fn rest_of_bundles(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<Vec<Receipt>>> {
+        self.serve(Scope::Read, move |transaction| {
+            receipts
+                .iter()
+                .map(|receipt| transaction.rest_of_bundle(receipt))
+                .collect()
+        })
     }
 
     fn redeemer(&self, source_key: String) -> StoreFuture<'_, Option<PlayerId>> {

@@ -1,4 +1,4 @@
-use super::{Amount, AttemptId, Claim, InvalidField, Item};
+use super::{Amount, AttemptId, Claim, Extras, InvalidField, Item};
 use crate::event_id::RewardEventId;
 use crate::limits::BUNDLE_ITEMS_MAX;
 
@@ -28,7 +28,7 @@ impl Bundle {
                 amount,
                 ..claim.clone()
             };
-            member.event = Self::event_at(&claim.event, position)?.of(claim.player);
+            member.event = Self::event_at(claim.event.as_str(), position)?.of(claim.player);
             member.attempt = AttemptId::new(numbered(claim.attempt.as_str(), position))?;
             member.extras.bundle = (size > 1).then_some((position, size));
             Ok(member)
@@ -43,8 +43,14 @@ impl Bundle {
     }
 
     /// The event id of the item at `position` in the bundle of `event`.
-    pub(crate) fn event_at(event: &RewardEventId, position: u8) -> Result<RewardEventId, InvalidField> {
-        RewardEventId::stored(&numbered(event.as_str(), position))
+    pub(crate) fn event_at(event: &str, position: u8) -> Result<RewardEventId, InvalidField> {
+        RewardEventId::stored(&numbered(event, position))
+    }
+
+    /// The event id of the bundle that a claim belongs to, or the claim's own.
+    pub(crate) fn event_of<'a>(event: &'a RewardEventId, extras: &Extras) -> &'a str {
+        let parts = event.as_str().rsplit_once('#').filter(|_| extras.is_later_item());
+        parts.map_or(event.as_str(), |(bundle, _)| bundle)
     }
 }
 

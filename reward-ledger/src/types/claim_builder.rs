@@ -60,6 +60,13 @@ impl ClaimBuilder {
         self
     }
 
+    /// Lets the source key pay for one event or bundle only. The claim is refused if the key has paid for another event,
+    /// and once it is granted, so is every other event with the key. Requires a [source key](Self::source_key).
+    pub const fn source_once(mut self) -> Self {
+        self.extras.source_once = true;
+        self
+    }
+
     /// Adds an entry to the metadata, which the receipt keeps: at most 16 entries and 1,024 bytes in all. A repeated
     /// claim may have other metadata, and gets the original receipt.
     pub fn metadata(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {

@@ -8,6 +8,8 @@ use crate::limits::{BUNDLE_ITEMS_MAX, METADATA_BYTES_MAX, METADATA_ENTRIES_MAX, 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Extras {
     pub(crate) source_key: Option<String>,
+    /// The source key pays for this event or bundle only.
+    pub(crate) source_once: bool,
     pub(crate) metadata: BTreeMap<String, String>,
     /// The claim's position in its bundle, from 1, and the bundle's size.
     pub(crate) bundle: Option<(u8, u8)>,
@@ -17,6 +19,11 @@ impl Extras {
     pub(crate) fn check(&self) -> Result<(), InvalidField> {
         if let Some(key) = &self.source_key {
             check_source_key(key)?;
+        } else if self.source_once {
+            return Err(InvalidField::Format {
+                what: "source_once",
+                problem: "requires a source key",
+            });
         }
         if self.metadata.len() > METADATA_ENTRIES_MAX {
             return Err(InvalidField::Count {
@@ -41,6 +48,11 @@ impl Extras {
             }
             Some(_) | None => Ok(()),
         }
+    }
+
+    /// Whether the claim is an item of a bundle other than the first. The ledger derived its event id.
+    pub(crate) fn is_later_item(&self) -> bool {
+        self.bundle.is_some_and(|(position, _)| position > 1)
     }
 
     /// The fields in which a repeated claim contradicts this grant. Metadata may differ, and the source key may be omitted.

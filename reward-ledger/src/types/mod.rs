@@ -53,4 +53,4 @@ pub use receipt::Receipt;
 pub use receipt_bytes::InvalidReceipt;
 pub use reversal::Reversal;
 pub use unix_millis::UnixMillis;
-pub use void::Void;
+pub use void::{SourceVoid, Void};

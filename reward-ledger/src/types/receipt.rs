@@ -5,8 +5,8 @@ use std::sync::Arc;
 use lease_core::{Fence, FenceToken};
 
 use super::{
-    Amount, AttemptId, Authority, Claim, ClaimId, Extras, InvalidReceipt, Item, PlayerId, UnixMillis,
-    receipt_bytes,
+    Amount, AttemptId, Authority, Claim, ClaimId, Extras, InvalidReceipt, Item, PlayerId, Reversal,
+    UnixMillis, receipt_bytes,
 };
 use crate::event_id::RewardEventId;
 
@@ -17,9 +17,12 @@ use crate::event_id::RewardEventId;
 pub struct Receipt(Arc<Sealed>);
 
 /// A grant and the bytes that it was first written as.
+#[derive(Clone)]
 struct Sealed {
     grant: Grant,
     bytes: Box<[u8]>,
+    /// Set only in the result of a repeated claim. It is not part of the receipt's value or bytes.
+    reversal: Option<Box<Reversal>>,
 }
 
 /// What a receipt says.
@@ -55,7 +58,23 @@ impl Receipt {
     pub(crate) fn seal(mut grant: Grant) -> Self {
         grant.event = grant.event.of(grant.player);
         let bytes = receipt_bytes::encode(&grant).into_boxed_slice();
-        Self(Arc::new(Sealed { grant, bytes }))
+        Self(Arc::new(Sealed {
+            grant,
+            bytes,
+            reversal: None,
+        }))
+    }
+
+    /// Attaches the reversal that [`ClaimOutcome::reversal`](crate::ClaimOutcome::reversal) returns.
+    pub(crate) fn reversed_by(mut self, reversal: Option<Reversal>) -> Self {
+        if let Some(reversal) = reversal {
+            Arc::make_mut(&mut self.0).reversal = Some(Box::new(reversal));
+        }
+        self
+    }
+
+    pub(crate) fn reversal(&self) -> Option<&Reversal> {
+        self.0.reversal.as_deref()
     }
 
     /// Decodes a receipt, retaining its exact bytes.
@@ -68,6 +87,7 @@ impl Receipt {
         Ok(Self(Arc::new(Sealed {
             grant,
             bytes: Box::from(bytes),
+            reversal: None,
         })))
     }
 
@@ -142,6 +162,12 @@ impl Receipt {
     #[must_use]
     pub fn source_key(&self) -> Option<&str> {
         self.extras().source_key.as_deref()
+    }
+
+    /// Whether the source key [pays only once](crate::ClaimBuilder::source_once).
+    #[must_use]
+    pub fn source_once(&self) -> bool {
+        self.extras().source_once
     }
 
     /// The metadata of the claim that was granted.

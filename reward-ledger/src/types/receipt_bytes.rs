@@ -5,7 +5,7 @@
 //! unfenced claim); then resource, event, item, attempt, each with its length in 2 bytes before it.
 //!
 //! The player is its key. A receipt that needs more is version 2, which continues with optional fields in the order of
-//! their tags: a tag (1 byte), then one or two values with their lengths as above.
+//! their tags: a tag (1 byte), then up to two values with their lengths as above.
 
 use lease_core::{Fence, FenceToken, LeaseName};
 use thiserror::Error;
@@ -23,6 +23,8 @@ const SOURCE_KEY: u8 = 2;
 const BUNDLE: u8 = 3;
 /// Key and value, repeated for each entry.
 const METADATA: u8 = 4;
+/// No value.
+const SOURCE_ONCE: u8 = 5;
 /// What stands in the token's place where there is none: no issuer gives out token 0.
 const NO_TOKEN: u64 = 0;
 
@@ -113,6 +115,9 @@ fn tagged(grant: &Grant) -> Vec<u8> {
     }
     for (key, value) in &grant.extras.metadata {
         put(METADATA, &[key.as_bytes(), value.as_bytes()]);
+    }
+    if grant.extras.source_once {
+        put(SOURCE_ONCE, &[]);
     }
     out
 }
@@ -230,6 +235,7 @@ impl<'a> Rest<'a> {
                 self.text("metadata")?.to_owned(),
             );
         }
+        extras.source_once = self.has_tag(SOURCE_ONCE);
         extras.check()?;
         Ok(extras)
     }

@@ -30,3 +30,15 @@ impl Void {
         }
     }
 }
+
+/// A source key that was cancelled. No claim with this key is granted again.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SourceVoid {
+    /// The source key.
+    pub source_key: String,
+    /// The time, by the ledger's wall clock.
+    pub recorded_at: UnixMillis,
+    /// The caller's reason.
+    pub reason: Reason,
+}

@@ -20,6 +20,8 @@ mod publishing;
 mod reconciling;
 mod remote;
 mod resolving;
+mod reversals;
+mod roles;
 mod secrets;
 mod service;
 mod sheets;

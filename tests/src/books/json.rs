@@ -25,10 +25,13 @@ impl Receipt {
     /// From the answer to a claim, or a field `receipt` or `applied`.
     #[must_use]
     pub fn from_json(receipt: &Value) -> Option<Self> {
+        // A replay may add the grant's reversal, which is not part of the receipt.
+        let mut own = receipt.clone();
+        own.as_object_mut()?.remove("reversal");
         Some(Self {
             id: field(receipt, "claim_id")?,
             claim: Claim::from_json(receipt)?,
-            bytes: receipt.to_string().into_bytes(),
+            bytes: own.to_string().into_bytes(),
         })
     }
 }

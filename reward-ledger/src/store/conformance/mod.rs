@@ -101,6 +101,9 @@ async fn check_support_and_purchases(fresh: &impl AsyncFn() -> LedgerBuilder) {
     support::payments_are_listed_by_status(fresh().await).await;
     purchases::a_source_key_pays_one_player(fresh().await).await;
     purchases::a_void_and_a_grant_never_both_stand(fresh().await).await;
+    purchases::racing_events_redeem_a_source_once_key_once(fresh().await).await;
+    purchases::a_source_void_and_a_grant_never_both_stand(fresh().await).await;
+    support::a_counted_reversal_spans_pages(fresh().await).await;
     purchases::a_bundle_is_granted_and_cancelled_whole(fresh().await).await;
     purchases::an_import_keeps_voids_and_source_keys(fresh().await, fresh().await).await;
     dead_letters::the_oldest_open_row_is_known(fresh().await).await;

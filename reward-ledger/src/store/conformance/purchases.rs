@@ -1,15 +1,18 @@
 //! Source keys, voids and bundles.
 #![expect(clippy::unwrap_used, reason = "a suite fails by panicking")]
 
+use lease_core::Fence;
+
 use super::archive::{begin, export, put_in};
 use super::concurrency::together;
 use super::support::{UUID, found, gold_for, net, player, reason};
-use super::{applied, claim, event, gold, is_sound};
+use super::{applied, claim, event, gold, is_sound, resource, token};
 use crate::config::LedgerBuilder;
 use crate::core::{BatchOutcome, ClaimOutcome, ConflictSubject, VoidOutcome};
 use crate::ledger::{ClaimFilter, Ledger};
+use crate::limits::BATCH_CLAIMS_MAX;
 use crate::store::{ImportStart, Restored};
-use crate::types::{Amount, ClaimField, Item};
+use crate::types::{Amount, Claim, ClaimField, Item};
 
 const fn is_redeemed(outcome: &ClaimOutcome) -> bool {
     matches!(
@@ -79,6 +82,69 @@ pub(super) async fn a_void_and_a_grant_never_both_stand(open: LedgerBuilder) {
     is_sound(&ledger).await;
 }
 
+pub(super) async fn racing_events_redeem_a_source_once_key_once(open: LedgerBuilder) {
+    let ledger = open.open();
+    let buy = |number: usize| {
+        let name = format!("pack-{}", number % 4);
+        let fence = Fence::new(resource(&format!("lock:{number}")), token(7));
+        Claim::builder(fence, 1, event(&name), 500)
+            .source_key("pi_1")
+            .source_once()
+    };
+    let outcomes = together((0..32).map(|number| claim(&ledger, buy(number)))).await;
+    assert_eq!(outcomes.iter().filter(|outcome| outcome.is_accepted()).count(), 8);
+    assert_eq!(outcomes.iter().filter(|outcome| is_redeemed(outcome)).count(), 24);
+
+    // A full batch, so that a database cannot read the first grants one at a time.
+    let batch = |name: &str| {
+        let keyed = |n| {
+            gold(7, 2, &format!("{name}-{n}"))
+                .source_key(format!("key-{n}"))
+                .source_once()
+        };
+        Vec::from_iter((0..BATCH_CLAIMS_MAX).map(|n| keyed(n).build().unwrap()))
+    };
+    assert!(
+        ledger
+            .claim_each(batch("cs"))
+            .await
+            .unwrap()
+            .iter()
+            .all(ClaimOutcome::is_accepted)
+    );
+    assert!(
+        ledger
+            .claim_each(batch("pi"))
+            .await
+            .unwrap()
+            .iter()
+            .all(is_redeemed)
+    );
+    is_sound(&ledger).await;
+}
+
+pub(super) async fn a_source_void_and_a_grant_never_both_stand(open: LedgerBuilder) {
+    let ledger = open.open();
+    for player in 0..24 {
+        let key = format!("pi_{player}");
+        if player % 2 == 0 {
+            applied(claim(&ledger, gold(7, player, "first").source_key(&key)).await);
+        }
+        let (granted, voided) = tokio::join!(
+            claim(&ledger, gold(7, player, "pack").source_key(&key)),
+            ledger.void_source(&key, reason())
+        );
+        let is_reversed = voided
+            .unwrap()
+            .reversals
+            .iter()
+            .any(|it| it.event == event("pack"));
+        assert_eq!(granted.is_accepted(), is_reversed, "{granted:?}");
+    }
+    assert_eq!(ledger.audit().await.unwrap().granted, 0);
+    is_sound(&ledger).await;
+}
+
 /// Claims 500 gold and `more`; returns the names of the outcomes, or of the first refusal.
 async fn bundle(ledger: &Ledger, name: &str, more: &[(&str, i64)]) -> Vec<&'static str> {
     let more = more
@@ -123,6 +189,9 @@ pub(super) async fn a_bundle_is_granted_and_cancelled_whole(open: LedgerBuilder)
 
 pub(super) async fn an_import_keeps_voids_and_source_keys(from: LedgerBuilder, into: LedgerBuilder) {
     let (from, into) = (from.open(), into.open());
+    from.void(player(UUID), &event("pack#2"), reason()).await.unwrap();
+    let refunded = from.void_source("refunded", reason()).await.unwrap();
+    applied(claim(&from, gold(7, 2, "cs").source_key("once").source_once()).await);
     assert_eq!(bundle(&from, "pack", &[("gems", 5)]).await, ["applied"; 2]);
     from.void(player(UUID), &event("late"), reason()).await.unwrap();
     begin(&into, ImportStart::GoOn).await;
@@ -132,6 +201,14 @@ pub(super) async fn an_import_keeps_voids_and_source_keys(from: LedgerBuilder, i
     assert_eq!(bundle(&into, "late", &[]).await, ["voided"]);
     assert!(is_redeemed(
         &claim(&into, gold(7, 1, "pack").source_key("pack")).await
+    ));
+    assert_eq!(bundle(&into, "refunded", &[("gems", 5)]).await, ["voided"]);
+    assert_eq!(
+        into.void_source("refunded", reason()).await.unwrap().void,
+        refunded.void
+    );
+    assert!(is_redeemed(
+        &claim(&into, gold(7, 2, "pi").source_key("once")).await
     ));
     is_sound(&into).await;
 }

@@ -5,9 +5,10 @@ use lease_core::Fence;
 
 use super::{applied, claim, event, gold, is_sound, resource, token};
 use crate::config::LedgerBuilder;
-use crate::core::{ClaimOutcome, PaymentReport, ReversalOutcome};
+use crate::core::{ClaimOutcome, PaymentReport, ReversalOutcome, VoidOutcome, VoidRefusal};
+use crate::error::StoreError;
 use crate::event_id::RewardEventId;
-use crate::ledger::{ClaimFilter, Ledger, Selected};
+use crate::ledger::{ClaimFilter, CountedReversals, Ledger, Selected};
 use crate::store::PaymentQuery;
 use crate::types::{
     Amount, AttemptId, Claim, ClaimBuilder, ClaimField, Item, OrderId, PaymentResult, PaymentStart, PlayerId,
@@ -78,6 +79,11 @@ pub(super) async fn players_with_one_key_never_get_each_others_claims(open: Ledg
         ledger.reverse(twin, &event("daily"), reason()).await.unwrap(),
         ReversalOutcome::NotFound
     );
+    ledger.void(player(UUID), &event("late"), reason()).await.unwrap();
+    for name in ["daily", "late"] {
+        let voided = ledger.void(twin, &event(name), reason()).await.unwrap();
+        assert_eq!(voided, VoidOutcome::Refused(VoidRefusal::SharedHash));
+    }
     applied(claim(&ledger, gold(7, twin.key(), "weekly").item("gems")).await);
     assert_eq!(net(&ledger, twin).await, ["500 gems"]);
     assert_eq!(net(&ledger, player(UUID)).await, ["500 gold"]);
@@ -146,6 +152,32 @@ pub(super) async fn filters_combine_and_reversals_follow_them(open: LedgerBuilde
         assert_eq!(net(&ledger, 1.into()).await, ["500 gems", total]);
     }
     is_sound(&ledger).await;
+}
+
+pub(super) async fn a_counted_reversal_spans_pages(open: LedgerBuilder) {
+    let (ledger, reason) = (open.open(), reason());
+    for players in [0..200, 200..400, 400..501] {
+        let claims = players.map(|player| gold(7, player, "s34").build().unwrap());
+        ledger.claim_each(claims.collect()).await.unwrap();
+    }
+    let filter = |prefix: &str| ClaimFilter {
+        event_prefix: Some(prefix.to_owned()),
+        ..ClaimFilter::default()
+    };
+    let unset = ledger.reverse_matching(&filter(""), Some(&reason), None).await;
+    assert!(matches!(unset, Err(StoreError::Field(_))), "{unset:?}");
+    let short = ledger
+        .reverse_exactly(&filter("s34"), Some(&reason), 500)
+        .await
+        .unwrap();
+    assert!(matches!(short, CountedReversals::Unexpected(501)), "{short:?}");
+    let exact = ledger
+        .reverse_exactly(&filter("s34"), Some(&reason), 501)
+        .await
+        .unwrap();
+    assert!(
+        matches!(exact, CountedReversals::Done(claims) if claims.iter().filter(|it| it.outcome() == "reversed").count() == 501)
+    );
 }
 
 pub(super) async fn payments_are_listed_by_status(open: LedgerBuilder) {

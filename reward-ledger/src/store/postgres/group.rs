@@ -18,7 +18,7 @@ use crate::store::Standing;
 use crate::store::job::{Job, Value};
 use crate::store::records::{HeadRow, ImportRow};
 use crate::store::rows::{Rows as _, Writes};
-use crate::store::schema::Row;
+use crate::store::schema::{Key, Row};
 use crate::store::transaction::Transaction;
 use crate::types::ClaimId;
 
@@ -36,7 +36,7 @@ pub(super) enum Purpose {
     Reads,
 }
 
-/// Whom a look at how far the ledger has come waits for.
+/// Whom a transaction waits for before it reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wait {
     /// Nobody. What looks often must: every new group stands in line behind one that waits.
@@ -78,9 +78,16 @@ impl Session<'_> {
         // Before anything is asked, it is found out what to ask for: that goes out right behind the beginning.
         self.trial(jobs, &rows)?;
         let misses = rows.take_misses();
+        // No unique key spans claims and voids, so a void waits for the claims in progress and holds back new ones.
+        let wait = match self.purpose == Purpose::Rest
+            && misses.units.iter().any(|it| matches!(it, Key::Void(..)))
+        {
+            true => Wait::ForWriters,
+            false => Wait::ForNobody,
+        };
         let (begun, ()) = tokio::try_join!(
             biased;
-            self.begin(),
+            self.begin(wait),
             fetch::fetch(self.link, &mut rows, misses, self.hold()),
         )?;
         put_head(&mut rows, begun.last);
@@ -188,7 +195,7 @@ impl Session<'_> {
 
     /// Begins the transaction; answers with where the ledger stands. All of it is sent at the first poll, in order, so that
     /// whatever is sent next is done within the transaction and, where it is alone, once it is.
-    async fn begin(&self) -> Result<Begun, Trouble> {
+    async fn begin(&self, wait: Wait) -> Result<Begun, Trouble> {
         let link = self.link;
         let begun = async { link.rows("read the last number", sql::LAST_NUMBER, &[]).await };
         if self.purpose == Purpose::Reads {
@@ -203,10 +210,20 @@ impl Session<'_> {
             link.rows("take the writers' lock", sql::ENTER_ALONE, &[&WRITERS_LOCK])
                 .await
         };
-        let (_, _, entered, begun) = tokio::try_join!(
+        let wait_for_writers = async {
+            match wait {
+                Wait::ForWriters => {
+                    link.rows("wait for claims", sql::WAIT_FOR_WRITERS, &[&READERS_LOCK])
+                        .await
+                }
+                Wait::ForNobody => Ok(Vec::new()),
+            }
+        };
+        let (_, _, _, entered, begun) = tokio::try_join!(
             biased;
             link.begin(sql::BEGIN),
             enter_alone,
+            wait_for_writers,
             async { link.rows("take the audit lock", sql::ENTER, &[&READERS_LOCK]).await },
             begun,
         )?;

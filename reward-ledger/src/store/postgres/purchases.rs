@@ -5,9 +5,9 @@ use tokio_postgres::Row as SqlRow;
 use super::columns::clamped;
 use super::decode::column;
 use super::link::{Link, Params};
+use super::number;
 use super::rows::LoadedRows;
-use super::trouble::{Trouble, failed};
-use super::{READERS_LOCK, number, statements as sql};
+use super::trouble::Trouble;
 use crate::error::StorageFailure;
 use crate::store::records::{SourceRow, VoidRow};
 use crate::store::schema::{Key, PlayerKey, Row};
@@ -19,9 +19,7 @@ pub(super) const VOIDS: &str = "SELECT player_id, event_key, player_text, reward
 pub(super) const VOID_PAGE: &str = "SELECT player_id, event_key, player_text, reward_event_id, at_ms, reason \
      FROM reward_void WHERE (player_id, event_key) > ($1, $2) ORDER BY player_id, event_key LIMIT $3";
 const INSERT_VOID: &str = "INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason) \
-     SELECT $1::bigint, $2::text, $3::text, $4::text, $5::bigint, $6::text WHERE NOT EXISTS (SELECT FROM reward_claim \
-       WHERE reward_claim_key(player_id, reward_event_id, event_key) = $1::bigint::text || ' ' || $2::text \
-         AND NOT is_duplicate)";
+     VALUES ($1::bigint, $2::text, $3::text, $4::text, $5::bigint, $6::text)";
 
 /// A row of [`SOURCES`].
 pub(super) fn put_source(rows: &mut LoadedRows, row: &SqlRow) -> Result<Key, StorageFailure> {
@@ -43,13 +41,8 @@ pub(super) fn put_void(rows: &mut LoadedRows, row: &SqlRow) -> Result<Key, Stora
     Ok(rows.put(Row::Void(column(row, 0)?, column(row, 1)?, record)))
 }
 
-/// Writes voids. No unique key spans claims and voids, so this first waits for the claims in progress and holds back new
-/// ones until the commit. If one of them has granted the event, the transaction is decided again.
+/// Writes voids. The transaction has held back claims since it began.
 pub(super) async fn write_voids(link: &Link, voids: &[(PlayerKey, String, VoidRow)]) -> Result<(), Trouble> {
-    let action = "write a void";
-    if !voids.is_empty() {
-        link.rows(action, sql::WAIT_FOR_WRITERS, &[&READERS_LOCK]).await?;
-    }
     for (player, event_key, row) in voids {
         let params: Params<'_> = &[
             player,
@@ -59,12 +52,7 @@ pub(super) async fn write_voids(link: &Link, voids: &[(PlayerKey, String, VoidRo
             &clamped(row.at_ms),
             &row.reason,
         ];
-        if link.write(action, INSERT_VOID, params).await? == 0 {
-            return Err(Trouble::Overtaken(failed(
-                action,
-                "another session granted the event meanwhile",
-            )));
-        }
+        link.write("write a void", INSERT_VOID, params).await?;
     }
     Ok(())
 }

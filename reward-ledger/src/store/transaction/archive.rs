@@ -6,7 +6,7 @@ use super::payments::listed_payment;
 use super::read::read_reversal;
 use crate::error::StorageFailure;
 use crate::store::outbox_records::{OutboxRow, SubjectRow};
-use crate::store::records::AttemptRow;
+use crate::store::records::{AttemptRow, SOURCE_VOID_PREFIX};
 use crate::store::rows::Rows;
 use crate::store::schema::{Key, PlayerKey, Range, Row, Tables as _};
 use crate::store::{
@@ -64,9 +64,13 @@ fn export(rows: &dyn Rows, row: &Row) -> Result<Option<Archived>, StorageFailure
         }
         Row::Ledger(player, id, line) => return check_outbox(*id, *player, &line.event),
         Row::Outbox(id, outbox) => return claim(rows, *id, outbox),
-        Row::Void(.., void) => Archived::Claim(ArchivedClaim::Voided(
-            void.void().map_err(|source| row.key().corrupt(source))?,
-        )),
+        Row::Void(_, key, void) => {
+            let void = match key.strip_prefix(SOURCE_VOID_PREFIX) {
+                Some(source_key) => void.source_void(source_key).map(ArchivedClaim::SourceVoided),
+                None => void.void().map(ArchivedClaim::Voided),
+            };
+            Archived::Claim(void.map_err(|source| row.key().corrupt(source))?)
+        }
         Row::Attempt(id, token, answer) => Archived::Attempt(attempt(rows, id, *token, answer)?),
         Row::Payment(id, _) => {
             let payment = listed_payment(rows, row)?;

@@ -4,7 +4,8 @@ use lease_core::FenceToken;
 
 use super::Transaction;
 use super::read::{
-    read_fence_state, read_first_spelling, read_receipt, read_redeemer, read_reversal, read_void,
+    find_receipt, read_fence_state, read_first_spelling, read_receipt, read_redeemer, read_reversal,
+    read_void_against,
 };
 use crate::core::{
     Attempt, BatchOutcome, ClaimOutcome, Decision, NextClaim, RefusedClaim, ReversalOutcome, View, decide,
@@ -12,7 +13,7 @@ use crate::core::{
 };
 use crate::error::StorageFailure;
 use crate::store::outbox_records::{OutboxRow, ReversalRow};
-use crate::store::records::{AttemptRow, LedgerRow, SourceRow};
+use crate::store::records::{AttemptRow, InvalidRow, LedgerRow, SourceRow};
 use crate::store::rows::Rows;
 use crate::store::schema::{Index, Key, Range, Row, Tables as _};
 use crate::store::{BatchRequest, ReversalRequest};
@@ -31,13 +32,25 @@ impl Transaction<'_> {
             );
         }
         self.write(claim, &decision, at)?;
-        Ok(decision.outcome)
+        self.with_reversal(decision.outcome)
+    }
+
+    /// Adds its reversal to a replay. A claim that is newer than this transaction had none when the request arrived.
+    fn with_reversal(&self, outcome: ClaimOutcome) -> Result<ClaimOutcome, StorageFailure> {
+        if let ClaimOutcome::Replayed(receipt) = &outcome
+            && receipt.claim_id() <= self.began_after
+        {
+            let reversal = read_reversal(&self.rows, receipt)?;
+            return Ok(ClaimOutcome::Replayed(receipt.clone().reversed_by(reversal)));
+        }
+        Ok(outcome)
     }
 
     /// The answer that a claim would get, or `None` if it would be granted. Nothing is written.
     pub(crate) fn preview(&self, claim: &Claim) -> Result<Option<ClaimOutcome>, StorageFailure> {
         let decision = decide(&self.view(claim, UnixMillis::new(0))?, claim, self.protections);
-        Ok(decision.effects.insert.is_none().then_some(decision.outcome))
+        let outcome = decision.effects.insert.is_none().then_some(decision.outcome);
+        outcome.map(|outcome| self.with_reversal(outcome)).transpose()
     }
 
     /// Answers claims, all of which are granted or nothing is written.
@@ -67,8 +80,7 @@ impl Transaction<'_> {
 
     /// Takes a grant back.
     pub(crate) fn reverse(&mut self, request: &ReversalRequest) -> Result<ReversalOutcome, StorageFailure> {
-        let claim = read_receipt(&self.rows, request.player, &request.event)?;
-        let claim = claim.filter(|claim| claim.player().is(request.player));
+        let claim = find_receipt(&self.rows, request.player, &request.event)?;
         let reversed = match &claim {
             Some(claim) => read_reversal(&self.rows, claim)?,
             None => None,
@@ -146,6 +158,10 @@ impl Transaction<'_> {
             Some(resource) => read_fence_state(&self.rows, resource)?.and_then(|fence| fence.seen),
             None => None,
         };
+        let source_key = claim.extras.source_key.as_deref();
+        let redeemer = read_redeemer(&self.rows, source_key)?;
+        let is_redeemed_again =
+            applied.is_none() && redeemer.is_some_and(|redeemer| redeemer.is(claim.player()));
         Ok(View {
             attempt: self.attempt(claim, applied.as_ref())?,
             seen,
@@ -155,12 +171,37 @@ impl Transaction<'_> {
             },
             void: match applied {
                 Some(_) => None,
-                None => read_void(&self.rows, claim.player(), claim.event())?,
+                None => read_void_against(&self.rows, claim.player(), claim.event(), &claim.extras)?,
             },
-            redeemer: read_redeemer(&self.rows, claim.extras.source_key.as_deref())?,
+            redeemer,
+            redeemed: match source_key.filter(|_| is_redeemed_again) {
+                Some(source_key) => self.first_grant(source_key)?,
+                None => None,
+            },
             applied,
             next: self.next(at),
         })
+    }
+
+    /// The grant that redeemed a source key.
+    pub(super) fn first_grant(&self, source_key: &str) -> Result<Option<Receipt>, StorageFailure> {
+        let Some(source) = self.rows.source(source_key.to_owned())? else {
+            return Ok(None);
+        };
+        let id = ClaimId::new(source.claim_id);
+        let receipt = self
+            .rows
+            .outbox(id)?
+            .map(|row| self.rows.claim(row.player, row.event));
+        let receipt = receipt
+            .transpose()?
+            .flatten()
+            .filter(|it| it.source_key() == Some(source_key));
+        // On PostgreSQL, a provisional id can hide a grant that is newer than this transaction. Such a run is repeated.
+        if receipt.is_none() && id <= self.began_after && !self.rows.has_missed() {
+            return Err(Key::Source(source_key.to_owned()).corrupt(InvalidRow::ClaimMissing));
+        }
+        Ok(receipt)
     }
 
     /// All answers to an attempt id are for one body, so that any of them tells it.

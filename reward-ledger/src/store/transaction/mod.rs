@@ -18,7 +18,7 @@ pub(crate) use payments::{listed_payment, read_payments};
 pub(crate) use read::read_first_spelling;
 pub(crate) use read::{
     find_receipt, join_delivery, join_record, listed_outbox_row, read_fence_state, read_receipt,
-    read_redeemer, read_reversal, read_void,
+    read_redeemer, read_reversal, read_void_against,
 };
 
 use super::records::{FenceRow, HeadRow, ImportRow, ResetRow};
@@ -34,6 +34,8 @@ use crate::types::{ClaimId, FenceState, UnixMillis};
 pub(crate) struct Transaction<'a> {
     rows: Overlay<'a>,
     head: HeadRow,
+    /// The last claim or reversal when the transaction began.
+    began_after: ClaimId,
     protections: Protections,
     /// Refusals from before this were looked for already.
     forgotten: Option<UnixMillis>,
@@ -43,8 +45,10 @@ pub(crate) struct Transaction<'a> {
 
 impl<'a> Transaction<'a> {
     pub(crate) fn begin(rows: &'a dyn Rows, protections: Protections) -> Result<Self, StorageFailure> {
+        let head = rows.head()?.unwrap_or_default();
         Ok(Self {
-            head: rows.head()?.unwrap_or_default(),
+            head,
+            began_after: ClaimId::new(head.last_claim),
             import: rows.import()?,
             rows: Overlay::new(rows),
             protections,
@@ -95,6 +99,7 @@ impl<'a> Transaction<'a> {
         let mut inner = Transaction {
             rows: Overlay::new(&self.rows),
             head: self.head,
+            began_after: self.began_after,
             protections: self.protections,
             forgotten: self.forgotten,
             import: self.import,

@@ -6,10 +6,10 @@ use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
 use crate::store::ClaimRecord;
 use crate::store::outbox_records::{OutboxRow, SubjectRow};
-use crate::store::records::InvalidRow;
+use crate::store::records::{InvalidRow, SOURCE_VOID_PLAYER, source_void_key};
 use crate::store::rows::Rows;
 use crate::store::schema::{Key, Tables as _};
-use crate::types::{ClaimId, Delivery, FenceState, PlayerId, Receipt, Reversal, Void};
+use crate::types::{ClaimId, Delivery, Extras, FenceState, PlayerId, Receipt, Reversal, SourceVoid, Void};
 
 /// The receipt under a player's key and event. It can be that of another player with the same key.
 pub(crate) fn read_receipt(
@@ -33,8 +33,17 @@ pub(crate) fn read_first_spelling(
     Ok(canonical.map(|_| event.to_canonical()))
 }
 
-/// The player's own receipt of an event under this spelling, or else under the first one.
+/// Like [`read_any_spelling`], but only the player's own receipt.
 pub(crate) fn find_receipt(
+    rows: &dyn Rows,
+    player: PlayerId,
+    event: &RewardEventId,
+) -> Result<Option<Receipt>, StorageFailure> {
+    Ok(read_any_spelling(rows, player, event)?.filter(|receipt| receipt.player().is(player)))
+}
+
+/// Like [`read_receipt`], under this spelling of the event, or else under the first one.
+pub(super) fn read_any_spelling(
     rows: &dyn Rows,
     player: PlayerId,
     event: &RewardEventId,
@@ -45,7 +54,7 @@ pub(crate) fn find_receipt(
     {
         receipt = read_receipt(rows, player, &first)?;
     }
-    Ok(receipt.filter(|receipt| receipt.player().is(player)))
+    Ok(receipt)
 }
 
 /// The void under a player's key and event.
@@ -60,6 +69,35 @@ pub(crate) fn read_void(
         .map(|row| row.void())
         .transpose();
     void.map_err(|source| Key::Void(player.key(), canonical()).corrupt(source))
+}
+
+pub(super) fn read_source_void(
+    rows: &dyn Rows,
+    source_key: &str,
+) -> Result<Option<SourceVoid>, StorageFailure> {
+    let row = rows.void(SOURCE_VOID_PLAYER, source_void_key(source_key))?;
+    let void = row.map(|row| row.source_void(source_key)).transpose();
+    void.map_err(|source| Key::Void(SOURCE_VOID_PLAYER, source_void_key(source_key)).corrupt(source))
+}
+
+/// The void that forbids a grant: that of its event, or else that of its source key. A void of `pack#2` concerns another
+/// purchase, not the second item of the bundle `pack`.
+pub(crate) fn read_void_against(
+    rows: &dyn Rows,
+    player: PlayerId,
+    event: &RewardEventId,
+    extras: &Extras,
+) -> Result<Option<Void>, StorageFailure> {
+    if !extras.is_later_item()
+        && let Some(void) = read_void(rows, player, event)?
+    {
+        return Ok(Some(void));
+    }
+    let void = extras.source_key.as_ref().map(|key| read_source_void(rows, key));
+    Ok(void
+        .transpose()?
+        .flatten()
+        .map(|void| Void::new(player, event, void.recorded_at, void.reason)))
 }
 
 /// The player who has redeemed a source key.

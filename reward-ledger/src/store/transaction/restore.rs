@@ -29,7 +29,10 @@ impl Transaction<'_> {
                     Archived::Claim(ArchivedClaim::Granted(claim)) => {
                         inner.restore_claim(claim, exported_at)?
                     }
-                    Archived::Claim(ArchivedClaim::Voided(void)) => inner.restore_void(void).map(Ok)?,
+                    Archived::Claim(ArchivedClaim::Voided(void)) => inner.put_void(void).map(Ok)?,
+                    Archived::Claim(ArchivedClaim::SourceVoided(void)) => {
+                        inner.put_source_void(void).map(|_| Ok(()))?
+                    }
                     Archived::Attempt(attempt) => inner.restore_attempt(attempt)?,
                     Archived::Payment(payment) => inner.restore_payment(payment)?,
                     Archived::Fence(resource, state) => inner.restore_fence(resource, state)?,

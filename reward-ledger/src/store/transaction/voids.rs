@@ -1,41 +1,114 @@
-//! Cancels an event, whether or not it was granted.
+//! Cancels an event or a source key, whether or not it was granted.
+//!
+//! Each operation reads the void before anything else, so that PostgreSQL holds back claims from the start.
 
 use super::Transaction;
-use super::read::{find_receipt, read_void};
-use crate::core::{ReversalOutcome, VoidOutcome};
+use super::read::{read_any_spelling, read_receipt, read_reversal, read_source_void, read_void};
+use crate::core::{ReversalOutcome, SourceVoidOutcome, VoidOutcome, reversal};
 use crate::error::StorageFailure;
 use crate::store::ReversalRequest;
-use crate::store::records::VoidRow;
-use crate::store::schema::{Key, Row};
-use crate::types::{Bundle, Receipt, Reversal, Void};
+use crate::store::records::{SOURCE_VOID_PLAYER, VoidRow, source_void_key};
+use crate::store::rows::Rows as _;
+use crate::store::schema::{Key, Range, Row, Tables as _};
+use crate::types::{Bundle, Reason, Receipt, Reversal, SourceVoid, UnixMillis, Void};
 
 impl Transaction<'_> {
     pub(crate) fn void(&mut self, void: &Void) -> Result<VoidOutcome, StorageFailure> {
         let earlier = read_void(&self.rows, void.player, &void.event)?;
-        if let Some(receipt) = find_receipt(&self.rows, void.player, &void.event)? {
-            return self.reverse_bundle(&receipt, void).map(VoidOutcome::Reversed);
+        let granted = read_any_spelling(&self.rows, void.player, &void.event)?;
+        if let Some(refusal) = reversal::check_void(void, granted.as_ref(), earlier.as_ref()) {
+            return Ok(VoidOutcome::Refused(refusal));
+        }
+        if let Some(receipt) = granted {
+            let items = self.bundle(&receipt)?;
+            return self
+                .reverse_all(&items, &void.reason, void.recorded_at)
+                .map(VoidOutcome::Reversed);
         }
         if let Some(earlier) = earlier {
             return Ok(VoidOutcome::Replayed(earlier));
         }
-        self.put_void(void);
+        self.put_void(void)?;
         Ok(VoidOutcome::Voided(void.clone()))
     }
 
-    /// Reverses a claim and, if it is the first of a bundle, the others too.
-    fn reverse_bundle(&mut self, first: &Receipt, void: &Void) -> Result<Vec<Reversal>, StorageFailure> {
-        let size = first
-            .bundle()
-            .filter(|(position, _)| *position == 1)
-            .map_or(1, |(_, size)| size);
-        let mut reversals = Vec::new();
+    pub(crate) fn void_source(&mut self, void: &SourceVoid) -> Result<SourceVoidOutcome, StorageFailure> {
+        let earlier = self.put_source_void(void)?;
+        let grants = self.grants_of(&void.source_key)?;
+        Ok(SourceVoidOutcome {
+            reversals: self.reverse_all(&grants, &void.reason, void.recorded_at)?,
+            was_voided: earlier.is_some(),
+            void: earlier.unwrap_or_else(|| void.clone()),
+        })
+    }
+
+    /// The other items of a claim's bundle that are not reversed.
+    pub(crate) fn rest_of_bundle(&self, receipt: &Receipt) -> Result<Vec<Receipt>, StorageFailure> {
+        let mut rest = Vec::new();
+        for item in self.bundle(receipt)? {
+            if item != *receipt && read_reversal(&self.rows, &item)?.is_none() {
+                rest.push(item);
+            }
+        }
+        Ok(rest)
+    }
+
+    /// All items of a claim's bundle, or the claim alone.
+    fn bundle(&self, receipt: &Receipt) -> Result<Vec<Receipt>, StorageFailure> {
+        let Some((_, size)) = receipt.bundle() else {
+            return Ok(vec![receipt.clone()]);
+        };
+        let (player, bundle) = (
+            receipt.player(),
+            Bundle::event_of(receipt.event(), receipt.extras()),
+        );
+        let mut items = Vec::new();
         for position in 1..=size {
-            let event = Bundle::event_at(first.event(), position);
+            let event = Bundle::event_at(bundle, position)
+                .map_err(|source| Key::claim(player, receipt.event()).corrupt(source))?;
+            let item = read_receipt(&self.rows, player, &event)?;
+            items.extend(item.filter(|item| item.bundle() == Some((position, size))));
+        }
+        Ok(items)
+    }
+
+    /// All grants with a source key. Only the first is indexed, so the others are found among its player's later claims.
+    fn grants_of(&self, source_key: &str) -> Result<Vec<Receipt>, StorageFailure> {
+        let Some(first) = self.first_grant(source_key)? else {
+            return Ok(Vec::new());
+        };
+        if first.source_once() {
+            return self.bundle(&first);
+        }
+        let player = first.player().key();
+        let after = Key::Ledger(player, first.claim_id());
+        let mut grants = vec![first];
+        for row in self
+            .rows
+            .scan(&Range::Ledger(Some(player)), Some(&after), usize::MAX)?
+        {
+            let Row::Ledger(.., line) = row else {
+                return Err(row.unreadable());
+            };
+            let receipt = self.rows.claim(player, line.event)?;
+            grants.extend(receipt.filter(|it| line.amount > 0 && it.source_key() == Some(source_key)));
+        }
+        Ok(grants)
+    }
+
+    fn reverse_all(
+        &mut self,
+        grants: &[Receipt],
+        reason: &Reason,
+        at: UnixMillis,
+    ) -> Result<Vec<Reversal>, StorageFailure> {
+        let mut reversals = Vec::new();
+        for grant in grants {
             let request = ReversalRequest {
-                player: void.player,
-                event: event.map_err(|source| Key::claim(void.player, first.event()).corrupt(source))?,
-                reason: void.reason.clone(),
-                at: void.recorded_at,
+                player: grant.player(),
+                event: grant.event().clone(),
+                reason: reason.clone(),
+                at,
             };
             if let ReversalOutcome::Reversed(reversal) | ReversalOutcome::Replayed(reversal) =
                 self.reverse(&request)?
@@ -46,20 +119,27 @@ impl Transaction<'_> {
         Ok(reversals)
     }
 
-    /// Imports a void. A grant of the event already prevents another.
-    pub(super) fn restore_void(&mut self, void: &Void) -> Result<(), StorageFailure> {
-        let earlier = read_void(&self.rows, void.player, &void.event)?;
-        if find_receipt(&self.rows, void.player, &void.event)?.is_none() && earlier.is_none() {
-            self.put_void(void);
+    /// Stores the void of an event, unless it has one.
+    pub(super) fn put_void(&mut self, void: &Void) -> Result<(), StorageFailure> {
+        if read_void(&self.rows, void.player, &void.event)?.is_none() {
+            let event = void.event.canonical().to_owned();
+            self.rows
+                .put(Row::Void(void.player.key(), event, VoidRow::of(void)));
         }
         Ok(())
     }
 
-    fn put_void(&mut self, void: &Void) {
-        self.rows.put(Row::Void(
-            void.player.key(),
-            void.event.canonical().to_owned(),
-            VoidRow::of(void),
-        ));
+    /// Stores the void of a source key, or returns the one that it has.
+    pub(super) fn put_source_void(
+        &mut self,
+        void: &SourceVoid,
+    ) -> Result<Option<SourceVoid>, StorageFailure> {
+        let earlier = read_source_void(&self.rows, &void.source_key)?;
+        if earlier.is_none() {
+            let key = source_void_key(&void.source_key);
+            self.rows
+                .put(Row::Void(SOURCE_VOID_PLAYER, key, VoidRow::of_source(void)));
+        }
+        Ok(earlier)
     }
 }

@@ -1,0 +1,176 @@
+//! `reverse` and `void`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::Args;
+use serde_json::json;
+
+use super::opening::Intent;
+use super::output::{Format, list, say_progress, text};
+use super::support::Filter;
+use super::{BadArguments, Common, Ended, Failure, with_intent, with_ledger};
+use crate::clock::{Clock as _, SystemClock};
+use crate::event_id::RewardEventId;
+use crate::json;
+use crate::ledger::{ClaimFilter, CountedReversals, Selected};
+use crate::types::{ClaimId, Item, PlayerId, Reason};
+
+#[derive(Debug, Args)]
+pub(super) struct ReverseArgs {
+    #[command(flatten)]
+    common: Common,
+    #[command(flatten)]
+    filter: Filter,
+    /// Why the claims are reversed; stored and delivered with each reversal
+    #[arg(long, required_unless_present = "dry_run")]
+    reason: Option<String>,
+    /// List the claims and their totals, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Change nothing unless exactly N claims match, including those that are already reversed
+    #[arg(long, value_name = "N")]
+    expect: Option<u64>,
+}
+
+pub(super) async fn reverse(args: ReverseArgs) -> Result<Ended, Failure> {
+    let (filter, format) = (args.filter.checked()?, args.common.format());
+    if filter.without_open_ends() == ClaimFilter::default() {
+        return Err(
+            BadArguments("select the claims, as with --player and --event, or --event-prefix").into(),
+        );
+    }
+    if filter.check_for_reversal(SystemClock.now()).is_err() {
+        let problem = "--from-ms and --to-ms must be Unix times in milliseconds, which have 13 digits, with --from-ms first";
+        return Err(BadArguments(problem).into());
+    }
+    let reason = args
+        .reason
+        .map(Reason::new)
+        .transpose()?
+        .filter(|_| !args.dry_run);
+    let intent = if args.dry_run { Intent::Read } else { Intent::Write };
+    with_intent(&args.common, intent, async |ledger| {
+        let (mut listing, mut after) = (Listing::default(), None);
+        if let Some(expected) = args.expect {
+            match ledger.reverse_exactly(&filter, reason.as_ref(), expected).await? {
+                CountedReversals::Done(claims) => listing.say(format, &claims)?,
+                CountedReversals::Unexpected(matched) => {
+                    say_progress(&format!(
+                        "{matched} claims match, not {expected}; nothing was changed"
+                    ));
+                    return Ok(Ended::Refused);
+                }
+            }
+            return Ok(listing.finish());
+        }
+        loop {
+            let page = ledger.reverse(&filter, reason.as_ref(), after).await?;
+            listing.say(format, &page.claims)?;
+            after = page.next;
+            if after.is_none() {
+                return Ok(listing.finish());
+            }
+        }
+    })
+    .await
+}
+
+/// What `reverse` has printed.
+#[derive(Default)]
+struct Listing {
+    /// The number of claims and their sum, by outcome and item.
+    totals: BTreeMap<(&'static str, Item), (u64, i128)>,
+    /// The items of bundles that the players keep.
+    left: BTreeSet<ClaimId>,
+}
+
+impl Listing {
+    fn say(&mut self, format: Format, claims: &[Selected]) -> std::io::Result<()> {
+        for claim in claims {
+            let left = claim
+                .left_in_bundle
+                .iter()
+                .filter(|item| self.left.insert(item.claim_id()));
+            let left = Vec::from_iter(left.map(|item| ("left in bundle", item)));
+            let mut lines = Vec::new();
+            for (outcome, receipt) in [(claim.outcome(), &claim.receipt)].into_iter().chain(left) {
+                lines.push(format!("{outcome}: {receipt}"));
+                let (claims, amount) = self.totals.entry((outcome, receipt.item().clone())).or_default();
+                *claims += 1;
+                *amount += i128::from(receipt.amount().get());
+            }
+            format.say(&lines.join("\n"), &json!(json::Selected::from(claim)))?;
+        }
+        Ok(())
+    }
+
+    fn finish(self) -> Ended {
+        for ((outcome, item), (claims, amount)) in &self.totals {
+            say_progress(&format!("total {outcome}: {amount} {item} in {claims} claims"));
+        }
+        if !self.left.is_empty() {
+            say_progress("a reversal covers one item; use void to take back a whole bundle");
+        }
+        if self.totals.is_empty() {
+            say_progress("no claim matches");
+            return Ended::Refused;
+        }
+        Ended::Done
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct VoidArgs {
+    #[command(flatten)]
+    common: Common,
+    /// Player id
+    #[arg(allow_negative_numbers = true, value_parser = super::player, required_unless_present = "source_key")]
+    player: Option<PlayerId>,
+    /// Reward event id, in any spelling
+    #[arg(required_unless_present = "source_key")]
+    event: Option<String>,
+    /// Cancel everything that this source key has paid or would pay for, instead of one player's event
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["player", "event"])]
+    source_key: Option<String>,
+    /// Why the event is cancelled; stored with the void or the reversal
+    #[arg(long)]
+    reason: String,
+}
+
+pub(super) async fn void(args: VoidArgs) -> Result<Ended, Failure> {
+    let event = args
+        .event
+        .map(RewardEventId::parse_allowing_random_look)
+        .transpose()?;
+    let (reason, format) = (Reason::new(&args.reason)?, args.common.format());
+    with_ledger(&args.common, async |ledger| {
+        let Some((player, event)) = args.player.zip(event) else {
+            let key = args.source_key.unwrap_or_default();
+            let result = ledger.void_source(&key, reason).await?;
+            let mut words = format!("{}: source key {key}", text(&result, "outcome"));
+            for reversal in list(&result, "reversals") {
+                let [event, player] = ["reward_event_id", "player_id"].map(|field| text(reversal, field));
+                words.push_str(&format!("\nreversed: {event} of player {player}"));
+            }
+            format.say(&words, &result)?;
+            return Ok(Ended::Done);
+        };
+        match ledger.void(player, &event, reason).await? {
+            Ok(result) => {
+                format.say(
+                    &format!("{}: {event} of player {player}", text(&result, "outcome")),
+                    &result,
+                )?;
+                Ok(Ended::Done)
+            }
+            Err(detail) => {
+                format.say(
+                    &format!("refused: {detail}"),
+                    &json!({ "outcome": "refused", "detail": detail }),
+                )?;
+                Ok(Ended::Refused)
+            }
+        }
+    })
+    .await
+}

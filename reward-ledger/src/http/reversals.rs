@@ -1,0 +1,209 @@
+//! Reversals and voids.
+
+use axum::extract::State as Shared;
+use axum::http::StatusCode;
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use utoipa::ToSchema;
+
+use super::State;
+use super::claims::{ClaimPath, ReasonRequest};
+use super::problem::Problem;
+use super::request::{Json, Params, Path, answer};
+use crate::core::VoidRefusal;
+use crate::json::{self, BadField, Fields, Raw};
+use crate::ledger::{ClaimFilter, CountedReversals, Reversals};
+use crate::types::ClaimField;
+
+#[derive(Serialize, ToSchema)]
+struct ReversalResult {
+    #[serde(flatten)]
+    reversal: json::Reversal,
+    /// The other items of the claim's bundle that the player keeps; omitted if there are none
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    left_in_bundle: Vec<json::Receipt>,
+}
+
+/// Reverse a grant, or one item of a bundle, at most once
+#[utoipa::path(
+    post, path = "/v1/claims/{player_id}/{reward_event_id}/reversal", operation_id = "reverseClaim",
+    params(ClaimPath), request_body = ReasonRequest,
+    responses(
+        (status = 201, description = "Reversed", body = ReversalResult),
+        (status = 200, description = "Already reversed; the original reversal", body = ReversalResult),
+        (status = 404),
+    ),
+)]
+pub(super) async fn reverse_one(
+    Shared(state): Shared<State>,
+    Path(path): Path,
+    Json(body): Json,
+) -> Result<Response, Problem> {
+    let (key, ReasonRequest { reason }): (ClaimPath, _) = (path.read()?, body.read()?);
+    let filter = ClaimFilter {
+        player: Some(key.player_id.0),
+        event: Some(key.reward_event_id.0),
+        ..ClaimFilter::default()
+    };
+    let page = state
+        .ledger
+        .reverse_matching(&filter, Some(&reason.0), None)
+        .await?;
+    let found = page
+        .claims
+        .first()
+        .and_then(|claim| Some((claim, claim.reversal.as_ref()?)));
+    let (claim, reversal) = found.ok_or_else(|| Problem::not_found("claim"))?;
+    let result = ReversalResult {
+        reversal: reversal.into(),
+        left_in_bundle: claim.left_in_bundle.iter().map(Into::into).collect(),
+    };
+    let status = match claim.was_reversed {
+        true => StatusCode::OK,
+        false => StatusCode::CREATED,
+    };
+    Ok(answer(status, result))
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ReversalsRequest {
+    /// At least one field, and none that is null
+    #[schema(value_type = json::ClaimFilter)]
+    filter: Raw,
+    /// Required unless `dry_run` is true
+    reason: Option<json::Reason>,
+    /// List the claims and change nothing
+    dry_run: Option<bool>,
+    /// Change nothing unless exactly this many claims match, and otherwise process them all in this request
+    expect: Option<json::Count>,
+    /// The next value of the previous page
+    #[schema(inline)]
+    after: Option<json::Cursor>,
+}
+
+/// A null is usually a variable that was not set, and ignoring it would select more claims.
+fn read_filter(Raw(filter): Raw) -> Result<ClaimFilter, BadField> {
+    let fields = Fields::of(filter).map_err(|bad| BadField::new("filter", bad.problem))?;
+    let filter = match fields.first_null() {
+        Some(field) => Err(BadField::new(
+            field,
+            "must not be null; omit it to match any value",
+        )),
+        None => fields.read().and_then(json::ClaimFilter::checked),
+    };
+    let filter = filter.map_err(|bad| bad.within("filter"))?;
+    match filter.without_open_ends() == ClaimFilter::default() {
+        true => Err(BadField::new("filter", "is empty, and would reverse every claim")),
+        false => Ok(filter),
+    }
+}
+
+/// Reverse the claims that match a filter, up to 500 unless their number is given
+#[utoipa::path(post, path = "/v1/reversals", operation_id = "reverseClaims", request_body = ReversalsRequest, responses(
+    (status = 200, description = "A page of claims, possibly empty; pass next as after until it is null", body = json::ReversalPage),
+    (status = 409, description = "The number of matching claims, in matched, differs from expect"),
+))]
+pub(super) async fn reverse(
+    Shared(state): Shared<State>,
+    Params(params): Params,
+    Json(body): Json,
+) -> Result<Response, Problem> {
+    // Ignoring `?dry_run=true` or `?player_id=42` would reverse more than was meant.
+    params.end()?;
+    let has_expect = body.has("expect");
+    let request: ReversalsRequest = body.read()?;
+    let logged = request.filter.0.to_string();
+    let filter = read_filter(request.filter)?;
+    filter
+        .check_for_reversal(state.ledger.now())
+        .map_err(|it| BadField::new(it.what(), it.to_string()).within("filter"))?;
+    let reason = match (request.dry_run, request.reason) {
+        (Some(true), _) => None,
+        (_, Some(reason)) => Some(reason.0),
+        (_, None) => return Err(BadField::new("reason", "is required unless dry_run is true").into()),
+    };
+    if let Some(reason) = &reason {
+        tracing::info!(filter = %logged, reason = reason.as_str(), "bulk reversal requested");
+    }
+    let (ledger, reason) = (&state.ledger, reason.as_ref());
+    let page = match (request.expect, request.after) {
+        (None, after) if !has_expect => {
+            ledger
+                .reverse_matching(&filter, reason, after.map(|it| it.0))
+                .await?
+        }
+        (Some(json::Count(expected)), None) => match ledger.reverse_exactly(&filter, reason, expected).await?
+        {
+            CountedReversals::Done(claims) => Reversals { claims, next: None },
+            CountedReversals::Unexpected(matched) => {
+                let detail = format!("{matched} claims match, not {expected}; nothing was changed");
+                let problem = Problem::new(StatusCode::CONFLICT, "unexpected-count", detail);
+                return Err(problem.with(json!({ "matched": json::Count(matched) })));
+            }
+        },
+        _ => return Err(BadField::new("expect", "must not be null, or combined with after").into()),
+    };
+    Ok(answer(StatusCode::OK, json::ReversalPage::from(page)))
+}
+
+/// Cancel an event: reverse it if it was granted, and otherwise refuse its claim in future
+#[utoipa::path(
+    post, path = "/v1/claims/{player_id}/{reward_event_id}/void", operation_id = "voidEvent",
+    params(ClaimPath), request_body = ReasonRequest,
+    responses((status = 200, description = "The void or the reversals", body = json::VoidResult), (status = 422)),
+)]
+pub(super) async fn void(
+    Shared(state): Shared<State>,
+    Path(path): Path,
+    Json(body): Json,
+) -> Result<Response, Problem> {
+    let (key, ReasonRequest { reason }): (ClaimPath, _) = (path.read()?, body.read()?);
+    let outcome = state
+        .ledger
+        .void(key.player_id.0, &key.reward_event_id.0, reason.0)
+        .await?;
+    Ok(answer(
+        StatusCode::OK,
+        json::VoidResult::try_from(outcome).map_err(refused)?,
+    ))
+}
+
+/// The problem that a claim with the same ids gets.
+fn refused(refusal: VoidRefusal) -> Problem {
+    let field = match refusal {
+        VoidRefusal::OtherPlayer(_) => return BadField::new("player_id", refusal.to_string()).into(),
+        VoidRefusal::SharedHash => ClaimField::Player,
+        VoidRefusal::BundleItem(_) => ClaimField::Bundle,
+    };
+    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "conflict", refusal.to_string())
+        .with(json!({ "subject": "reward_event_id", "fields": [field.name()] }))
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SourceVoidRequest {
+    source_key: json::SourceKey,
+    reason: json::Reason,
+}
+
+/// Cancel a source key: reverse every grant with it, and refuse claims with it in future
+#[utoipa::path(post, path = "/v1/voids", operation_id = "voidSource", request_body = SourceVoidRequest, responses(
+    (status = 200, description = "The void and the reversals", body = json::SourceVoidResult),
+))]
+pub(super) async fn void_source(
+    Shared(state): Shared<State>,
+    Params(params): Params,
+    Json(body): Json,
+) -> Result<Response, Problem> {
+    params.end()?;
+    let SourceVoidRequest { source_key, reason } = body.read()?;
+    tracing::info!(
+        source_key = source_key.0,
+        reason = reason.0.as_str(),
+        "void requested"
+    );
+    let outcome = state.ledger.void_source(&source_key.0, reason.0).await?;
+    Ok(answer(StatusCode::OK, json::SourceVoidResult::from(outcome)))
+}

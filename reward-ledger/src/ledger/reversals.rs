@@ -1,0 +1,201 @@
+//! Reversals of the claims that match a filter.
+
+use std::ops::Range;
+
+use super::{ClaimFilter, Ledger};
+use crate::core::ReversalOutcome;
+use crate::error::StoreError;
+use crate::limits::QUERY_ROWS_MAX;
+use crate::store::{ClaimRecord, Cursor, Records, ReversalRequest};
+use crate::types::{InvalidField, Reason, Receipt, Reversal, UnixMillis};
+
+/// The years 2001 to 2286 in Unix milliseconds. A time in another unit, or a date written as digits, is outside.
+const PLAUSIBLE_MILLIS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
+const NOT_MILLIS: &str = "must be a Unix time in milliseconds, which has 13 digits";
+
+/// A page of [`Ledger::reverse_matching`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Reversals {
+    /// The matching claims.
+    pub claims: Vec<Selected>,
+    /// The start of the next page; `None` on the last page.
+    pub next: Option<Cursor>,
+}
+
+/// The result of [`Ledger::reverse_exactly`].
+#[derive(Debug)]
+#[must_use = "nothing may have been reversed"]
+pub enum CountedReversals {
+    /// The expected number of claims matched. These are all of them.
+    Done(Vec<Selected>),
+    /// Nothing was changed, because this other number of claims matched.
+    Unexpected(u64),
+}
+
+/// A claim that matched the filter of a reversal.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Selected {
+    /// The receipt.
+    pub receipt: Receipt,
+    /// Its reversal; `None` if a dry run would have made it.
+    pub reversal: Option<Reversal>,
+    /// Whether it was already reversed before this call.
+    pub was_reversed: bool,
+    /// The other items of its bundle that the player keeps, because they are not reversed and do not match the filter.
+    pub left_in_bundle: Vec<Receipt>,
+}
+
+impl Selected {
+    /// Returns `reversed`, `already-reversed` or `would-reverse`, as in JSON.
+    #[must_use]
+    pub const fn outcome(&self) -> &'static str {
+        match (self.was_reversed, &self.reversal) {
+            (true, _) => "already-reversed",
+            (false, Some(_)) => "reversed",
+            (false, None) => "would-reverse",
+        }
+    }
+}
+
+impl From<ClaimRecord> for Selected {
+    fn from(record: ClaimRecord) -> Self {
+        Self {
+            receipt: record.receipt,
+            was_reversed: record.reversal.is_some(),
+            reversal: record.reversal,
+            left_in_bundle: Vec::new(),
+        }
+    }
+}
+
+impl ClaimFilter {
+    /// The filter without the times that mean "no limit": 0 as the first, and the largest integer as the last.
+    pub(crate) fn without_open_ends(&self) -> Self {
+        Self {
+            from: self.from.filter(|from| from.get() > 0),
+            to: self.to.filter(|to| to.get() < i64::MAX.unsigned_abs()),
+            ..self.clone()
+        }
+    }
+
+    /// Refuses values that would select other claims than were meant. A test's clock at `now` may count from zero.
+    pub(crate) fn check_for_reversal(&self, now: UnixMillis) -> Result<(), InvalidField> {
+        let Self {
+            from,
+            to,
+            event_prefix,
+            ..
+        } = self.without_open_ends();
+        let is_plausible = |time: UnixMillis| PLAUSIBLE_MILLIS.contains(&time.get());
+        let is_unusable = |time| is_plausible(now) && !is_plausible(time);
+        let (what, problem) = if from.is_some_and(is_unusable) {
+            ("from_ms", NOT_MILLIS)
+        } else if to.is_some_and(is_unusable) {
+            ("to_ms", NOT_MILLIS)
+        } else if to.is_some() && to < from {
+            ("to_ms", "must not be before the start of the range")
+        } else if event_prefix.is_some_and(|prefix| prefix.is_empty()) {
+            ("reward_event_prefix", "must not be empty")
+        } else {
+            return Ok(());
+        };
+        Err(InvalidField::Format { what, problem })
+    }
+}
+
+impl Ledger {
+    /// Reverses one page of matching claims in one commit. Without a `reason` it is a dry run, which changes nothing. Pass
+    /// the page's `next` as `after` until it is `None`. An empty filter matches every claim.
+    ///
+    /// # Errors
+    /// [`StoreError::Field`] for an empty prefix, a time that is not in milliseconds, or a range that ends before its start.
+    /// After any other error the page may have been reversed; retrying is safe.
+    ///
+    /// # Cancel safety
+    /// A dropped call may or may not have reversed the page.
+    pub async fn reverse_matching(
+        &self,
+        filter: &ClaimFilter,
+        reason: Option<&Reason>,
+        after: Option<Cursor>,
+    ) -> Result<Reversals, StoreError> {
+        filter.check_for_reversal(self.now())?;
+        let Records { records, next } = self.search(filter, after, QUERY_ROWS_MAX).await?;
+        let mut claims: Vec<Selected> = records.into_iter().map(Into::into).collect();
+        self.reverse_page(filter, reason, &mut claims).await?;
+        Ok(Reversals { claims, next })
+    }
+
+    /// Like [`Ledger::reverse_matching`], for all pages, but changes nothing unless exactly `expected` claims match. Claims
+    /// that are already reversed count. Claims that arrive after the count are not reversed.
+    ///
+    /// # Errors
+    /// As [`Ledger::reverse_matching`].
+    ///
+    /// # Cancel safety
+    /// A dropped call may have reversed some of the claims; repeat it.
+    pub async fn reverse_exactly(
+        &self,
+        filter: &ClaimFilter,
+        reason: Option<&Reason>,
+        expected: u64,
+    ) -> Result<CountedReversals, StoreError> {
+        filter.check_for_reversal(self.now())?;
+        let (mut claims, mut matched, mut after) = (Vec::new(), 0, None);
+        loop {
+            let page = self.search(filter, after, QUERY_ROWS_MAX).await?;
+            matched += page.records.len() as u64;
+            if matched <= expected {
+                claims.extend(page.records.into_iter().map(Selected::from));
+            }
+            after = page.next;
+            if after.is_none() {
+                break;
+            }
+        }
+        if matched != expected {
+            return Ok(CountedReversals::Unexpected(matched));
+        }
+        for page in claims.chunks_mut(QUERY_ROWS_MAX) {
+            self.reverse_page(filter, reason, page).await?;
+        }
+        Ok(CountedReversals::Done(claims))
+    }
+
+    async fn reverse_page(
+        &self,
+        filter: &ClaimFilter,
+        reason: Option<&Reason>,
+        claims: &mut [Selected],
+    ) -> Result<(), StoreError> {
+        if claims.iter().any(|claim| claim.receipt.bundle().is_some()) {
+            let receipts = claims.iter().map(|claim| claim.receipt.clone()).collect();
+            for (claim, mut rest) in claims.iter_mut().zip(self.store.rest_of_bundles(receipts).await?) {
+                rest.retain(|item| filter.event.is_some() || !filter.matches(item));
+                claim.left_in_bundle = rest;
+            }
+        }
+        let Some(reason) = reason else {
+            return Ok(());
+        };
+        let request = |claim: &Selected| ReversalRequest {
+            player: claim.receipt.player(),
+            event: claim.receipt.event().clone(),
+            reason: reason.clone(),
+            at: self.now(),
+        };
+        let outcomes = self
+            .store
+            .reverse_each(claims.iter().map(request).collect())
+            .await?;
+        for (claim, outcome) in claims.iter_mut().zip(outcomes) {
+            claim.was_reversed = matches!(outcome, ReversalOutcome::Replayed(_));
+            if let ReversalOutcome::Reversed(reversal) | ReversalOutcome::Replayed(reversal) = outcome {
+                claim.reversal = Some(reversal);
+            }
+        }
+        Ok(())
+    }
+}
