@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use super::payment_orders;
-use crate::testing::server::{PostgresServer, connect, execute};
+use crate::testing::server::{PostgresServer, Session, connect, execute};
 use crate::tests::payment_orders::{Order, Payments, Step, check_every_order};
 
 const KIT: &str = include_str!("../../../sql/postgres.sql");
@@ -281,7 +281,7 @@ async fn an_upgraded_kit_refuses_second_spellings_and_records_contradictions() {
     assert_eq!(execute(&url, super::GRANTS).await.unwrap(), ["6"]);
 }
 
-struct Kit(tokio_postgres::Client);
+struct Kit(Session);
 
 impl Payments for Kit {
     async fn send(&mut self, order: &str, step: Step, note: &str) {
