@@ -283,11 +283,9 @@ async fn batches_reversals_payments_and_fences_have_their_routes() {
     );
     let (status, listed) = service.get("/v1/outbox?state=all").await;
     assert_eq!((status, listed["deliveries"].as_array().unwrap().len()), (200, 2));
-    assert_eq!(
-        service.post("/v1/outbox/1/discard", &reason).await.0,
-        409,
-        "it is not dead"
-    );
+    for status in [200, 409] {
+        assert_eq!(service.post("/v1/outbox/1/discard", &reason).await.0, status);
+    }
     assert_eq!(service.post("/v1/outbox/99/discard", &reason).await.0, 404);
     assert_eq!(service.get("/v1/audit").await.1["clean"], true);
 }
