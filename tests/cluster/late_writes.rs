@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use tests::Client;
 use tests::clock::{now, wait_until};
+use tests::proxy::Impairment;
 use tests::resp::{encoded, words};
 
 use crate::trio::{NODES, Trio, others};
@@ -133,14 +134,17 @@ fn an_acquire_that_waited_in_a_paused_node_is_refused_and_its_retry_succeeds() {
     let trio = Trio::form(NODES);
     let [paused, other] = others(trio.leader());
     let (mut late, mut elsewhere) = (connected(&trio, paused), trio.client(other));
+    let mut popper = connected(&trio, paused);
     trio.pause(paused);
+    popper.send("BLPOP list 1");
     late.send("SET k A NX PX 600000");
     wait_until_elapsed(now(), CLIENT_TIMEOUT);
     hold(&mut elsewhere, "k");
     retry(&mut elsewhere, "DELEX k IFEQ A");
     trio.resume(paused);
-    let reply = late.hear();
-    assert!(reply.starts_with("-CLUSTERDOWN"), "{reply}");
+    for reply in [late.hear(), popper.hear()] {
+        assert!(reply.starts_with("-CLUSTERDOWN"), "{reply}");
+    }
     assert_eq!(retry(&mut elsewhere, "EXISTS k"), ":0");
     assert_eq!(retry(&mut late, "SET k A NX PX 600000"), "+OK");
 }
@@ -186,11 +190,36 @@ fn waiters_and_idle_connections_are_served_after_a_pause() {
 
     assert_eq!(idle.say("SET idle 1"), "+OK");
     assert_eq!(unused.say("SET unused 1"), "+OK");
+    popper.send("SET behind 1");
+    trio.wait_for_write(paused);
     assert_eq!(elsewhere.say("RPUSH list element"), ":1");
     assert!(popper.hear().contains("element"));
+    assert_eq!(popper.hear(), "+OK");
     assert_eq!(elsewhere.say("DEL k"), ":1");
     assert!(waiter.hear().contains("granted"));
     assert_eq!(waiter.say("SET waiter 1"), "+OK");
+}
+
+#[test]
+fn a_shared_connection_that_is_never_idle_recovers_from_a_pause() {
+    let trio = Trio::form_on_wires();
+    let [paused, _] = others(trio.leader());
+    // Each read takes so long that the next requests arrive during it.
+    let _slow = trio.wires().impair(Impairment::Latency(20));
+    let mut shared = connected(&trio, paused);
+    let mut socket = shared.socket().try_clone().unwrap();
+    let requests = [encoded(&words("GET k")), encoded(&words("SET k v"))].concat();
+    trio.pause(paused);
+    socket.write_all(&requests).unwrap();
+    wait_until_elapsed(now(), CLIENT_TIMEOUT);
+    trio.resume(paused);
+    std::thread::scope(|scope| {
+        let reader = scope.spawn(|| while shared.hear() != "+OK" {});
+        wait_until("a write succeeds", || {
+            socket.write_all(&requests).unwrap();
+            reader.is_finished().then_some(())
+        });
+    });
 }
 
 #[test]

@@ -115,6 +115,16 @@ impl<R: Rt> Store<R> {
         }
     }
 
+    /// Fails if this handle's request has waited too long through a stall.
+    pub(crate) fn refuse_if_late(&self) -> Result<(), StoreError> {
+        match (*self.parts.proposer.stalls.borrow()).zip(self.received_at) {
+            Some((stalls, received_at)) if R::now() >= stalls.deadline(received_at) => {
+                Err(self.unavailable())
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The earliest arrival of input that a waiting reader sees now; `None` if this node has no peers.
     pub(crate) fn earliest_arrival(&self) -> Option<R::Instant> {
         let stalls = self.parts.proposer.stalls.borrow();

@@ -12,7 +12,7 @@ use crate::raft::failure::NodeFailure;
 pub enum StoreError {
     /// The command did not reach a leader in time, because there is none or a node was paused or partitioned. Nothing was
     /// applied.
-    #[error("no leader was reached in time: nothing was applied, try again")]
+    #[error("no leader, or this node was paused or partitioned: nothing was applied, try again")]
     Unavailable {
         /// The leader known to this node.
         leader: Option<u64>,

@@ -16,6 +16,9 @@ use crate::node::error::StoreError;
 use crate::node::role::Leading;
 use crate::runtime::Instant;
 
+/// How long a leader may take. Shorter than its callers wait here, so that they are told what is known.
+pub(crate) const FORWARD_TIMEOUT: Duration = Duration::from_millis(1_800);
+
 /// One command on its way to the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Forwarded {
@@ -46,7 +49,10 @@ impl LeaderTime {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pong {
     /// The peer leads and is not stalled.
-    Leader(LeaderTime),
+    Leader {
+        time: LeaderTime,
+        quorum_age: Duration,
+    },
     NotServing,
     /// The peer runs a release that reports neither its role nor its time.
     OlderRelease,

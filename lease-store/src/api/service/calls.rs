@@ -55,6 +55,8 @@ impl<R: Rt> Store<R> {
             .events
             .blocked
             .register(call.keys(), Wake::OnCreation);
+        // An attempt that finds nothing is only a read, and would not be refused.
+        self.refuse_if_late()?;
         let mut store = self.clone();
         loop {
             let reply = store.call(call.clone()).await?;

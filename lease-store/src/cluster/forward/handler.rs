@@ -1,5 +1,7 @@
 //! The leader's side of forwarded requests.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use tokio::sync::watch;
 
@@ -40,7 +42,7 @@ impl<R: Rt> RequestHandler<R> {
     /// The answer to one request; `None` if it is none that this build knows.
     pub(crate) async fn handle(&self, request: Bytes) -> Option<Bytes> {
         match Request::decode(request) {
-            Ok(Request::Submit(commands)) if commands.is_empty() => Some(encode_pong(self.time())),
+            Ok(Request::Submit(commands)) if commands.is_empty() => Some(encode_pong(self.leader_state())),
             Ok(Request::Submit(commands)) => Some(encode_outcomes(&self.submit(commands).await)),
             Ok(Request::ChangeMembers(change)) => {
                 Some(encode_attempt(&self.controller.change_for_peer(change).await))
@@ -66,11 +68,11 @@ impl<R: Rt> RequestHandler<R> {
         outcomes
     }
 
-    /// This node's time, if it leads and is not stalled.
-    fn time(&self) -> Option<LeaderTime> {
+    /// This node's time and the age of its contact with a quorum, if it leads and is not stalled.
+    fn leader_state(&self) -> Option<(LeaderTime, Duration)> {
         let (leading, now) = (*self.role.borrow().leading()?, R::now());
         let stalls = (*self.proposer.stalls.borrow())?;
-        (!stalls.is_stalled(now)).then(|| LeaderTime::of(&leading, now))
+        Some((LeaderTime::of(&leading, now), stalls.contact_age(now)?))
     }
 
     async fn barrier(&self) -> Result<Barrier, StoreError> {

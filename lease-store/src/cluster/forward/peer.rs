@@ -1,17 +1,14 @@
 //! The way to the leader over the network between the nodes.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 
 use super::wire::{Request, decode_barrier, decode_outcomes, decode_pong};
 use super::wire_members::decode_attempt;
 use crate::node::error::StoreError;
-use crate::node::forward::{Answer, Attempt, Barrier, Change, Forward, Forwarded, Outcomes, Pong};
+use crate::node::forward::{
+    Answer, Attempt, Barrier, Change, FORWARD_TIMEOUT, Forward, Forwarded, Outcomes, Pong,
+};
 use crate::peers::{Kind, Lane, PeerError, PeerTransport, Refusal};
-
-/// How long a leader may take. Shorter than its callers wait here, so that they are told what is known.
-const ANSWER_WITHIN: Duration = Duration::from_millis(1_800);
 
 /// Forwards over a transport.
 pub(crate) struct OverPeers<T> {
@@ -30,7 +27,7 @@ impl<T: PeerTransport> OverPeers<T> {
                 Lane::Request,
                 Kind::Request,
                 request.encode(),
-                ANSWER_WITHIN,
+                FORWARD_TIMEOUT,
             )
             .await
     }
@@ -87,7 +84,7 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
     fn exchange_addresses(&self, peer: u64, own: Bytes) -> Answer<'_, Option<Bytes>> {
         let call = self
             .peers
-            .call(peer, Lane::Request, Kind::ClientAddresses, own, ANSWER_WITHIN);
+            .call(peer, Lane::Request, Kind::ClientAddresses, own, FORWARD_TIMEOUT);
         Box::pin(async move { call.await.ok() })
     }
 }

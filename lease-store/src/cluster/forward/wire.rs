@@ -139,19 +139,25 @@ pub(super) fn decode_outcomes(mut bytes: Bytes, asked: usize) -> Result<Outcomes
     }
 }
 
-/// The answer to [`PING`]: the leader's time, or `None` from a node that is not a leader with a quorum.
-pub(super) fn encode_pong(time: Option<LeaderTime>) -> Bytes {
+/// The answer to [`PING`]: the leader's time and the milliseconds since its last contact with a quorum, or zeros.
+pub(super) fn encode_pong(leader: Option<(LeaderTime, Duration)>) -> Bytes {
+    let (time, quorum_age) = leader.unzip();
     let mut out = BytesMut::from(PING);
     put_time(&mut out, time);
+    out.put_u32_le(quorum_age.map_or(0, |age| u32::try_from(age.as_millis()).unwrap_or(u32::MAX)));
     out.freeze()
 }
 
 pub(super) fn decode_pong(mut bytes: Bytes) -> Result<Pong, Malformed> {
-    match take_head(&mut bytes)? {
-        SUBMIT if bytes.is_empty() => Ok(Pong::OlderRelease),
-        SUBMIT => Ok(take_time(&mut bytes)?.map_or(Pong::NotServing, Pong::Leader)),
-        _ => Err(Malformed),
+    if take_head(&mut bytes)? != SUBMIT {
+        return Err(Malformed);
     }
+    if bytes.is_empty() {
+        return Ok(Pong::OlderRelease);
+    }
+    let time = take_time(&mut bytes)?;
+    let quorum_age = Duration::from_millis(bytes.try_get_u32_le().map_err(|_| Malformed)?.into());
+    Ok(time.map_or(Pong::NotServing, |time| Pong::Leader { time, quorum_age }))
 }
 
 /// No leader has term zero, which stands for `None`.

@@ -25,8 +25,12 @@ fn a_ping_is_an_empty_submission_that_older_releases_answer_without_a_time() {
     assert_eq!(Request::Submit(Vec::new()).encode(), PING);
     assert_eq!(decode_pong(encode_outcomes(&Vec::new())), Ok(Pong::OlderRelease));
     assert_eq!(decode_pong(encode_pong(None)), Ok(Pong::NotServing));
-    let bytes = Bytes::from(recorded("sent/forward-pong", &encode_pong(Some(LEADER_TIME))));
-    assert_eq!(decode_pong(bytes.clone()), Ok(Pong::Leader(LEADER_TIME)));
+    let (time, quorum_age) = (LEADER_TIME, Duration::from_millis(300));
+    let bytes = Bytes::from(recorded(
+        "sent/forward-pong",
+        &encode_pong(Some((time, quorum_age))),
+    ));
+    assert_eq!(decode_pong(bytes.clone()), Ok(Pong::Leader { time, quorum_age }));
     assert!(decode_pong(bytes.slice(..10)).is_err());
 }
 

@@ -9,7 +9,7 @@ use lease_core::machine::codec::EncodedCommand;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::LEADER_WITHIN;
-use super::handle::{ANSWER_WITHIN, Request};
+use super::handle::Request;
 use crate::node::error::StoreError;
 use crate::node::forward::Forwarded;
 use crate::node::orphans::{Orphans, Undoing};
@@ -103,16 +103,15 @@ impl<I: Instant> Whose<I> {
 /// One entry being filled.
 pub(super) struct Batch<I> {
     pub(super) whose: Vec<Whose<I>>,
-    /// Callers that left, or waited too long, before their command was sent off, or sent again.
+    /// Callers that left before their command was sent off, or sent again.
     pub(super) gone: Vec<Ask<I>>,
     bytes: usize,
 }
 
 impl<I: Instant> Batch<I> {
-    /// Fills an entry with what waits at `now`: what must be undone, `first`, what was put aside, and what stands in the
+    /// Fills an entry with what waits: what must be undone, `first`, what was put aside, and what stands in the
     /// mailbox. It never holds more commands than an entry may: every replica would stop at it, for good.
     pub(super) fn fill(
-        now: I,
         orphans: &Orphans,
         first: Option<Ask<I>>,
         waiting: &mut VecDeque<Ask<I>>,
@@ -130,16 +129,16 @@ impl<I: Instant> Batch<I> {
         {
             batch.push(undoing.command.body_len(), Whose::Orphans(undoing));
         }
-        first.into_iter().for_each(|ask| batch.push_ask(ask, now));
+        first.into_iter().for_each(|ask| batch.push_ask(ask));
         while batch.has_room_beside(0)
             && let Some(ask) = waiting.pop_front()
         {
-            batch.push_ask(ask, now);
+            batch.push_ask(ask);
         }
         while batch.has_room_beside(0)
             && let Ok(ask) = inbox.try_recv()
         {
-            batch.push_ask(ask, now);
+            batch.push_ask(ask);
         }
         batch
     }
@@ -149,17 +148,16 @@ impl<I: Instant> Batch<I> {
         self.whose.len().saturating_add(kept) < BATCH_COMMANDS_MAX && self.bytes < ENTRY_BYTES_TARGET
     }
 
-    /// A caller that is gone before its command is in the log is left out. So is one that waits no more, whatever became of
-    /// its connection: it was told that nobody knows, and what it asked comes too late.
-    fn push_ask(&mut self, ask: Ask<I>, now: I) {
-        if ask.reply.is_closed() || now >= ask.asked_at + ANSWER_WITHIN {
+    /// A caller that is gone before its command is in the log is left out.
+    fn push_ask(&mut self, ask: Ask<I>) {
+        if ask.reply.is_closed() {
             self.gone.push(ask);
         } else {
             self.push(ask.request.command.body_len(), Whose::Caller(ask));
         }
     }
 
-    /// Takes out the commands that have waited too long through a stall.
+    /// Takes out the commands that have missed their deadlines.
     pub(super) fn take_late(&mut self, stalls: Option<&Stalls<I>>, now: I) -> Vec<Ask<I>> {
         self.take(|ask| {
             ask.limit_deadline(stalls);
@@ -198,6 +196,7 @@ mod tests {
 
     use super::*;
     use crate::node::orphans::IfUndelivered;
+    use crate::node::proposer::handle::ANSWER_WITHIN;
     use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
 
     type Instant = <Tokio as AsyncRuntime>::Instant;
@@ -246,11 +245,9 @@ mod tests {
         mut waiting: VecDeque<Ask<Instant>>,
     ) -> Vec<usize> {
         let (_mailbox, mut inbox) = mpsc::channel(1);
-        let asked = waiting.front().or(first.as_ref()).map(|ask| ask.asked_at);
-        let now = asked.unwrap_or_else(Tokio::now);
         let mut entries = Vec::new();
         loop {
-            let batch = Batch::fill(now, orphans, first.take(), &mut waiting, &mut inbox);
+            let batch = Batch::fill(orphans, first.take(), &mut waiting, &mut inbox);
             if batch.whose.is_empty() {
                 return entries;
             }
@@ -279,9 +276,9 @@ mod tests {
         let (mut waiting, _answers) = asks(2, &EncodedCommand::tick());
         let (_mailbox, mut inbox) = mpsc::channel(1);
         let late = Tokio::now() + ANSWER_WITHIN;
-        waiting.back_mut().unwrap().asked_at = late;
-        let batch = Batch::fill(late, &orphans(0), None, &mut waiting, &mut inbox);
-        assert_eq!((batch.whose.len(), batch.gone.len()), (1, 1));
+        waiting.back_mut().unwrap().deadline = late + ANSWER_WITHIN;
+        let mut batch = Batch::fill(&orphans(0), None, &mut waiting, &mut inbox);
+        assert_eq!((batch.take_late(None, late).len(), batch.whose.len()), (1, 1));
     }
 
     #[test]

@@ -132,7 +132,7 @@ impl<R: Rt> Proposer<R> {
                 state.target = route.target();
             }
             if sends && !state.waiting.is_empty() {
-                let batch = Batch::fill(R::now(), &orphans, None, &mut state.waiting, &mut inbox);
+                let batch = Batch::fill(&orphans, None, &mut state.waiting, &mut inbox);
                 under_way.extend(self.send(batch, route, &mut state).await);
                 continue;
             }
@@ -148,7 +148,7 @@ impl<R: Rt> Proposer<R> {
                 changed = self.role.changed() => if changed.is_err() { break },
                 Ok(()) = leader_reached.changed(), if !sends => {}
                 () = orphans_ready::<R>(&orphans), if sends => {
-                    let batch = Batch::fill(R::now(), &orphans, None, &mut state.waiting, &mut inbox);
+                    let batch = Batch::fill(&orphans, None, &mut state.waiting, &mut inbox);
                     under_way.extend(self.send(batch, route, &mut state).await);
                 }
                 ask = inbox.recv(), if takes => match ask {
@@ -160,7 +160,7 @@ impl<R: Rt> Proposer<R> {
                             state.delay.wait::<R, _>(&mut inbox, &mut state.waiting).await;
                         }
                         let first = state.waiting.pop_front();
-                        let batch = Batch::fill(R::now(), &orphans, first, &mut state.waiting, &mut inbox);
+                        let batch = Batch::fill(&orphans, first, &mut state.waiting, &mut inbox);
                         under_way.extend(self.send(batch, route, &mut state).await);
                     }
                     Some(ask) => self.put_aside(ask, &mut state),

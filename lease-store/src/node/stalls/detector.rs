@@ -73,26 +73,31 @@ impl<R: Rt> Detector<R> {
 
     async fn contact(&self, role: Role<R::Instant>, began: R::Instant) -> Option<Contact<R::Instant>> {
         let leader = role.leader()?;
-        let (began, time) = match role.leading() {
-            Some(leading) => (
-                self.reach_quorum(began).await?,
-                Some(LeaderTime::of(leading, R::now())),
-            ),
+        let (time, quorum_age) = match role.leading() {
+            Some(leading) => {
+                let quorum_age = self.reach_quorum().await?;
+                (Some(LeaderTime::of(leading, R::now())), quorum_age)
+            }
             None => match self.forward.ping(leader).await? {
-                Pong::Leader(time) => (began, Some(time)),
-                Pong::OlderRelease => (began, None),
+                Pong::Leader { time, quorum_age } => (Some(time), quorum_age),
+                Pong::OlderRelease => (None, Duration::ZERO),
                 Pong::NotServing => return None,
             },
         };
-        Some(Contact { leader, began, time })
+        Some(Contact {
+            leader,
+            began,
+            quorum_age,
+            time,
+        })
     }
 
-    /// Returns the start of a recent round trip to a quorum. Heartbeats usually provide one, but their replies wait for
+    /// Returns the age of a recent round trip to a quorum. Heartbeats usually provide one, but their replies wait for
     /// the followers' disks, and a slow disk is not a stall.
-    async fn reach_quorum(&self, now: R::Instant) -> Option<R::Instant> {
+    async fn reach_quorum(&self) -> Option<Duration> {
         let status = self.node.status();
         if let Some(ago) = status.quorum_heard_ago.filter(|ago| *ago < HEARTBEAT_AGE_MAX) {
-            return Some(now - ago);
+            return Some(ago);
         }
         let voters = status
             .members
@@ -102,7 +107,7 @@ impl<R: Rt> Detector<R> {
         let peers = voters.filter(|member| member.node != status.node);
         let pings: FuturesUnordered<_> = peers.map(|peer| self.forward.ping(peer.node)).collect();
         let answered = pings.filter_map(ready).take(needed).count().await;
-        (answered == needed).then_some(now)
+        (answered == needed).then_some(Duration::ZERO)
     }
 
     fn record(&self, contact: Contact<R::Instant>) {

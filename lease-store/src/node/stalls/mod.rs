@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 pub(crate) use self::detector::Detector;
 use crate::node::clock::ClusterClock;
-use crate::node::forward::LeaderTime;
+use crate::node::forward::{FORWARD_TIMEOUT, LeaderTime};
 use crate::runtime::Instant;
 
 /// `None` on a node without peers, whose clients have nowhere else to retry. Receivers are notified only of a new leader.
@@ -29,10 +29,12 @@ pub(crate) struct Stalls<I> {
     limit: Duration,
     /// The last two ticks of a timer, oldest first.
     ticks: [I; 2],
-    /// When the latest successful round trip to the leader, or from the leader to a quorum, began.
+    /// The latest time at which this node is known to have reached a leader that reached a quorum.
     contact_at: I,
-    /// Writes received before this time have exceeded the limit.
-    cutoff: I,
+    /// When the latest stall that exceeded the limit ended.
+    stall_ended_at: I,
+    /// When the local clock was last found to have stopped. The age of an earlier write is unknown.
+    clock_resumed_at: I,
     leader: Option<u64>,
     /// The leader's term and clock. A leader of an older release reports neither.
     clock: Option<(u64, ClusterClock<I>)>,
@@ -43,6 +45,8 @@ pub(crate) struct Stalls<I> {
 pub(crate) struct Contact<I> {
     pub(crate) leader: u64,
     pub(crate) began: I,
+    /// How long the leader had been without a quorum's reply.
+    pub(crate) quorum_age: Duration,
     /// Read between `began` and the end of the round trip.
     pub(crate) time: Option<LeaderTime>,
 }
@@ -53,7 +57,8 @@ impl<I: Instant> Stalls<I> {
             limit,
             ticks: [now; 2],
             contact_at: now,
-            cutoff: now - limit,
+            stall_ended_at: now - limit,
+            clock_resumed_at: now - limit,
             leader: None,
             clock: None,
         }
@@ -66,17 +71,20 @@ impl<I: Instant> Stalls<I> {
         self.ticks[0]
     }
 
-    /// The time until which a write may be sent to the leader or proposed. It advances while the node is not stalled.
+    /// The time until which a write may be sent to the leader or proposed. It advances until the write meets a stall.
     pub(crate) fn deadline(&self, received_at: I) -> I {
-        match received_at < self.cutoff {
-            true => received_at,
-            false => received_at.max(self.contact_at) + self.limit,
+        if received_at < self.clock_resumed_at {
+            received_at
+        } else if received_at < self.stall_ended_at {
+            received_at + self.limit
+        } else {
+            received_at.max(self.contact_at) + self.limit
         }
     }
 
-    /// Whether a stall has lasted for the limit and is not over.
-    pub(crate) fn is_stalled(&self, now: I) -> bool {
-        now >= self.contact_at + self.limit
+    /// The time since the last contact; `None` during a stall that has lasted for the limit.
+    pub(crate) fn contact_age(&self, now: I) -> Option<Duration> {
+        Some(now.saturating_duration_since(self.contact_at)).filter(|age| *age < self.limit)
     }
 
     /// The time at which a write with this deadline counts as received.
@@ -102,17 +110,20 @@ impl<I: Instant> Stalls<I> {
 
     /// Records a round trip that ended at `now`. Returns the length of the stall that it ends, if that exceeded the limit.
     fn note_contact(&mut self, contact: Contact<I>, now: I) -> Option<Duration> {
-        let stalled = now.saturating_duration_since(self.contact_at);
-        self.contact_at = self.contact_at.max(contact.began);
-        if stalled > self.limit {
-            self.cutoff = self.cutoff.max(now - self.limit);
+        // A node serves no requests before its first leader.
+        let was_serving = self.leader.replace(contact.leader).is_some();
+        let stalled = Some(now.saturating_duration_since(self.contact_at))
+            .filter(|age| was_serving && *age > self.limit);
+        self.contact_at = self.contact_at.max(contact.began.min(now - contact.quorum_age));
+        if stalled.is_some() {
+            self.stall_ended_at = now;
         }
         self.clock = contact.time.map(|reported| {
             let estimate = self.leader_time(now).unwrap_or(reported);
             let round_trip = ClusterClock::new(reported.time, contact.began);
             // The local clock stops while the host is suspended, and then only the leader's shows the stall.
             if Duration::from_millis(reported.time.millis_since(estimate.time)) > self.limit {
-                self.cutoff = now;
+                self.clock_resumed_at = now;
             }
             // A delayed reply must not set the estimate back, or it would shorten the deadlines of new writes.
             let time = match estimate.term == reported.term {
@@ -121,14 +132,13 @@ impl<I: Instant> Stalls<I> {
             };
             (reported.term, ClusterClock::new(time, now))
         });
-        let is_first = self.leader.replace(contact.leader).is_none();
-        (!is_first && stalled > self.limit && !self.is_stalled(now)).then_some(stalled)
+        stalled.filter(|_| self.contact_age(now).is_some())
     }
 
-    /// Records the end of a batch. One that took twice the limit was a stall, such as a hung disk or a lost message.
+    /// Records the end of a batch. One that timed out was a stall, such as a hung disk or a lost message.
     pub(crate) fn note_batch(&mut self, sent_at: I, now: I) {
-        if now > sent_at + self.limit.saturating_mul(2) {
-            self.cutoff = self.cutoff.max(now - self.limit);
+        if now >= sent_at + FORWARD_TIMEOUT {
+            self.stall_ended_at = now;
         }
     }
 }

@@ -9,13 +9,18 @@ type Instant = <Tokio as AsyncRuntime>::Instant;
 struct Follower {
     start: Instant,
     stalls: Stalls<Instant>,
+    quorum_age: Duration,
 }
 
 impl Follower {
     fn new() -> Self {
         let start = Tokio::now();
         let stalls = Stalls::new(Duration::from_millis(750), start);
-        let mut follower = Self { start, stalls };
+        let mut follower = Self {
+            start,
+            stalls,
+            quorum_age: Duration::ZERO,
+        };
         follower.pings(0..=1_000);
         follower
     }
@@ -30,6 +35,7 @@ impl Follower {
         let contact = Contact {
             leader: 1,
             began: self.at(began),
+            quorum_age: self.quorum_age,
             time: Some(LeaderTime { term: 1, time }),
         };
         self.stalls.note_contact(contact, self.at(ended))
@@ -63,8 +69,17 @@ fn a_write_is_late_once_it_has_waited_for_the_limit_through_a_stall() {
     assert!(!follower.is_late(500, 1_749) && follower.is_late(500, 1_750));
     assert!(!follower.is_late(3_000, 3_749) && follower.is_late(3_000, 3_750));
     assert_eq!(follower.ping(4_000, 4_000, 54_000), Some(Duration::from_secs(3)));
+    assert!(follower.is_late(3_250, 4_000) && !follower.is_late(3_251, 4_000));
     follower.pings(4_000..=9_000);
-    assert!(follower.is_late(3_249, 9_000) && !follower.is_late(3_250, 9_000));
+    assert!(follower.is_late(3_999, 9_000) && !follower.is_late(4_000, 9_000));
+}
+
+#[test]
+fn a_leader_that_has_lost_its_quorum_extends_no_deadline() {
+    let mut follower = Follower::new();
+    follower.quorum_age = Duration::from_millis(700);
+    follower.ping(1_700, 1_700, 51_700);
+    assert!(follower.is_late(1_000, 1_750));
 }
 
 #[test]
@@ -93,10 +108,10 @@ fn deadlines_follow_a_leaders_clock_that_has_stopped_for_a_while() {
 fn a_hung_commit_is_a_stall_and_a_slow_one_is_not() {
     let mut follower = Follower::new();
     follower.pings(1_000..=3_000);
-    follower.stalls.note_batch(follower.at(1_000), follower.at(2_500));
+    follower.stalls.note_batch(follower.at(1_000), follower.at(2_799));
     assert!(!follower.is_late(1_000, 3_000));
-    follower.stalls.note_batch(follower.at(1_000), follower.at(2_501));
-    assert!(follower.is_late(1_000, 3_000) && !follower.is_late(2_000, 3_000));
+    follower.stalls.note_batch(follower.at(1_000), follower.at(2_800));
+    assert!(follower.is_late(1_000, 3_000) && !follower.is_late(2_300, 3_000));
 }
 
 #[test]

@@ -4,9 +4,21 @@
 
 use std::future::poll_fn;
 use std::pin::pin;
+use std::time::Duration;
 
+use futures_util::FutureExt as _;
+use lease_core::wire::RequestDecoder;
+use lease_tls::Stream;
+use tokio::net::TcpStream;
+
+use super::connection::{READ_AHEAD_BYTES_MAX, read};
 use crate::api::store::LeaseStore;
 use crate::runtime::{AsyncRuntime, Tokio, must_yield};
+
+type Instant = <Tokio as AsyncRuntime>::Instant;
+
+/// How long a busy connection goes without checking that its socket is empty.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Awaits `input`. If it had to wait, there was no older input, and the handle's `received_at` advances.
 ///
@@ -14,7 +26,7 @@ use crate::runtime::{AsyncRuntime, Tokio, must_yield};
 /// held back by TCP's flow control. In those cases, `waiting_since` must be the current time. Cancel safe if `input` is.
 pub(super) async fn timed<T>(
     store: &mut LeaseStore,
-    waiting_since: Option<<Tokio as AsyncRuntime>::Instant>,
+    waiting_since: Option<Instant>,
     input: impl Future<Output = T>,
 ) -> T {
     let (mut input, mut was_empty) = (pin!(input), false);
@@ -29,4 +41,25 @@ pub(super) async fn timed<T>(
         store.received_at = arrival;
     }
     output
+}
+
+/// Tries to read the rest of the socket's input, and returns the earliest arrival of what follows it.
+///
+/// A connection that many callers share gets new requests while it serves the previous ones, so it may never wait.
+pub(super) fn catch_up(
+    store: &LeaseStore,
+    socket: &mut Stream<TcpStream>,
+    decoder: &mut RequestDecoder,
+) -> Option<Instant> {
+    let (received_at, arrival) = store.received_at.zip(store.earliest_arrival())?;
+    let mut ahead = 0_usize;
+    while arrival > received_at + CHECK_INTERVAL && ahead < READ_AHEAD_BYTES_MAX {
+        match read(socket, decoder).now_or_never() {
+            None => return (!must_yield()).then_some(arrival),
+            Some(Ok(bytes @ 1..)) => ahead = ahead.saturating_add(bytes),
+            // The next read reports the end again.
+            Some(Ok(0) | Err(_)) => break,
+        }
+    }
+    None
 }

@@ -45,7 +45,7 @@ pub(super) const WRITE_BYTES: usize = 64 * 1_024;
 /// How long a client may take to read a batch of answers before it is cut off.
 const WRITE_WITHIN: Duration = Duration::from_secs(30);
 /// Bytes that a client may send ahead while it waits in a queue.
-const READ_AHEAD_BYTES_MAX: usize = 64 * 1_024;
+pub(super) const READ_AHEAD_BYTES_MAX: usize = 64 * 1_024;
 /// After a protocol error, input is discarded until the client pauses for the first time span, or the second is over.
 const DRAIN_IDLE: Duration = Duration::from_secs(1);
 const DRAIN_WITHIN: Duration = Duration::from_secs(30);
@@ -137,10 +137,14 @@ impl Connection {
                     Err(end) => break end,
                 },
             }
+            let next_arrival = arrival::catch_up(&self.store, &mut self.socket, &mut self.decoder);
             if let Err(end) = self.serve_all(&mut stop).await {
                 break end;
             }
             waiting_since = (!self.decoder.is_idle()).then(Tokio::now);
+            if waiting_since.is_none() {
+                self.store.received_at = self.store.received_at.max(next_arrival);
+            }
         };
         Box::pin(self.close(end, stop)).await;
     }
@@ -185,6 +189,14 @@ impl Connection {
         self.registration.client.details().state = State::Waiting;
         let mut ahead = 0_usize;
         loop {
+            let is_first = self.decoder.is_idle();
+            let input = async {
+                let input = read(&mut self.socket, &mut self.decoder);
+                match is_first {
+                    true => arrival::timed(&mut self.store, None, input).await,
+                    false => input.await,
+                }
+            };
             tokio::select! {
                 biased;
                 answer = &mut call => return Ok(answer),
@@ -194,7 +206,7 @@ impl Connection {
                     self.answer(Reply::error(ErrorWord::Unknown, text).into());
                     return Err(End::Closing);
                 }
-                read = read(&mut self.socket, &mut self.decoder), if ahead < READ_AHEAD_BYTES_MAX => {
+                read = input, if ahead < READ_AHEAD_BYTES_MAX => {
                     match read {
                         Ok(0) | Err(_) => return Err(End::Gone),
                         Ok(bytes) => ahead = ahead.saturating_add(bytes),
@@ -347,7 +359,7 @@ async fn drain(socket: &mut Stream<TcpStream>, decoder: &mut RequestDecoder) {
 }
 
 /// Cancel safe, as the socket's own read.
-async fn read(socket: &mut Stream<TcpStream>, decoder: &mut RequestDecoder) -> io::Result<usize> {
+pub(super) async fn read(socket: &mut Stream<TcpStream>, decoder: &mut RequestDecoder) -> io::Result<usize> {
     let mut space = decoder.space();
     socket.read_buf(&mut space).await
 }
