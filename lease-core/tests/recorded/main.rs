@@ -8,5 +8,6 @@ mod formats;
 mod parse;
 mod record;
 mod replay;
+mod replay_version_4;
 mod say;
 mod scripts;
