@@ -6,7 +6,7 @@ use crate::limits::{KEYS_PER_CHANGE_MAX, SCRIPT_STEPS_MAX};
 use crate::machine::commands::{Engine, Policy};
 use crate::machine::keyspace::Keyspace;
 use crate::machine::transaction::too_many_keys;
-use crate::machine::{LeaseKey, Outcome, RunScript, ScriptAccess};
+use crate::machine::{LeaseKey, MachineVersion, Outcome, RunScript, ScriptAccess};
 use crate::redis::{
     Asked, Call, Context, KeyVerb, Spec, ask_from, matches, read_integer, read_pattern, searched_bytes,
 };
@@ -37,7 +37,12 @@ impl<K: Keyspace> Host for ScriptHost<'_, K> {
 
     fn call_named(&mut self, name: &[u8], arguments: &[SharedBytes]) -> Result<Called, K::Stop> {
         let is = |known: &[u8]| name.eq_ignore_ascii_case(known);
-        let spec = Spec::named(name).map(|spec| spec.as_of(self.engine.keys.machine().version));
+        let version = self.engine.keys.machine().version;
+        // A replica on an older build does not know later rows. Calls by name exist only from version 3.
+        let is_active = |spec: &&Spec| spec.since() <= version.max(MachineVersion::COLLECTIONS);
+        let spec = Spec::named(name)
+            .filter(is_active)
+            .map(|spec| spec.as_of(version));
         match (spec, arguments) {
             (Some(spec), _) if spec.arity().takes(arguments.len()) => self.command(spec, arguments),
             (None, []) if is(b"time") => self.time().map(Called::from),
