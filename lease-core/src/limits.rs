@@ -65,6 +65,9 @@ pub const ENTRY_BYTES_MAX: usize = 64 * 1_024 * 1_024;
 /// Maximum number of waits and leases that one entry expires. At about a microsecond each, an entry takes about a
 /// millisecond. If more are due, the next tick follows immediately.
 pub const SWEEP_RECORDS_MAX: usize = 1_024;
+/// Number of names after which one entry grants or times out no more shared or multi-name waiters. At a few microseconds
+/// each, they take about 4 ms. If more can be served, the next tick follows immediately.
+pub const WAITED_NAMES_PER_ENTRY_MAX: usize = 1_024;
 /// Maximum number of expired request ids and end reasons that one entry prunes. It exceeds [`BATCH_COMMANDS_MAX`], so
 /// pruning always keeps up with new records.
 pub const PRUNE_RECORDS_MAX: usize = 2_048;
@@ -91,17 +94,28 @@ pub const SCRIPT_DEPTH_MAX: usize = 64;
 pub const SCRIPT_FUNCTIONS_MAX: usize = 64;
 /// Maximum run-time nesting of blocks, expressions and calls. It needs a few hundred kilobytes of stack.
 pub const SCRIPT_NEST_MAX: usize = 160;
-/// Maximum number of steps per script run. At about 30 ns per step, a script blocks the state machine for a few
-/// milliseconds. Locking a thousand keys needs fewer steps.
+/// Maximum number of steps per script run, apart from [`SCRIPT_STEPS_PER_ITEM`]. At about 30 ns per step, a script blocks
+/// the state machine for a few milliseconds. Locking a thousand keys needs fewer steps.
 pub const SCRIPT_STEPS_MAX: usize = 100_000;
+/// Further steps for each item of a script's data, from state machine version 5. The items are its arguments, the
+/// existing keys that it accesses, their members, and each [`SCRIPT_BYTES_PER_ITEM`] of these. Renewing or visiting one
+/// holder takes up to 150 steps.
+pub const SCRIPT_STEPS_PER_ITEM: usize = 256;
+/// Further bytes that a script may allocate for each item.
+pub const SCRIPT_BYTES_PER_ITEM: usize = 1_024;
+/// Maximum number of items that raise a script's budget. Their steps take a few tenths of a second, which must stay below
+/// the default election timeout.
+pub const SCRIPT_ITEMS_MAX: usize = 32_768;
+/// Maximum number of those items that come from arguments, which cost the caller nothing to send.
+pub const SCRIPT_GIVEN_ITEMS_MAX: usize = 8_192;
 /// Steps after which the rest of a log entry is deferred, so that other work can run. Before state machine version 3,
 /// the entry's remaining scripts got only [`SCRIPT_STEPS_ALWAYS`] each instead.
 pub const SCRIPT_STEPS_PER_ENTRY_MAX: usize = 300_000;
 /// Steps guaranteed to each script, regardless of the other scripts in its entry. Locking one key needs about a
 /// hundred; a dozen keys need at most a few hundred more than 2,000.
 pub const SCRIPT_STEPS_ALWAYS: usize = 3_000;
-/// Maximum size of the strings and tables that a script run allocates, in bytes. Values that are only read and stored
-/// are shared.
+/// Maximum size of the strings and tables that a script run allocates, in bytes, apart from
+/// [`SCRIPT_BYTES_PER_ITEM`]. Values that are only read and stored are shared.
 pub const SCRIPT_BYTES_MAX: usize = 4 * 1_024 * 1_024;
 /// Maximum size of a script's reply, in bytes: the largest value plus headroom.
 pub const SCRIPT_REPLY_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;

@@ -37,6 +37,7 @@ mod quotas;
 mod refusals;
 mod saved_files;
 mod scripts;
+mod second_release;
 mod sessions;
 mod settings;
 mod start;

@@ -207,11 +207,13 @@ impl LeaseMachine {
         }
     }
 
-    /// Ends what is due, waits before leases, up to the bound of one entry.
+    /// Serves deferred waits and ends what is due, waits before leases, up to the bound of one entry.
     pub(super) fn sweep(&mut self, effects: &mut Vec<Effect>) {
+        self.resume_waits(effects);
         while self.entry.swept < SWEEP_RECORDS_MAX {
             if let Some((at, wait)) = self.waits.next_deadline()
                 && at <= self.now
+                && self.may_serve(wait)
             {
                 self.end_wait(wait, effects);
             } else if let Some((at, slot)) = self.leases.next_deadline()

@@ -18,8 +18,11 @@ impl MachineVersion {
     pub const COLLECTIONS: Self = Self(3);
     /// Adds leases on several names, shared leases and semaphores.
     pub const LOCKS: Self = Self(4);
+    /// Scales a script's budget with its data, and serves many waiters over several entries. Adds `LTRIM`, `HGETALL` and
+    /// `string.format`, and follows Redis 8 in `ZRANK`, `LREM` and the numbers that scripts pass to commands.
+    pub const SCALED_BUDGETS: Self = Self(5);
     /// The latest version that this build supports.
-    pub const LATEST: Self = Self::LOCKS;
+    pub const LATEST: Self = Self::SCALED_BUDGETS;
 
     /// A version from its number.
     #[must_use]

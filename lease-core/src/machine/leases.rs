@@ -3,7 +3,7 @@
 //! Each co-holder of a name has a record of its own, which is found by its token, and expires and renews like any other.
 //! Co-holders count as leases, and their name as a key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::LeaseKey;
 use super::deadlines::Deadlines;
@@ -45,6 +45,8 @@ pub(super) struct Leases {
     co_holder_by_token: Index,
     /// The co-holders of each name, in order. Only ever ranged within one name.
     co_holders: BTreeMap<(Slot, FenceToken), Slot>,
+    /// The deadlines of each name's co-holders, in order.
+    co_holder_deadlines: BTreeSet<(Slot, Timestamp, Slot)>,
     deadlines: Deadlines,
     /// The number of waits of each name that has any, detached ones included.
     waiters: BTreeMap<Slot, u32>,
@@ -65,6 +67,7 @@ impl Leases {
             by_name: Index::new(secret),
             co_holder_by_token: Index::new(secret),
             co_holders: BTreeMap::new(),
+            co_holder_deadlines: BTreeSet::new(),
             deadlines: Deadlines::default(),
             waiters: BTreeMap::new(),
             waited_for: BTreeMap::new(),
@@ -202,6 +205,7 @@ impl Leases {
             self.waited_for.remove(&waited.attachment);
         }
         if let Some((sharing, name)) = hold.share() {
+            self.co_holder_deadlines.remove(&(name, hold.deadline, slot));
             self.remove_co_holder(name, slot, hold.token, sharing);
         } else {
             if let Some(held) = self.held_in.get_mut(usize::from(database.get())) {
@@ -223,6 +227,7 @@ impl Leases {
         self.co_holders.insert((name, hold.token), slot);
         let hash = self.co_holder_by_token.hash(hold.token);
         self.co_holder_by_token.insert(hash, slot);
+        self.co_holder_deadlines.insert((name, hold.deadline, slot));
         hold.set_share(sharing, name);
         self.put_hold(slot, hold);
         Some(slot)
@@ -256,6 +261,22 @@ impl Leases {
     pub(super) fn co_holders(&self, name: Slot) -> impl Iterator<Item = Slot> {
         let all = (name, FenceToken::MIN)..=(name, FenceToken::MAX);
         self.co_holders.range(all).map(|(_, slot)| *slot)
+    }
+
+    /// The deadline of a name, or that of its last co-holder if that is earlier.
+    pub(super) fn held_until(&self, name: Slot) -> Option<Timestamp> {
+        let all = (name, Timestamp::ZERO, Slot::FIRST)..(name, Timestamp::NEVER, Slot::FIRST);
+        let last = self.co_holder_deadlines.range(all).next_back();
+        Some(
+            self.hold(name)?
+                .deadline
+                .min(last.map_or(Timestamp::NEVER, |(_, at, _)| *at)),
+        )
+    }
+
+    /// The names that have waiters.
+    pub(super) fn awaited(&self) -> impl Iterator<Item = Slot> {
+        self.waiters.keys().copied()
     }
 
     /// The record of the grant with this token: the name's own, or a co-holder's.
@@ -316,7 +337,10 @@ impl Leases {
         else {
             return;
         };
-        if hold.share().is_none() {
+        if let Some((_, name)) = hold.share() {
+            self.co_holder_deadlines.remove(&(name, hold.deadline, slot));
+            self.co_holder_deadlines.insert((name, deadline, slot));
+        } else {
             Expiring::change(&mut self.expiring_in, key.database, hold.deadline, deadline);
         }
         hold.set_deadline(deadline, ttl, by);

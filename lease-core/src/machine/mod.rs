@@ -13,7 +13,7 @@
 //! - A request is granted once it is first in the queue of each of its names and fits beside their holders. All queues
 //!   have one order, that of arrival, so requests neither deadlock nor starve.
 //! - A wait that has timed out ends before it can be granted.
-//! - Each entry expires a bounded number of records. The rest are due immediately.
+//! - Each entry expires a bounded number of records and serves a bounded number of waiters. The rest are due immediately.
 //! - A request id is granted at most once and is retained for a configured period after it ends.
 //! - Attachments increase. A late call with an older attachment or incarnation neither displaces the newer waiter nor
 //!   grants anything. Every waiter is notified of its result exactly once.
@@ -70,6 +70,7 @@ pub use command::{
 };
 pub use config::{Limits, MachineVersion};
 pub use key_command::{KeyCommand, ManyCondition, Sighting, Watched, digest};
+pub(crate) use keyspace::Score;
 pub use keyspace::ValueKind;
 pub use lock::{Lock, LockGrant};
 pub use operation::{EntryBody, Operation, Step};
@@ -127,10 +128,12 @@ struct EntryState {
     wall_ms: Option<i64>,
     /// What is left of the current slice.
     steps: StepsLeft,
-    /// Scripts that reached the step limit.
+    /// Scripts that reached a limit, once for each `SCRIPT_STEPS_MAX` of their budget.
     runaways: Vec<ScriptDigest>,
     /// The waits and leases that were swept so far.
     swept: usize,
+    /// The names of the shared and multi-name waits that have left their queues so far.
+    waited_names: usize,
     /// Names whose queues are served after the current command. Keys, because a slot may be reused by then.
     unserved: VecDeque<LeaseKey>,
 }

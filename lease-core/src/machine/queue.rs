@@ -11,8 +11,8 @@ use super::slab::Slot;
 use super::transaction::Serving;
 use super::waits::{Presence, Wait};
 use super::{LeaseKey, LeaseMachine, MachineVersion, ReleaseCause};
-use crate::limits::DETACHED_WAIT_MS;
-use crate::types::{Attachment, FenceToken, OwnerId, RequestId};
+use crate::limits::{DETACHED_WAIT_MS, WAITED_NAMES_PER_ENTRY_MAX};
+use crate::types::{Attachment, FenceToken, OwnerId, RequestId, Timestamp};
 
 /// Which names may be granted while a queue is served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -149,14 +149,40 @@ impl LeaseMachine {
 
     /// Serves the queues that [`LeaseMachine::serve_later`] noted. No command may be running.
     pub(super) fn serve_deferred(&mut self, effects: &mut Vec<Effect>) {
+        let mut examined = None;
         while let Some(key) = self.entry.unserved.pop_front() {
-            if let Some(slot) = self
-                .leases
-                .find(&key)
-                .filter(|slot| self.depends_on_others(*slot))
-            {
-                self.serve(slot, Scope::AnyNames, effects);
+            let slot = self.leases.find(&key);
+            if let Some(slot) = slot.filter(|slot| self.depends_on_others(*slot)) {
+                // A blocked wait for many names is examined once, not once for each. Every change has an effect.
+                let state = (self.waits.head(slot), effects.len());
+                if examined.replace(state) != Some(state) {
+                    self.serve(slot, Scope::AnyNames, effects);
+                }
             }
+        }
+    }
+
+    /// Whether this entry has served as many shared and multi-name waits as it may.
+    fn is_entry_full(&self) -> bool {
+        self.entry.waited_names >= WAITED_NAMES_PER_ENTRY_MAX
+            && self.version >= MachineVersion::SCALED_BUDGETS
+    }
+
+    /// Whether this entry may still grant or time out a wait. A plain wait costs no more than the release before it.
+    pub(super) fn may_serve(&self, wait: Slot) -> bool {
+        !self.is_entry_full() || self.waits.get(wait).is_some_and(Wait::is_plain)
+    }
+
+    /// Serves the queues of the waits that earlier commands deferred, oldest first. No command may be running.
+    pub(super) fn resume_waits(&mut self, effects: &mut Vec<Effect>) {
+        while !self.is_entry_full()
+            && let Some(wait) = self.waits.resume()
+        {
+            // It may no longer be first for each of its names.
+            Vec::from_iter(wait.records())
+                .into_iter()
+                .for_each(|record| self.serve_later(record));
+            self.serve_deferred(effects);
         }
     }
 
@@ -178,6 +204,9 @@ impl LeaseMachine {
         {
             if scope == Scope::ThisName && !wait.others.is_empty() {
                 return self.serve_later(slot);
+            }
+            if !self.may_serve(head) {
+                return self.waits.defer(head);
             }
             let blocked = self.first_blocked(wait.records(), (wait.sharing, wait.is_plain()), Some(head));
             if matches!(blocked, Ok(Some(_))) {
@@ -251,6 +280,7 @@ impl LeaseMachine {
     pub(super) fn end_due_heads(&mut self, slot: Slot, effects: &mut Vec<Effect>) {
         while let Some(head) = self.waits.head(slot)
             && self.waits.get(head).is_some_and(|wait| wait.deadline <= self.now)
+            && self.may_serve(head)
         {
             self.end_wait(head, effects);
         }
@@ -286,6 +316,9 @@ impl LeaseMachine {
     fn take_wait(&mut self, wait: Slot) -> Option<Wait> {
         let wait = self.waits.remove(wait)?;
         self.leases.discharge(wait.bytes());
+        if !wait.is_plain() {
+            self.entry.waited_names = self.entry.waited_names.saturating_add(wait.records().count());
+        }
         wait.records().for_each(|record| self.leases.drop_waiter(record));
         Some(wait)
     }
@@ -397,10 +430,14 @@ impl LeaseMachine {
 
     pub(super) fn holder(&self, slot: Slot) -> Option<Holder> {
         let hold = self.leases.hold(slot)?;
+        let deadline = match self.version < MachineVersion::SCALED_BUDGETS {
+            true => hold.deadline,
+            false => self.leases.held_until(slot)?,
+        };
         Some(Holder {
             token: hold.token,
             owner: hold.value.owner(),
-            remaining_ms: hold.remaining_ms(self.now),
+            remaining_ms: (deadline != Timestamp::NEVER).then(|| deadline.millis_since(self.now)),
             held_for_ms: self.now.millis_since(hold.granted_at),
             waiters: u64::from(self.leases.waiters(slot)),
         })

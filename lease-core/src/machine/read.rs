@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::record::Hold;
 use super::slab::Slot;
 use super::token::TokenCounter;
-use super::{LeaseKey, LeaseMachine, Limits, MachineVersion, Outcome, Quota, Sighting, ValueKind};
+use super::{Holder, LeaseKey, LeaseMachine, Limits, MachineVersion, Outcome, Quota, Sighting, ValueKind};
 use crate::limits::{LIST_RECORDS_MAX, PRUNE_RECORDS_MAX};
 use crate::types::{Attachment, Database, FenceToken, LeaseName, Metadata, OwnerId, Sharing, Timestamp};
 
@@ -114,12 +114,13 @@ impl LeaseMachine {
     }
 
     /// Returns when the next wait or lease expires, which is the timestamp for the next tick. It can be in the past if
-    /// one entry could not expire everything that was due.
+    /// one entry could not expire everything that was due, or grant every waiter that fits.
     #[must_use]
     pub fn next_due(&self) -> Option<Timestamp> {
         let wait = self.waits.next_deadline().map(|(at, _)| at);
         let lease = self.leases.next_deadline().map(|(at, _)| at);
-        wait.into_iter().chain(lease).min()
+        let deferred = self.waits.has_deferred().then_some(self.now);
+        wait.into_iter().chain(lease).chain(deferred).min()
     }
 
     /// Returns when a tick would prune a full batch of request ids or end reasons, or `None` if fewer are retained.
@@ -139,6 +140,38 @@ impl LeaseMachine {
     #[must_use]
     pub fn get(&self, key: &LeaseKey) -> Option<LeaseInfo> {
         self.info(self.leases.find(key)?)
+    }
+
+    /// Returns when a held name becomes free unless it is renewed. With co-holders, that is when the last of them expires.
+    #[must_use]
+    pub fn held_until(&self, key: &LeaseKey) -> Option<Timestamp> {
+        self.leases.held_until(self.leases.find(key)?)
+    }
+
+    /// Returns whether a key exists and `holder` is its value, a field of its hash or a member of its set or sorted set.
+    #[must_use]
+    pub fn is_held_by(&self, key: &LeaseKey, holder: &[u8]) -> bool {
+        let hold = self.leases.find(key).and_then(|slot| self.leases.hold(slot));
+        hold.is_some_and(|hold| hold.value.is_held_by(holder))
+    }
+
+    /// Returns the first waiter of a name that is free, but kept for it because it needs other names too.
+    #[must_use]
+    pub fn reserved(&self, key: &LeaseKey) -> Option<Holder> {
+        self.reserved_at(self.leases.find(key)?)
+    }
+
+    /// Returns the reserved names among the first [`LIST_RECORDS_MAX`] that have waiters, in no particular order.
+    pub fn reservations(&self) -> impl Iterator<Item = (&LeaseKey, Holder)> {
+        let awaited = self.leases.awaited().take(LIST_RECORDS_MAX as usize);
+        awaited.filter_map(|slot| Some((&self.leases.get(slot)?.key, self.reserved_at(slot)?)))
+    }
+
+    fn reserved_at(&self, slot: Slot) -> Option<Holder> {
+        self.waits
+            .head(slot)
+            .filter(|_| self.leases.hold(slot).is_none())?;
+        self.reservation(slot)
     }
 
     /// Returns the name that `TYPE` reports for a key, if it exists as of the last entry.

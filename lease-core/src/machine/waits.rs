@@ -55,6 +55,8 @@ pub(super) enum Presence {
     Attached,
     /// Gone; its place is kept for its retry, and it is not granted meanwhile.
     Detached,
+    /// Attached, and first in a queue when an entry could serve no more waits. A later entry examines it again.
+    Deferred,
 }
 
 impl Wait {
@@ -96,6 +98,7 @@ pub(super) struct Waits {
     passable: BTreeMap<(Slot, WaitId), Slot>,
     deadlines: BTreeMap<(Timestamp, WaitId), Slot>,
     attachments: BTreeMap<Attachment, Slot>,
+    deferred: BTreeMap<WaitId, Slot>,
     last_id: WaitId,
 }
 
@@ -107,6 +110,7 @@ impl Waits {
             passable: BTreeMap::new(),
             deadlines: BTreeMap::new(),
             attachments: BTreeMap::new(),
+            deferred: BTreeMap::new(),
             last_id: WaitId::FIRST,
         }
     }
@@ -144,6 +148,9 @@ impl Waits {
         if let Some(wait) = self.waits.get(slot) {
             self.deadlines.insert((wait.deadline, wait.id), slot);
             self.attachments.insert(wait.attachment, slot);
+            if wait.presence == Presence::Deferred {
+                self.deferred.insert(wait.id, slot);
+            }
             let is_passable = wait.presence == Presence::Detached && wait.is_plain();
             let queues = if is_passable {
                 &mut self.passable
@@ -163,6 +170,7 @@ impl Waits {
         }
         self.deadlines.remove(&(wait.deadline, wait.id));
         self.attachments.remove(&wait.attachment);
+        self.deferred.remove(&wait.id);
         Some(wait)
     }
 
@@ -187,6 +195,7 @@ impl Waits {
         wait.attempt_at = attempt_at;
         wait.deadline = deadline;
         wait.presence = Presence::Attached;
+        self.deferred.remove(&wait.id);
     }
 
     /// Keeps the place for a retry, until `deadline` at the latest.
@@ -202,6 +211,26 @@ impl Waits {
         wait.deadline = wait.deadline.min(deadline);
         self.deadlines.insert((wait.deadline, wait.id), slot);
         wait.presence = Presence::Detached;
+        self.deferred.remove(&wait.id);
+    }
+
+    /// Leaves an attached wait to a later entry.
+    pub(super) fn defer(&mut self, slot: Slot) {
+        if let Some(wait) = self.waits.get_mut(slot) {
+            wait.presence = Presence::Deferred;
+            self.deferred.insert(wait.id, slot);
+        }
+    }
+
+    pub(super) fn has_deferred(&self) -> bool {
+        !self.deferred.is_empty()
+    }
+
+    /// Attaches the oldest deferred wait again, and returns it.
+    pub(super) fn resume(&mut self) -> Option<&Wait> {
+        let wait = self.waits.get_mut(self.deferred.pop_first()?.1)?;
+        wait.presence = Presence::Attached;
+        Some(wait)
     }
 
     /// The attachments parked at `node` in an incarnation below `incarnation`.

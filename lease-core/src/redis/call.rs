@@ -120,10 +120,17 @@ impl Call {
             Shape::Score | Shape::Range if protocol == Protocol::Resp2 => Shape::Plain,
             Shape::Range if !self.arguments.iter().skip(3).any(is_with_scores) => Shape::Plain,
             Shape::Popped if self.arguments.len() == 1 => Shape::Plain,
-            shape @ (Shape::Plain | Shape::Set | Shape::Score | Shape::Range | Shape::Popped) => shape,
+            Shape::Rank if self.arguments.len() == 2 => Shape::Plain,
+            shape @ (Shape::Plain
+            | Shape::Set
+            | Shape::Score
+            | Shape::Range
+            | Shape::Popped
+            | Shape::Map
+            | Shape::Rank) => shape,
         };
         move |result| match (shape, Reply::from(result)) {
-            (Shape::Popped, Reply::Nil) => Reply::NilArray,
+            (Shape::Popped | Shape::Rank, Reply::Nil) => Reply::NilArray,
             (Shape::Set, Reply::Array(members)) => Reply::Set(members),
             (Shape::Score, score) => double(score),
             (Shape::Range, Reply::Array(items)) => {
@@ -131,6 +138,13 @@ impl Call {
                 let pairs =
                     std::iter::from_fn(|| Some(Reply::Array(vec![items.next()?, double(items.next()?)])));
                 Reply::Array(pairs.collect())
+            }
+            (Shape::Map, Reply::Array(items)) => {
+                let mut items = items.into_iter();
+                Reply::Map(std::iter::from_fn(|| items.next().zip(items.next())).collect())
+            }
+            (Shape::Rank, Reply::Array(items)) if protocol != Protocol::Resp2 => {
+                Reply::Array(items.into_iter().map(double).collect())
             }
             (_, reply) => reply,
         }

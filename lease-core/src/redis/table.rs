@@ -82,6 +82,10 @@ pub(super) enum Shape {
     Range,
     /// An array or a null array, unless the key is the only argument.
     Popped,
+    /// Alternating fields and values.
+    Map,
+    /// A rank, which `WITHSCORE` pairs with the score.
+    Rank,
 }
 
 /// One command on keys.
@@ -136,6 +140,11 @@ impl Spec {
         }
     }
 
+    const fn since_v5(mut self) -> Self {
+        self.since = MachineVersion::SCALED_BUDGETS;
+        self
+    }
+
     const fn with_keys(mut self, keys: Keys) -> Self {
         self.keys = keys;
         self
@@ -155,8 +164,11 @@ impl Spec {
     #[must_use]
     pub fn named(name: &[u8]) -> Option<&'static Self> {
         static BY_NAME: LazyLock<HashMap<&[u8], &Spec, FixedState>> = LazyLock::new(|| {
-            let rows = TABLE.iter().rev();
-            rows.map(|spec| (spec.name.as_bytes(), spec)).collect()
+            let mut rows = Vec::from_iter(TABLE);
+            rows.sort_by_key(|spec| std::cmp::Reverse(spec.since));
+            rows.into_iter()
+                .map(|spec| (spec.name.as_bytes(), spec))
+                .collect()
         });
         let mut lowercase = [0; NAME_BYTES_MAX];
         let lowercase = lowercase.get_mut(..name.len())?;
@@ -169,9 +181,9 @@ impl Spec {
     /// Returns the row that replaces this one under a state machine version, or else this one.
     #[must_use]
     pub fn as_of(&'static self, version: MachineVersion) -> &'static Self {
-        let mut later = Self::all().skip(V::COUNT).take(REPLACEMENTS);
+        let mut later = TABLE.iter().skip(V::COUNT).take(REPLACEMENTS);
         later
-            .find(|spec| spec.name == self.name && spec.since <= version)
+            .rfind(|spec| spec.name == self.name && spec.since <= version)
             .unwrap_or(self)
     }
 
@@ -245,11 +257,11 @@ impl std::fmt::Debug for Spec {
 
 /// The length of the longest name in the table.
 const NAME_BYTES_MAX: usize = 16;
-/// The number of rows that replace one of the first version.
-const REPLACEMENTS: usize = 3;
+/// The number of rows that replace one of an earlier version.
+const REPLACEMENTS: usize = 5;
 pub(crate) const SADD_TAG: u8 = 28;
 
-/// First the variants of [`V`] in order, then their replacements, then the rest. Tag 26 is `SELECT`.
+/// First the variants of [`V`] in order, then the replacements by version, then the rest. Tag 26 is `SELECT`.
 #[rustfmt::skip]
 pub(super) static TABLE: &[Spec] = &[
     Spec::new(V::Del, "del", Arity::at_least(1), Keys::All, Write(delete)).in_scripts(3),
@@ -285,6 +297,8 @@ pub(super) static TABLE: &[Spec] = &[
     Spec::v3(SADD_TAG, "sadd", Arity::at_least(2), Writes, sets::sadd),
     Spec::v3(29, "type", Arity::exactly(1), ReadsLittle, keys::type_name),
     Spec::v3(30, "lease.token", Arity::exactly(2), ReadsLittle, keys::token),
+    Spec::v3(68, "lrem", Arity::exactly(3), ScansAndWrites, lists::lrem_checked).since_v5(),
+    Spec::v3(69, "zrank", Arity::at_least(2), ReadsLittle, sorted_sets::zrank).shaped(Shape::Rank).since_v5(),
     Spec::v3(31, "incr", Arity::exactly(1), Writes, counters::incr),
     Spec::v3(32, "decr", Arity::exactly(1), Writes, counters::decr),
     Spec::v3(33, "incrby", Arity::exactly(2), Writes, counters::incrby),
@@ -322,6 +336,8 @@ pub(super) static TABLE: &[Spec] = &[
     Spec::v3(65, "zrange", Arity::at_least(3), Reads, sorted_sets::zrange).shaped(Shape::Range),
     Spec::v3(66, "zrevrange", Arity::at_least(3), Reads, sorted_sets::zrevrange).shaped(Shape::Range),
     Spec::v3(67, "zrangebyscore", Arity::at_least(3), Reads, sorted_sets::zrangebyscore).shaped(Shape::Range),
+    Spec::v3(70, "hgetall", Arity::exactly(1), Reads, hashes::hgetall).shaped(Shape::Map).since_v5(),
+    Spec::v3(71, "ltrim", Arity::exactly(3), ScansAndWrites, lists::ltrim).since_v5(),
 ];
 
 #[cfg(test)]

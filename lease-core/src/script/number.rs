@@ -9,6 +9,8 @@
     reason = "the operations of IEEE 754 that are defined to the last bit"
 )]
 
+use crate::machine::Score;
+
 /// Digits of a number's text, as Lua's `%.14g`.
 const SHOWN_DIGITS: usize = 14;
 /// Digits of a number that is an argument of a command, as Redis's `%.17g`.
@@ -129,13 +131,22 @@ pub(super) fn shown(number: f64) -> String {
     general(number, SHOWN_DIGITS)
 }
 
-/// A number as Redis hands it to a command.
+/// A number as Redis 8 hands it to a command, with the fewest digits that identify it.
+pub(super) fn shortest(number: f64) -> String {
+    // Most numbers are small integers, which need no search for digits.
+    if number.fract() == 0.0 && number.abs() < 1e14 {
+        return integer(number).to_string();
+    }
+    Score::try_from(number).map_or_else(|_| shown(number), |score| score.to_string())
+}
+
+/// A number as Redis 7.0 hands it to a command.
 pub(super) fn argument(number: f64) -> String {
     general(number, ARGUMENT_DIGITS)
 }
 
 /// C's `%.{digits}g`.
-fn general(number: f64, digits: usize) -> String {
+pub(super) fn general(number: f64, digits: usize) -> String {
     if number.is_nan() {
         // Which sign a machine gives to 0/0 must not show: this is the one that Redis shows on most.
         return "-nan".to_owned();
@@ -144,7 +155,7 @@ fn general(number: f64, digits: usize) -> String {
         return (if number > 0.0 { "inf" } else { "-inf" }).to_owned();
     }
     // The usual case, which exact formatting would make slow. Zero is left out because of its sign.
-    if number.fract() == 0.0 && (1.0..1e14).contains(&number.abs()) {
+    if digits >= SHOWN_DIGITS && number.fract() == 0.0 && (1.0..1e14).contains(&number.abs()) {
         return integer(number).to_string();
     }
     let last = digits.saturating_sub(1);

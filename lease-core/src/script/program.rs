@@ -193,10 +193,11 @@ pub(super) enum Library {
     MathMin = 18,
     MathMax = 19,
     ReplicateCommands = 20,
+    TextFormat = 21,
 }
 
 impl Library {
-    pub(super) const ALL: [(Self, &'static str); 20] = [
+    pub(super) const ALL: [(Self, &'static str); 21] = [
         (Self::ToNumber, "tonumber"),
         (Self::ToText, "tostring"),
         (Self::Type, "type"),
@@ -217,6 +218,7 @@ impl Library {
         (Self::MathMin, "math.min"),
         (Self::MathMax, "math.max"),
         (Self::ReplicateCommands, "redis.replicate_commands"),
+        (Self::TextFormat, "string.format"),
     ];
 
     /// The function of that name.

@@ -118,3 +118,9 @@ pub(crate) fn hkeys(frame: &mut Frame<'_>) -> Replied {
     let fields = hash(frame)?;
     Ok(frame.array(fields.iter().map(|field| &field.name)))
 }
+
+/// `HGETALL key`
+pub(crate) fn hgetall(frame: &mut Frame<'_>) -> Replied {
+    let fields = hash(frame)?;
+    Ok(frame.array(fields.iter().flat_map(|field| [&field.name, &field.value])))
+}

@@ -91,6 +91,30 @@ pub(crate) fn lrange(frame: &mut Frame<'_>) -> Replied {
     Ok(frame.array(items.range(positions(start, stop, items.len()))))
 }
 
+/// `LTRIM key start stop`
+pub(crate) fn ltrim(frame: &mut Frame<'_>) -> Replied {
+    let ([_, start, stop], _) = frame.split()?;
+    let (start, stop, mut items) = (integer(start)?, integer(stop)?, list(frame, 0)?);
+    let (len, kept) = (items.len(), positions(start, stop, items.len()));
+    for at in (0..kept.start).chain(kept.end..len).rev() {
+        items.remove(at).inspect(|element| frame.walk(element));
+    }
+    frame.update(len.saturating_sub(kept.len()), Members::List(items));
+    Ok(ScriptReply::Status("OK".into()))
+}
+
+/// `LREM` from version 5, which refuses the one count that cannot be negated.
+pub(crate) fn lrem_checked(frame: &mut Frame<'_>) -> Replied {
+    let ([_, wanted], _) = frame.split()?;
+    if integer(wanted)? == i64::MIN {
+        let max = i64::MAX;
+        return Err(error(&format!(
+            "value is out of range, value must between -{max} and {max}"
+        )));
+    }
+    lrem(frame)
+}
+
 /// `LREM key count element`. A negative count starts at the tail, and 0 removes all.
 pub(crate) fn lrem(frame: &mut Frame<'_>) -> Replied {
     let ([_, wanted, element], _) = frame.split()?;

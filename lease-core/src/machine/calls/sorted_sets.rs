@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::{Frame, Replied, Write, count, error, integer, is, positions, syntax_error};
 use crate::machine::keyspace::{Members, Score, Scored, SortedSet};
+use crate::redis::wrong_arity;
 use crate::script::ScriptReply;
 use crate::types::SharedBytes;
 
@@ -97,12 +98,20 @@ pub(crate) fn zscore(frame: &mut Frame<'_>) -> Replied {
     Ok(set.find(name).map_or(ScriptReply::Nil, |found| text(found.score)))
 }
 
-/// `ZRANK key member`
+/// `ZRANK key member [WITHSCORE]`. Before version 5, the row's arity excludes the option.
 pub(crate) fn zrank(frame: &mut Frame<'_>) -> Replied {
-    let (([_, name], _), set) = (frame.split()?, sorted_set(frame, 0)?);
-    Ok(set
-        .find(name)
-        .map_or(ScriptReply::Nil, |found| count(set.rank(found))))
+    let ([_, name], options) = frame.split()?;
+    match options {
+        [_, _, ..] => return Err(wrong_arity("zrank").into()),
+        [word] if !is(word, "WITHSCORE") => return Err(syntax_error()),
+        _ => {}
+    }
+    let set = sorted_set(frame, 0)?;
+    Ok(match set.find(name) {
+        None => ScriptReply::Nil,
+        Some(found) if options.is_empty() => count(set.rank(found)),
+        Some(found) => ScriptReply::Array(vec![count(set.rank(found)), text(found.score)]),
+    })
 }
 
 /// `ZCARD key`

@@ -15,7 +15,7 @@ pub(super) use collection::{Collection, Field, Members, Scored, SortedSet};
 pub(super) use live::Live;
 pub(super) use overlay::Overlay;
 pub(super) use probe::{NeedsLog, Probe};
-pub(super) use score::Score;
+pub(crate) use score::Score;
 pub(super) use sequence::Sequence;
 pub use value::ValueKind;
 pub(super) use value::{Group, PackedSet, Value};
@@ -69,6 +69,11 @@ pub(super) trait Keyspace {
     /// The keys whose changes are still pending.
     fn pending_keys(&self) -> Vec<LeaseKey> {
         Vec::new()
+    }
+
+    /// The items of stored data that the execution has accessed, each counted once.
+    fn items(&self) -> usize {
+        0
     }
 
     /// Records that the execution gives something back, which entitles a script to headroom above the limits.

@@ -3,15 +3,17 @@
 //! Changes are held until the script ends. A script that reaches a limit has therefore done nothing, and waiters are
 //! granted only once all changes are made.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
 
 use super::{Entry, Expiry, Keyspace, Value};
 use crate::limits::{
     COLLECTION_BYTES_MAX, RELEASE_HEADROOM_BYTES, RELEASE_HEADROOM_LEASES, RELEASE_HEADROOM_TTL_MS,
+    SCRIPT_BYTES_PER_ITEM,
 };
 use crate::machine::quotas::{Quota, Used};
+use crate::machine::slab::Slot;
 use crate::machine::{Effect, EndReason, LeaseKey, LeaseMachine, LimitKind, MachineVersion, Refusal};
 use crate::types::{FenceToken, OwnerId, SharedBytes};
 
@@ -37,6 +39,11 @@ pub(in crate::machine) struct Overlay<'a> {
     /// Leases and bytes that the changes add and remove.
     leases: Tally,
     bytes: Tally,
+    /// The leases that the changes add under each quota, in the order of the quotas.
+    under_quotas: SmallVec<[i64; 4]>,
+    /// The existing keys that were accessed, and their items of data.
+    accessed: BTreeSet<Slot>,
+    items: usize,
     /// The first limit that was exceeded within its headroom. It refuses the changes unless they are an unlock.
     exceeded: Option<Refusal>,
     has_released: bool,
@@ -57,6 +64,9 @@ impl Tally {
 impl<'a> Overlay<'a> {
     pub(in crate::machine) fn new(machine: &'a mut LeaseMachine, effects: &'a mut Vec<Effect>) -> Self {
         Self {
+            under_quotas: machine.quotas().map(|_| 0).collect(),
+            accessed: BTreeSet::new(),
+            items: 0,
             machine,
             effects,
             keys: BTreeMap::new(),
@@ -201,13 +211,17 @@ impl<'a> Overlay<'a> {
 
     /// Leases under a quota that the script has made so far, less those that it has ended.
     fn beside(&self, quota: &Quota) -> i64 {
-        let under = self
-            .keys
-            .iter()
-            .filter(|(key, _)| quota.is_of(key.name.as_bytes()));
-        under
-            .map(|(key, entry)| self.growth(key, entry.as_ref()))
-            .fold(0, i64::saturating_add)
+        let mut all = self.machine.quotas().zip(&self.under_quotas);
+        all.find(|(other, _)| *other == quota)
+            .map_or(0, |(_, added)| *added)
+    }
+
+    /// Counts a change in the number of a key's holders towards its quotas.
+    fn count_holders(&mut self, key: &LeaseKey, before: u64, after: u64) {
+        let all = self.machine.quotas().zip(&mut self.under_quotas);
+        for (_, added) in all.filter(|(quota, _)| quota.is_of(key.name.as_bytes())) {
+            *added = added.saturating_add(signed(after)).saturating_sub(signed(before));
+        }
     }
 
     /// Bytes of a name that has no record, in the machine or here.
@@ -235,7 +249,19 @@ impl Keyspace for Overlay<'_> {
             return Ok(entry.clone());
         }
         let slot = self.machine.touch(key, self.effects);
-        Ok(self.machine.entry(slot))
+        let entry = self.machine.entry(slot);
+        if let Some((slot, Entry { value, .. })) = slot.zip(entry.as_ref())
+            && self.accessed.insert(slot)
+        {
+            let members = usize::try_from(value.holders()).unwrap_or(usize::MAX);
+            let items = members.saturating_add(value.bytes() / SCRIPT_BYTES_PER_ITEM);
+            self.items = self.items.saturating_add(items);
+        }
+        Ok(entry)
+    }
+
+    fn items(&self) -> usize {
+        self.items
     }
 
     fn grant(
@@ -252,6 +278,7 @@ impl Keyspace for Overlay<'_> {
             self.end(key, EndReason::Superseded)?;
         }
         let added = bytes.saturating_add(self.name_bytes(key));
+        self.count_holders(key, 0, value.holders());
         self.leases.more = self.leases.more.saturating_add(1);
         self.bytes.more = self.bytes.more.saturating_add(added);
         let entry = Entry {
@@ -278,6 +305,7 @@ impl Keyspace for Overlay<'_> {
             self.admit_value(key, Some(&before), &value)?;
             self.machine.issue_token()?;
             self.has_released |= value.holders() <= before.value.holders();
+            self.count_holders(key, before.value.holders(), value.holders());
             let bytes = value.bytes();
             self.bytes.more = self.bytes.more.saturating_add(bytes);
             self.bytes.fewer = self.bytes.fewer.saturating_add(before.bytes);
@@ -319,6 +347,7 @@ impl Keyspace for Overlay<'_> {
     fn end(&mut self, key: &LeaseKey, reason: EndReason) -> Result<(), Refusal> {
         if let Some(entry) = self.get(key)? {
             self.has_released |= reason != EndReason::Superseded;
+            self.count_holders(key, entry.value.holders(), 0);
             self.leases.fewer = self.leases.fewer.saturating_add(1);
             self.bytes.fewer = self.bytes.fewer.saturating_add(entry.bytes);
             self.keys.insert(key.clone(), None);

@@ -118,6 +118,15 @@ impl Value {
         }
     }
 
+    /// Whether the value is this string, or a collection with this holder.
+    pub(in crate::machine) fn is_held_by(&self, holder: &[u8]) -> bool {
+        match self {
+            Self::String(owner) => owner.as_bytes() == holder,
+            Self::Collection(collection) => collection.members.has_holder(&holder.into()),
+            Self::PackedSet(_) | Self::Shared(_) => false,
+        }
+    }
+
     pub(in crate::machine) const fn kind(&self) -> ValueKind {
         match self {
             Self::String(_) => ValueKind::String,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::limits::{KEYS_PER_CHANGE_MAX, SCRIPT_STEPS_MAX};
+use crate::limits::{KEYS_PER_CHANGE_MAX, SCRIPT_BYTES_PER_ITEM, SCRIPT_GIVEN_ITEMS_MAX, SCRIPT_STEPS_MAX};
 use crate::machine::commands::{Engine, Policy};
 use crate::machine::keyspace::Keyspace;
 use crate::machine::transaction::too_many_keys;
@@ -23,6 +23,8 @@ pub(super) struct ScriptHost<'a, K> {
     script: &'a RunScript,
     /// `SELECT` in a script lasts until the script ends.
     database: Database,
+    /// The items of data in `KEYS` and `ARGV`.
+    given_items: usize,
 }
 
 impl<K: Keyspace> Host for ScriptHost<'_, K> {
@@ -30,14 +32,14 @@ impl<K: Keyspace> Host for ScriptHost<'_, K> {
 
     fn call(&mut self, verb: Verb, arguments: &[SharedBytes]) -> Result<Called, K::Stop> {
         match verb {
-            Verb::Key(verb) => self.command(verb.spec().as_of(self.engine.keys.machine().version), arguments),
+            Verb::Key(verb) => self.command(verb.spec().as_of(self.version()), arguments),
             Verb::Select => Ok(self.select(arguments).into()),
         }
     }
 
     fn call_named(&mut self, name: &[u8], arguments: &[SharedBytes]) -> Result<Called, K::Stop> {
         let is = |known: &[u8]| name.eq_ignore_ascii_case(known);
-        let version = self.engine.keys.machine().version;
+        let version = self.version();
         // A replica on an older build does not know later rows. Calls by name exist only from version 3.
         let is_active = |spec: &&Spec| spec.since() <= version.max(MachineVersion::COLLECTIONS);
         let spec = Spec::named(name)
@@ -51,12 +53,27 @@ impl<K: Keyspace> Host for ScriptHost<'_, K> {
             _ => Ok(ScriptReply::unknown_command().into()),
         }
     }
+
+    fn version(&self) -> MachineVersion {
+        self.engine.keys.machine().version
+    }
+
+    fn items(&self) -> usize {
+        if self.version() < MachineVersion::SCALED_BUDGETS {
+            return 0;
+        }
+        self.given_items
+            .min(SCRIPT_GIVEN_ITEMS_MAX)
+            .saturating_add(self.engine.keys.items())
+    }
 }
 
 impl<'a, K: Keyspace> ScriptHost<'a, K> {
     pub(super) fn new(keys: K, script: &'a RunScript) -> Self {
         let arguments = &script.arguments;
+        let items = |text: &SharedBytes| (text.len() / SCRIPT_BYTES_PER_ITEM).saturating_add(1);
         Self {
+            given_items: script.keys.iter().chain(arguments).map(items).sum(),
             engine: Engine::new(keys, Policy::Script { arguments }),
             script,
             database: script.database,

@@ -16,10 +16,14 @@ use self::host::ScriptHost;
 use super::keyspace::{NeedsLog, Overlay, Probe};
 use super::outcome::{Effect, Outcome};
 use super::{LeaseKey, LeaseMachine, MachineVersion, RunScript, ScriptSource};
-use crate::script::{Ended, Invocation, Program, ScriptBound, ScriptDigest, ScriptReply, StepsLeft, run};
+use crate::limits::{SCRIPT_ITEMS_MAX, SCRIPT_STEPS_MAX, SCRIPT_STEPS_PER_ITEM};
+use crate::script::{
+    Ended, Host as _, Invocation, Program, ScriptBound, ScriptDigest, ScriptReply, StepsLeft, run,
+};
 use crate::types::Timestamp;
 
-/// Runs of one script in one entry that may reach the step limit before its other runs are cut short.
+/// Runs of one script in one entry that may reach the step limit before its other runs are cut short. A run with
+/// much data counts as several.
 const RUNAWAYS_MAX: usize = 8;
 
 /// The result of a script dry run.
@@ -67,7 +71,8 @@ impl LeaseMachine {
         let invocation = invocation(program, script);
         match run(&invocation, &mut StepsLeft::of_a_look(), &mut host) {
             Ok(reply) => Preview::Replied(reply),
-            Err(Ended::Bound(ScriptBound::StepsTogether)) => Preview::Changes,
+            // Only a run in the log gets the budget for its data.
+            Err(Ended::Bound(ScriptBound::StepsTogether | ScriptBound::Bytes)) => Preview::Changes,
             Err(Ended::Bound(bound)) => Preview::Replied(bound_reply(bound, digest)),
             Err(Ended::Stopped(NeedsLog::Writes)) => Preview::Changes,
             Err(Ended::Stopped(NeedsLog::Due(key))) => Preview::Due(key),
@@ -121,9 +126,12 @@ impl LeaseMachine {
                 .commit()
                 .map_or_else(Outcome::Refused, |()| Outcome::Replied(reply)),
             Err(Ended::Bound(bound)) => {
-                self.entry
-                    .runaways
-                    .extend((bound == ScriptBound::Steps).then_some(digest));
+                let added = host
+                    .items()
+                    .min(SCRIPT_ITEMS_MAX)
+                    .saturating_mul(SCRIPT_STEPS_PER_ITEM);
+                let runs = (added / SCRIPT_STEPS_MAX).saturating_add((bound == ScriptBound::Steps).into());
+                self.entry.runaways.extend(std::iter::repeat_n(digest, runs));
                 Outcome::Replied(bound_reply(bound, digest))
             }
             Err(Ended::Stopped(refusal)) => Outcome::Refused(refusal),

@@ -27,18 +27,19 @@ pub(super) fn lab() -> Lab {
     lab
 }
 
+const CONTEXT: Context = Context {
+    database: Database::ZERO,
+    value_bytes_max: usize::MAX,
+    wall_ms: None,
+};
+
 fn call(line: &str) -> Call {
     let mut words = line.split(' ');
     let spec = Spec::named(words.next().unwrap().as_bytes()).unwrap();
-    let context = Context {
-        database: Database::ZERO,
-        value_bytes_max: usize::MAX,
-        wall_ms: None,
-    };
     Call::new(
         spec.as_of(MachineVersion::LATEST),
         words.map(SharedBytes::from).collect(),
-        &context,
+        &CONTEXT,
     )
     .unwrap()
 }
@@ -358,6 +359,50 @@ fn sets_of_both_forms_take_commands_of_both_forms() {
     assert_eq!([lab.run("scard S"), lab.run("type S")], ["3", "set"]);
 }
 
+/// The tags in the log of the commands that a version added.
+fn tags(since: MachineVersion) -> String {
+    let tags = Spec::all().filter(|spec| spec.since() == since).map(|spec| {
+        let call = Call::new(spec, vec!["1".into(); spec.arity().min], &CONTEXT).unwrap();
+        format!("{}={}", spec.name(), body(&[Operation::Call(call)])[15])
+    });
+    Vec::from_iter(tags).join(" ")
+}
+
+#[test]
+fn the_formats_of_version_5_do_not_change() {
+    assert_eq!(
+        tags(MachineVersion::SCALED_BUDGETS),
+        "lrem=68 zrank=69 hgetall=70 ltrim=71"
+    );
+    let program = crate::script::Program::parse(b"string.format()").unwrap();
+    assert!(program.to_bytes().ends_with(&[6, 21, 0, 0, 0, 0]));
+}
+
+/// An older build in the same cluster does not know these commands, and must get the same result.
+#[test]
+fn a_script_cannot_call_a_command_before_its_version_is_active() {
+    let mut lab = lab();
+    let named = |line: &str| {
+        eval(
+            "return redis.pcall(unpack(ARGV))",
+            &[],
+            &Vec::from_iter(line.split(' ')),
+        )
+    };
+    lab.run("rpush l a b");
+    for line in ["ltrim l 0 0", "ltrim l", "hgetall h"] {
+        assert!(
+            replied(&lab.script(named(line))).starts_with("ERR Unknown Redis command"),
+            "{line}"
+        );
+    }
+    assert_eq!(lab.run("llen l"), "2");
+    let version = MachineVersion::SCALED_BUDGETS;
+    lab.at(0, Command::Activate { version });
+    lab.script(named("ltrim l 0 0"));
+    assert_eq!(lab.run("llen l"), "1");
+}
+
 /// These bytes are in users' logs and snapshots. A failure here means that old data would be misread.
 #[test]
 fn the_formats_of_version_3_do_not_change() {
@@ -370,12 +415,8 @@ fn the_formats_of_version_3_do_not_change() {
     ];
     let mut lab = lab();
     lab.operations(0, &operations);
-    let tags = Spec::all().filter(|spec| spec.verb().is_none()).map(|spec| {
-        let call = call(&format!("{}{}", spec.name(), " 1".repeat(spec.arity().min)));
-        format!("{}={}", spec.name(), body(&[Operation::Call(call)])[15])
-    });
     let (entry, snapshot) = (body(&operations), lab.snapshot());
-    let tags = tags.collect::<Vec<_>>().join(" ");
+    let tags = tags(MachineVersion::COLLECTIONS);
     let found = format!("{}\n{}\n{tags}\n", entry.escape_ascii(), snapshot.escape_ascii());
     assert_eq!(
         found,

@@ -90,3 +90,11 @@ pub(super) fn two_readers() -> (Lab, LockGrant, LockGrant) {
     let y = lab.hold(0, shared(&["A"], "y"))[0];
     (lab, x, y)
 }
+
+/// A machine under the latest version.
+pub(super) fn latest() -> Lab {
+    let mut lab = Lab::new();
+    let version = crate::machine::MachineVersion::LATEST;
+    lab.at(0, crate::machine::Command::Activate { version });
+    lab
+}

@@ -69,6 +69,9 @@ fn pairs_visits_items_and_then_sorted_keys() {
         ("redis.call(ARGV[1])", 3),
         ("redis.call('hlen', 'k')", 3),
         ("redis.call('sadd', 'k', 1)", 1),
+        ("redis.call('zrank', 'k', 1)", 3),
+        ("redis.pcall('ltrim', 'k', 0, 0) redis.call('hlen', 'k')", 5),
+        ("local format = string.format return format('')", 5),
     ] {
         assert_eq!(
             Program::parse(text.as_bytes()).unwrap().since().get(),

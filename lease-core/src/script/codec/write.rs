@@ -4,6 +4,7 @@ use bytes::BufMut as _;
 
 use super::{PROGRAM_FORMAT, act, operator, part, value};
 use crate::machine::MachineVersion;
+use crate::redis::Spec;
 use crate::script::program::{
     Act, Block, Branch, Call, Callee, Entry, Expression, Library, Place, Program, Statement, Variable,
 };
@@ -29,8 +30,12 @@ impl Writer {
 
     /// Writes a tag that version 3 added.
     fn v3(&mut self, tag: u8) {
-        self.1 = MachineVersion::COLLECTIONS;
+        self.needs(MachineVersion::COLLECTIONS);
         self.byte(tag);
+    }
+
+    fn needs(&mut self, version: MachineVersion) {
+        self.1 = self.1.max(version);
     }
 
     /// Counts and lines stay far below 2^32: the text that they come from is bounded.
@@ -142,6 +147,13 @@ impl Writer {
 
     fn call(&mut self, call: &Call) {
         self.0.put_u32_le(call.line);
+        match (call.callee, call.arguments.first()) {
+            (Callee::Library(Library::TextFormat), _) => self.needs(MachineVersion::SCALED_BUDGETS),
+            (Callee::Named | Callee::ProtectedNamed, Some(Expression::Text(name))) => {
+                self.needs(Spec::named(name.as_slice()).map_or(MachineVersion::FIRST, Spec::since));
+            }
+            _ => {}
+        }
         match call.callee {
             Callee::Function { up, number } => {
                 self.byte(part::FUNCTION);

@@ -4,8 +4,9 @@ use thiserror::Error;
 
 use super::value::Value;
 use crate::limits::{
-    SCRIPT_BYTES_MAX, SCRIPT_REPLY_BYTES_MAX, SCRIPT_REPLY_DEPTH_MAX, SCRIPT_STEPS_ALWAYS, SCRIPT_STEPS_MAX,
-    SCRIPT_STEPS_PER_ENTRY_MAX,
+    SCRIPT_BYTES_MAX, SCRIPT_BYTES_PER_ITEM, SCRIPT_ITEMS_MAX, SCRIPT_REPLY_BYTES_MAX,
+    SCRIPT_REPLY_DEPTH_MAX, SCRIPT_STEPS_ALWAYS, SCRIPT_STEPS_MAX, SCRIPT_STEPS_PER_ENTRY_MAX,
+    SCRIPT_STEPS_PER_ITEM,
 };
 
 /// A limit that a script exceeded. All of its writes are discarded.
@@ -91,6 +92,8 @@ pub(super) struct Budget {
     /// Whether others have taken some of what it could take alone.
     is_cut: bool,
     bytes: usize,
+    /// The items of data that have raised the budget.
+    items: usize,
 }
 
 impl Budget {
@@ -99,12 +102,28 @@ impl Budget {
             steps: left.of_one(),
             is_cut: left.of_one() < SCRIPT_STEPS_MAX,
             bytes: SCRIPT_BYTES_MAX,
+            items: 0,
+        }
+    }
+
+    /// Raises the budget to that of a script with this many items of data. A budget that was cut stays as it is.
+    pub(super) fn scale_to(&mut self, items: usize) {
+        let more = items.min(SCRIPT_ITEMS_MAX).saturating_sub(self.items);
+        if !self.is_cut {
+            self.items = self.items.saturating_add(more);
+            self.steps = self
+                .steps
+                .saturating_add(more.saturating_mul(SCRIPT_STEPS_PER_ITEM));
+            self.bytes = self
+                .bytes
+                .saturating_add(more.saturating_mul(SCRIPT_BYTES_PER_ITEM));
         }
     }
 
     /// What others have left, `before` what it was when this script began.
     pub(super) fn settle(&self, before: StepsLeft) -> StepsLeft {
-        let taken = before.of_one().saturating_sub(self.steps);
+        let added = self.items.saturating_mul(SCRIPT_STEPS_PER_ITEM);
+        let taken = before.of_one().saturating_add(added).saturating_sub(self.steps);
         StepsLeft(before.0.saturating_sub(taken))
     }
 

@@ -33,6 +33,7 @@ impl<H: Host> Run<'_, H> {
             Library::TableRemove => self.remove(&call)?,
             Library::TableConcat => self.concat(&call)?,
             Library::TextSub => self.sub(&call)?,
+            Library::TextFormat => self.format(&call)?,
             Library::TextLength => Value::Number(number::from_count(self.text(&call, 0)?.len())),
             Library::TextLower => self.changed(&call, <[u8]>::to_ascii_lowercase)?,
             Library::TextUpper => self.changed(&call, <[u8]>::to_ascii_uppercase)?,
@@ -55,7 +56,7 @@ impl<H: Host> Run<'_, H> {
         }
     }
 
-    fn number(&self, call: &Arguments, at: usize) -> Halting<f64, H::Stop> {
+    pub(super) fn number(&self, call: &Arguments, at: usize) -> Halting<f64, H::Stop> {
         match call.get(at).to_number() {
             Some(number) => Ok(number),
             None => self.not_what_is_expected(call, at, "number"),
@@ -71,7 +72,7 @@ impl<H: Host> Run<'_, H> {
         }
     }
 
-    fn text(&mut self, call: &Arguments, at: usize) -> Halting<SharedBytes, H::Stop> {
+    pub(super) fn text(&mut self, call: &Arguments, at: usize) -> Halting<SharedBytes, H::Stop> {
         match call.get(at).to_text() {
             Some(text) => Ok(text),
             None => self.not_what_is_expected(call, at, "string"),
@@ -90,7 +91,7 @@ impl<H: Host> Run<'_, H> {
         self.bad_argument(call, at, &format!("{expected} expected, got {found}"))
     }
 
-    fn bad_argument<T>(&self, call: &Arguments, at: usize, what: &str) -> Halting<T, H::Stop> {
+    pub(super) fn bad_argument<T>(&self, call: &Arguments, at: usize, what: &str) -> Halting<T, H::Stop> {
         let (function, number) = (call.function, at.saturating_add(1));
         self.raise(format_args!("bad argument #{number} to '{function}' ({what})"))
     }
@@ -299,9 +300,9 @@ impl<H: Host> Run<'_, H> {
 const WRONG_ARGUMENTS: &str = "ERR wrong number or type of arguments";
 
 /// What a function is called with.
-struct Arguments {
+pub(super) struct Arguments {
     function: &'static str,
-    values: Vec<Value>,
+    pub(super) values: Vec<Value>,
 }
 
 impl Arguments {

@@ -2,6 +2,7 @@
 
 mod budget;
 mod expression;
+mod format;
 mod library;
 mod replies;
 mod statement;
@@ -18,6 +19,7 @@ use super::program::Program;
 use super::reply::ScriptReply;
 use super::{ScriptDigest, Verb};
 use crate::limits::SCRIPT_NEST_MAX;
+use crate::machine::MachineVersion;
 use crate::types::SharedBytes;
 
 /// Executes the commands that a script calls.
@@ -37,6 +39,17 @@ pub trait Host {
     /// The host's reason for aborting the script.
     fn call_named(&mut self, _name: &[u8], _arguments: &[SharedBytes]) -> Result<Called, Self::Stop> {
         Ok(ScriptReply::unknown_command().into())
+    }
+
+    /// Returns the state machine version whose semantics apply.
+    fn version(&self) -> MachineVersion {
+        MachineVersion::FIRST
+    }
+
+    /// Returns the number of distinct items of data that the script has been given so far. Each raises its budget by
+    /// [`SCRIPT_STEPS_PER_ITEM`](crate::limits::SCRIPT_STEPS_PER_ITEM).
+    fn items(&self) -> usize {
+        0
     }
 }
 
@@ -164,6 +177,7 @@ struct Frame {
 
 impl<'a, H: Host> Run<'a, H> {
     fn main(&mut self, keys: &[SharedBytes], arguments: &[SharedBytes]) -> Halting<ScriptReply, H::Stop> {
+        self.budget.scale_to(self.host.items());
         for list in [keys, arguments] {
             let values = list.iter().cloned().map(Value::Text);
             self.tables.make_list(values, &mut self.budget)?;

@@ -7,6 +7,7 @@ use super::expression::command_steps;
 use super::value::{Results, TableId, Value};
 use super::{Halt, Halting, Host, Run};
 use crate::limits::{SCRIPT_REPLY_BYTES_MAX, SCRIPT_REPLY_DEPTH_MAX};
+use crate::machine::MachineVersion;
 use crate::script::number;
 use crate::script::{ScriptReply, Verb};
 use crate::types::SharedBytes;
@@ -44,7 +45,10 @@ impl<H: Host> Run<'_, H> {
             self.budget.take_steps_to_show(argument)?;
             texts.push(match argument {
                 Value::Text(text) => text.clone(),
-                Value::Number(number) => SharedBytes::from(number::argument(*number).as_str()),
+                Value::Number(number) if self.host.version() < MachineVersion::SCALED_BUDGETS => {
+                    SharedBytes::from(number::argument(*number).as_str())
+                }
+                Value::Number(number) => SharedBytes::from(number::shortest(*number).as_str()),
                 Value::Nil | Value::Boolean(_) | Value::Table(_) => {
                     let text = "ERR Lua redis lib command arguments must be strings or integers";
                     return Ok(ScriptReply::error(text));
@@ -71,6 +75,7 @@ impl<H: Host> Run<'_, H> {
             None => self.host.call_named(name, texts),
         };
         let called = called.map_err(Halt::Stopped)?;
+        self.budget.scale_to(self.host.items());
         self.budget.take_steps_for(called.walked_bytes)?;
         Ok(called.reply)
     }

@@ -23,7 +23,7 @@ fn a_construct_outside_the_subset_is_named_with_its_line() {
         ("return math.random(1)", "math.random", 1),
         ("return redis.sha1hex('')", "redis.sha1hex", 1),
         ("return cjson.decode('')", "cjson.decode", 1),
-        ("return string.format('%d', 1)", "string.format", 1),
+        ("return string.rep('a', 2)", "string.rep", 1),
         ("return pcall(redis.call)", "the global 'pcall'", 1),
         ("local s = 'a'\nreturn s:sub(1)", "a method call", 2),
         ("function f() end", "a global function", 1),

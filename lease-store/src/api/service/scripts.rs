@@ -91,7 +91,7 @@ impl<R: Rt> Store<R> {
     async fn compile(&self, text: &SharedBytes) -> Result<Arc<Program>, CallError> {
         let program = Program::parse(text.as_slice())
             .inspect_err(|error| self.note_refused(digest(text.as_slice()), error))?;
-        if self.version() < MachineVersion::COLLECTIONS {
+        if self.version() < MachineVersion::LATEST {
             self.require(program.since())
                 .await
                 .inspect_err(|error| self.note_refused(digest(text.as_slice()), error))?;
