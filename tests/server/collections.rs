@@ -111,10 +111,10 @@ fn a_pipeline_is_answered_up_to_blpop_and_continues_after_it() {
 #[test]
 fn permissions_cover_every_key_of_the_commands_on_collections() {
     let writes = "INCR $;DECR $;INCRBY $ 1;DECRBY $ 1;HSET $ f 1;HMSET $ f 1;HSETNX $ f 1;HINCRBY $ f 1;HDEL $ f;\
-        SADD $ m;SREM $ m;LPUSH $ m;RPUSH $ m;LPOP $;LREM $ 0 m;BLPOP $ 0.001;BLPOP lock:reward:2 $ 0.001;ZADD $ 1 m;\
+        SADD $ m;SREM $ m;LPUSH $ m;RPUSH $ m;LPOP $;LREM $ 0 m;LTRIM $ 0 0;BLPOP $ 0.001;BLPOP lock:reward:2 $ 0.001;ZADD $ 1 m;\
         ZINCRBY $ 1 m;ZREM $ m;ZREMRANGEBYSCORE $ 0 1;ZINTERSTORE $ 1 lock:reward:2;\
         ZINTERSTORE lock:reward:2 2 lock:reward:2 $ WEIGHTS 1 1";
-    let reads = "HGET $ f;HEXISTS $ f;HLEN $;HKEYS $;SISMEMBER $ m;SCARD $;SMEMBERS $;LLEN $;LINDEX $ 0;LRANGE $ 0 1;\
+    let reads = "HGET $ f;HEXISTS $ f;HLEN $;HKEYS $;HGETALL $;SISMEMBER $ m;SCARD $;SMEMBERS $;LLEN $;LINDEX $ 0;LRANGE $ 0 1;\
         ZSCORE $ m;ZRANK $ m;ZCARD $;ZCOUNT $ 0 1;ZRANGE $ 0 1;ZREVRANGE $ 0 1;ZRANGEBYSCORE $ 0 1;TYPE $;LEASE.TOKEN $ f";
     let guarded = Guarded::with(&usual());
     let (mut worker, mut reader) = (guarded.user("worker"), guarded.user("looker"));
@@ -295,5 +295,38 @@ fn listings_and_histories_show_the_fields_of_a_hash_as_holders() {
         );
         let shown = ["event", "token", "owner"].map(|field| &history["events"][at][field]);
         assert_eq!(json!(shown), json!([event, token, holder]));
+    }
+}
+
+#[test]
+fn a_push_makes_one_of_many_waiters_write_and_a_long_list_reaches_them_all() {
+    const WAITERS: usize = 300;
+    let node = Launch::in_memory().start();
+    let mut waiters = Vec::from_iter((0..WAITERS).map(|_| node.client()));
+    waiters
+        .iter_mut()
+        .for_each(|waiter| waiter.send("BLPOP other queue 0"));
+    let mut client = node.client();
+    let mut wait_for_waiters = |count: usize| {
+        wait_until("the waiters are blocked", || {
+            let info = client.call_raw(&["INFO", "clients"]);
+            String::from_utf8_lossy(&info)
+                .contains(&format!("blocked_clients:{count}\r"))
+                .then_some(())
+        });
+    };
+    wait_for_waiters(WAITERS);
+    let proposed = || http::metric(node.admin(), "lease_commands_proposed_total").unwrap();
+    let before = proposed();
+    for pushed in 1..=20 {
+        assert_eq!(node.client().say("RPUSH queue x"), ":1");
+        wait_for_waiters(WAITERS - pushed);
+    }
+    // Waiters whose first attempt was still under way may have joined in.
+    assert!(proposed() - before < 500.0, "{} commands", proposed() - before);
+    node.client()
+        .call(&format!("RPUSH queue{}", " x".repeat(WAITERS - 20)));
+    for waiter in &mut waiters {
+        assert_eq!(waiter.hear(), r#"["queue", "x"]"#);
     }
 }

@@ -1,19 +1,22 @@
 //! Callers on this node that wait for a key to change, as `BLPOP` does.
+//!
+//! The creation of a list wakes one caller. Each caller that leaves wakes two more, because elements may remain. The
+//! attempts are therefore proportional to the elements, and a long list is still drained by many callers at once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use lease_core::machine::{Effect, LeaseKey};
 use tokio::sync::Notify;
 
-type Callers = BTreeMap<LeaseKey, Vec<(Wake, Arc<Notify>)>>;
+type Callers = BTreeMap<(LeaseKey, Wake), VecDeque<Arc<Notify>>>;
 
-/// The blocked callers of each key, in order of arrival.
+/// The blocked callers of each key, in the order in which they are woken.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Blocked(Arc<Mutex<Callers>>);
 
 /// Which events wake a caller.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Wake {
     OnCreation,
     OnChange,
@@ -23,18 +26,19 @@ pub(crate) enum Wake {
 #[derive(Debug)]
 pub struct Changes {
     blocked: Blocked,
-    keys: Vec<LeaseKey>,
+    keys: Vec<(LeaseKey, Wake)>,
     changed: Arc<Notify>,
 }
 
 impl Blocked {
     pub(crate) fn register(&self, keys: Vec<LeaseKey>, wake: Wake) -> Changes {
         let (changed, mut callers) = (Arc::new(Notify::new()), self.lock());
+        let keys = Vec::from_iter(keys.into_iter().map(|key| (key, wake)));
         for key in &keys {
             callers
                 .entry(key.clone())
                 .or_default()
-                .push((wake, Arc::clone(&changed)));
+                .push_back(Arc::clone(&changed));
         }
         Changes {
             blocked: self.clone(),
@@ -44,15 +48,23 @@ impl Blocked {
     }
 
     pub(super) fn wake(&self, effects: &[Effect]) {
-        let callers = self.lock();
+        let mut callers = self.lock();
+        if callers.is_empty() {
+            return;
+        }
         for effect in effects {
             let (Effect::Granted { key, .. } | Effect::Ended { key, .. }) = effect else {
                 continue;
             };
-            for (wake, caller) in callers.get(key).into_iter().flatten() {
-                if *wake == Wake::OnChange || matches!(effect, Effect::Granted { .. }) {
-                    caller.notify_one();
-                }
+            let observers = callers.get(&(key.clone(), Wake::OnChange));
+            observers
+                .into_iter()
+                .flatten()
+                .for_each(|caller| caller.notify_one());
+            if let Effect::Granted { .. } = effect
+                && let Some(queue) = callers.get_mut(&(key.clone(), Wake::OnCreation))
+            {
+                wake_next(queue);
             }
         }
     }
@@ -62,11 +74,19 @@ impl Blocked {
         self.lock()
             .values()
             .flatten()
-            .for_each(|(_, caller)| caller.notify_one());
+            .for_each(|caller| caller.notify_one());
     }
 
     fn lock(&self) -> MutexGuard<'_, Callers> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Wakes the first caller, and moves it to the end.
+fn wake_next(queue: &mut VecDeque<Arc<Notify>>) {
+    if let Some(first) = queue.pop_front() {
+        first.notify_one();
+        queue.push_back(first);
     }
 }
 
@@ -85,9 +105,12 @@ impl Drop for Changes {
         let mut all = self.blocked.lock();
         for key in &self.keys {
             let Some(callers) = all.get_mut(key) else { continue };
-            callers.retain(|(_, caller)| !Arc::ptr_eq(caller, &self.changed));
+            callers.retain(|caller| !Arc::ptr_eq(caller, &self.changed));
             if callers.is_empty() {
                 all.remove(key);
+            } else if key.1 == Wake::OnCreation {
+                wake_next(callers);
+                wake_next(callers);
             }
         }
     }
