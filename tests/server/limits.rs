@@ -1,6 +1,7 @@
 //! The total limits as settings.
 
 use tests::clock::wait_until;
+use tests::resp::{encoded, words};
 use tests::{Launch, Node, http, run_command};
 
 #[test]
@@ -37,7 +38,7 @@ fn limits_follow_the_settings_and_a_restart_replays_the_old_ones() {
     assert_eq!(node.client().say("SET b v NX"), "+OK");
     assert_eq!(
         http::metric(node.admin(), "lease_state_machine_version"),
-        Some(4.0)
+        Some(5.0)
     );
 }
 
@@ -85,4 +86,88 @@ fn a_single_node_enforces_shares_from_its_first_request_and_escapes_prefixes_in_
     assert_eq!(["a1", "a2", "b1", "b2"].map(granted), [true, false, true, false]);
     let series = r#"lease_quota_max{prefix="q\"\\",resource="leases"}"#;
     assert_eq!(http::metric(node.admin(), series), Some(3.0));
+}
+
+#[test]
+fn a_request_with_too_many_arguments_gets_limit_and_the_connection_stays_usable() {
+    let node = Launch::in_memory().start();
+    let mut client = node.client();
+    for count in [65_536, 70_000, 700_000] {
+        client.send_raw(&encoded(&[vec!["MGET"], vec!["k"; count]].concat()));
+        let reply = client.hear();
+        assert!(reply.starts_with("-LIMIT the request is too large"), "{reply}");
+        assert_eq!(client.say("PING"), "+PONG");
+    }
+}
+
+#[test]
+fn holders_renew_and_release_while_every_total_and_quota_is_exceeded() {
+    const LEAVE: &str =
+        "redis.call('hdel', KEYS[1], ARGV[1]) return redis.call('set', KEYS[2], 1, 'px', 9000)";
+    let directory = tempfile::tempdir().unwrap();
+    let (data, quotas) = (directory.path().join("data"), directory.path().join("quotas"));
+    let node = Launch::in_directory(&data).args(["--token-floor", "100"]).start();
+    for command in [
+        "LEASE.ACQUIRE l:native me 600000 REQ r1",
+        "LEASE.LOCK 1 l:shared me 600000 r2 SHARED",
+        "SET l:string me NX PX 600000",
+        "HSET l:hash me 1 you 1",
+        "ZADD l:sorted 1 me 1 you",
+    ] {
+        assert!(!node.client().say(command).starts_with('-'), "{command}");
+    }
+    node.stop();
+    std::fs::write(&quotas, "l: leases=1 waiters=1 requests=1").unwrap();
+    let totals = [
+        "leases",
+        "state-bytes",
+        "waiters",
+        "waiters-per-name",
+        "request-ids",
+    ];
+    let launch = Launch::in_directory(&data).env("LEASE_STORE_QUOTAS_FILE", &quotas);
+    let node = launch
+        .args(totals.map(|total| format!("--max-{total}=1")))
+        .start();
+    let mut client = node.client();
+    let renew = |call| {
+        format!("return redis.call('{call}', KEYS[2], ARGV[2]) and redis.call('pexpire', KEYS[2], ARGV[1])")
+    };
+    let (renew_hash, renew_sorted) = (renew("hget"), renew("zscore"));
+    let extend = "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('pexpire', KEYS[1], 600000)";
+    for (command, reply) in [
+        (words("LEASE.RENEW l:native 101 600000"), r#"["renewed""#),
+        (words("LEASE.RENEW l:shared 103 600000"), r#"["renewed""#),
+        (words("SET l:string me IFEQ me PX 600000"), "+OK"),
+        (words("PEXPIRE l:string 600000"), ":1"),
+        (vec!["EVAL", extend, "1", "l:string", "me"], ":1"),
+        (
+            vec!["EVAL", &renew_hash, "2", "l:gone", "l:hash", "600000", "me"],
+            ":1",
+        ),
+        (
+            vec!["EVAL", &renew_sorted, "2", "l:gone", "l:sorted", "600000", "me"],
+            ":1",
+        ),
+        (words("ZADD l:sorted XX CH 2 me"), ":1"),
+        (vec!["EVAL", LEAVE, "2", "l:hash", "l:result", "me"], "+OK"),
+        (words("ZREM l:sorted me"), ":1"),
+        (words("DELIFEQ l:string me"), ":1"),
+        (words("DEL l:hash"), ":1"),
+        (words("LEASE.RELEASE l:shared 103"), r#"["released""#),
+        (words("LEASE.RELEASE l:native 101"), r#"["released""#),
+    ] {
+        for poll in [
+            words("SET l:string me NX"),
+            vec!["EVAL", extend, "1", "l:string", "other"],
+        ] {
+            wait_until("a contender exceeds the rate", || {
+                client.send_raw(&encoded(&poll));
+                client.hear().contains("requests per second").then_some(())
+            });
+        }
+        client.send_raw(&encoded(&command));
+        let said = client.hear();
+        assert!(said.starts_with(reply), "{command:?}: {said}");
+    }
 }

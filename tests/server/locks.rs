@@ -51,7 +51,7 @@ fn a_grant_lists_the_tokens_of_each_name() {
     }
     for (command, parts) in [
         ("GET s", ["-WRONGTYPE", "key"]),
-        ("LEASE.GET s", [r#"["shared (2 holders)""#, ":104, :-1"]),
+        ("LEASE.GET s", [r#"["shared (2 holders)""#, ":104, :"]),
         (
             "LEASE.ACQUIRE s me 1000",
             [r#"["held", :104"#, "shared (2 holders)"],

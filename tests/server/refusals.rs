@@ -9,7 +9,7 @@ use lease_core::wire::Reply;
 use tests::show::show;
 use tests::{Client, Launch};
 
-use crate::differential::Redis;
+use crate::differential::{Redis, as_in_redis_8};
 
 /// Bytes of a line that is one byte too long. No more is sent: what a server leaves unread would reset the connection, and
 /// the reset may overtake the answer.
@@ -87,9 +87,10 @@ fn what_is_broken_is_refused_in_the_words_of_redis_and_what_is_odd_is_taken_as_t
     let Some(redis) = Redis::start() else { return };
     let node = Launch::in_memory().start();
     for bytes in SENT {
+        let theirs = answers(redis.address, bytes);
         assert_eq!(
             answers(node.resp(), bytes),
-            answers(redis.address, bytes),
+            Vec::from_iter(theirs.iter().map(|said| as_in_redis_8(said))),
             "{}, here and in Redis",
             bytes.escape_ascii()
         );
@@ -102,14 +103,20 @@ fn a_line_without_an_end_is_refused_in_the_words_of_redis() {
     let node = Launch::in_memory().start();
     for (start, of_line) in [(&b"*"[..], 1), (b"*1\r\n$", 1), (b"A", 1), (b"", 0)] {
         let bytes = [start, &vec![b'1'; TOO_LONG - of_line]].concat();
-        let [ours, theirs] = [node.resp(), redis.address].map(|address| {
+        let ask = |address| {
             let mut client = Client::connect(address);
             client.send_raw(&bytes);
             let said = client.hear();
             client.expect_end();
             said
-        });
-        assert_eq!(ours, theirs, "{}", start.escape_ascii());
+        };
+        // Redis 8.8 keeps reading a length.
+        let theirs = if start.ends_with(b"$") && redis.is_version_8() {
+            "-ERR Protocol error: too big bulk count string".to_owned()
+        } else {
+            ask(redis.address)
+        };
+        assert_eq!(ask(node.resp()), theirs, "{}", start.escape_ascii());
     }
 }
 
@@ -156,8 +163,8 @@ fn an_unknown_word_is_repeated_as_far_as_redis_repeats_it() {
             .collect();
         let [ours, theirs] = [&mut ours, &mut theirs].map(|client| {
             let answer = client.call_raw(&request);
-            answer.escape_ascii().to_string()
+            answer.strip_suffix(b"\r\n").unwrap().escape_ascii().to_string()
         });
-        assert_eq!(ours, theirs, "{shown:?}");
+        assert_eq!(ours, as_in_redis_8(&theirs), "{shown:?}");
     }
 }

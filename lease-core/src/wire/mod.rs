@@ -36,8 +36,8 @@ pub use lease_command::{
 };
 pub use lease_reply::{
     AcquireReply, AnswerError, CancelReply, ForceReply, GetReply, HistoryEntry, HistoryEvent, HistoryReply,
-    LeaderReply, LeaseView, ListEntry, ListReply, LockReply, LockTokens, ReleaseReply, RenewManyReply,
-    RenewReply, TokenReply,
+    HoldersReply, LeaderReply, LeaseView, ListEntry, ListReply, LockReply, LockTokens, ReleaseReply,
+    RenewManyReply, RenewReply, Reservation, TokenReply,
 };
 pub use lease_verb::LeaseVerb;
 pub use line::Line;

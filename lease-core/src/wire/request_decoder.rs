@@ -21,6 +21,8 @@ use crate::limits::{
 const SPACE_BYTES_MIN: usize = READ_BYTES / 4;
 /// An argument of this length is not skipped but ends the stream. It is Redis's default limit.
 const SKIPPED_BYTES_LIMIT: usize = 512 * 1_024 * 1_024;
+/// A request of this many arguments is not skipped but ends the stream. Their framing alone exceeds that length.
+const SKIPPED_ARGUMENTS_LIMIT: usize = SKIPPED_BYTES_LIMIT / 4;
 
 /// Decodes requests from a connection's byte stream.
 ///
@@ -236,11 +238,15 @@ impl RequestDecoder {
         if self.is_tight() && count > UNAUTHENTICATED_ARGUMENTS_MAX {
             return Err(ProtocolError::UnauthenticatedMultibulkLength);
         }
-        if count > self.limits.arguments_max {
+        let is_oversized = count > self.limits.arguments_max;
+        if is_oversized && (!self.skips_oversized || self.is_tight() || count >= SKIPPED_ARGUMENTS_LIMIT) {
             return Err(ProtocolError::InvalidMultibulkLength);
         }
         self.begin_after(end);
-        if count == 0 {
+        if is_oversized {
+            self.skipped = Some(0);
+            self.state = State::Length { missing: count };
+        } else if count == 0 {
             // `*0` and `*-1` are no requests: Redis passes over them without an answer.
             self.drop_parsed();
         } else {

@@ -1,12 +1,14 @@
 //! Counters, hashes, sets, sorted sets and lists, and the Lua constructs that lock libraries use with them.
 //!
 //! These differences are intended, and not generated:
-//! - Unsupported: `ZADD GT`, `LT` and `INCR`; `ZRANGE BYSCORE`, `BYLEX` and `REV`; `ZRANK WITHSCORE`; `ZINTERSTORE` with
+//! - Unsupported: `ZADD GT`, `LT` and `INCR`; `ZRANGE BYSCORE`, `BYLEX` and `REV`; `ZINTERSTORE` with
 //!   `AGGREGATE`, plain sets or more than 16 sources.
 //! - Numbers that only C's `strtod` accepts: hexadecimal scores, and bounds that are empty, overflow or start with a
 //!   space. A score of -0 is 0.
 //! - `BLPOP` is allowed in scripts, where it does not block.
 //! - Surplus arguments of `LPOP` and `ZINTERSTORE` may get a different error.
+//!
+//! Redis 7.0 differs from Redis 8 in [`changed_in_redis_8`], so those commands are left out when it is the one installed.
 
 use lease_core::wire::Protocol;
 use tests::random::Random;
@@ -26,16 +28,16 @@ const TEMPLATES: &[&str] = &[
     "SET $counter $integer",
     "HSET $hash $member $integer", "HSET $hash $member $member $member $integer", "HMSET $hash $member $integer",
     "HSETNX $hash $member $integer", "HINCRBY $hash $member $integer", "HDEL $hash $member $member?",
-    "HGET $hash $member", "HEXISTS $hash $member", "HLEN $hash", "HKEYS $hash",
+    "HGET $hash $member", "HEXISTS $hash $member", "HLEN $hash", "HKEYS $hash", "HGETALL $hash",
     "SADD $set $member $member? $member?", "SREM $set $member $member?", "SISMEMBER $set $member", "SCARD $set",
     "SMEMBERS $set",
     "LPUSH $list $member $member? $member?", "RPUSH $list $member $member? $member?", "LPOP $list $integer?",
     "LREM $list $integer $member", "LLEN $list", "LINDEX $list $integer", "LRANGE $list $integer $integer",
-    "BLPOP $list $list? $timeout",
+    "BLPOP $list $list? $timeout", "LTRIM $list $integer $integer",
     "ZADD $sorted $score $member $score $member", "ZADD $sorted $flag? $flag? $score $member",
     "ZADD $sorted $flag $score $member $score $member", "ZINCRBY $sorted $score $member",
     "ZREM $sorted $member $member?", "ZREMRANGEBYSCORE $sorted $bound $bound", "ZSCORE $sorted $member",
-    "ZRANK $sorted $member", "ZCARD $sorted", "ZCOUNT $sorted $bound $bound",
+    "ZRANK $sorted $member", "ZRANK $sorted $member WithScore", "ZCARD $sorted", "ZCOUNT $sorted $bound $bound",
     "ZRANGE $sorted $integer $integer withscores?", "ZREVRANGE $sorted $integer $integer WITHSCORES?",
     "ZRANGE $sorted 0 -1 LIMIT $integer $integer", "ZREVRANGE $sorted 0 -1 LIMIT $integer $integer",
     "ZRANGEBYSCORE $sorted $bound $bound WITHSCORES?",
@@ -136,7 +138,23 @@ fn command(random: &mut Random) -> Vec<String> {
 /// Whether a command, or the script that it runs, lists members in no defined order.
 fn is_unordered(command: &[String]) -> bool {
     let mut words = command.iter();
-    words.any(|word| word.contains("HKEYS") || word.contains("SMEMBERS"))
+    words.any(|word| {
+        ["HKEYS", "HGETALL", "SMEMBERS"]
+            .iter()
+            .any(|name| word.contains(name))
+    })
+}
+
+/// Whether a command, or the script that it runs, may be answered differently by Redis 7.0.
+fn changed_in_redis_8(command: &[String]) -> bool {
+    let Some(at) = command
+        .iter()
+        .position(|word| word.contains("ZRANK") || word.contains("LREM"))
+    else {
+        return false;
+    };
+    let arguments = command.len() - at - 1 - usize::from(command[at].starts_with("return"));
+    (command[at].contains("ZRANK") && arguments > 2) || command.contains(&i64::MIN.to_string())
 }
 
 fn sequence(random: &mut Random) -> Vec<Vec<String>> {
@@ -201,13 +219,15 @@ fn generated_sequences_on_collections_match_redis() {
     let mut clients = [node.client(), Client::connect(redis.address)];
     // Redis checks the timeouts of BLPOP only this often per second.
     assert_eq!(clients[1].say("CONFIG SET hz 500"), "+OK");
-    let base = Random::seed(1);
+    let (base, is_version_8) = (Random::seed(1), redis.is_version_8());
     for number in 0..sequences() {
         let random = &mut Random::new(base.wrapping_mul(1_000_000) + number);
         let protocol = *random.choose(&[Protocol::Resp2, Protocol::Resp3]);
         let way = (protocol, *random.choose(&[Pipelined::No, Pipelined::Yes]));
         let context = format!("LEASE_TEST_SEED={base}, sequence {number}");
-        compare(&mut clients, &sequence(random), way, &context);
+        let mut commands = sequence(random);
+        commands.retain(|command| is_version_8 || !changed_in_redis_8(command));
+        compare(&mut clients, &commands, way, &context);
     }
 }
 
@@ -272,4 +292,95 @@ fn expiry_times_that_overflow_the_clock_match_redis() {
         }
     }
     compare_all(&commands);
+}
+
+#[test]
+fn string_format_matches_redis() {
+    let flags = ["", "-", "0", "+", " ", "-0", "+0"];
+    let sizes = ["", "1", "9", ".0", ".", ".3", "12.5", ".17", "99.99"];
+    let values = [
+        "0",
+        "7",
+        "-7",
+        "2.5",
+        "-0.125",
+        "1234567.891",
+        "1e-5",
+        "1e15",
+        "127017693237249",
+        "'12'",
+    ];
+    let mut scripts = Vec::new();
+    for letter in ["d", "i", "x", "f", "g", "s"] {
+        for (flag, size) in flags.iter().flat_map(|flag| sizes.map(|size| (flag, size))) {
+            let infinities = ["1/0", "-1/0"].iter().filter(|_| "fgs".contains(letter));
+            let values = values
+                .iter()
+                .filter(|value| letter != "x" || !value.starts_with('-'));
+            let calls = values
+                .chain(infinities)
+                .map(|value| format!("string.format('<%{flag}{size}{letter}>', {value})"));
+            scripts.push(format!("return {{{}}}", Vec::from_iter(calls).join(", ")));
+        }
+    }
+    let others = [
+        r#"'{"key": "%s", "value": "%s"} 100%%', 'k', 'v', 'unused'"#,
+        "''",
+        "17",
+        r"'%s|%5s|%.1s', 'a\0b', 'é', 'xy'",
+        r"'%s', 'a\0' .. string.format('%99s', '')",
+        "'%s'",
+        "'%d', 'x'",
+        "'%s', {}",
+        "'%s %d', 'a', nil",
+        "",
+    ];
+    scripts.extend(others.map(|arguments| format!("return string.format({arguments})")));
+    compare_all(&Vec::from_iter(
+        scripts.iter().map(|script| owned(&["EVAL", script, "0"])),
+    ));
+}
+
+/// The replies are those of Redis 8.8, which is asked as well if it is installed.
+#[test]
+fn what_changed_in_redis_8_is_answered_as_there() {
+    let (node, redis) = (
+        Launch::in_memory().start(),
+        Redis::start().filter(Redis::is_version_8),
+    );
+    for mut client in
+        std::iter::once(node.client()).chain(redis.as_ref().map(|redis| Client::connect(redis.address)))
+    {
+        for (command, reply) in [
+            ("ZADD y 1.5 b", ":1"),
+            ("ZRANK y b c", "-ERR syntax error"),
+            ("ZRANK y b WITHSCORE", r#"[:0, "1.5"]"#),
+            (
+                "ZRANK y b WITHSCORE c",
+                "-ERR wrong number of arguments for 'zrank' command",
+            ),
+            (
+                "LREM m -9223372036854775808 c",
+                "-ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",
+            ),
+        ] {
+            assert_eq!(client.say(command), reply, "{command}");
+        }
+        for (number, stored) in [
+            ("0.1", "0.1"),
+            ("-3.3", "-3.3"),
+            ("1/3", "0.3333333333333333"),
+            ("1766700000.123456", "1766700000.123456"),
+            ("0.00001", "0.00001"),
+            ("1e-7", "1e-7"),
+            ("1e17", "100000000000000000"),
+            ("1e19", "1e+19"),
+            ("1.5e300", "1.5e+300"),
+            ("0*-1", "0"),
+            ("-1/0", "-inf"),
+        ] {
+            client.call(&format!("EVAL redis.call('set','n',{number}) 0"));
+            assert_eq!(client.say("GET n"), format!("{stored:?}"), "{number}");
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! The same commands to this server and to Redis: byte for byte the same answers.
 //!
-//! Redis is Debian's. Where it is not installed the test says so and checks nothing, but not under CI=true.
+//! Redis is the `redis-server` in `PATH`, version 7.0 or 8. Where it is not installed the test says so and checks nothing, but not under CI=true.
 //!
 //! Left out, since this server differs by intent: what Redis 7.0 does not have (see [`conditions`]); and, between
 //! `WATCH` and `EXEC`, a write that changes neither value nor time, and a key that came and went: to Redis it was
@@ -20,7 +20,7 @@ use tests::resp::encoded;
 use tests::{Client, Launch};
 
 use self::author::Author;
-pub(crate) use self::redis::Redis;
+pub(crate) use self::redis::{Redis, as_in_redis_8};
 
 /// Sequences of commands, each from its own seed.
 const SEQUENCES: u64 = 200;
@@ -59,7 +59,7 @@ fn agree(command: &[String], ours: &[u8], theirs: &[u8]) -> bool {
         && ours
             .iter()
             .zip(&theirs)
-            .all(|(ours, theirs)| ours == theirs || are_near(ours, theirs))
+            .all(|(ours, theirs)| ours == as_in_redis_8(theirs) || are_near(ours, theirs))
 }
 
 /// Whether both are the same time but for the moment at which they were asked for.

@@ -60,6 +60,13 @@ impl Redis {
         Some(redis)
     }
 
+    /// Whether it is the major version that this server follows.
+    pub(crate) fn is_version_8(&self) -> bool {
+        Client::connect(self.address)
+            .say("INFO server")
+            .contains("redis_version:8.")
+    }
+
     /// Whether it knows the conditions on values, which came with 8.4.
     pub(crate) fn has_conditions(&self) -> bool {
         Client::connect(self.address).say("DIGEST none") == "nil"
@@ -77,4 +84,9 @@ impl Drop for Redis {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+/// Removes what Redis 7.0 appends to the error for an unknown command without arguments, and Redis 8.8 does not.
+pub(crate) fn as_in_redis_8(line: &str) -> &str {
+    line.strip_suffix(", with args beginning with: ").unwrap_or(line)
 }

@@ -10,6 +10,7 @@ mod leader;
 mod lock;
 mod release;
 mod renew;
+mod sharing;
 mod view;
 
 pub use acquire::AcquireReply;
@@ -18,6 +19,7 @@ pub use leader::LeaderReply;
 pub use lock::{LockReply, LockTokens};
 pub use release::{CancelReply, ForceReply, ReleaseReply, TokenReply};
 pub use renew::{RenewManyReply, RenewReply};
+pub use sharing::{HoldersReply, Reservation};
 pub use view::{GetReply, LeaseView, ListEntry, ListReply};
 
 use thiserror::Error;

@@ -2,12 +2,14 @@
 
 use lease_core::limits::{HISTORY_COUNT_MAX, LIST_COUNT_MAX};
 use lease_core::machine::{
-    Acquire, Command, EndReason, Holder, LeaseInfo, LeaseKey, Outcome, ReleaseCause, Renewal, ValueKind, Wait,
+    Acquire, Command, EndReason, Holder, LeaseInfo, LeaseKey, LeaseMachine, Outcome, ReleaseCause, Renewal,
+    ValueKind, Wait,
 };
 use lease_core::wire::{
     AcquireCommand, AcquireReply, CancelReply, ForceReply, GetReply, HistoryEntry, HistoryEvent,
-    HistoryReply, LeaderReply, LeaseCommand, LeaseView, ListCommand, ListCursor, ListEntry, ListReply,
-    LossReason, ReleaseReply, RenewCommand, RenewManyCommand, RenewManyReply, RenewReply, Reply, TokenReply,
+    HistoryReply, HoldersReply, LeaderReply, LeaseCommand, LeaseView, ListCommand, ListCursor, ListEntry,
+    ListReply, LossReason, ReleaseReply, RenewCommand, RenewManyCommand, RenewManyReply, RenewReply, Reply,
+    TokenReply,
 };
 use lease_core::{Database, FenceToken, LeaseName, OwnerId, RequestId, SharedBytes, Timestamp};
 
@@ -52,7 +54,10 @@ impl<R: Rt> Store<R> {
                 .await
                 .map(|reply| reply.to_reply()),
             LeaseCommand::Get { name } => self.get(database, name).await.map(|reply| reply.to_reply()),
-            LeaseCommand::List(command) => self.list(database, command).await.map(|reply| reply.to_reply()),
+            LeaseCommand::List(command) => self
+                .list_holders(database, command)
+                .await
+                .map(|reply| reply.to_reply()),
             LeaseCommand::Token { name, owner } => self
                 .token(database, name, &owner)
                 .await
@@ -231,7 +236,15 @@ impl<R: Rt> Store<R> {
     /// # Cancel safety
     /// Cancel safe: the call is read-only.
     pub async fn get(&self, database: Database, name: LeaseName) -> Result<GetReply, CallError> {
-        let seen = self.see(&LeaseKey::new(database, name)).await?;
+        let key = LeaseKey::new(database, name);
+        let mut seen = self.see(&key).await?;
+        if let Some(Seen { lease, .. }) = seen.as_mut().filter(|seen| seen.lease.kind == ValueKind::Set) {
+            // A shared name is held until its last holder expires.
+            let is_same =
+                |machine: &LeaseMachine| machine.get(&key).is_some_and(|now| now.token == lease.token);
+            let until = self.glance(|machine| machine.held_until(&key).filter(|_| is_same(machine)));
+            lease.deadline = until.unwrap_or(lease.deadline);
+        }
         let lease = seen.map(|seen| LeaseView {
             remaining_ms: seen.remaining_ms(),
             held_for_ms: seen.held_for_ms(),
@@ -275,13 +288,21 @@ impl<R: Rt> Store<R> {
     /// # Cancel safety
     /// Cancel safe: the call is read-only.
     pub async fn list(&self, database: Database, command: ListCommand) -> Result<ListReply, CallError> {
+        Ok(self.list_holders(database, command).await?.page)
+    }
+
+    async fn list_holders(
+        &self,
+        database: Database,
+        command: ListCommand,
+    ) -> Result<HoldersReply, CallError> {
         let cursor = match &command.cursor {
             Some(cursor) => parse_cursor(cursor)?,
             None => 0,
         };
         let count = command.count.unwrap_or(LIST_COUNT_DEFAULT).min(LIST_COUNT_MAX);
         let count = usize::try_from(count).unwrap_or(usize::MAX);
-        let look = |machine: &lease_core::machine::LeaseMachine, at| {
+        let look = |machine: &LeaseMachine, at| {
             (
                 machine.list_holders(database, command.prefix.as_slice(), cursor, count),
                 at,
@@ -289,14 +310,10 @@ impl<R: Rt> Store<R> {
         };
         let (page, at) = self.survey(look).await?;
         let next = (page.next_cursor != 0).then(|| ListCursor::new(page.next_cursor.to_string()));
-        Ok(ListReply {
-            next,
-            leases: page
-                .holders
-                .into_iter()
-                .map(|(lease, _)| listed(lease, at))
-                .collect(),
-        })
+        let holders = page.holders.into_iter();
+        let (leases, shares) = holders.map(|(lease, share)| (listed(lease, at), share)).unzip();
+        let page = ListReply { next, leases };
+        Ok(HoldersReply { page, shares })
     }
 
     /// Revokes a lease, either from any holder or only the grant with `token`. Mutual exclusion ends immediately; the

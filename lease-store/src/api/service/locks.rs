@@ -1,8 +1,8 @@
 //! `LEASE.LOCK`: several names, shared leases and semaphores.
 
-use lease_core::Database;
-use lease_core::machine::{LeaseKey, Lock, LockGrant, MachineVersion, Operation, Wait};
-use lease_core::wire::{AcquireReply, LockCommand, LockReply, LockTokens};
+use lease_core::machine::{Holder, LeaseKey, Lock, LockGrant, MachineVersion, Operation, Wait};
+use lease_core::wire::{AcquireReply, LockCommand, LockReply, LockTokens, Reservation};
+use lease_core::{Database, LeaseName};
 
 use super::CallError;
 use super::leases::acquired;
@@ -57,6 +57,23 @@ impl<R: Rt> Store<R> {
             },
             tokens: tokens.collect(),
         })
+    }
+
+    /// Returns the reservation of a name that is free, but kept for a waiter that needs other names too. Linearizable.
+    ///
+    /// # Errors
+    /// [`CallError`]; nothing was applied.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: the call is read-only.
+    pub async fn reserved(
+        &self,
+        database: Database,
+        name: LeaseName,
+    ) -> Result<Option<Reservation>, CallError> {
+        let key = LeaseKey::new(database, name);
+        let first = self.survey(|machine, _| machine.reserved(&key)).await?;
+        Ok(first.map(|Holder { owner, waiters, .. }| Reservation { owner, waiters }))
     }
 
     /// Returns a notification of the grants and ends of one lease, as this node applies them.

@@ -74,6 +74,15 @@ pub(super) struct Leases {
     pub(super) leases: Vec<Lease>,
     /// Whether there may be others.
     pub(super) more: bool,
+    reserved: Vec<Reserved>,
+}
+
+/// A free name that is kept for a waiter.
+#[derive(Debug, Serialize)]
+struct Reserved {
+    name: String,
+    owner: String,
+    waiters: u64,
 }
 
 impl Leases {
@@ -116,8 +125,23 @@ impl Leases {
                 .map(|(lease, share)| Lease::new(database, &lease, share, at))
                 .collect(),
             more: cursor != 0,
+            reserved: store.glance(|machine| reserved(machine, database, prefix, asker)),
         }
     }
+}
+
+fn reserved(machine: &LeaseMachine, database: Database, prefix: &str, asker: &Asker) -> Vec<Reserved> {
+    let shown = machine.reservations().filter(|(key, _)| {
+        key.database == database
+            && key.name.as_bytes().starts_with(prefix.as_bytes())
+            && asker.reaches(&key.name)
+    });
+    let shown = shown.take(LEASES_MAX).map(|(key, reservation)| Reserved {
+        name: key.name.to_string(),
+        owner: reservation.owner.to_string(),
+        waiters: reservation.waiters,
+    });
+    shown.collect()
 }
 
 impl Lease {

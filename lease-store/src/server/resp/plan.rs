@@ -10,6 +10,7 @@ use std::pin::Pin;
 use lease_core::machine::{LeaseKey, MachineVersion, Watched};
 use lease_core::wire::{
     Access, AcquireReply, ErrorWord, LeaseCommand, LeaseVerb, LockCommand, Protocol, Reply, Request,
+    Reservation,
 };
 use lease_core::{Database, LeaseName, SharedBytes};
 
@@ -142,6 +143,7 @@ impl Connection {
             }
             Verb::Lease(verb) => self.plan_lease(verb, request),
             Verb::Lock => self.plan_lock(request),
+            Verb::Reserved => self.plan_reserved(request),
             Verb::Key(spec) => match self.parse(spec, request) {
                 Ok(parsed) => pipeline.plan(self, parsed),
                 Err(refused) => Plan::Now(refused.into()),
@@ -210,6 +212,22 @@ impl Connection {
         } else {
             Plan::Change(call)
         }
+    }
+
+    fn plan_reserved(&self, request: &Request) -> Plan {
+        let name = match LeaseName::new(request.arg(1).unwrap_or_default()) {
+            Ok(name) => name,
+            Err(invalid) => return Plan::Now(Reply::error(ErrorWord::BadName, invalid)),
+        };
+        let (store, database) = (self.store.clone(), self.session.database);
+        Plan::Read(Box::pin(async move {
+            let found = store.reserved(database, name).await;
+            let reply = found.map_or_else(
+                |error| error.to_reply(),
+                |found| Reservation::to_reply(found.as_ref()),
+            );
+            reply.into()
+        }))
     }
 
     fn plan_lease(&self, verb: LeaseVerb, request: &Request) -> Plan {

@@ -1,18 +1,25 @@
 //! Requests a second for names that begin alike, at this node.
 //!
-//! Each bound is a bucket that holds what one second allows: after a pause so many may come at once. What keeps or ends a lease
-//! by its token is never refused.
+//! Each bound is a bucket that holds what one second allows: after a pause so many may come at once. A request that renews or
+//! releases a lease is never refused.
 
 use std::sync::{Mutex, PoisonError};
 
+use lease_core::machine::LeaseMachine;
+use lease_core::redis::{KeyVerb, read_integer};
 use lease_core::wire::{ErrorWord, LeaseVerb, Reply, Request};
 
+use super::connection::Connection;
+use super::keys::context;
 use super::verb::Verb;
 use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
 use crate::server::quotas::Rate;
 
 /// One request, in what a bucket counts.
 const REQUEST: u64 = 1_000_000;
+
+/// Existing keys of a script that are searched for its caller. The search costs their number times its arguments.
+const SEARCHED_KEYS_MAX: usize = 8;
 
 type Moment = <Tokio as AsyncRuntime>::Instant;
 
@@ -46,7 +53,7 @@ impl Rates {
     }
 
     /// The reply that refuses a request for now; `None` if it may come.
-    pub(super) fn refuse(&self, verb: Verb, request: &Request) -> Option<Reply> {
+    fn refuse(&self, verb: Verb, request: &Request) -> Option<Reply> {
         if self.0.is_empty() {
             return None;
         }
@@ -63,6 +70,48 @@ impl Rates {
             prefix.escape_ascii()
         );
         Some(Reply::error(ErrorWord::Limit, text))
+    }
+}
+
+impl Connection {
+    /// The reply that refuses a request for its rate. A holder's request counts towards the rate, but passes.
+    pub(super) fn refused_by_rate(&self, verb: Verb, request: &Request) -> Option<Reply> {
+        let refused = self.facts.rates.refuse(verb, request)?;
+        let passes = self
+            .store
+            .glance(|machine| self.keeps_or_ends(machine, verb, request));
+        (!passes).then_some(refused)
+    }
+
+    /// Whether a request changes the expiry of a key or deletes it, or presents the value or member that holds it.
+    fn keeps_or_ends(&self, machine: &LeaseMachine, verb: Verb, request: &Request) -> bool {
+        use KeyVerb::{Del, Expire, Expireat, Getdel, Pexpire, Pexpireat, Setnx, Unlink};
+        let (first, count) = if let Verb::Eval(..) = verb {
+            let count = request.arg(2).and_then(|count| read_integer(count).ok());
+            (
+                3,
+                count.and_then(|count| usize::try_from(count).ok()).unwrap_or(0),
+            )
+        } else {
+            (1, 1)
+        };
+        let keys = request.args().skip(first).take(count);
+        let keys = keys.filter_map(|name| context(self).key(name).ok());
+        let mut held = keys
+            .filter(|key| machine.type_name(key).is_some())
+            .take(SEARCHED_KEYS_MAX);
+        let arguments = || request.args().skip(first).skip(count);
+        if let Verb::Key(spec) = verb {
+            if let Some(Del | Expire | Expireat | Getdel | Pexpire | Pexpireat | Unlink) = spec.verb() {
+                return held.next().is_some();
+            }
+            // Contenders may all use one value.
+            if spec.verb() == Some(Setnx) || arguments().any(|word| word.eq_ignore_ascii_case(b"NX")) {
+                return false;
+            }
+        }
+        matches!(verb, Verb::Key(_) | Verb::Eval(..))
+            && held.any(|key| arguments().any(|holder| machine.is_held_by(&key, holder)))
     }
 }
 
@@ -101,7 +150,7 @@ fn first_name(verb: Verb, request: &Request) -> Option<&[u8]> {
     if matches!(verb, Verb::Lease(verb) if keeps.contains(&verb)) {
         return None;
     }
-    if matches!(verb, Verb::Lease(_) | Verb::Key(_) | Verb::Watch) {
+    if matches!(verb, Verb::Lease(_) | Verb::Key(_) | Verb::Reserved | Verb::Watch) {
         return request.arg(1);
     }
     if verb == Verb::Lock {

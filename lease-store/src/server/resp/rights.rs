@@ -28,7 +28,7 @@ impl Connection {
             .refuse_in_sentinel_mode(spec.verb)
             .or_else(|| refuse_publish(request))
             .or_else(|| self.denied(spec, request));
-        let refused = denied.or_else(|| self.facts.rates.refuse(spec.verb, request))?;
+        let refused = denied.or_else(|| self.refused_by_rate(spec.verb, request))?;
         if let Some(transaction) = &mut self.session.transaction {
             transaction.spoil();
         }
@@ -98,7 +98,7 @@ impl Connection {
                 let mut names = command.names.iter().map(|name| name.as_bytes());
                 names.find(|name| !reach.has_name(name)).map(key)
             }
-            Verb::Watch => arguments().find(|name| !reach.has_name(name)).map(key),
+            Verb::Watch | Verb::Reserved => arguments().find(|name| !reach.has_name(name)).map(key),
             Verb::Eval(..) => {
                 let count = read_integer(request.arg(2)?).ok();
                 let count = count.and_then(|count| usize::try_from(count).ok())?;

@@ -1,5 +1,6 @@
 //! The table of all commands, and `COMMAND`, which reports it. Rows for commands on keys come from the core's table.
 
+use lease_core::machine::MachineVersion;
 use lease_core::machine::ScriptAccess::{ReadOnly, ReadWrite};
 use lease_core::redis::{self, Arity, Keys};
 use lease_core::wire::{LeaseVerb, Reply, Request};
@@ -39,7 +40,7 @@ const fn row(name: &'static str, verb: Verb, arity: Arity, group: Option<Group>,
 }
 
 #[rustfmt::skip]
-const TABLE: [Spec; 40] = [
+const TABLE: [Spec; 41] = [
     row("auth", Verb::Ask(Q::Auth), Arity::at_least(1), None, NO_AUTH),
     row("client", Verb::Ask(Q::Client), Arity::at_least(1), None, QUEUED),
     row("cluster", Verb::Ask(Q::Cluster), Arity::at_least(1), None, QUEUED),
@@ -61,6 +62,7 @@ const TABLE: [Spec; 40] = [
     row("keys", Verb::Keys, Arity::exactly(1), Some(Group::Read), 0),
     row("latency", Verb::Ask(Q::Latency), Arity::at_least(1), None, QUEUED),
     row("lease.lock", Verb::Lock, Arity::at_least(0), Some(Group::Hold), 0),
+    row("lease.reserved", Verb::Reserved, Arity::exactly(1), Some(Group::Read), 0),
     row("multi", Verb::Multi, Arity::exactly(0), None, UNQUEUED),
     row("ping", Verb::Ask(Q::Ping), Arity { min: 0, max: 1 }, None, QUEUED | SUBSCRIBED),
     row("psubscribe", Verb::Psubscribe, Arity::at_least(1), Some(Group::Read), SUBSCRIBED),
@@ -84,7 +86,9 @@ const TABLE: [Spec; 40] = [
 
 fn key_row(verb: &'static redis::Spec) -> Spec {
     let group = if verb.writes() { Group::Hold } else { Group::Read };
-    row(verb.name(), Verb::Key(verb), verb.arity(), Some(group), QUEUED)
+    // The row of the active version checks the arguments again.
+    let arity = verb.as_of(MachineVersion::LATEST).arity();
+    row(verb.name(), Verb::Key(verb), arity, Some(group), QUEUED)
 }
 
 /// These commands count their own arguments. `LEASE.TOKEN` is a command on keys, since it takes any key and value.
@@ -130,7 +134,7 @@ impl Spec {
             Verb::Watch => Keys::All,
             Verb::Lease(LeaseVerb::RenewMany) => Keys::Pairs,
             Verb::Lease(LeaseVerb::List | LeaseVerb::Leader) => Keys::None,
-            Verb::Lease(_) => Keys::First,
+            Verb::Lease(_) | Verb::Reserved => Keys::First,
             _ => Keys::None,
         }
     }

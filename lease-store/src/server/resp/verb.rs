@@ -28,6 +28,7 @@ pub(super) enum Verb {
     Psubscribe,
     Punsubscribe,
     Quit,
+    Reserved,
     Reset,
     Scan,
     Script,
@@ -128,7 +129,11 @@ fn unknown_command(request: &Request) -> Reply {
         &[
             b"unknown command '",
             name,
-            b"', with args beginning with: ",
+            if request.len() > 1 {
+                b"', with args beginning with: "
+            } else {
+                b"'"
+            },
             &arguments,
         ],
     ))

@@ -55,6 +55,8 @@ const showLeases = (live) => {
     row.waiting.textContent = lease.waiters;
     if (body.rows[place] !== row.element) body.insertBefore(row.element, body.rows[place] ?? null);
   });
+  find("reserved").replaceChildren(...live.reserved.map(({ name, owner, waiters }) =>
+    make("p", { class: "note" }, `${name} is not held, but reserved for ${owner}; ${waiters} waiting`)));
   const filtered = find("filter").value !== "";
   const note = find("leases-note");
   if (live.more) note.textContent = `Showing ${sorted.length} leases. Enter a longer prefix to find others.`;
