@@ -59,10 +59,12 @@ pub use transport::tcp::endpoint::InvalidEndpoint;
 pub use transport::tcp::socket::{Roots, TlsError};
 
 pub use lease_core::wire::{
-    CancelReply, ErrorReply, ErrorWord, HistoryEntry, HistoryEvent, LeaseView, ListCursor, ListEntry,
-    ListReply, LossReason as EndReason, ReleaseReply, RenewReply,
+    CancelReply, ErrorReply, ErrorWord, HistoryEntry, HistoryEvent, HoldersReply, LeaseView, ListCursor,
+    ListEntry, ListReply, LossReason as EndReason, ReleaseReply, RenewReply, Reservation,
 };
-pub use lease_core::{Database, Fence, FenceToken, InvalidValue, LeaseName, Metadata, OwnerId, RequestId};
+pub use lease_core::{
+    Database, Fence, FenceToken, InvalidValue, LeaseName, Metadata, OwnerId, RequestId, Sharing,
+};
 
 #[cfg(test)]
 mod tests;

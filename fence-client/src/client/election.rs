@@ -83,7 +83,7 @@ impl Election {
     /// an address, as the lease's metadata.
     ///
     /// # Errors
-    /// [`AcquireError`], for example if the store is unavailable for longer than the operation timeout.
+    /// [`AcquireError`] if retrying cannot help, for example without permission. A campaign outlasts any outage.
     ///
     /// # Cancel safety
     /// Dropping the future withdraws the candidacy in the background.

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use lease_core::limits::REASON_BYTES_MAX;
 use lease_core::wire::{
-    CancelReply, ForceReply, GetReply, HistoryEntry, HistoryReply, LeaseCommand, LeaseView, ListCommand,
-    ListCursor, ListReply, TokenReply,
+    CancelReply, ForceReply, GetReply, HistoryEntry, HistoryReply, HoldersReply, LeaseCommand, LeaseView,
+    ListCommand, ListCursor, ListReply, Reservation, TokenReply,
 };
 use lease_core::{FenceToken, InvalidValue, LeaseName, OwnerId, RequestId, SharedBytes};
 
@@ -19,6 +19,7 @@ use crate::client::election::{Election, Events};
 use crate::error::{ConnectError, RequestError};
 use crate::lease::context::Core;
 use crate::lease::request::{LeaseRequest, SeveralNames};
+use crate::transport::Command;
 use crate::transport::caller::{Failure, Read, Repeat};
 
 /// A lease-store client. Clones share the connections, the renewal watchdog and the owner id.
@@ -109,6 +110,18 @@ impl FenceClient {
         Ok(answer.lease)
     }
 
+    /// Returns the reservation of a name that is not held, but kept for a waiter that needs other names too.
+    ///
+    /// # Errors
+    /// [`RequestError`]. The call is read-only. A server without `LEASE.RESERVED` refuses it.
+    ///
+    /// # Cancel safety
+    /// Cancel safe.
+    pub async fn reserved(&self, name: impl AsRef<[u8]>) -> Result<Option<Reservation>, RequestError> {
+        let command = Command::Reserved(valid(LeaseName::new(name))?);
+        self.ask(&command, Repeat::Safely, Reservation::from_reply).await
+    }
+
     /// Returns one page of the leases whose names start with `prefix`, from the beginning or from the previous page's
     /// cursor. Without a count, the store chooses the page size.
     ///
@@ -123,13 +136,29 @@ impl FenceClient {
         cursor: Option<ListCursor>,
         count: Option<u64>,
     ) -> Result<ListReply, RequestError> {
+        Ok(self.list_holders(prefix, cursor, count).await?.page)
+    }
+
+    /// Like [`FenceClient::list`], with the mode and fencing token of each co-holder.
+    ///
+    /// # Errors
+    /// [`RequestError`]. The call is read-only.
+    ///
+    /// # Cancel safety
+    /// Cancel safe.
+    pub async fn list_holders(
+        &self,
+        prefix: impl AsRef<[u8]>,
+        cursor: Option<ListCursor>,
+        count: Option<u64>,
+    ) -> Result<HoldersReply, RequestError> {
         let prefix = SharedBytes::from(prefix.as_ref());
         let command = LeaseCommand::List(ListCommand {
             prefix,
             cursor,
             count,
         });
-        self.ask(&command, Repeat::Safely, ListReply::from_reply).await
+        self.ask(&command, Repeat::Safely, HoldersReply::from_reply).await
     }
 
     /// Returns the recent events for a name that the responding node retains, newest first.
@@ -244,7 +273,7 @@ impl FenceClient {
 
     pub(crate) async fn ask<R>(
         &self,
-        command: &LeaseCommand,
+        command: &(impl Clone + Into<Command>),
         repeat: Repeat,
         read: Read<R>,
     ) -> Result<R, RequestError> {

@@ -70,6 +70,11 @@ impl Outage {
         }
     }
 
+    /// Whether the policy ever gives a permit.
+    pub(crate) const fn may_permit(&self) -> bool {
+        self.policy.0.is_some()
+    }
+
     /// The store answered.
     pub(crate) fn over(&self) {
         *self.since.lock().unwrap_or_else(PoisonError::into_inner) = None;

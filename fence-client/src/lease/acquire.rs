@@ -17,6 +17,7 @@ use crate::lease::request::LeaseRequest;
 use crate::runtime::clock::{Moment, timer_now};
 use crate::runtime::random::random_name;
 use crate::transport::caller::{Attempts, Failure, Read, Repeat};
+use crate::transport::error::CallError;
 use crate::transport::{Command, Lane, Request};
 use crate::watchdog::Caution;
 use crate::watchdog::hold::Hold;
@@ -25,6 +26,17 @@ use crate::watchdog::validity::{Feeding, Terms};
 /// A wait without an answer for this long asks again over a new connection, in the same place of the queue: the
 /// connection may be dead without a word. Below the time that most middle boxes keep a silent connection.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(30);
+
+/// A wait logs failures that have lasted this long, so that a failover stays quiet.
+const WARN_AFTER: Duration = Duration::from_secs(2);
+const WARN_EVERY: Duration = Duration::from_secs(30);
+
+/// What a wait does when its attempts have failed for the operation timeout.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnOutage {
+    Wait,
+    GiveUp,
+}
 
 /// One acquire under way. Dropped before it has an answer, it is given up.
 pub(crate) struct Acquiring {
@@ -36,7 +48,9 @@ pub(crate) struct Acquiring {
     metadata: Option<Metadata>,
     ttl: Ttl,
     caution: Caution,
-    wait: Duration,
+    /// `None` is a wait beyond any clock.
+    wait_until: Option<Instant>,
+    on_outage: OnOutage,
     maximum_hold: Option<Duration>,
     fed: Option<Duration>,
     owed: Owed,
@@ -72,9 +86,7 @@ impl Acquiring {
         let is_named = asked.request.is_some();
         let request = match asked.request {
             Some(request) => request,
-            None => {
-                RequestId::new(random_name().map_err(|_| AcquireError::NoRandomness)?).map_err(invalid)?
-            }
+            None => random_request()?,
         };
         Ok(Self {
             core: asked.core,
@@ -85,7 +97,8 @@ impl Acquiring {
             metadata,
             ttl,
             caution,
-            wait: asked.wait,
+            wait_until: timer_now().checked_add(asked.wait),
+            on_outage: asked.on_outage,
             maximum_hold: asked.maximum_hold,
             fed: asked.fed,
             owed: Owed::Nothing,
@@ -94,17 +107,34 @@ impl Acquiring {
         })
     }
 
-    /// Asks until there is an answer, or the time for it is over. Returns a lease for each name.
+    /// Returns a lease for each name. A wait whose grant ended before it arrived goes on, as a new request.
     pub(crate) async fn run(mut self) -> Result<Vec<Lease>, AcquireError> {
+        loop {
+            match self.ask().await {
+                Err(
+                    error @ (AcquireError::Ended { token: Some(_), .. }
+                    | AcquireError::AnsweredTooLate { .. }),
+                ) if !self.is_named && !left_until(self.wait_until).is_zero() => {
+                    tracing::warn!(lease = %self.names.first(), %error, "waiting for the lease again");
+                    self.give_up();
+                    (self.request, self.owed_if_held) = (random_request()?, Owed::Nothing);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Asks under one request id until there is an answer, or the time for it is over.
+    async fn ask(&mut self) -> Result<Vec<Lease>, AcquireError> {
         let read: Read<LockReply> = match self.is_plain() {
             true => |reply| AcquireReply::from_reply(reply).map(LockReply::from),
             false => LockReply::from_reply,
         };
         let settings = &self.core.settings;
         let mut attempts = Attempts::new(settings.operation_timeout, settings.backoff);
-        let wait_until = timer_now().checked_add(self.wait);
+        let mut warn_at = None;
         loop {
-            let wait = left_until(wait_until);
+            let wait = left_until(self.wait_until);
             let (lane, request) = self.request(wait, attempts.left());
             self.owed = Owed::Cancel;
             let asked_at = timer_now();
@@ -120,9 +150,26 @@ impl Acquiring {
                 // It stood in the queue, so far as anybody knows. An outage counts from here.
                 attempts.restart();
             }
+            if lane == Lane::Wait && self.on_outage == OnOutage::Wait {
+                // With room for the last pause, so that it does not give up early.
+                attempts.extend(left_until(self.wait_until).saturating_add(settings.backoff.cap));
+                self.warn(&error, asked_at, &mut warn_at);
+            }
             if let Err(failure) = attempts.failed(error, Repeat::Safely).await {
                 return Err(self.on_failure(failure));
             }
+        }
+    }
+
+    /// Logs why a wait is not in the queue. `warn_at` is the time of the next warning, while attempts keep failing.
+    fn warn(&self, error: &CallError, asked_at: Instant, warn_at: &mut Option<Instant>) {
+        let now = timer_now();
+        if error.may_have_applied() && now.duration_since(asked_at) >= WARN_EVERY {
+            *warn_at = None;
+        } else if error.is_retryable() && now >= *warn_at.get_or_insert(now + WARN_AFTER) {
+            let cause = lease_core::error_chain(error);
+            tracing::warn!(lease = %self.names.first(), %cause, "cannot queue for the lease; retrying until the wait ends");
+            *warn_at = Some(now + WARN_EVERY);
         }
     }
 
@@ -166,7 +213,7 @@ impl Acquiring {
         (lane, Request::new(command, patience))
     }
 
-    async fn on_reply(mut self, reply: LockReply, sent: Moment) -> Result<Vec<Lease>, AcquireError> {
+    async fn on_reply(&mut self, reply: LockReply, sent: Moment) -> Result<Vec<Lease>, AcquireError> {
         match reply.result {
             AcquireReply::Granted { .. } if reply.tokens.len() != self.names.iter().count() => {
                 let source = AnswerError::Unexpected {
@@ -216,7 +263,7 @@ impl Acquiring {
         }
     }
 
-    async fn on_grant(mut self, grant: Grant) -> Result<Vec<Lease>, AcquireError> {
+    async fn on_grant(&mut self, grant: Grant) -> Result<Vec<Lease>, AcquireError> {
         let fences = self.names.iter().zip(&grant.tokens);
         let fences = fences.map(|(name, tokens)| (Fence::new(name.clone(), tokens.token), tokens.fence));
         let window = self.caution.granted(grant.sent, grant.waited, grant.remaining);
@@ -264,11 +311,9 @@ impl Acquiring {
             None => AcquireError::Unavailable { source: error },
         }
     }
-}
 
-impl Drop for Acquiring {
-    fn drop(&mut self) {
-        if self.owed == Owed::Cancel {
+    fn give_up(&mut self) {
+        if std::mem::replace(&mut self.owed, Owed::Nothing) == Owed::Cancel {
             for name in self.names.iter() {
                 self.core
                     .cleanup
@@ -276,6 +321,17 @@ impl Drop for Acquiring {
             }
         }
     }
+}
+
+impl Drop for Acquiring {
+    fn drop(&mut self) {
+        self.give_up();
+    }
+}
+
+fn random_request() -> Result<RequestId, AcquireError> {
+    let name = random_name().map_err(|_| AcquireError::NoRandomness)?;
+    RequestId::new(name).map_err(|invalid| AcquireError::Invalid { invalid })
 }
 
 /// `None` is a wait beyond any clock.

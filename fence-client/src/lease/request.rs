@@ -8,7 +8,7 @@ use lease_core::{InvalidValue, LeaseNames, OwnerId, RequestId, Sharing};
 use crate::config::unavailable::UnfencedPermit;
 use crate::error::AcquireError;
 use crate::lease::Lease;
-use crate::lease::acquire::Acquiring;
+use crate::lease::acquire::{Acquiring, OnOutage};
 use crate::lease::context::Core;
 use crate::lease::multi::MultiLease;
 
@@ -23,6 +23,7 @@ pub struct LeaseRequest<Names = OneName> {
     pub(crate) owner: OwnerId,
     pub(crate) ttl: Duration,
     pub(crate) wait: Duration,
+    pub(crate) on_outage: OnOutage,
     pub(crate) request: Option<RequestId>,
     pub(crate) metadata: Option<Vec<u8>>,
     pub(crate) maximum_hold: Option<Duration>,
@@ -57,6 +58,7 @@ impl<Names> LeaseRequest<Names> {
             owner,
             ttl,
             wait: Duration::ZERO,
+            on_outage: OnOutage::Wait,
             request: None,
             metadata: None,
             maximum_hold: None,
@@ -90,6 +92,8 @@ impl<Names> LeaseRequest<Names> {
     }
 
     /// Sets how long to wait in the queue if the lease is held. Default: zero, which returns immediately.
+    ///
+    /// The wait also outlasts an unavailable or full store, and logs a warning meanwhile.
     pub const fn wait(mut self, wait: Duration) -> Self {
         self.wait = wait;
         self
@@ -131,7 +135,8 @@ impl<Names> LeaseRequest<Names> {
 }
 
 impl LeaseRequest<SeveralNames> {
-    /// Acquires all names or none. Requests for overlapping names cannot deadlock, in whatever order they list them.
+    /// Acquires all names or none. Requests for overlapping names cannot deadlock, in whatever order they list them,
+    /// unless a caller makes one while it holds another lease.
     ///
     /// # Errors
     /// See [`LeaseRequest::acquire`].
@@ -172,14 +177,18 @@ impl LeaseRequest {
     }
 
     /// Acquires the lease, or returns a permit to work without one if the store is unavailable and the client's
-    /// [`crate::UnavailablePolicy`] allows it. A lease held by another caller is always an error.
+    /// [`crate::UnavailablePolicy`] allows it. A lease held by another caller is always an error. With such a policy, an
+    /// outage ends a wait after the operation timeout.
     ///
     /// # Errors
     /// See [`LeaseRequest::acquire`].
     ///
     /// # Cancel safety
     /// See [`LeaseRequest::acquire`].
-    pub async fn acquire_or_unfenced(self) -> Result<Authority, AcquireError> {
+    pub async fn acquire_or_unfenced(mut self) -> Result<Authority, AcquireError> {
+        if self.core.outage.may_permit() {
+            self.on_outage = OnOutage::GiveUp;
+        }
         let (core, name) = (
             Arc::clone(&self.core),
             self.names.clone().map(|names| names.first().clone()),

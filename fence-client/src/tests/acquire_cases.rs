@@ -1,5 +1,6 @@
 #![expect(clippy::disallowed_methods, reason = "a test starts callers of its own")]
 
+use lease_core::machine::{Command, Limits};
 use lease_core::wire::LossReason as EndReason;
 use lease_core::{OwnerId, RequestId};
 
@@ -142,13 +143,65 @@ async fn c23_a_wait_that_is_cut_off_returns_an_error_and_never_wins_later() {
     let (error, ()) = tokio::join!(waiting, cutting);
     let error = error.unwrap_err();
     assert!(matches!(error, AcquireError::Unknown { .. }) && error.may_have_applied());
-    assert!(
-        b.clock.elapsed() - start <= ms(6_000),
-        "within the time of one operation"
-    );
+    let waited = b.clock.elapsed() - start;
+    assert!((ms(60_000)..=ms(66_000)).contains(&waited), "{waited:?}");
     held.release().await.unwrap();
     tokio::time::sleep(ms(100)).await;
     assert_eq!((store.leases(), store.waiters()), (0, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_and_a_campaign_outlast_an_outage_a_lost_leader_and_a_full_store() {
+    fn limit(store: &MachineStore, leases_max: u64) {
+        store.one(Command::SetLimits(Limits {
+            leases_max,
+            ..Limits::default()
+        }));
+    }
+    type Switch = fn(&MachineStore, &TestKit);
+    let conditions: [[Switch; 2]; 3] = [
+        [|_, kit| kit.cut(), |_, kit| kit.heal()],
+        [|_, kit| kit.lose_leader(), |_, kit| kit.elect_leader()],
+        [|store, _| limit(store, 0), |store, _| limit(store, 9)],
+    ];
+    for [begin, end] in conditions {
+        let store = MachineStore::start();
+        let a = Side::new(&store);
+        begin(&store, &a.kit);
+        let (waiting, election) = (a.client.lease("l").wait(ms(3_600_000)), a.client.election("e"));
+        let (lease, leadership, ()) = tokio::join!(waiting.acquire(), election.campaign(""), async {
+            tokio::time::sleep(ms(600_000)).await;
+            end(&store, &a.kit);
+        });
+        assert!(lease.unwrap().is_valid() && leadership.unwrap().lease().is_valid());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_goes_on_when_its_grant_expired_before_it_was_heard() {
+    let store = MachineStore::start();
+    let a = Side::new(&store);
+    let _gate = a.kit.hold_next_answer(LeaseVerb::Acquire);
+    let waiting = a.client.lease("l").ttl(ms(3_000)).wait(ms(3_600_000));
+    let lease = waiting.acquire().await.unwrap();
+    assert_eq!(store.holder_of("l"), Some(lease.token()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_open_policy_does_not_wait_out_an_outage() {
+    let open = UnavailablePolicy::open_limited(1, Duration::from_secs(60));
+    let a = Side::with(&MachineStore::start(), Duration::ZERO, |builder| {
+        builder.unavailable(open)
+    });
+    a.kit.lose_leader();
+    let authority = a
+        .client
+        .lease("l")
+        .wait(ms(3_600_000))
+        .acquire_or_unfenced()
+        .await;
+    assert!(matches!(authority, Ok(Authority::Unfenced(_))));
+    assert!(a.clock.elapsed() <= ms(6_000));
 }
 
 #[tokio::test(start_paused = true)]

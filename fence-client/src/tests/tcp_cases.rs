@@ -233,7 +233,7 @@ async fn c23_a_wait_whose_server_dies_returns_an_error() {
         .await
         .unwrap();
     let _held = client.lease("l").ttl(ms(60_000)).acquire().await.unwrap();
-    let waiting = client.lease("l").wait(ms(600_000)).acquire();
+    let waiting = client.lease("l").wait(ms(3_000)).acquire();
     let (error, ()) = tokio::join!(waiting, async {
         eventually("queued", || server.store.waiters() == 1).await;
         server.set(Mode::Down);

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lease_core::wire::{AnswerError, LeaseCommand, Reply};
+use lease_core::wire::{AnswerError, Reply};
 use tokio::time::Instant;
 
 use crate::runtime::backoff::Backoff;
 use crate::runtime::clock::{Moment, timer_now};
 use crate::runtime::random::jitter;
 use crate::transport::error::CallError;
-use crate::transport::{Lane, Request, Transport};
+use crate::transport::{Command, Lane, Request, Transport};
 
 /// What came of several attempts: the last failure, and whether any of them may have been applied.
 #[derive(Debug)]
@@ -74,7 +74,7 @@ impl Caller {
     /// Sends `command` until it is answered, within the time of one operation.
     pub(crate) async fn ask<R>(
         &self,
-        command: &LeaseCommand,
+        command: &(impl Clone + Into<Command>),
         repeat: Repeat,
         read: Read<R>,
     ) -> Result<Understood<R>, Failure> {
@@ -85,7 +85,7 @@ impl Caller {
     /// Sends `command` until it is answered, within `budget`.
     pub(crate) async fn ask_within<R>(
         &self,
-        command: &LeaseCommand,
+        command: &(impl Clone + Into<Command>),
         repeat: Repeat,
         read: Read<R>,
         budget: Duration,
@@ -137,6 +137,13 @@ impl Attempts {
         self.until = timer_now() + self.budget;
         self.failures = 0;
         self.connect_error = None;
+    }
+
+    /// Allows attempts for at least `time` from now.
+    pub(crate) fn extend(&mut self, time: Duration) {
+        // Longer than any pause between attempts, and short enough to add to an instant.
+        const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+        self.until = self.until.max(timer_now() + time.min(DAY));
     }
 
     /// How long the operation may still take.

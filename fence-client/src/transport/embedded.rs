@@ -4,6 +4,7 @@ use std::future::Future;
 use std::pin::Pin;
 
 use lease_core::Database;
+use lease_core::wire::Reservation;
 use lease_store::LeaseStore;
 use tokio::time::timeout;
 
@@ -42,6 +43,10 @@ impl Transport for Embedded {
                         let reply = self.store.lock(self.database, command).await;
                         reply.map_or_else(|error| error.to_reply(), |reply| reply.to_reply())
                     }
+                    Command::Reserved(name) => match self.store.reserved(self.database, name).await {
+                        Ok(found) => Reservation::to_reply(found.as_ref()),
+                        Err(error) => error.to_reply(),
+                    },
                 }
             };
             match timeout(patience, Box::pin(replied)).await {

@@ -68,7 +68,10 @@ impl CallError {
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Connect { .. } | Self::NotSent { .. } | Self::NoAnswer { .. } | Self::Broken { .. } => true,
-            Self::Greeting { reply, .. } => reply.is_retryable(),
+            // A full server says this with `ERR`, as Redis does.
+            Self::Greeting { reply, .. } => {
+                reply.is_retryable() || reply.to_string().ends_with("max number of clients reached")
+            }
             Self::Answer { source } => source.is_retryable(),
             Self::Withdrawn | Self::Garbled { .. } | Self::Stopped => false,
         }

@@ -15,7 +15,8 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use lease_core::wire::{LeaseCommand, LeaseVerb, LockCommand, Reply};
+use lease_core::LeaseName;
+use lease_core::wire::{LeaseCommand, LeaseVerb, LockCommand, Reply, Reservation, encode_request};
 
 use crate::runtime::clock::Moment;
 use crate::transport::error::CallError;
@@ -36,6 +37,7 @@ pub(crate) enum Lane {
 pub(crate) enum Command {
     Lease(LeaseCommand),
     Lock(LockCommand),
+    Reserved(LeaseName),
 }
 
 impl Command {
@@ -43,6 +45,7 @@ impl Command {
         match self {
             Self::Lease(command) => command.verb(),
             Self::Lock(_) => LeaseVerb::Acquire,
+            Self::Reserved(_) => LeaseVerb::Get,
         }
     }
 
@@ -50,6 +53,7 @@ impl Command {
         match self {
             Self::Lease(command) => command.encode(out),
             Self::Lock(command) => command.encode(out),
+            Self::Reserved(name) => encode_request(&[Reservation::COMMAND.as_bytes(), name.as_bytes()], out),
         }
     }
 }

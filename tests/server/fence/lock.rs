@@ -199,7 +199,7 @@ fn min_hold_keeps_the_lease_after_the_command_exits() {
     for (line, code) in [
         ("--min-hold 10ms -- sleep 0.02", 0),
         ("--min-hold 10m -- no-such-program-anywhere", 127),
-        ("--min-hold 10m --max-hold 1m -- true", 125),
+        ("--min-hold 10m --max-hold 1m -- true", 2),
     ] {
         assert_eq!(run(&node, &format!("lock job {line}")).code, Some(code));
         assert_eq!(client.say("GET job"), "nil", "{line}");

@@ -2,7 +2,9 @@
 
 mod connecting;
 mod lock;
+mod messages;
 mod terminal;
+mod waits;
 mod watch;
 mod watchdog;
 

@@ -4,11 +4,12 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::Args;
-use fence_client::{AcquireError, Holder, LeaseRequest, OwnerId, RequestId};
+use fence_client::{AcquireError, LeaseRequest, OwnerId, RequestId};
 use serde_json::json;
 
 use crate::connecting::Store;
-use crate::output::{Ended, Failure, Output, remaining, span};
+use crate::held::say_held;
+use crate::output::{Ended, Failure};
 
 #[derive(Debug, Args)]
 pub(crate) struct AcquireArgs {
@@ -27,7 +28,7 @@ pub(crate) struct Wanted {
     /// Time to live after each renewal, such as 500ms, 10s or 2m
     #[arg(long, default_value = "10s", value_name = "TIME", value_parser = humantime::parse_duration)]
     pub(crate) ttl: Duration,
-    /// How long to wait if the lease is held
+    /// How long to wait if the lease is held, or the store is unavailable or full
     #[arg(long, default_value = "0s", value_name = "TIME", value_parser = humantime::parse_duration)]
     wait: Duration,
     /// Owner name [default: host name, process id and a random suffix]
@@ -54,16 +55,15 @@ impl Wanted {
 
 pub(crate) async fn acquire(store: &Store, args: AcquireArgs) -> Result<Ended, Failure> {
     let output = store.output();
-    let mut request = args
-        .wanted
-        .apply(store.client()?.lease(args.name.as_encoded_bytes()))?;
+    let client = store.client()?;
+    let mut request = args.wanted.apply(client.lease(args.name.as_encoded_bytes()))?;
     if let Some(id) = &args.request {
         request = request.request_id(RequestId::new(id.as_encoded_bytes())?);
     }
     let lease = match request.acquire().await {
         Ok(lease) => lease,
         Err(AcquireError::Held { holder }) => {
-            say_held(output, &holder);
+            say_held(output, &client, &[args.name], &holder).await;
             return Ok(Ended::Refused);
         }
         Err(error) => return Err(error.into()),
@@ -80,29 +80,4 @@ pub(crate) async fn acquire(store: &Store, args: AcquireArgs) -> Result<Ended, F
         }),
     )?;
     Ok(Ended::Done)
-}
-
-/// Who has it, on the error output: scripts read a token from the other one.
-pub(crate) fn say_held(output: Output, holder: &Holder) {
-    let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    let left = holder.remaining.map(millis);
-    let held_for = millis(holder.held_for);
-    output.note(
-        &format!(
-            "held by {} with token {} for {}, {}; {} waiting",
-            holder.owner,
-            holder.token,
-            span(held_for),
-            remaining(left),
-            holder.waiters
-        ),
-        &json!({
-            "held": true,
-            "owner": holder.owner.to_string(),
-            "token": holder.token.get(),
-            "held_for_ms": held_for,
-            "remaining_ms": left,
-            "waiters": holder.waiters,
-        }),
-    );
 }

@@ -3,9 +3,11 @@
 use std::ffi::OsString;
 
 use clap::Args;
+use fence_client::Reservation;
 use serde_json::{Value, json};
 
 use crate::connecting::{Store, name};
+use crate::held::reserved;
 use crate::output::{Ended, Failure, remaining, span};
 
 #[derive(Debug, Args)]
@@ -17,7 +19,13 @@ pub(crate) struct GetArgs {
 pub(crate) async fn get(store: &Store, args: GetArgs) -> Result<Ended, Failure> {
     let output = store.output();
     let name = name(&args.name)?;
-    let Some(lease) = store.client()?.get(&name).await? else {
+    let client = store.client()?;
+    let Some(lease) = client.get(&name).await? else {
+        // Older servers refuse the question.
+        if let Ok(Some(Reservation { owner, waiters })) = client.reserved(&name).await {
+            let json = json!({"reserved": true, "name": name.to_string(), "owner": owner.to_string(), "waiters": waiters});
+            output.note(&reserved(&name.to_string(), &owner, waiters), &json);
+        }
         output.say("not held", &Value::Null)?;
         return Ok(Ended::Refused);
     };

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use clap::Args;
+use fence_client::{HoldersReply, Sharing};
 use serde_json::json;
 
 use crate::connecting::Store;
@@ -24,13 +25,20 @@ pub(crate) async fn list(store: &Store, args: ListArgs) -> Result<Ended, Failure
     let client = store.client()?;
     let mut cursor = None;
     loop {
-        let page = client
-            .list(args.prefix.as_encoded_bytes(), cursor, Some(PAGE))
+        let HoldersReply { page, shares } = client
+            .list_holders(args.prefix.as_encoded_bytes(), cursor, Some(PAGE))
             .await?;
-        for lease in &page.leases {
+        for (lease, share) in page.leases.iter().zip(shares) {
+            let (sharing, fence) =
+                share.map_or((None, lease.token), |(sharing, fence)| (Some(sharing), fence));
+            let (mode, permits) = match sharing.map(|sharing| (sharing.permits(), sharing.limit())) {
+                None => ("exclusive", String::new()),
+                Some((_, None)) => ("shared", String::new()),
+                Some((permits, Some(limit))) => ("semaphore", format!(" ({permits} of {limit} permits)")),
+            };
             output.say(
                 &format!(
-                    "{}\t{}\t{}\t{}\t{} waiting",
+                    "{}\t{}\t{}\t{}\t{} waiting\t{mode}{permits}\tfencing token {fence}",
                     lease.name,
                     lease.token,
                     lease.owner,
@@ -43,6 +51,10 @@ pub(crate) async fn list(store: &Store, args: ListArgs) -> Result<Ended, Failure
                     "owner": lease.owner.to_string(),
                     "remaining_ms": lease.remaining_ms,
                     "waiters": lease.waiters,
+                    "mode": mode,
+                    "permits": sharing.map(Sharing::permits),
+                    "limit": sharing.and_then(Sharing::limit),
+                    "fencing_token": fence.get(),
                 }),
             )?;
         }

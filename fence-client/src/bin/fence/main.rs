@@ -5,6 +5,7 @@ mod completions;
 mod connecting;
 mod force;
 mod get;
+mod held;
 mod history;
 mod list;
 mod lock;
@@ -22,6 +23,9 @@ use tracing_subscriber::EnvFilter;
 
 use crate::connecting::Store;
 use crate::output::{Ended, Failure};
+
+/// Errors, and what a wait is held up by.
+const DEFAULT_LOG: &str = "error,fence_client::lease::acquire=warn";
 
 /// What help says of the whole.
 const AFTER_HELP: &str = "\
@@ -91,7 +95,7 @@ fn main() -> ExitCode {
     let cli = parse();
     let _writer = matches!(cli.command, Command::Lock(_)).then(write_in_background);
     cli.store.warn_of_unused_options();
-    let filter = EnvFilter::try_from_env("FENCE_LOG").unwrap_or_else(|_| EnvFilter::new("error"));
+    let filter = EnvFilter::try_from_env("FENCE_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_LOG));
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(|| Log::Queued)
@@ -102,13 +106,7 @@ fn main() -> ExitCode {
         Ok(runtime) => runtime.block_on(carry_out(&cli.store, cli.command)),
         Err(error) => Err(error.into()),
     };
-    match ended {
-        Ok(ended) => ended.exit_code(),
-        Err(error) => {
-            output::say_error(&*error);
-            ExitCode::FAILURE
-        }
-    }
+    ended.unwrap_or_else(|error| output::fail(&error, 1)).exit_code()
 }
 
 async fn carry_out(store: &Store, command: Command) -> Result<Ended, Failure> {

@@ -5,11 +5,30 @@ use std::io::{self, Write as _};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use fence_client::{AcquireError, InvalidValue, RequestError};
 use lease_process::output::Log;
 use serde_json::Value;
 
 /// Why a command could not be carried out.
 pub(crate) type Failure = Box<dyn Error + Send + Sync>;
+
+/// Arguments that conflict with each other.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Usage(pub(crate) String);
+
+/// Reports a failure, and returns 2 if the arguments caused it and `code` otherwise.
+pub(crate) fn fail(error: &Failure, code: u8) -> Ended {
+    say_error(&**error);
+    let is_usage = error.is::<Usage>()
+        || error.is::<InvalidValue>()
+        || matches!(error.downcast_ref(), Some(RequestError::Invalid { .. }))
+        || matches!(
+            error.downcast_ref(),
+            Some(AcquireError::Invalid { .. } | AcquireError::TtlTooShort { .. })
+        );
+    Ended::With(if is_usage { 2 } else { code })
+}
 
 /// How a command ended that could be carried out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +78,7 @@ impl Output {
 }
 
 /// An error with its causes, on the error output.
-pub(crate) fn say_error(error: &(dyn Error + 'static)) {
+fn say_error(error: &(dyn Error + 'static)) {
     let text = lease_core::error_chain(error);
     let hint = if text.contains(": NOAUTH ") {
         " Pass the password with --password-file, or in a redis:// URL in FENCE_SERVERS."

@@ -28,10 +28,13 @@ pub(crate) async fn release(store: &Store, args: ReleaseArgs) -> Result<Ended, F
         ReleaseReply::Lost { reason } => {
             let reason = reason.to_string();
             let words = format!(
-                "token {} does not hold the lease; end reason: {reason}",
-                fence.token
+                "token {} does not hold the lease {}; end reason: {reason}",
+                fence.token, fence.resource
             );
-            output.say(&words, &json!({"released": false, "reason": reason}))?;
+            output.say(
+                &words,
+                &json!({"released": false, "name": fence.resource.to_string(), "reason": reason}),
+            )?;
             Ok(Ended::Refused)
         }
     }

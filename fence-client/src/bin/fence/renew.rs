@@ -34,10 +34,10 @@ pub(crate) async fn renew(store: &Store, args: RenewArgs) -> Result<Ended, Failu
             let reason = reason.to_string();
             output.say(
                 &format!(
-                    "token {} does not hold the lease; end reason: {reason}",
-                    fence.token
+                    "token {} does not hold the lease {}; end reason: {reason}",
+                    fence.token, fence.resource
                 ),
-                &json!({"renewed": false, "reason": reason}),
+                &json!({"renewed": false, "name": fence.resource.to_string(), "reason": reason}),
             )?;
             Ok(Ended::Refused)
         }

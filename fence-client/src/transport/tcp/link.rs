@@ -203,14 +203,26 @@ impl Link {
         }
     }
 
-    /// Sends one request over the connection, which is made first if there is none.
-    pub(crate) async fn call(&self, request: Request) -> Result<Answered, CallError> {
+    /// Sends one request over the connection, which is made first if there is none. If that fails, as it does at a full
+    /// server, the request goes over the connection that `other` lends.
+    pub(crate) async fn call(
+        &self,
+        request: Request,
+        other: impl FnOnce() -> Option<Dialled>,
+    ) -> Result<Answered, CallError> {
         let patience = request.patience;
         let expires = timer_now() + patience;
         let dialled = timeout_at(expires, self.connection())
             .await
-            .unwrap_or(Err(CallError::NotSent { patience }))?;
+            .map_err(|_| CallError::NotSent { patience })?
+            .or_else(|error| error.is_retryable().then(other).flatten().ok_or(error))?;
         self.dialer.call(&dialled, request, expires).await
+    }
+
+    /// The connection, if there is an open one and no other is being made.
+    pub(crate) fn lend(&self) -> Option<Dialled> {
+        let dialled = self.state.try_lock().ok()?.dialled.clone();
+        dialled.filter(|dialled| !dialled.connection.is_closed())
     }
 
     /// The connection, made now if there is none to the server in use. Who still waits for an answer over an earlier

@@ -47,6 +47,7 @@ impl Tcp {
                 dialer,
                 permits: Semaphore::new(waits_max),
                 idle: Mutex::default(),
+                lent: Mutex::default(),
             },
             _health_probe: health_probe,
         }
@@ -56,8 +57,14 @@ impl Tcp {
 impl Transport for Tcp {
     fn call(&self, lane: Lane, request: Request) -> Call<'_> {
         match lane {
-            Lane::Control => Box::pin(self.control.call(request)),
-            Lane::Renewal => Box::pin(self.renewal.call(request)),
+            Lane::Control => Box::pin(
+                self.control
+                    .call(request, || self.renewal.lend().or_else(|| self.waits.lend())),
+            ),
+            Lane::Renewal => Box::pin(
+                self.renewal
+                    .call(request, || self.control.lend().or_else(|| self.waits.lend())),
+            ),
             Lane::Wait => Box::pin(self.waits.call(request)),
         }
     }
@@ -74,6 +81,8 @@ struct Waits {
     dialer: Arc<Dialer>,
     permits: Semaphore,
     idle: Mutex<Vec<Dialled>>,
+    /// A connection that carries no more waits, because other requests depend on it.
+    lent: Mutex<Option<Dialled>>,
 }
 
 impl Waits {
@@ -100,6 +109,16 @@ impl Waits {
         Ok(answered)
     }
 
+    /// Lends the connection of a finished wait.
+    fn lend(&self) -> Option<Dialled> {
+        let is_open = |dialled: &Dialled| !dialled.connection.is_closed();
+        let mut lent = self.lent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        idle.retain(is_open);
+        *lent = lent.take().filter(is_open).or_else(|| idle.pop());
+        lent.clone()
+    }
+
     fn take_idle(&self) -> Option<Dialled> {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         idle.retain(|dialled| self.dialer.is_good(dialled));
@@ -108,7 +127,7 @@ impl Waits {
 
     fn keep(&self, dialled: Dialled) {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        if idle.len() < IDLE_MAX && self.dialer.is_good(&dialled) {
+        if idle.len() < IDLE_MAX {
             idle.push(dialled);
         }
     }

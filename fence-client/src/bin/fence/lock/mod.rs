@@ -25,9 +25,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use self::group::Group;
 use self::running::{Running, Stopped};
 use self::signals::Signals;
-use crate::acquire::{Wanted, say_held};
+use crate::acquire::Wanted;
 use crate::connecting::Store;
-use crate::output::{Ended, Failure, Output, say_error};
+use crate::held::say_held;
+use crate::output::{Ended, Failure, Output, Usage, fail};
 
 /// As sysexits.h has it: a failure that passes.
 const HELD: u8 = 75;
@@ -110,31 +111,26 @@ impl LockArgs {
         })
     }
 
-    fn check(&self) -> Result<(), Failure> {
+    fn check(&self) -> Result<(), Usage> {
         if self.term_before > self.wanted.ttl / 2 {
-            return Err(
-                "--term-before must be at most half of --ttl, because renewal starts after a third of it"
-                    .into(),
-            );
+            let text =
+                "--term-before must be at most half of --ttl, because renewal starts after a third of it";
+            return Err(Usage(text.into()));
         }
         if self.max_hold.is_some_and(|max| self.min_hold > max) {
-            return Err("--min-hold must not exceed --max-hold".into());
+            return Err(Usage("--min-hold must not exceed --max-hold".into()));
         }
         Ttl::from_duration(self.min_hold.max(TTL_MIN))
-            .map_err(|error| format!("invalid --min-hold: {error}"))?;
+            .map_err(|error| Usage(format!("invalid --min-hold: {error}")))?;
         Ok(())
     }
 }
 
 /// Has exit codes of its own, since all small ones may be the command's.
 pub(crate) async fn lock(store: &Store, args: LockArgs) -> Ended {
-    match run(store, args).await {
-        Ok(ended) => ended,
-        Err(error) => {
-            say_error(&*error);
-            Ended::With(FENCE_FAILED)
-        }
-    }
+    run(store, args)
+        .await
+        .unwrap_or_else(|error| fail(&error, FENCE_FAILED))
 }
 
 async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
@@ -155,7 +151,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
     let lease = match acquired {
         Ok(lease) => lease,
         Err(AcquireError::Held { holder }) => {
-            say_held(output, &holder);
+            say_held(output, &client, &args.names, &holder).await;
             return Ok(Ended::With(HELD));
         }
         Err(error) => return Err(error.into()),
@@ -193,7 +189,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
             let words = format!("{fence} was lost: {reason}; the command was killed");
             output.note(
                 &words,
-                &json!({"lost": true, "token": fence.token.get(), "reason": reason.to_string()}),
+                &json!({"lost": true, "name": fence.resource.to_string(), "token": fence.token.get(), "reason": reason.to_string()}),
             );
             drop(lease);
             client.settle(SETTLE).await;
