@@ -96,6 +96,7 @@ tests:
       - {series: 'reward_ledger_http_connections_max', values: 100x30}
       - {series: 'lease_quota_used{prefix="a"}', values: 80x4 81x30}
       - {series: 'lease_quota_max{prefix="a"}', values: 100x30}
+      - {series: 'lease_scripts_refused_total', values: 0x4 1x30}
     promql_expr_test:
       - *healthy
       - expr: *firing
@@ -107,6 +108,7 @@ tests:
           - {labels: '{alertname="LeaseStoreNearlyFull", limit="max-waiters-per-name"}', value: 1}
           - {labels: '{alertname="LeaseStoreNearlyFull", limit="max-request-ids"}', value: 1}
           - {labels: '{alertname="LeaseStoreQuotaNearlyFull"}', value: 1}
+          - {labels: '{alertname="LeaseStoreScriptsRefused"}', value: 1}
           - {labels: '{alertname="LeaseStoreConnectionsNearlyFull"}', value: 1}
           - {labels: '{alertname="RewardLedgerConnectionsNearlyFull"}', value: 1}
 

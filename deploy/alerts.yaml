@@ -63,6 +63,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Prefix {{ $labels.prefix }} uses over 80% of its {{ $labels.resource }} quota."
+      - alert: LeaseStoreScriptsRefused
+        expr: increase(lease_scripts_refused_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses scripts, so locks may expire under their holders. Its log has the cause."
       - alert: LeaseStoreConnectionsNearlyFull
         expr: lease_connections / lease_connections_max > 0.8
         for: 1m

@@ -26,6 +26,7 @@ final class RedissonChecks {
         new RedissonSemaphores(a, b).start(checks);
         new RedissonTokens(a, b).start(checks);
         checks.start("watchdog", this::watchdog);
+        checks.start("cut-over from Redis", name -> RedissonCutOver.check(a, name));
     }
 
     private static RedissonClient throughSentinel(Config config) {
