@@ -84,6 +84,9 @@ spec:
   replicas: 3
   # Start all pods together, because none is ready before the cluster has formed.
   podManagementPolicy: Parallel
+  # With Parallel, a rolling update restarts a pod even while another is down, which loses the quorum. Pods therefore keep
+  # their old template until they are deleted; see "Upgrade" in deploy/README.md.
+  updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app: lease-store}
   template:

@@ -130,3 +130,37 @@ fn the_alert_rules_pass_their_promtool_tests() {
         }
     }
 }
+
+#[test]
+fn the_kubernetes_upgrade_restarts_a_pod_only_while_the_others_are_ready() {
+    // `$down` is the unready pod. It recovers after three waits for it, and a deleted pod is unready.
+    const KUBECTL: &str = r#"
+        sleep() { :; }
+        kubectl() {
+            if [[ $1 == delete ]]; then
+                [[ -z $down || $down == "$3" ]] || echo "quorum lost"
+                echo "$3"; down=$3 waits=0
+            elif [[ -n $down && $* == *$down* ]]; then
+                ((++waits < 3)) && return 1
+                down=
+            fi
+        }
+    "#;
+    let text = |name| files().into_iter().find(|(found, _)| found == name).unwrap().1;
+    assert!(text("kubernetes.yaml").contains("\n  updateStrategy: {type: OnDelete}\n"));
+    let readme = text("README.md");
+    let (_, section) = readme.split_once("### Upgrade").unwrap();
+    let block = section.split("```").nth(1).unwrap().strip_prefix("bash").unwrap();
+    for down in ["", "lease-store-0", "lease-store-1", "lease-store-2"] {
+        let mut bash = Command::new("bash");
+        let output = bash
+            .env("down", down)
+            .args(["-c", &format!("{KUBECTL}{block}")])
+            .output()
+            .unwrap();
+        assert_eq!(
+            output.stdout, b"lease-store-0\nlease-store-1\nlease-store-2\n",
+            "{down}: {output:?}"
+        );
+    }
+}
