@@ -44,7 +44,7 @@ async fn work(client: FenceClient, name: String, stop: Arc<AtomicBool>) -> (u64,
 #[test]
 fn a_rolling_restart_under_load_shows_clients_no_error_and_costs_no_lease() {
     let runtime = runtime();
-    // `scripts/compat` makes this an upgrade from the first release.
+    // `scripts/compat` makes this an upgrade from each release.
     let mut trio = Trio::form_by(NODES, |trio, id| trio.spawn_as(id, trio.launch(id).old_server()));
     let endpoints: Vec<String> = trio.addresses().iter().map(ToString::to_string).collect();
     let endpoints = endpoints.join(",");
@@ -81,16 +81,31 @@ fn a_rolling_restart_under_load_shows_clients_no_error_and_costs_no_lease() {
 #[test]
 fn newer_commands_are_refused_among_older_nodes_and_served_after_their_upgrade() {
     const LOCK: &str = "LEASE.LOCK 2 a b me 60000 r1";
-    // `scripts/compat` makes node 1 the first release.
+    const NEWER: [(&str, u16); 5] = [
+        ("HSET h field 1", 3),
+        (LOCK, 4),
+        ("HGETALL h", 5),
+        ("EVAL redis.call('ltrim','l',0,0) 0", 5),
+        ("EVAL string.format('') 0", 5),
+    ];
+    // `scripts/compat` makes node 1 an earlier release, and says which state machine version that supports.
     let mut trio = Trio::form_by(NODES, |trio, id| {
         let launch = trio.launch(id);
         trio.spawn_as(id, if id == 1 { launch.old_server() } else { launch });
     });
-    if old_server_binary() != server_binary() {
-        for command in [LOCK, "HSET h field 1"] {
-            let refused = trio.client(3).say(command);
-            assert!(refused.contains("needs state machine version"), "{refused}");
-        }
+    let old_version = match std::env::var("LEASE_TEST_OLD_VERSION") {
+        Ok(version) => version.parse().unwrap(),
+        Err(_) if old_server_binary() == server_binary() => u16::MAX,
+        Err(_) => 1,
+    };
+    for (command, since) in NEWER.into_iter().filter(|(_, since)| *since > old_version) {
+        let refused = trio.client(3).say(command);
+        assert!(
+            refused.contains(&format!("needs state machine version {since}")),
+            "{refused}"
+        );
+    }
+    if old_version < 4 {
         let refused = runtime().block_on(async {
             let client = FenceClient::connect(&trio.resp(3).to_string()).await.unwrap();
             client.lease("a").shared().acquire().await.unwrap_err()
@@ -100,9 +115,11 @@ fn newer_commands_are_refused_among_older_nodes_and_served_after_their_upgrade()
     NODES.into_iter().for_each(|id| trio.wait_for_write(id));
     trio.take(1).stop();
     trio.start(1);
-    wait_until("the lock is granted", || {
-        trio.client(3).say(LOCK).contains("granted").then_some(())
-    });
+    for (command, _) in NEWER {
+        wait_until("the command is served", || {
+            (!trio.client(3).say(command).starts_with('-')).then_some(())
+        });
+    }
 }
 
 /// The first words of a node, 9, whose build speaks versions 7 to 9 of the protocol between nodes, to node 1. Their layout is for ever.
