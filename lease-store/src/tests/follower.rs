@@ -16,7 +16,6 @@ use crate::cluster::members::{Controller, Listens};
 use crate::node::error::StoreError;
 use crate::node::events::Events;
 use crate::node::forward::{Attempt, Barrier, Change, Forward, Forwarded, Outcomes};
-use crate::node::metrics::Metrics;
 use crate::node::orphans::Orphans;
 use crate::node::proposer::{Life, Proposer};
 use crate::node::reader::Reader;
@@ -125,7 +124,6 @@ async fn follower() -> LeaseStore {
         .await
         .unwrap();
     let (told, role) = watch::channel(Role::Following { leader: Some(LEADER) });
-    let metrics = Arc::new(Metrics::default());
     let (proposer, propose) = Proposer::<Tokio> {
         replica: Replica::default(),
         node: node.clone(),
@@ -137,7 +135,7 @@ async fn follower() -> LeaseStore {
             node: FOLLOWER,
             incarnation: 1,
         },
-        metrics: Arc::clone(&metrics),
+        metrics: Arc::default(),
         stalls: SharedStalls::default(),
     }
     .with_mailbox();
@@ -177,7 +175,7 @@ async fn follower() -> LeaseStore {
         waiters,
         orphans,
         events,
-        metrics,
+        metrics: Arc::default(),
         node,
         supervisor,
         controller,

@@ -222,7 +222,7 @@ impl Listener {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         tracing::debug!(client = id, %peer, "connected");
         connections::configure(&socket);
-        let connection = self.connection(id, socket, (peer, local), facts.clone(), store.clone());
+        let connection = self.connection(id, socket, (peer, local), (facts.clone(), store.clone()));
         let stop = facts.sentinel.disconnect();
         let tls = self.config.tls.clone();
         let served = async move {
@@ -240,8 +240,7 @@ impl Listener {
         id: u64,
         socket: TcpStream,
         (peer, local): (SocketAddr, SocketAddr),
-        facts: Facts,
-        store: LeaseStore,
+        (facts, store): (Facts, LeaseStore),
     ) -> Connection {
         let max_value = self.config.max_value;
         let session = Session::new(id, self.config.databases, self.config.accounts.clone());
