@@ -1,7 +1,8 @@
 //! Reversals and voids.
 
 use axum::extract::State as Shared;
-use axum::http::StatusCode;
+use axum::http::header::USER_AGENT;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -83,10 +84,18 @@ struct ReversalsRequest {
     after: Option<json::Cursor>,
 }
 
-/// A null is usually a variable that was not set, and ignoring it would select more claims.
-fn read_filter(Raw(filter): Raw) -> Result<ClaimFilter, BadField> {
+/// The number of fields in the filter that an older `reward-ledger reverse` sends.
+const OLDER_FILTER_FIELDS: usize = 10;
+
+/// A null is usually a variable that was not set, and ignoring it would select more claims. The exception is the request
+/// of an older `reward-ledger reverse`, which has no `User-Agent`, and has every field, with null for an omitted option.
+fn read_filter(Raw(filter): Raw, may_be_older: bool) -> Result<ClaimFilter, BadField> {
+    let is_older = may_be_older
+        && filter
+            .as_object()
+            .is_some_and(|it| it.len() == OLDER_FILTER_FIELDS);
     let fields = Fields::of(filter).map_err(|bad| BadField::new("filter", bad.problem))?;
-    let filter = match fields.first_null() {
+    let filter = match fields.first_null().filter(|_| !is_older) {
         Some(field) => Err(BadField::new(
             field,
             "must not be null; omit it to match any value",
@@ -108,14 +117,16 @@ fn read_filter(Raw(filter): Raw) -> Result<ClaimFilter, BadField> {
 pub(super) async fn reverse(
     Shared(state): Shared<State>,
     Params(params): Params,
+    headers: HeaderMap,
     Json(body): Json,
 ) -> Result<Response, Problem> {
     // Ignoring `?dry_run=true` or `?player_id=42` would reverse more than was meant.
     params.end()?;
     let has_expect = body.has("expect");
+    let may_be_older = !headers.contains_key(USER_AGENT) && body.has("dry_run") && body.has("after");
     let request: ReversalsRequest = body.read()?;
     let logged = request.filter.0.to_string();
-    let filter = read_filter(request.filter)?;
+    let filter = read_filter(request.filter, may_be_older)?;
     filter
         .check_for_reversal(state.ledger.now())
         .map_err(|it| BadField::new(it.what(), it.to_string()).within("filter"))?;

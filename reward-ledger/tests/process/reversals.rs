@@ -89,6 +89,40 @@ async fn no_null_or_unusable_value_widens_a_reversal() {
 }
 
 #[tokio::test]
+async fn the_reversal_of_an_older_command_line_is_accepted_with_its_nulls() {
+    on_each_service(|service, run| {
+        assert_eq!((claim(service, 1, "s34:a").0, claim(service, 2, "s34:a").0), (201, 201));
+        let older = json!({
+            "after": null, "dry_run": false, "reason": "bug",
+            "filter": {
+                "fence_token": null, "from_ms": null, "item": null, "player_id": "1", "resource": null,
+                "resource_hex": null, "reward_event_id": null, "reward_event_prefix": null, "source_key": null,
+                "to_ms": null,
+            },
+        });
+        let status = |headers: &str, body: &Value| {
+            service.ask("POST", "/v1/reversals", headers, &body.to_string()).unwrap().0
+        };
+        assert_eq!(status("user-agent: Java-http-client/21\r\n", &older), 400);
+        for (object, field) in [("", "after"), ("", "dry_run"), ("/filter", "item")] {
+            let mut body = older.clone();
+            body.pointer_mut(object).unwrap().as_object_mut().unwrap().remove(field);
+            assert_eq!(status("", &body), 400, "without {field}");
+        }
+        for (field, value) in [("player_id", Value::Null), ("from_ms", json!("1798000000"))] {
+            let mut body = older.clone();
+            body["filter"][field] = value;
+            assert_eq!(status("", &body), 400, "{body}");
+        }
+        done(&run("audit"), "0 reversals");
+        assert_eq!(status("", &older), 200);
+        done(&run("totals 1"), "500 reversed");
+        done(&run("totals 2"), " 0 reversed");
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_reversal_refuses_a_time_that_is_not_in_milliseconds() {
     on_each_backend(|run| {
         done(&run(&gold("1", "a")), "applied");
