@@ -11,12 +11,10 @@ use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::event_id::RewardEventId;
 use crate::ledger::ClaimFilter;
 use crate::store::ClaimRecord;
-use crate::types::{ClaimField, PlayerId, Receipt, UnixMillis};
+use crate::types::{ClaimField, PlayerId, Receipt};
 
 /// Rows whose players' claims are all read. A spreadsheet damages a whole column, so a sample of a larger file finds it.
 const SAMPLE_ROWS_MAX: usize = 2_000;
-/// Claims that are at most this far apart are read in one search.
-const GAP_MS_MAX: u64 = 1_000;
 
 /// Passes each claim that matches one of the filters to `take`.
 async fn search<P: Payer>(
@@ -105,21 +103,11 @@ impl PayoutRow {
 
 impl Payout {
     /// Notes the replayed rows whose claims have been reversed.
-    pub(super) async fn find_reversed<P: Payer>(&mut self, payer: &P) -> Result<(), P::Error> {
-        let receipts = self.rows.iter().filter_map(|row| row.outcome()?.receipt());
-        let times = Vec::from_iter(BTreeSet::from_iter(receipts.map(Receipt::recorded_at)));
-        let runs = times.chunk_by(|one: &UnixMillis, next| next.get() - one.get() <= GAP_MS_MAX);
-        let filters =
-            runs.map(|run| filter(|it| (it.from, it.to) = (run.first().copied(), run.last().copied())));
-        let (filters, mut reversed) = (filters.collect(), HashMap::new());
-        search(payer, filters, |record| {
-            reversed.extend(record.reversal.map(|it| (record.receipt.claim_id(), it.reason)));
-        })
-        .await?;
+    pub(super) fn note_reversed(&mut self) {
         let (mut count, mut first) = (0, None);
         for row in &mut self.rows {
-            if let Some(reason) = row.claim_id().and_then(|id| reversed.get(&id)) {
-                row.note = Some(format!("reversed since it was paid: {reason}"));
+            if let Some(reversal) = row.outcome().and_then(ClaimOutcome::reversal) {
+                row.note = Some(format!("reversed since it was paid: {}", reversal.reason));
                 count += 1;
                 first.get_or_insert(row.number);
             }
@@ -130,7 +118,6 @@ impl Payout {
                  so use a new event id to reissue them"
             )
         }));
-        Ok(())
     }
 
     /// Refuses the unpaid rows that the ledger has paid under ids which a spreadsheet would turn into theirs.

@@ -242,7 +242,7 @@ impl Payout {
             progress(done);
         }
         self.warnings.truncate(self.file_warnings);
-        self.find_reversed(payer).await?;
+        self.note_reversed();
         self.find_damaged(payer, fence).await
     }
 
