@@ -26,6 +26,17 @@ struct ReversalResult {
     left_in_bundle: Vec<json::Receipt>,
 }
 
+/// Reads a request about one event. Ignoring one of these query parameters would take back more than was meant.
+fn read_one(path: Fields, params: &Fields, body: Fields) -> Result<(ClaimPath, ReasonRequest), BadField> {
+    match ["dry_run", "item", "amount"]
+        .into_iter()
+        .find(|name| params.has(name))
+    {
+        Some(name) => Err(BadField::new(name, "is not supported by this route")),
+        None => Ok((path.read()?, body.read()?)),
+    }
+}
+
 /// Reverse a grant, or one item of a bundle, at most once
 #[utoipa::path(
     post, path = "/v1/claims/{player_id}/{reward_event_id}/reversal", operation_id = "reverseClaim",
@@ -39,9 +50,10 @@ struct ReversalResult {
 pub(super) async fn reverse_one(
     Shared(state): Shared<State>,
     Path(path): Path,
+    Params(params): Params,
     Json(body): Json,
 ) -> Result<Response, Problem> {
-    let (key, ReasonRequest { reason }): (ClaimPath, _) = (path.read()?, body.read()?);
+    let (key, ReasonRequest { reason }) = read_one(path, &params, body)?;
     let filter = ClaimFilter {
         player: Some(key.player_id.0),
         event: Some(key.reward_event_id.0),
@@ -168,9 +180,10 @@ pub(super) async fn reverse(
 pub(super) async fn void(
     Shared(state): Shared<State>,
     Path(path): Path,
+    Params(params): Params,
     Json(body): Json,
 ) -> Result<Response, Problem> {
-    let (key, ReasonRequest { reason }): (ClaimPath, _) = (path.read()?, body.read()?);
+    let (key, ReasonRequest { reason }) = read_one(path, &params, body)?;
     let outcome = state
         .ledger
         .void(key.player_id.0, &key.reward_event_id.0, reason.0)

@@ -79,6 +79,10 @@ async fn no_null_or_unusable_value_widens_a_reversal() {
             assert_eq!(reverse("/v1/reversals", filter).0, 400);
         }
         assert_eq!(reverse("/v1/reversals?dry_run=true", json!({ "item": "gold" })).0, 400);
+        for route in ["reversal?dry_run=true", "reversal?amount=1", "void?dry_run=true", "void?item=gems"] {
+            let path = format!("/v1/claims/1/s34:a/{route}");
+            assert_eq!(post(service, &path, &json!({ "reason": "bug" })).0, 400, "{route}");
+        }
         let unset = json!({ "filter": { "item": "gold" }, "reason": "bug", "expect": null });
         assert_eq!(post(service, "/v1/reversals", &unset).0, 400);
         done(&run("totals 1"), "0 reversed");
