@@ -5,7 +5,7 @@ use axum::http::header::USER_AGENT;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
 use super::State;
@@ -96,18 +96,13 @@ struct ReversalsRequest {
     after: Option<json::Cursor>,
 }
 
-/// The number of fields in the filter that an older `reward-ledger reverse` sends.
+/// The number of fields in the filter that an older `reward-ledger reverse` sends, with null for each omitted option.
 const OLDER_FILTER_FIELDS: usize = 10;
 
-/// A null is usually a variable that was not set, and ignoring it would select more claims. The exception is the request
-/// of an older `reward-ledger reverse`, which has no `User-Agent`, and has every field, with null for an omitted option.
-fn read_filter(Raw(filter): Raw, may_be_older: bool) -> Result<ClaimFilter, BadField> {
-    let is_older = may_be_older
-        && filter
-            .as_object()
-            .is_some_and(|it| it.len() == OLDER_FILTER_FIELDS);
+/// A null is usually a variable that was not set, and ignoring it would select more claims.
+fn read_filter(filter: Value) -> Result<ClaimFilter, BadField> {
     let fields = Fields::of(filter).map_err(|bad| BadField::new("filter", bad.problem))?;
-    let filter = match fields.first_null().filter(|_| !is_older) {
+    let filter = match fields.first_null() {
         Some(field) => Err(BadField::new(
             field,
             "must not be null; omit it to match any value",
@@ -135,10 +130,15 @@ pub(super) async fn reverse(
     // Ignoring `?dry_run=true` or `?player_id=42` would reverse more than was meant.
     params.end()?;
     let has_expect = body.has("expect");
+    // An older command line sends every field, and no `User-Agent`.
     let may_be_older = !headers.contains_key(USER_AGENT) && body.has("dry_run") && body.has("after");
     let request: ReversalsRequest = body.read()?;
-    let logged = request.filter.0.to_string();
-    let filter = read_filter(request.filter, may_be_older)?;
+    let Raw(mut filter) = request.filter;
+    if may_be_older && filter.as_object().map(Map::len) == Some(OLDER_FILTER_FIELDS) {
+        filter = json::without_nulls(filter);
+    }
+    let logged = filter.to_string();
+    let filter = read_filter(filter)?;
     filter
         .check_for_reversal(state.ledger.now())
         .map_err(|it| BadField::new(it.what(), it.to_string()).within("filter"))?;
