@@ -22,6 +22,8 @@ mod outbox_tests;
 mod payments;
 mod payouts;
 mod problem;
+#[cfg(test)]
+mod query_tests;
 mod request;
 mod reversals;
 mod roles;

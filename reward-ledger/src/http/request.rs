@@ -1,7 +1,7 @@
 //! What every request passes: a bound on how many there are, a bound on its time, its body as fields.
 
 use axum::body::{Body, Bytes, to_bytes};
-use axum::extract::{FromRequest, Request, State as Shared};
+use axum::extract::{FromRequest, Query, Request, State as Shared};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
@@ -53,9 +53,22 @@ pub(super) async fn buffered(request: Request) -> Result<Request, Problem> {
     Ok(Request::from_parts(parts, Body::from(bytes)))
 }
 
-/// Ends a request that takes too long.
+/// Refuses a write with `dry_run`, in any spelling, in its query. Ignoring it would make the change.
+fn refuse_dry_run(request: &Request) -> Result<(), BadField> {
+    let Query::<Vec<(String, String)>>(pairs) = Query::try_from_uri(request.uri()).unwrap_or_default();
+    let is_dry_run = |name: &str| name.replace(['_', '-'], "").eq_ignore_ascii_case("dryrun");
+    match pairs.iter().find(|(name, _)| is_dry_run(name)) {
+        Some((name, _)) if !request.method().is_safe() => {
+            Err(BadField::new(name, "is not a query parameter of this route"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Ends a request that takes too long. No route with this limit has a `dry_run` query parameter.
 pub(super) async fn in_time(request: Request, next: Next) -> Result<Response, Problem> {
     let request = buffered(request).await?;
+    refuse_dry_run(&request)?;
     match tokio::time::timeout(REQUEST_TIMEOUT, next.run(request)).await {
         Ok(response) => Ok(response),
         Err(_) => Err(Problem::new(
@@ -137,27 +150,32 @@ impl<S: Send + Sync> axum::extract::FromRequestParts<S> for Params {
 
     async fn from_request_parts(parts: &mut axum::http::request::Parts, state: &S) -> Result<Self, Problem> {
         type Pairs = Vec<(String, String)>;
-        let pairs = axum::extract::Query::<Pairs>::from_request_parts(parts, state).await;
-        let axum::extract::Query(pairs) = pairs.map_err(|error| BadField::new("query", error.body_text()))?;
+        let pairs = Query::<Pairs>::from_request_parts(parts, state).await;
+        let Query(pairs) = pairs.map_err(|error| BadField::new("query", error.body_text()))?;
         Ok(Self(Fields::of_pairs(pairs)?))
     }
 }
 
 /// The parameters in the path, as fields. Clients and proxies rewrite some segments, such as `..`, so a segment `-` stands
-/// for the query parameter of the same name, if there is one.
-pub(super) struct Path(pub(super) Fields);
+/// for the query parameter of the same name, if there is one. `IS_STRICT` refuses every other query parameter.
+pub(super) struct Path<const IS_STRICT: bool = false>(pub(super) Fields);
 
-impl<S: Send + Sync> axum::extract::FromRequestParts<S> for Path {
+impl<S: Send + Sync, const IS_STRICT: bool> axum::extract::FromRequestParts<S> for Path<IS_STRICT> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut axum::http::request::Parts, state: &S) -> Result<Self, Problem> {
         let pairs = axum::extract::Path::from_request_parts(parts, state).await;
         let axum::extract::Path::<Vec<(String, String)>>(mut pairs) =
             pairs.map_err(|error| BadField::new("path", error.body_text()))?;
-        for (name, value) in pairs.iter_mut().filter(|(_, value)| value == "-") {
+        if IS_STRICT || pairs.iter().any(|(_, value)| value == "-") {
             let Params(mut params) = Params::from_request_parts(parts, state).await?;
-            if let Some(given) = params.get(name)? {
-                *value = given;
+            for (name, value) in pairs.iter_mut().filter(|(_, value)| value == "-") {
+                if let Some(given) = params.get(name)? {
+                    *value = given;
+                }
+            }
+            if IS_STRICT {
+                params.end()?;
             }
         }
         Ok(Self(Fields::of_pairs(pairs)?))

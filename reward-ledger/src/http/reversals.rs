@@ -26,17 +26,6 @@ struct ReversalResult {
     left_in_bundle: Vec<json::Receipt>,
 }
 
-/// Reads a request about one event. Ignoring one of these query parameters would take back more than was meant.
-fn read_one(path: Fields, params: &Fields, body: Fields) -> Result<(ClaimPath, ReasonRequest), BadField> {
-    match ["dry_run", "item", "amount"]
-        .into_iter()
-        .find(|name| params.has(name))
-    {
-        Some(name) => Err(BadField::new(name, "is not supported by this route")),
-        None => Ok((path.read()?, body.read()?)),
-    }
-}
-
 /// Reverse a grant, or one item of a bundle, at most once
 #[utoipa::path(
     post, path = "/v1/claims/{player_id}/{reward_event_id}/reversal", operation_id = "reverseClaim",
@@ -49,11 +38,10 @@ fn read_one(path: Fields, params: &Fields, body: Fields) -> Result<(ClaimPath, R
 )]
 pub(super) async fn reverse_one(
     Shared(state): Shared<State>,
-    Path(path): Path,
-    Params(params): Params,
+    Path(path): Path<true>,
     Json(body): Json,
 ) -> Result<Response, Problem> {
-    let (key, ReasonRequest { reason }) = read_one(path, &params, body)?;
+    let (key, ReasonRequest { reason }): (ClaimPath, _) = (path.read()?, body.read()?);
     let filter = ClaimFilter {
         player: Some(key.player_id.0),
         event: Some(key.reward_event_id.0),
@@ -105,7 +93,7 @@ fn read_filter(filter: Value) -> Result<ClaimFilter, BadField> {
     let filter = match fields.first_null() {
         Some(field) => Err(BadField::new(
             field,
-            "must not be null; omit it to match any value",
+            "must not be null; set it to the value that the claims must have",
         )),
         None => fields.read().and_then(json::ClaimFilter::checked),
     };
@@ -129,7 +117,7 @@ pub(super) async fn reverse(
 ) -> Result<Response, Problem> {
     // Ignoring `?dry_run=true` or `?player_id=42` would reverse more than was meant.
     params.end()?;
-    let has_expect = body.has("expect");
+    let (has_expect, has_dry_run) = (body.has("expect"), body.has("dry_run"));
     // An older command line sends every field, and no `User-Agent`.
     let may_be_older = !headers.contains_key(USER_AGENT) && body.has("dry_run") && body.has("after");
     let request: ReversalsRequest = body.read()?;
@@ -144,6 +132,7 @@ pub(super) async fn reverse(
         .map_err(|it| BadField::new(it.what(), it.to_string()).within("filter"))?;
     let reason = match (request.dry_run, request.reason) {
         (Some(true), _) => None,
+        (None, _) if has_dry_run => return Err(BadField::new("dry_run", "must be true or false").into()),
         (_, Some(reason)) => Some(reason.0),
         (_, None) => return Err(BadField::new("reason", "is required unless dry_run is true").into()),
     };
@@ -179,11 +168,10 @@ pub(super) async fn reverse(
 )]
 pub(super) async fn void(
     Shared(state): Shared<State>,
-    Path(path): Path,
-    Params(params): Params,
+    Path(path): Path<true>,
     Json(body): Json,
 ) -> Result<Response, Problem> {
-    let (key, ReasonRequest { reason }) = read_one(path, &params, body)?;
+    let (key, ReasonRequest { reason }): (ClaimPath, _) = (path.read()?, body.read()?);
     let outcome = state
         .ledger
         .void(key.player_id.0, &key.reward_event_id.0, reason.0)
