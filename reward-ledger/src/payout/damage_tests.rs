@@ -56,6 +56,7 @@ fn marked_text_is_read_in_every_column() {
         ("'1,'s34,'gold,'500", "1 s34 gold 500"),
         (r#"1,="1.5E+3",="'tis",5"#, "1 1.5E+3 'tis 5"),
         ("1,5E3,'Tis the season,5", "1 5E3 'Tis the season 5"),
+        ("1,a=b#2,sword#1/2,5", "1 a=b#2 sword#1/2 5"),
         ("1,#1,#GOLD,５", "1 #1 #GOLD 5"),
     ] {
         assert_eq!(read(format!("{HEADER}\n{row}\n")), expected);
@@ -84,6 +85,18 @@ fn an_error_value_is_refused_in_every_column() {
             assert!(problem.starts_with(&expected), "{problem}");
         }
     }
+}
+
+fn assert_suspect(rows: &str, expected: &str) {
+    let file = format!("{HEADER},note\n{rows}\n");
+    assert!(read(&file).starts_with(expected), "{}", read(&file));
+    let allowed = Payout::read(file.as_bytes(), &options(|it| it.allow_suspect_cells = true)).unwrap();
+    assert!(
+        allowed
+            .warnings
+            .iter()
+            .any(|warning| warning.starts_with(expected))
+    );
 }
 
 #[test]
@@ -129,6 +142,21 @@ fn a_suspect_cell_is_refused_unless_it_is_allowed() {
             "1,e,a,5\n2,e,a,7\nYhteensa,e,a,12",
             "row 4: player_id \"Yhteensa\": looks like",
         ),
+        ("20,e,=A1,5", "row 2: item \"=A1\": is a formula"),
+        (
+            "20,s34-#N/A,gold,5",
+            "row 2: reward_event_id \"s34-#N/A\": is a formula or",
+        ),
+        ("20,e,a#REF!:b,5", "row 2: item \"a#REF!:b\": is a formula or"),
+        ("20,e,a-Err:502,5", "row 2: item \"a-Err:502\": is a formula or"),
+        (
+            "1,e,a,5\nAverage,e,a,6",
+            "row 3: player_id \"Average\": looks like",
+        ),
+        (
+            "21,e,gold,12,500\n22,e,gold,5,7",
+            "row 2: amount \"12,500\": may be one number",
+        ),
         ("2,e,gold,12,500", "row 2: amount \"12,500\": may be one number"),
         (
             "1,e,gold,5,first\n2,e,gold,1,000.00",
@@ -139,15 +167,7 @@ fn a_suspect_cell_is_refused_unless_it_is_allowed() {
             "row 4: amount \"2,500\": may be one number",
         ),
     ] {
-        let file = format!("{HEADER},note\n{rows}\n");
-        assert!(read(&file).starts_with(expected), "{}", read(&file));
-        let allowed = Payout::read(file.as_bytes(), &options(|it| it.allow_suspect_cells = true)).unwrap();
-        assert!(
-            allowed
-                .warnings
-                .iter()
-                .any(|warning| warning.starts_with(expected))
-        );
+        assert_suspect(rows, expected);
     }
 }
 
@@ -313,7 +333,10 @@ async fn a_row_that_was_paid_before_its_ids_were_damaged_is_refused() {
         ("1,fête", "1,f√™te"),
         ("1,fête", "1,fкte"),
         ("1,łódź-1", "1,?ód?-1"),
-        ("1,\"=\"\"=\"\"\"\"s34\"\"\"\"\"\"\"", "1,=\"s34\""),
+        ("1,-0", "1,0"),
+        ("1,1.10", "1,1-Oct"),
+        ("1,1.10", "1,01.Okt"),
+        ("1,2026-12-25T10:00:00", "1,2026-12-25T10:00"),
         ("76561198000000001,e", "76561198000000000,e"),
         ("76561198000000071,e", "76561198000000100,e"),
         ("76561198000000001,0042", "76561198000000000,42"),
@@ -346,6 +369,9 @@ async fn different_ids_that_are_close_are_paid() {
         ("1,12/25/2025", "1,12/25/2026"),
         ("1,2026-10", "1,2026-10-01"),
         ("1,1-2", "1,2-1"),
+        ("1,1.2", "1,2.1"),
+        ("1,1-Jan", "1,1-Oct"),
+        ("1,2026-12-25T10:11:00", "1,2026-12-25T11:10:00"),
         ("1,추석-2026", "1,설날-2026"),
         ("1,0042", "1,0042,a,5\n1,42"),
         ("76561198000000001,e", "76561198000000000,f"),
@@ -401,4 +427,37 @@ async fn one_damaged_row_is_found_in_a_file_that_is_only_sampled() {
     let payout = pay(&ledger, &format!("{rows}1,42,a,5")).await;
     assert_eq!(Vec::from_iter(payout.refused().map(|row| row.number)), [5_000]);
     assert!(payout.warnings[0].contains("a sample of the rows"));
+}
+
+#[test]
+fn weak_signs_of_a_summary_or_a_split_amount_get_a_warning() {
+    let warns = |rows: &str, start: &str| {
+        let payout = Payout::read(format!("{HEADER},순위\n{rows}").as_bytes(), &options(|_| {}));
+        payout.unwrap().warnings.iter().any(|it| it.starts_with(start))
+    };
+    assert!(warns(
+        "1,e,a,5\n2,e,a,7\nMittel,e,a,6",
+        "row 4: player_id \"Mittel\""
+    ));
+    assert!(!warns("1,e,a,5\nann,e,a,7\n2,e,a,6", "row"));
+    assert!(warns("1,e,a,12,500\n2,e,a,5,7", "row 2: amount \"12,500\""));
+}
+
+#[tokio::test]
+async fn a_row_that_was_paid_with_its_marks_is_never_paid_again() {
+    let lenient = options(|it| it.allow_suspect_cells = true);
+    for id in ["0042", "s34", "2026.10", "2000000812345671"] {
+        let ledger = Ledger::open(MemoryStore::new());
+        // The claim of a similar id must not hide the one with the marks.
+        for paid in ["42".to_owned(), format!(r#"="=""{id}""""#)] {
+            let first = pay_with(&ledger, format!("{HEADER}\n1,{paid},a,5").as_bytes(), &lenient).await;
+            assert_eq!(results(&first), ["applied"]);
+        }
+        let file = format!("{HEADER}\n1,=\"{id}\",a,5");
+        for options in [&PayoutOptions::default(), &lenient] {
+            let again = pay_with(&ledger, file.as_bytes(), options).await;
+            assert_eq!(results(&again), ["conflict"], "{id}");
+            assert!(again.rows[0].detail().ends_with("so remove the row"));
+        }
+    }
 }

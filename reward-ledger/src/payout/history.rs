@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use lease_core::Fence;
 
-use super::cells::{AS_TEXT, problem};
+use super::cells::{AS_TEXT, problem, unmarked};
 use super::likeness::{self, Reading};
 use super::{InvalidPayout, Payer, Payout, PayoutRow};
 use crate::core::{ClaimOutcome, ConflictSubject};
@@ -95,6 +95,11 @@ impl PayoutRow {
         self.has_marked_event || !id.is_ascii() || id.contains('?') || likeness::is_converted(id)
     }
 
+    /// Whether `paid` is this row with the marks of text in its event id, as an earlier release paid `="0042"`.
+    fn was_paid_as(&self, paid: &Receipt) -> bool {
+        self.player.is(paid.player()) && unmarked(paid.event().as_str()) == self.event.as_str()
+    }
+
     /// Whether this row may be `paid` again, given that their ids share a reading.
     fn resembles(&self, paid: &Receipt) -> bool {
         self.event == *paid.event() || !likeness::are_distinct(self.event.as_str(), paid.event().as_str())
@@ -146,8 +151,9 @@ impl Payout {
                 return;
             }
             for at in rows_like(&index, paid) {
-                let is_first = twins.get(&at).is_none_or(|twin| twin.reversal.is_some());
-                if is_first && self.rows.get(at).is_some_and(|row| row.resembles(paid)) {
+                let Some(row) = self.rows.get(at) else { continue };
+                let is_weak = |twin: &ClaimRecord| twin.reversal.is_some() && !row.was_paid_as(&twin.receipt);
+                if row.was_paid_as(paid) || (twins.get(&at).is_none_or(is_weak) && row.resembles(paid)) {
                     twins.insert(at, record.clone());
                 }
             }
@@ -237,12 +243,16 @@ impl Payout {
                 event.as_str(),
             );
             let note = problem(column, &cell, why);
-            if is_intact || self.allows_suspects {
+            let is_paid = row.was_paid_as(&paid);
+            if !is_paid && (is_intact || self.allows_suspects) {
                 accepted.note(format!("row {}: {note}", row.number));
             } else {
-                row.note = Some(format!(
-                    "{note}; {AS_TEXT}, or pass --allow-suspect-cells if it is correct"
-                ));
+                row.note = Some(match is_paid {
+                    true => format!("{note}; that claim paid this row, so remove the row"),
+                    false => {
+                        format!("{note}; {AS_TEXT}, or pass --allow-suspect-cells to pay this row as well")
+                    }
+                });
                 row.outcome = Some(ClaimOutcome::Conflict {
                     subject: ConflictSubject::Event,
                     fields: vec![field],

@@ -58,7 +58,14 @@ pub(super) fn readings(id: &str) -> Vec<Reading> {
     readings.extend(numbers(&text));
     if let Some((parts, shape)) = date(&text) {
         // A spreadsheet adds the current year to `1/2`.
-        let without_year = parts.get(..2).filter(|_| shape.starts_with("9/9/"));
+        let without_year = parts
+            .get(..2)
+            .filter(|_| shape.starts_with("9/9/") && parts.len() == 3);
+        // Where dates are written with periods, `1.10` becomes `1-Oct`.
+        if let ([day, month], "9-M" | "9.M") = (parts.as_slice(), shape.as_str()) {
+            readings.extend(numbers(&format!("{day}.{month}")));
+            readings.extend(numbers(&format!("{day}.{month:02}")));
+        }
         for mut parts in without_year.map(<[u16]>::to_vec).into_iter().chain([parts]) {
             parts.sort_unstable();
             readings.push(Reading::Date(parts));
@@ -94,7 +101,8 @@ pub(super) fn numbers(text: &str) -> Vec<Reading> {
         let digits = bare.trim_start_matches('0');
         forms.push(format!("{digits:0<width$.EXACT_DIGITS$}", width = digits.len()));
     }
-    let sign = if text.starts_with(['-', '(']) { "-" } else { "" };
+    let is_negative = text.starts_with(['-', '(']) && bare.contains(|c| matches!(c, '1'..='9'));
+    let sign = if is_negative { "-" } else { "" };
     let unit = String::from_iter(unsigned.matches(['$', '%']));
     let values = forms.iter().filter_map(|form| form.parse::<f64>().ok());
     let values = values.filter(|value| value.is_finite());
@@ -116,9 +124,15 @@ fn date(text: &str) -> Option<(Vec<u16>, String)> {
     let kind = |byte: &u8| (byte.is_ascii_digit(), byte.is_ascii_alphabetic());
     for run in text.as_bytes().chunk_by(|one, next| kind(one) == kind(next)) {
         let run = str::from_utf8(run).ok()?.to_ascii_lowercase();
-        let month = || (1..).zip(MONTHS).find(|(_, name)| name.starts_with(&run));
+        let german = [(3, "mrz"), (5, "mai"), (10, "okt"), (12, "dez")];
+        let month = || {
+            (1..)
+                .zip(MONTHS)
+                .chain(german)
+                .find(|(_, name)| name.starts_with(&run))
+        };
         let (part, symbol) = match run.len() {
-            1 if "-/.:".contains(&run) => (None, run.as_str()),
+            1 if "-/.:t".contains(&run) => (None, run.as_str()),
             1 | 2 => (Some(run.parse().ok().filter(|_| is_digits(&run))?), "9"),
             4 if is_digits(&run) => (Some(run.parse::<u16>().ok()? % 100), "Y"),
             _ => (Some(month()?.0), "M"),
@@ -126,7 +140,7 @@ fn date(text: &str) -> Option<(Vec<u16>, String)> {
         parts.extend(part);
         shape.push_str(symbol);
     }
-    matches!(parts.len(), 2 | 3).then_some((parts, shape))
+    matches!((parts.len(), shape.contains('t')), (2 | 3, false) | (5 | 6, true)).then_some((parts, shape))
 }
 
 /// The number that an ISO date becomes in a cell without a date format.

@@ -107,7 +107,7 @@ impl Payout {
         let ignored = ignored.filter(|(at, name)| !header.places.contains(&Some(*at)) && !name.is_empty());
         let mut warnings = Vec::from_iter(ignored.map(|(_, name)| format!("the column {name:?} is ignored")));
         let mut suspect = suspects.finish(&mut warnings);
-        suspect.append(split.finish(&header));
+        suspect.append(split.finish(&header, &mut warnings));
         if options.allow_suspect_cells {
             warnings.extend(suspect.lines());
         } else {

@@ -8,6 +8,8 @@ use super::sheet::{Header, Record, trimmed};
 const NUMERIC: [&str; 9] = [
     "id", "item", "rank", "level", "score", "points", "count", "number", "position",
 ];
+/// Parts of the names of columns that hold text.
+const TEXTUAL: [&str; 6] = ["note", "comment", "memo", "reason", "remark", "description"];
 
 /// Refuses a record that has cells outside the header's columns, or that contains several rows.
 pub(super) fn check(record: &Record<'_>, header: &Header) -> Result<(), String> {
@@ -75,17 +77,17 @@ impl SplitAmounts {
         }
     }
 
-    /// The suspect rows, unless the column's name or its other rows show that it holds numbers of its own.
-    pub(super) fn finish(self, header: &Header) -> InvalidPayout {
+    /// The suspect rows, unless the column holds numbers. If only its other rows suggest that, they become warnings.
+    pub(super) fn finish(self, header: &Header, warnings: &mut Vec<String>) -> InvalidPayout {
         let next = header.amount() + 1;
         let is_needed = |at| header.places.contains(&Some(at));
         let name = trimmed(header.names.get(next).unwrap_or_default()).to_lowercase();
         let is_named = is_needed(next) || NUMERIC.iter().any(|ending| name.ends_with(ending));
         // Without an optional column to fill, a split amount makes its row too long.
-        let is_numeric = (next..header.names.len()).all(is_needed)
-            || (is_named && self.words == 0)
-            || self.numbers > self.words + self.blanks;
-        if is_numeric {
+        if (next..header.names.len()).all(is_needed) || (is_named && self.words == 0) {
+            InvalidPayout::default()
+        } else if self.numbers > self.words + self.blanks && !TEXTUAL.iter().any(|part| name.contains(part)) {
+            warnings.extend(self.found.lines());
             InvalidPayout::default()
         } else {
             self.found

@@ -10,7 +10,8 @@ use super::{InvalidPayout, PayoutRow};
 /// With this many trailing zeros, ids that were not rounded are taken for rounded once in a million files.
 const ROUNDED_DIGITS_MIN: usize = 6;
 /// What stands in the player's column of a row that is no player's.
-const LABELS: [&str; 14] = [
+const LABELS: [&str; 15] = [
+    "average",
     "total",
     "totals",
     "subtotal",
@@ -39,6 +40,8 @@ pub(super) struct Suspects {
     sum: i128,
     /// The number of other rows.
     names: usize,
+    /// A warning about the first of those, if rows with a digit precede it and none follows.
+    footer: Option<String>,
 }
 
 impl Suspects {
@@ -62,7 +65,7 @@ impl Suspects {
             ("item", item, damage(item, row.item.as_str(), misread_as)),
         ];
         for (column, cell, why) in doubts {
-            if let Some(why) = why {
+            if let Some(why) = why.or_else(|| formula(cell)) {
                 self.found
                     .note(format!("row {number}: {}", problem(column, cell, why)));
             }
@@ -75,9 +78,14 @@ impl Suspects {
         let Some(name) = row.player.text().filter(|id| !id.contains(char::is_numeric)) else {
             self.rows += 1;
             self.sum += amount;
+            self.footer = None;
             return None;
         };
         self.names += 1;
+        if self.names == 1 && self.rows > 0 {
+            let why = "has no digit, unlike every player above it; check that the row is not a summary";
+            self.footer = Some(format!("row {}: player_id {name:?} {why}", row.number));
+        }
         let label = name.to_lowercase().replace(|c: char| !c.is_alphabetic(), "");
         let is_sum = self.names == 1 && self.rows > 1 && amount == self.sum;
         (is_sum || LABELS.contains(&label.as_str())).then(|| {
@@ -100,8 +108,19 @@ impl Suspects {
                 ));
             }
         }
+        warnings.extend(self.footer);
         self.found
     }
+}
+
+/// Why a cell is probably a formula, or text that was joined with a formula's error value.
+fn formula(cell: &str) -> Option<String> {
+    let text = cells::unmarked(cell);
+    let starts = text.match_indices(['#', 'E', 'F']);
+    let rests = starts.filter_map(|(at, _)| text.get(at..));
+    let mut parts = rests.flat_map(|rest| rest.split(['-', '_', ':', '.', ' ']).take(1).chain([rest]));
+    ((cell.starts_with('=') && text == cell) || parts.any(cells::is_error))
+        .then(|| "is a formula or contains an error value; save the formula's correct result".to_owned())
 }
 
 /// Why an event id or item, read as `text` from `cell`, is probably not what its author wrote.

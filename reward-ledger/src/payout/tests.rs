@@ -214,7 +214,7 @@ async fn a_run_that_loses_its_lease_stops_and_the_next_pays_the_rest() {
 #[test]
 fn results_contain_no_formula() {
     let mut out = Vec::new();
-    read(format!("{HEADER}-7,=1+1,@SUM(A1);+2,5\n"))
+    read(format!("{HEADER}-7,=\"=1+1\",@SUM(A1);+2,5\n"))
         .unwrap()
         .write_results(&mut out)
         .unwrap();
