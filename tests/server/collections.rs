@@ -322,7 +322,7 @@ fn a_push_makes_one_of_many_waiters_write_and_a_long_list_reaches_them_all() {
         assert_eq!(node.client().say("RPUSH queue x"), ":1");
         wait_for_waiters(WAITERS - pushed);
     }
-    // Waiters whose first attempt was still under way may have joined in.
+    // Waiters whose first attempt was still in flight may have joined in.
     assert!(proposed() - before < 500.0, "{} commands", proposed() - before);
     node.client()
         .call(&format!("RPUSH queue{}", " x".repeat(WAITERS - 20)));

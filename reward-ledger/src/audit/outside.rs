@@ -102,7 +102,7 @@ pub(super) struct Comparison<'a> {
     period: Option<Period>,
     /// Whether the period has any row that was done.
     has_covered: bool,
-    /// Rows that the book lacks, and that were under way at a bound of the period.
+    /// Rows that the book lacks, and that were in flight at a bound of the period.
     at_edge: Examples,
 }
 
@@ -137,7 +137,7 @@ impl<'a> Comparison<'a> {
             ));
         }
         self.at_edge.warning(&format!(
-            "{rows} that were under way at a bound of the period, and must be in the records before or after it"
+            "{rows} that were in flight at a bound of the period, and must be in the records before or after it"
         ))
     }
 
