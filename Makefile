@@ -17,7 +17,7 @@ quick:       ## Format, lints, tests.
 soak:        ## Release builds and long runs of the simulation, nemesis and fuzzers.
 	scripts/soak
 
-bench:       ## Every benchmark; docs/benchmarks.md explains the figures.
+bench:       ## Every benchmark; docs/operate/performance.md explains the figures.
 	cargo bench -p benches
 
 advisories:  ## Ask the advisory database about the dependency tree. Needs the network.

@@ -83,7 +83,7 @@ pub struct Budget {
     pub source: &'static str,
 }
 
-/// Bytes and times are for two cores of the kind that `docs/benchmarks.md` describes, with the server's allocator; ratios
+/// Bytes and times are for two cores of the kind that `docs/operate/performance.md` describes, with the server's allocator; ratios
 /// hold anywhere.
 pub const BUDGETS: [Budget; 26] = [
     Budget {

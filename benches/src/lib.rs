@@ -1,7 +1,7 @@
 //! What the benchmarks share: loads, a bare disk to compare with, and the budgets.
 //!
 //! Everything here measures real time on a real disk. The criterion benches follow one figure over time; `ratios` runs
-//! what is compared side by side and holds it to [`budget::BUDGETS`]. `docs/benchmarks.md` has the figures.
+//! what is compared side by side and holds it to [`budget::BUDGETS`]. `docs/operate/performance.md` has the figures.
 
 pub mod bare_disk;
 pub mod budget;

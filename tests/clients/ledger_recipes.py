@@ -16,7 +16,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-PAGES = [Path(__file__).parents[2] / "docs" / name for name in ("ledger-http.md", "ledger-cli.md")]
+PAGES = [Path(__file__).parents[2] / "docs/ledger" / name for name in ("claims.md", "operator-tasks.md")]
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```\n(?:\n```text\n(.*?)^```\n)?", re.MULTILINE | re.DOTALL)
 # A busy machine, and a recipe that starts four processes.
 WITHIN_S = 120
@@ -36,6 +36,9 @@ def free_port():
 def recipes():
     """Language, code and expected output of each block that is meant to be run."""
     for language, code, expected in BLOCK.findall("\n".join(page.read_text() for page in PAGES)):
+        if language == "shell":
+            # An illustration that needs the reader's own files or servers.
+            continue
         if language == "text":
             raise SystemExit("an output stands without its recipe")
         if language not in RUNNERS:

@@ -1,4 +1,4 @@
-//! Runs the shell blocks of `docs/runbooks.md` and the Kubernetes ones of `deploy/README.md`.
+//! Runs the shell blocks of `docs/operate/runbooks.md` and the Kubernetes ones of `deploy/README.md`.
 //!
 //! Hosts, ports and mount paths are mapped to local ones. The tests perform what the prose says between two blocks.
 
@@ -158,7 +158,7 @@ fn voters(table: &str) -> Vec<u64> {
 
 #[test]
 fn every_runbook_works_as_written() {
-    let Some(mut book) = Runbook::new(&document("docs/runbooks.md")) else {
+    let Some(mut book) = Runbook::new(&document("docs/operate/runbooks.md")) else {
         return;
     };
     // With `exec`, signals reach the node instead of its shell.

@@ -104,16 +104,16 @@ fn invariants(text: &str) -> Vec<usize> {
 
 #[test]
 fn every_invariant_names_a_test_that_exists() {
-    let text = must_read("docs/invariants.md");
+    let text = must_read("tests/invariants.md");
     expect_none(
-        missing_tests("docs/invariants.md", &text, &RUST_FILES),
+        missing_tests("tests/invariants.md", &text, &RUST_FILES),
         "Each invariant stands in a table whose last column is `Tests`, with the names of real tests in backticks.",
     );
     let numbers = invariants(&text);
     let in_order: Vec<usize> = (1..=numbers.len()).collect();
     assert!(
         !numbers.is_empty(),
-        "docs/invariants.md has no table of invariants (| I1 | .. | `test` |)"
+        "tests/invariants.md has no table of invariants (| I1 | .. | `test` |)"
     );
     assert_eq!(
         numbers, in_order,
@@ -123,7 +123,7 @@ fn every_invariant_names_a_test_that_exists() {
 
 #[test]
 fn every_guarantee_that_names_a_test_names_a_real_one() {
-    for document in ["docs/guarantees.md", "docs/reliability.md", "docs/nemesis.md"] {
+    for document in ["docs/concepts/guarantees.md", "docs/internals/testing.md"] {
         expect_none(
             missing_tests(document, &must_read(document), &RUST_FILES),
             "A table whose last column is `test` or `held by` names real tests, in backticks.",
@@ -133,12 +133,12 @@ fn every_guarantee_that_names_a_test_names_a_real_one() {
 
 #[test]
 fn every_case_names_a_test_that_exists() {
-    let text = must_read("docs/cases.md");
+    let text = must_read("tests/cases.md");
     expect_none(
-        missing_tests("docs/cases.md", &text, &RUST_FILES),
+        missing_tests("tests/cases.md", &text, &RUST_FILES),
         "Each case stands in a table whose last column is `test`, with the names of real tests in backticks.",
     );
-    assert!(!rows(&text).is_empty(), "docs/cases.md has no table of cases");
+    assert!(!rows(&text).is_empty(), "tests/cases.md has no table of cases");
 }
 
 #[cfg(test)]

@@ -65,7 +65,7 @@ impl fmt::Display for InvalidPayout {
 impl std::error::Error for InvalidPayout {}
 
 impl Payout {
-    /// Reads and checks a file as a spreadsheet saves it. `docs/payouts.md` lists what is accepted.
+    /// Reads and checks a file as a spreadsheet saves it. `docs/ledger/payouts.md` lists what is accepted.
     ///
     /// # Errors
     /// [`InvalidPayout`] if any row is invalid or ambiguous.

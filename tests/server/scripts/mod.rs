@@ -330,6 +330,6 @@ fn what_is_not_served_is_named_with_its_line_when_it_is_loaded() {
     };
     assert_eq!(
         error.to_string(),
-        "ERR unsupported script: redis.call of 'XADD' at line 2 (docs/protocol.md lists the supported Lua subset)"
+        "ERR unsupported script: redis.call of 'XADD' at line 2 (docs/reference/commands.md lists the supported Lua subset)"
     );
 }

@@ -14,7 +14,7 @@ pub enum LoadError {
     },
     /// The script uses Lua outside the supported subset.
     #[error(
-        "unsupported script: {construct} at line {line} (docs/protocol.md lists the supported Lua subset)"
+        "unsupported script: {construct} at line {line} (docs/reference/commands.md lists the supported Lua subset)"
     )]
     Unsupported {
         /// The unsupported construct.

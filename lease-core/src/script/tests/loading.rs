@@ -42,7 +42,7 @@ fn a_construct_outside_the_subset_is_named_with_its_line() {
         ),
     ] {
         let expected = format!(
-            "unsupported script: {construct} at line {line} (docs/protocol.md lists the supported Lua subset)"
+            "unsupported script: {construct} at line {line} (docs/reference/commands.md lists the supported Lua subset)"
         );
         assert_eq!(refused(text), expected, "{text}");
     }
@@ -59,7 +59,7 @@ fn what_lua_takes_behind_ipairs_and_is_not_served_is_no_mistake() {
     ] {
         let construct = "a 'for' iterator other than ipairs or pairs";
         let expected = format!(
-            "unsupported script: {construct} at line 1 (docs/protocol.md lists the supported Lua subset)"
+            "unsupported script: {construct} at line 1 (docs/reference/commands.md lists the supported Lua subset)"
         );
         assert_eq!(refused(text), expected, "{text}");
     }

@@ -44,7 +44,7 @@ pub(crate) struct CertsArgs {
 pub(crate) enum CertsError {
     #[error("{} already exists; use --node ID to issue a certificate from this CA, or another --dir", .0.display())]
     Exists(PathBuf),
-    #[error("cannot load the CA from {} (if its key is lost, replace the CA: see docs/runbooks.md)", path.display())]
+    #[error("cannot load the CA from {} (if its key is lost, replace the CA: see docs/operate/runbooks.md)", path.display())]
     Load {
         path: PathBuf,
         #[source]

@@ -340,7 +340,7 @@ mod tests {
     use super::*;
 
     /// The document whose example is what people copy.
-    const OPERATING: &str = include_str!("../../../../docs/operating.md");
+    const OPERATING: &str = include_str!("../../../../docs/operate/install.md");
 
     fn refused(text: &str) -> (usize, String) {
         let Located { offset, problem } = parse(text).unwrap_err();
@@ -383,7 +383,7 @@ mod tests {
         for option in options {
             assert!(
                 OPERATING.contains(&format!("| `--{option}")),
-                "--{option} is not in docs/operating.md"
+                "--{option} is not in docs/operate/install.md"
             );
         }
     }

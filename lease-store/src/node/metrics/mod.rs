@@ -1,4 +1,4 @@
-//! Prometheus metrics, documented in `docs/monitoring.md`.
+//! Prometheus metrics, documented in `docs/operate/monitoring.md`.
 
 mod histogram;
 

@@ -7,7 +7,7 @@ import org.redisson.config.Config;
 import redis.clients.jedis.Jedis;
 import redis.clients.jedis.exceptions.JedisConnectionException;
 
-/** The two deploys of docs/from-redis.md, with a real Redis. The way back runs the same pairs of versions. */
+/** The two deploys of docs/start/from-redis.md, with a real Redis. The way back runs the same pairs of versions. */
 final class RedissonCutOver {
     private static final String LOOPBACK = "127.0.0.1";
 
