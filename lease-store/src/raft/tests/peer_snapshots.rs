@@ -4,13 +4,17 @@ use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
+use lease_core::Timestamp;
+use openraft::raft::AppendEntriesRequest;
 
-use super::super::peer_rpc::{SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd, decode, encode};
+use super::super::peer_rpc::{
+    SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd, decode, encode, encode_append,
+};
 use super::super::peer_service::RaftService;
 use super::super::records::SnapshotRecord;
 use super::super::snapshot::SnapshotStore;
-use super::super::types::{LeaderId, SnapshotMeta, StoredMembership, Vote};
-use super::counter::{Count, Counter, Node, in_dir, lead};
+use super::super::types::{Entry, LeaderId, Payload, Proposal, SnapshotMeta, StoredMembership, Types, Vote};
+use super::counter::{Count, Counter, Node, adds, in_dir, lead};
 use super::golden::{id, membership};
 use super::trio::eventually;
 use crate::peers::{Kind, PeerHandler as _, Refusal};
@@ -301,4 +305,39 @@ async fn a_node_whose_raft_does_not_run_yet_says_so() {
     let service = RaftService::<Tokio, Counter>::new();
     let answer = service.handle(SENDER, Kind::Vote, Bytes::new()).await;
     assert_eq!(answer, Err(Refusal::NotReady));
+}
+
+/// A deposed leader's replication stream can pair its own entries with a commit that a successor made (openraft #2245).
+#[tokio::test]
+async fn an_entry_is_not_applied_on_the_commit_of_another_leader() {
+    let (successor, later) = (3, 93);
+    for foreign_commit in [id(later, successor, 1_001), id(90, SENDER, 1_001)] {
+        let taker = Taker::start().await;
+        let sent = sent();
+        taker.whole(&sent).await;
+        let appends = [
+            (id(91, SENDER, 1_001), 5, foreign_commit),
+            (id(later, successor, 1_001), 100, id(later, successor, 1_001)),
+        ];
+        for (log_id, number, commit) in appends {
+            let (at, body) = (Timestamp::from_millis(9), adds(number));
+            let payload = Payload::Normal(Proposal { at, body });
+            let leader_id = log_id.leader_id;
+            let request = AppendEntriesRequest::<Types<Tokio, u64>> {
+                vote: Vote {
+                    leader_id,
+                    ..sent.vote
+                },
+                prev_log_id: sent.meta.last_log_id,
+                entries: vec![Entry { log_id, payload }],
+                leader_commit: Some(commit),
+            };
+            let (body, _) = encode_append(&request, 1 << 20).unwrap();
+            let answer = taker.service.handle(leader_id.node_id, Kind::Append, body).await;
+            answer.unwrap();
+        }
+        eventually("an entry is applied", || taker.counter.count().sum != 77).await;
+        assert_eq!(taker.counter.count().sum, 177);
+        taker.node.shutdown().await.unwrap();
+    }
 }
