@@ -5,7 +5,7 @@
 //! which all answers are right. None of them asks how the store works: only what was asked, what was answered, and when.
 //! An attempt without an answer may have been applied or not, and stays open for ever.
 //!
-//! `docs/internals/testing.md` lists the code of each [`Rule`].
+//! `tests/properties.md` lists the code of each [`Rule`].
 
 mod certain;
 mod check;
