@@ -27,13 +27,14 @@ pub(super) const WAIT_FOR_WRITERS: &str = "SELECT pg_advisory_xact_lock($1)::tex
 pub(super) const LAST_NUMBER: &str = "SELECT CASE WHEN is_called THEN last_value ELSE 0 END, exported_ms, is_finished \
      FROM reward_claim_number LEFT JOIN reward_import ON true";
 
-pub(super) const COUNT_OUTBOX: &str = "SELECT (SELECT count(*) FROM reward_outbox WHERE due_ms IS NOT NULL), \
+/// One pass over the index of open rows gives their number and the first of them.
+pub(super) const COUNT_OUTBOX: &str = "SELECT open, \
      (SELECT count(*) FROM reward_outbox WHERE state = 'dead'), \
      (SELECT count(*) FROM payment_attempt WHERE contradicted_at_ms IS NOT NULL AND settled_at_ms IS NULL \
        AND status IN ('approved', 'failed')), \
-     (SELECT coalesce((SELECT recorded_at_ms FROM reward_claim WHERE claim_id = id), \
-         (SELECT at_ms FROM reward_reversal WHERE reversal_id = id)) \
-       FROM (SELECT min(claim_id) AS id FROM reward_outbox_head) AS first)";
+     coalesce((SELECT recorded_at_ms FROM reward_claim WHERE claim_id = id), \
+       (SELECT at_ms FROM reward_reversal WHERE reversal_id = id)) \
+     FROM (SELECT count(*), min(claim_id) FROM reward_outbox WHERE due_ms IS NOT NULL) AS counted (open, id)";
 
 /// Draws `count` consecutive numbers and returns the first and the last.
 ///
