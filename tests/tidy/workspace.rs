@@ -11,7 +11,13 @@ use serde::Deserialize;
 use crate::code::Code;
 
 /// Build output, history and data directories: nobody wrote what is in them.
-const NOT_OURS: [&str; 4] = ["target", ".git", "lease-data", "proptest-regressions"];
+const NOT_OURS: [&str; 5] = [
+    "target",
+    "node_modules",
+    ".git",
+    "lease-data",
+    "proptest-regressions",
+];
 
 /// Endings of the files that people read and write.
 const TEXT_ENDINGS: [&str; 11] = [

@@ -1,0 +1,78 @@
+/** The base class of the client's errors. Invalid arguments throw a `TypeError` or a `RangeError` instead. */
+export class FenceError extends Error {
+    override readonly name: string = "FenceError";
+}
+
+/** The holder of a lease, as the store reported it. */
+export interface Holder {
+    /** The holder's id, or a summary such as `shared (3 holders)`. */
+    readonly owner: string;
+    readonly token: number;
+    /** The time until the lease expires unless it is renewed. `Infinity` for a key without expiry. */
+    readonly remainingMs: number;
+    readonly heldForMs: number;
+    /** The number of requests that wait for the lease. */
+    readonly waiters: number;
+}
+
+/** Another holder still had the lease when the wait ended. */
+export class LeaseHeldError extends FenceError {
+    override readonly name = "LeaseHeldError";
+
+    constructor(
+        message: string,
+        readonly holder: Holder,
+    ) {
+        super(message);
+    }
+}
+
+/** The lease is no longer held, and the work that it protects must stop. */
+export class LeaseLostError extends FenceError {
+    override readonly name = "LeaseLostError";
+
+    constructor(
+        readonly leaseName: string,
+        /**
+         * `deadline` if the store's confirmation did not arrive in time, `max-hold`, `closed`, or the store's end reason,
+         * such as `released`, `expired` or `forced:<text>`.
+         */
+        readonly reason: string,
+        explanation = `the store ended it (${reason})`,
+    ) {
+        super(`${describe([leaseName])} is lost: ${explanation}`);
+    }
+}
+
+/** No node could serve the request. It was not applied. */
+export class StoreUnavailableError extends FenceError {
+    override readonly name = "StoreUnavailableError";
+}
+
+/** The request got no answer and may have been applied. After an acquire, the client cancels it in the background. */
+export class OutcomeUnknownError extends FenceError {
+    override readonly name = "OutcomeUnknownError";
+}
+
+/** The store refused the request. It was not applied. */
+export class RequestRefusedError extends FenceError {
+    override readonly name = "RequestRefusedError";
+
+    constructor(
+        message: string,
+        /** The store's error code, such as `WRONGPASS`, `NOPERM` or `LIMIT`. */
+        readonly code: string,
+    ) {
+        super(message);
+    }
+}
+
+/** The client was closed before or during the call. */
+export class ClientClosedError extends FenceError {
+    override readonly name = "ClientClosedError";
+}
+
+/** @internal Names leases in a message. */
+export function describe(names: readonly string[]): string {
+    return `${names.length === 1 ? "lease" : "leases"} ${names.map((name) => JSON.stringify(name)).join(", ")}`;
+}

@@ -1,0 +1,17 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
+export { FenceClient } from "./client.js";
+export {
+    ClientClosedError,
+    FenceError,
+    LeaseHeldError,
+    LeaseLostError,
+    OutcomeUnknownError,
+    RequestRefusedError,
+    StoreUnavailableError,
+} from "./errors.js";
+export type { Holder } from "./errors.js";
+export type { Fence, Lease, LeaseHandle, MultiLease } from "./lease.js";
+export type { ClientOptions, LeaseOptions, TlsOptions } from "./options.js";
+export { startStore } from "./start-store.js";
+export type { StoreOptions, TestStore } from "./start-store.js";

@@ -1,0 +1,162 @@
+import { describe } from "./errors.js";
+
+type Pem = string | Uint8Array;
+
+/** Passed to `tls.connect`. */
+export interface TlsOptions {
+    /** The CA certificates to trust, in PEM. The default is Node.js's own list. */
+    ca?: Pem | Pem[] | undefined;
+    /** The name to expect in the certificate. The default is each node's host. */
+    servername?: string | undefined;
+}
+
+export interface ClientOptions {
+    username?: string | undefined;
+    /** A function is called for each new connection, so that the password can be rotated. */
+    password?: string | (() => string | Promise<string>) | undefined;
+    /** Encrypts connections, as a `rediss://` URL does. */
+    tls?: boolean | TlsOptions | undefined;
+    /** The holder's id in the store. Two clients must never share one. The default is `host:pid:random`. */
+    owner?: string | undefined;
+    /** How long one node may take to answer before the next is tried. The default is 2,000. */
+    requestTimeoutMs?: number | undefined;
+    /** How long an operation is retried, apart from waiting for a lease. The default is 5,000. */
+    operationTimeoutMs?: number | undefined;
+    /** Each waiting acquire needs a connection. Those beyond this number poll until one is free. The default is 64. */
+    maxWaitConnections?: number | undefined;
+    /** Receives background failures, such as a failed renewal. The default is `process.emitWarning`. */
+    onWarning?: ((warning: Error) => void) | undefined;
+}
+
+export interface LeaseOptions {
+    /** How long the lease outlives a holder that has stopped. It is renewed after each third. The default is 10,000. */
+    ttlMs?: number | undefined;
+    /** How long to wait for the lease, in order of arrival and through outages. May be `Infinity`. The default is 0. */
+    waitMs?: number | undefined;
+    /** Cancels the acquire, which then rejects with the signal's reason. It has no effect after the grant. */
+    signal?: AbortSignal | undefined;
+    /** Shares the lease with other shared holders, and excludes exclusive ones. */
+    shared?: boolean | undefined;
+    /** Makes the lease a semaphore with this many permits in total. */
+    limit?: number | undefined;
+    /** The number of the semaphore's permits to take. The default is 1. */
+    permits?: number | undefined;
+    /** Gives the lease up after this time, even if the work has not finished. */
+    maxHoldMs?: number | undefined;
+    /** Text that `fence` and the dashboard show with the lease, up to 4,096 bytes. */
+    metadata?: string | undefined;
+}
+
+/** @internal A validated acquire. */
+export interface LeaseRequest {
+    readonly names: readonly string[];
+    readonly ttlMs: number;
+    readonly waitMs: number;
+    readonly maxHoldMs: number;
+    /** The options of `LEASE.LOCK` that select a shared lease or a semaphore. */
+    readonly sharing: readonly (string | number)[];
+    readonly metadata: string | undefined;
+}
+
+const NAMES_MAX = 64;
+const NAME_BYTES_MAX = 1024;
+const METADATA_BYTES_MAX = 4096;
+const PERMITS_MAX = 1e9;
+const TIMEOUT_MS_MAX = 3_600_000;
+/** The shortest TTL of which half remains after the safety margin. */
+const TTL_MS_MIN = 21;
+
+/** Throws for a bad value. `what` begins the message. */
+type Rule = (value: unknown, what: string) => void;
+
+function type(...types: string[]): Rule {
+    return (value, what) => {
+        const actual = value === null ? "null" : typeof value;
+        if (!types.includes(actual))
+            throw new TypeError(`${what} must be of type ${types.join(" or ")}, not ${actual}`);
+    };
+}
+
+function range(min: number, max: number, kind: "number" | "whole number" = "whole number"): Rule {
+    return (value, what) => {
+        type("number")(value, what);
+        const number = value as number;
+        if (!(number >= min && number <= max) || (kind === "whole number" && !Number.isInteger(number))) {
+            const bounds = max >= Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`;
+            throw new RangeError(`${what} must be a ${kind} ${bounds}, not ${number}`);
+        }
+    };
+}
+
+function text(minBytes: number, maxBytes: number): Rule {
+    return (value, what) => {
+        type("string")(value, what);
+        const bytes = Buffer.byteLength(value as string);
+        if (bytes < minBytes || bytes > maxBytes) {
+            throw new RangeError(`${what} must have ${minBytes} to ${maxBytes} bytes, not ${bytes}`);
+        }
+        // UTF-8 has no encoding for it, so different names would become the same one.
+        if (/\p{Surrogate}/u.test(value as string)) throw new RangeError(`${what} contains an unpaired surrogate`);
+    };
+}
+
+const CLIENT_RULES: Record<keyof ClientOptions, Rule> = {
+    username: type("string"),
+    password: type("string", "function"),
+    tls: type("boolean", "object"),
+    owner: text(1, NAME_BYTES_MAX),
+    requestTimeoutMs: range(1, TIMEOUT_MS_MAX),
+    operationTimeoutMs: range(1, TIMEOUT_MS_MAX),
+    maxWaitConnections: range(1, Infinity),
+    onWarning: type("function"),
+};
+
+const LEASE_RULES: Record<keyof LeaseOptions, Rule> = {
+    ttlMs: range(TTL_MS_MIN, Number.MAX_SAFE_INTEGER),
+    waitMs: range(0, Infinity, "number"),
+    signal: (value, what) => {
+        if (typeof (value as Partial<AbortSignal> | null)?.addEventListener !== "function") {
+            throw new TypeError(`${what} must be an AbortSignal`);
+        }
+    },
+    shared: type("boolean"),
+    limit: range(1, PERMITS_MAX),
+    permits: range(1, PERMITS_MAX),
+    maxHoldMs: range(1, Infinity, "number"),
+    metadata: text(0, METADATA_BYTES_MAX),
+};
+
+function checkOptions(options: unknown, rules: Record<string, Rule>, failure: string): void {
+    type("object")(options, `${failure}: the options`);
+    for (const [key, value] of Object.entries(options as object)) {
+        const rule = Object.hasOwn(rules, key) ? rules[key] : undefined;
+        if (!rule) throw new TypeError(`${failure}: unknown option ${key}; use ${Object.keys(rules).join(", ")}`);
+        if (value !== undefined) rule(value, `${failure}: ${key}`);
+    }
+}
+
+/** @internal */
+export function checkClientOptions(options: ClientOptions): void {
+    checkOptions(options, CLIENT_RULES, "cannot connect to lease-store");
+}
+
+/** @internal */
+export function leaseRequest(nameOrNames: string | readonly string[], options: LeaseOptions): LeaseRequest {
+    const names = [nameOrNames].flat();
+    range(1, NAMES_MAX)(names.length, "cannot acquire leases: the number of names");
+    for (const name of names) text(1, NAME_BYTES_MAX)(name, "cannot acquire a lease: its name");
+    const failure = `cannot acquire ${describe(names)}`;
+    if (new Set(names).size < names.length) throw new RangeError(`${failure}: a name is listed twice`);
+    checkOptions(options, LEASE_RULES, failure);
+
+    const { ttlMs = 10_000, waitMs = 0, maxHoldMs = Infinity, shared, limit, permits, metadata } = options;
+    let sharing: LeaseRequest["sharing"] = shared ? ["SHARED"] : [];
+    if (limit !== undefined) {
+        if (shared) throw new TypeError(`${failure}: shared and limit cannot be combined`);
+        range(1, limit)(permits ?? 1, `${failure}: permits`);
+        sharing = ["LIMIT", limit, "PERMITS", permits ?? 1];
+    } else if (permits !== undefined) {
+        throw new TypeError(`${failure}: permits requires limit`);
+    }
+    return { names, ttlMs, waitMs, maxHoldMs, sharing, metadata };
+}

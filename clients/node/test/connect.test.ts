@@ -1,0 +1,131 @@
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { inspect, promisify } from "node:util";
+
+import { type ClientOptions, FenceClient, startStore } from "../src/index.js";
+import { settingsOf } from "../src/settings.js";
+import { LONG, Relay, temporaryDirectory, waitUntil } from "./fixture.js";
+
+const run = promisify(execFile);
+const PATIENT = { requestTimeoutMs: 60_000 };
+
+test("server lists and URLs give hosts, credentials, a database and TLS", () => {
+    const cases: [string | string[], string][] = [
+        ["a, b:1 ,[::1]:2", "a:7420,b:1,[::1]:2|||0|false"],
+        [["10.0.0.1:1", "my_host"], "10.0.0.1:1,my_host:7420|||0|false"],
+        [" REDISS://:@a/ ", "a:6379|||0|true"],
+        ["redis://pw@a:1/3", "a:1||pw|3|false"],
+        ["redis://u%3A:p%40%23+@a:1", "a:1|u:|p@#+|0|false"],
+        ["redis://u:p,@/:=%@a:1,b:2/2", "a:1,b:2|u|p,@/:=%|2|false"],
+        ["c,redis://:p@a:1/2, redis://:p@b:2/2", "c:7420,a:1,b:2||p|2|false"],
+    ];
+    for (const [servers, expected] of cases) {
+        const { endpoints, username, password, database, tls } = settingsOf(servers, {});
+        const addresses = endpoints.map((endpoint) => endpoint.address).join();
+        assert.equal([addresses, username, password as string, database, tls !== undefined].join("|"), expected);
+    }
+});
+
+test("a bad server list names the problem and never the password", () => {
+    const cases: [unknown, RegExp][] = [
+        [undefined, /must be a string/],
+        ["", /entry 1/],
+        ["7420", /entry 1/],
+        ["a:1,::1:7420", /entry 2/],
+        ["a:70000", /port/],
+        ["http://:hunter2@a", /scheme/],
+        ["redis://u:hunter2", /entry 1/],
+        ["hunter2@a:1", /entry 1/],
+        ["redis://:hunter2@a/x", /database/],
+        ["redis://a?password=hunter2", /query/],
+        ["redis://:hunter2@a,rediss://b", /different URL schemes/],
+        ["redis://:hunter2@a,redis://:x@b", /different passwords/],
+    ];
+    for (const [servers, problem] of cases) {
+        const check = (error: unknown) => problem.test(String(error)) && !inspect(error).includes("hunter2");
+        assert.throws(() => settingsOf(servers as string, {}), check, String(servers));
+    }
+    assert.throws(() => settingsOf("a", { pasword: "x" } as ClientOptions), /unknown option pasword/);
+});
+
+test("connect skips nodes that are down or silent, and otherwise names each with its cause", async (t) => {
+    await using store = await startStore();
+    const [down, silent] = [new Relay(store.address), new Relay(store.address)];
+    const addresses = [await down.listen(), await silent.listen()];
+    t.after(() => [down, silent].forEach((relay) => relay.close()));
+    down.goDown();
+    silent.holdReplies();
+    await assert.rejects(FenceClient.connect(addresses, { requestTimeoutMs: 300 }), {
+        name: "StoreUnavailableError",
+        message: new RegExp(`^cannot connect to lease-store: ${addresses.join(": .+; ")}: no reply within 300 ms$`),
+    });
+    await using client = await FenceClient.connect([...addresses, store.address], PATIENT);
+    assert.ok((await client.acquire("a")).isValid);
+    await assert.rejects(FenceClient.connect(new URL(store.adminUrl).host, PATIENT), { name: "StoreUnavailableError" });
+});
+
+test("a password is required, never shown, and read again for each connection", async (t) => {
+    const file = join(temporaryDirectory(t), "password");
+    const secret = "p@ss:word-0123456789";
+    writeFileSync(file, secret, { mode: 0o600 });
+    await using store = await startStore({ args: ["--password-file", file] });
+    await assert.rejects(FenceClient.connect(store.address, PATIENT), { name: "RequestRefusedError", code: "NOAUTH" });
+    await assert.rejects(FenceClient.connect(store.address, { ...PATIENT, password: "hunter2" }), (error) => {
+        const shown = inspect(error, { depth: null });
+        return shown.includes("WRONGPASS") && !shown.includes("hunter2");
+    });
+
+    await using byUrl = await FenceClient.connect(`redis://:${encodeURIComponent(secret)}@${store.address}/2`, PATIENT);
+    await byUrl.acquire("a", { ttlMs: LONG });
+    let password = secret;
+    await using client = await FenceClient.connect(store.address, { ...PATIENT, password: () => password });
+    await client.acquire("a", { ttlMs: LONG });
+    // The wait needs a new connection. Retrying cannot cure a wrong password, so it ends at once.
+    password = "revoked";
+    await assert.rejects(client.acquire("a", { waitMs: Infinity }), { name: "RequestRefusedError", code: "WRONGPASS" });
+});
+
+test("TLS verifies the server's certificate", async (t) => {
+    const directory = temporaryDirectory(t);
+    await run(process.env.LEASE_STORE_BIN ?? "lease-store", ["certs", "--dir", directory]);
+    const args = ["--tls-cert", join(directory, "node-1.pem"), "--tls-key", join(directory, "node-1.key")];
+    await using store = await startStore({ args });
+    await assert.rejects(FenceClient.connect(`rediss://${store.address}`, PATIENT), /certificate/);
+    const tls = { ca: readFileSync(join(directory, "ca.pem")) };
+    await using client = await FenceClient.connect(store.address, { ...PATIENT, tls });
+    assert.ok(await client.withLease("a", (lease) => lease.isValid));
+});
+
+test("startStore says how to install the server, and why it did not start", async () => {
+    const bin = join(__dirname, "missing");
+    await assert.rejects(startStore({ bin }), /missing: the program was not found. Install it .* LEASE_STORE_BIN/);
+    await assert.rejects(startStore({ args: ["--no-such-flag"] }), /exited with code \d+\n.*--no-such-flag/);
+});
+
+test("a process exits by itself after close, and takes a forgotten store with it", async () => {
+    const program = `
+    import { FenceClient, startStore } from ${JSON.stringify(join(__dirname, "../src/index.js"))};
+    const store = await startStore();
+    const client = await FenceClient.connect([store.address, store.address], { requestTimeoutMs: ${LONG} });
+    await client.acquire("a", { ttlMs: ${LONG} });
+    const waiting = client.acquire("a", { waitMs: Infinity }).catch((error) => error.name);
+    await client.tryAcquire("a", { waitMs: 50 });
+    await client.close();
+    console.log(await waiting, store.adminUrl);`;
+    const env = { ...process.env, LEASE_STORE_DATA_DIR: "conflicts-with-memory" };
+    const { stdout, stderr } = await run(process.execPath, ["--input-type=module", "-e", program], {
+        env,
+        timeout: 60_000,
+    });
+    const [error, adminUrl = ""] = stdout.trim().split(" ");
+    assert.deepEqual([error, stderr], ["ClientClosedError", ""]);
+    await waitUntil(() =>
+        fetch(adminUrl).then(
+            () => false,
+            () => true,
+        ),
+    );
+});
