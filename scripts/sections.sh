@@ -117,6 +117,6 @@ close() {
 # Sets LEASE_TEST_PROGRAMS to the directory of the programs under test, and builds them unless it was set already.
 build_programs() {
     [[ -z ${LEASE_TEST_PROGRAMS:-} ]] || return 0
-    (cd "$repository" && cargo build --quiet --locked --package={lease-store,fence-client,reward-ledger,faults})
+    (cd "$repository" && cargo build --quiet --locked --package={lease-store,fence-client,reward-ledger,faults,scenario-driver})
     export LEASE_TEST_PROGRAMS=$(cd "$repository" && cd "${CARGO_TARGET_DIR:-target}/debug" && pwd)
 }

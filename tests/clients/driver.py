@@ -1,0 +1,88 @@
+"""Runs a client's driver: a program that takes the nodes' addresses as its argument and prints `ready`.
+
+It uses the client's default settings, executes one command at a time, and prints one reply to each:
+
+    acquire NAME TTL_MS WAIT_MS   ->  granted TOKEN | held | error TEXT
+    check NAME                    ->  valid | invalid
+    release NAME                  ->  released | gone | error TEXT       `gone` if the lease was lost first
+
+It prints `lost NAME TEXT` whenever the client signals a loss, and exits with code 0 at the end of its input.
+"""
+
+import contextlib
+import os
+import queue
+import signal
+import subprocess
+import time
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from cluster import WAIT_S, Port, in_background, wait_until
+
+
+@dataclass
+class Line:
+    text: str
+    at: float
+
+
+class Driver:
+    def __init__(self, command: list[str], ports: Iterable[Port]) -> None:
+        self.replies: queue.Queue[Line] = queue.Queue()
+        self.losses: dict[str, Line] = {}
+        self.process = subprocess.Popen(
+            [*command, ",".join(map(str, ports))],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            start_new_session=True,
+        )
+        in_background(self.read)
+
+    def read(self) -> None:
+        for text in self.process.stdout or ():
+            line = Line(text.rstrip(), time.monotonic())
+            if text.startswith("lost "):
+                self.losses[text.split()[1]] = line
+            else:
+                self.replies.put(line)
+        self.replies.put(Line("the driver exited", time.monotonic()))
+
+    def send(self, command: str) -> None:
+        print(command, file=self.process.stdin, flush=True)
+
+    def reply(self, *expected: str) -> Line:
+        """Returns the next reply, whose first word must be one of `expected`."""
+        try:
+            line = self.replies.get(timeout=WAIT_S)
+        except queue.Empty:
+            raise TimeoutError(f"no reply within {WAIT_S} s; expected {' or '.join(expected)}") from None
+        assert line.text.split(" ")[0] in expected, f"expected {' or '.join(expected)}, got: {line.text}"
+        return line
+
+    def ask(self, command: str, *expected: str) -> Line:
+        self.send(command)
+        return self.reply(*expected)
+
+    def loss(self, name: str) -> Line:
+        wait_until(f"the client reports the loss of {name}", lambda: name in self.losses)
+        return self.losses[name]
+
+    @contextlib.contextmanager
+    def stopped(self) -> Iterator[None]:
+        os.killpg(self.process.pid, signal.SIGSTOP)
+        os.waitpid(self.process.pid, os.WUNTRACED)
+        yield
+        os.killpg(self.process.pid, signal.SIGCONT)
+
+    def finish(self) -> None:
+        assert self.process.stdin
+        self.process.stdin.close()
+        code = self.process.wait(WAIT_S)
+        assert code == 0, f"the driver exited with code {code}"
+
+    def kill(self) -> None:
+        if self.process.poll() is None:
+            os.killpg(self.process.pid, signal.SIGKILL)
+            self.process.wait()
