@@ -1,0 +1,106 @@
+package leasestore.spring;
+
+import java.nio.file.Path;
+import java.util.Optional;
+import leasestore.client.FenceClient;
+import leasestore.client.FenceClientBuilder;
+import leasestore.client.LeaseException;
+import org.springframework.aop.Advisor;
+import org.springframework.aop.config.AopConfigUtils;
+import org.springframework.aop.support.DefaultPointcutAdvisor;
+import org.springframework.aop.support.annotation.AnnotationMatchingPointcut;
+import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.config.BeanDefinition;
+import org.springframework.beans.factory.support.BeanDefinitionRegistry;
+import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
+import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.boot.health.contributor.Health;
+import org.springframework.boot.health.contributor.HealthIndicator;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Import;
+import org.springframework.context.annotation.ImportBeanDefinitionRegistrar;
+import org.springframework.context.annotation.Role;
+import org.springframework.core.Ordered;
+import org.springframework.core.env.Environment;
+import org.springframework.core.type.AnnotationMetadata;
+import org.springframework.util.function.SingletonSupplier;
+
+/** Provides a {@link FenceClient}, {@link WithLease} and the health indicator {@code leaseStore}. It defines no Redis beans. */
+@AutoConfiguration
+@EnableConfigurationProperties(LeaseStoreProperties.class)
+@Import(LeaseStoreAutoConfiguration.Proxies.class)
+public class LeaseStoreAutoConfiguration {
+    LeaseStoreAutoConfiguration() {}
+
+    @Bean
+    @ConditionalOnMissingBean
+    FenceClient fenceClient(LeaseStoreProperties properties) {
+        FenceClientBuilder builder = FenceClient.builder(String.join(",", properties.addresses()));
+        builder.user(properties.user()).password(properties.password());
+        Optional.ofNullable(properties.tlsCa()).filter(path -> !path.isEmpty()).map(Path::of).ifPresent(builder::tlsCa);
+        Optional.ofNullable(properties.owner()).ifPresent(builder::owner);
+        Optional.ofNullable(properties.defaultTtl()).ifPresent(builder::defaultTtl);
+        Optional.ofNullable(properties.requestTimeout()).ifPresent(builder::requestTimeout);
+        Optional.ofNullable(properties.operationTimeout()).ifPresent(builder::operationTimeout);
+        Optional.ofNullable(properties.maxWaiters()).ifPresent(builder::maxWaiters);
+        return builder.build();
+    }
+
+    @Bean
+    @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+    static Advisor withLeaseAdvisor(ObjectProvider<FenceClient> client, Environment environment) {
+        var advisor = new DefaultPointcutAdvisor(
+            new AnnotationMatchingPointcut(null, WithLease.class, true), new LeaseInterceptor(SingletonSupplier.of(client::getObject), environment));
+        // Outside the transaction, also if the application has moved that from the lowest precedence.
+        advisor.setOrder(Ordered.HIGHEST_PRECEDENCE + 100);
+        return advisor;
+    }
+
+    /** Without this, the annotation would be ignored silently under {@code spring.aop.auto=false}. */
+    static final class Proxies implements ImportBeanDefinitionRegistrar {
+        @Override
+        public void registerBeanDefinitions(AnnotationMetadata metadata, BeanDefinitionRegistry registry) {
+            AopConfigUtils.registerAutoProxyCreatorIfNecessary(registry);
+        }
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(HealthIndicator.class)
+    @ConditionalOnProperty(name = "management.health.lease-store.enabled", matchIfMissing = true)
+    static class Boot4Health {
+        @Bean
+        @ConditionalOnMissingBean(name = "leaseStoreHealthIndicator")
+        HealthIndicator leaseStoreHealthIndicator(FenceClient client) {
+            return () -> {
+                try {
+                    client.ping();
+                    return Health.up().build();
+                } catch (LeaseException error) {
+                    return Health.down(error).build();
+                }
+            };
+        }
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(org.springframework.boot.actuate.health.HealthIndicator.class)
+    @ConditionalOnProperty(name = "management.health.lease-store.enabled", matchIfMissing = true)
+    static class Boot3Health {
+        @Bean
+        @ConditionalOnMissingBean(name = "leaseStoreHealthIndicator")
+        org.springframework.boot.actuate.health.HealthIndicator leaseStoreHealthIndicator(FenceClient client) {
+            return () -> {
+                try {
+                    client.ping();
+                    return org.springframework.boot.actuate.health.Health.up().build();
+                } catch (LeaseException error) {
+                    return org.springframework.boot.actuate.health.Health.down(error).build();
+                }
+            };
+        }
+    }
+}

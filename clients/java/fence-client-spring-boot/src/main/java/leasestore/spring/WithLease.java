@@ -1,0 +1,42 @@
+package leasestore.spring;
+
+import java.lang.annotation.Documented;
+import java.lang.annotation.ElementType;
+import java.lang.annotation.Retention;
+import java.lang.annotation.RetentionPolicy;
+import java.lang.annotation.Target;
+
+/**
+ * Runs a bean's method under an exclusive lease, which the method gets from {@link Leases#current()}.
+ *
+ * <pre>
+ * &#64;WithLease(name = "lock:player-#{#playerId}", waitUpTo = "10s")
+ * &#64;Transactional
+ * public void grant(long playerId) { write(Leases.current().token()); }
+ * </pre>
+ *
+ * <p>The lease is acquired before the method's transaction begins, and released after it has ended. If the caller
+ * already has a transaction, the lease is kept until that one ends. If the method returns a {@code CompletionStage}, the
+ * lease is kept until it completes. Reactive return types are refused.
+ *
+ * <p>A thread that holds a name through this annotation reuses that lease in further annotated calls. If the lease cannot
+ * be acquired, the method does not run and the caller gets a {@link leasestore.client.LeaseException}. As with
+ * {@code @Transactional}, the annotation has no effect on private or final methods, or on calls from within the bean.
+ */
+@Documented
+@Retention(RetentionPolicy.RUNTIME)
+@Target({ElementType.METHOD, ElementType.ANNOTATION_TYPE})
+public @interface WithLease {
+    /**
+     * The lease name. Each <code>#{...}</code> in it is a SpEL expression over the parameters, such as
+     * <code>#{#order.id}</code> or <code>#{#p0}</code>. Its value is inserted as text and must not be null. All attributes
+     * may contain <code>${...}</code> properties.
+     */
+    String name();
+
+    /** The TTL, such as {@code 5s}. The default is {@code lease-store.default-ttl}. */
+    String ttl() default "";
+
+    /** How long to wait for the lease. */
+    String waitUpTo() default "0s";
+}

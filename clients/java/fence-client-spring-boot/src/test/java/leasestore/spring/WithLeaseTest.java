@@ -1,0 +1,179 @@
+package leasestore.spring;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Supplier;
+import leasestore.client.Lease;
+import leasestore.client.LeaseHeldException;
+import leasestore.junit.LeaseStoreExtension;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.RegisterExtension;
+import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Import;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.annotation.EnableTransactionManagement;
+import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.support.AbstractPlatformTransactionManager;
+import org.springframework.transaction.support.DefaultTransactionStatus;
+import org.springframework.transaction.support.TransactionTemplate;
+import reactor.core.publisher.Mono;
+
+class WithLeaseTest {
+    @RegisterExtension
+    static final LeaseStoreExtension STORE = new LeaseStoreExtension();
+
+    private static final String NAME = "lock:player-42";
+    private static final List<String> EVENTS = new ArrayList<>();
+    private static ConfigurableApplicationContext context;
+    private static Service service;
+
+    @ImportAutoConfiguration(LeaseStoreAutoConfiguration.class)
+    @EnableTransactionManagement(order = 0)
+    @Import({Service.class, Transactions.class})
+    static class Application {}
+
+    static class Service {
+        @WithLease(name = "${prefix}player-#{#player}", ttl = "${ttl}")
+        @Transactional
+        public <T> T inTransaction(Object player, Supplier<T> work) {
+            return work.get();
+        }
+
+        @WithLease(name = "lock:player-#{#p0}")
+        public <T> T plain(Object player, Supplier<T> work) {
+            return work.get();
+        }
+
+        @WithLease(name = "lock:player-#player")
+        public void withoutBraces(long player) {}
+
+        @WithLease(name = NAME)
+        public Mono<String> reactive() {
+            return Mono.empty();
+        }
+    }
+
+    /** Records whether the lease is held at each step of a transaction. */
+    @SuppressWarnings("serial")
+    static class Transactions extends AbstractPlatformTransactionManager {
+        @Override
+        protected Object doGetTransaction() {
+            return this;
+        }
+
+        @Override
+        protected void doBegin(Object transaction, TransactionDefinition definition) {
+            EVENTS.add("begin " + state());
+        }
+
+        @Override
+        protected void doCommit(DefaultTransactionStatus status) {
+            EVENTS.add("commit " + state());
+        }
+
+        @Override
+        protected void doRollback(DefaultTransactionStatus status) {
+            EVENTS.add("rollback " + state());
+        }
+    }
+
+    private static String state() {
+        try (Lease lease = STORE.client().lease(NAME).tryAcquire().orElse(null)) {
+            return lease == null ? "held" : "free";
+        }
+    }
+
+    @BeforeAll
+    static void start() {
+        context = new SpringApplicationBuilder(Application.class)
+            .properties("lease-store.addresses=" + STORE.address(), "lease-store.default-ttl=2h", "prefix=lock:", "ttl=1h", "spring.main.banner-mode=off")
+            .run();
+        service = context.getBean(Service.class);
+    }
+
+    @AfterAll
+    static void stop() {
+        context.close();
+    }
+
+    @AfterEach
+    void nothingIsLeft() {
+        EVENTS.clear();
+        assertEquals("free", state());
+        assertThrows(IllegalStateException.class, Leases::current);
+    }
+
+    @Test
+    void theLeaseEnclosesTheCommit() {
+        Duration remaining = service.inTransaction(42, () -> Leases.current().remaining());
+        assertEquals(List.of("begin held", "commit held"), EVENTS);
+        assertTrue(remaining.toMinutes() > 50 && remaining.toMinutes() < 60, remaining::toString);
+    }
+
+    @Test
+    void theLeaseEnclosesTheRollback() {
+        assertThrows(ArithmeticException.class, () -> service.inTransaction(42, () -> Math.negateExact(Long.MIN_VALUE)));
+        assertEquals(List.of("begin held", "rollback held"), EVENTS);
+    }
+
+    @Test
+    void theLeaseIsKeptUntilTheCallersTransactionEnds() {
+        new TransactionTemplate(context.getBean(Transactions.class))
+            .executeWithoutResult(status -> assertSame(service.plain(42, Leases::current), service.plain(42, Leases::current)));
+        assertEquals(List.of("begin free", "commit held"), EVENTS);
+    }
+
+    @Test
+    void aHeldLeaseStartsNoTransaction() {
+        try (Lease held = STORE.client().lease(NAME).acquire()) {
+            assertThrows(LeaseHeldException.class, () -> service.inTransaction(42, held::token));
+        }
+        assertEquals(List.of(), EVENTS);
+    }
+
+    @Test
+    void nestedCallsReuseANameAndRestoreTheOuterLease() {
+        service.plain(42, () -> {
+            Lease outer = Leases.current();
+            assertSame(outer, service.plain(42, Leases::current));
+            assertFalse(service.plain(43, Leases::current).isValid());
+            assertSame(outer, Leases.current());
+            assertTrue(outer.remaining().toMinutes() > 60);
+            return null;
+        });
+    }
+
+    @Test
+    void anUnfinishedResultKeepsTheLease() {
+        CompletableFuture<String> result = service.plain(42, CompletableFuture::new);
+        assertEquals("held", state());
+        result.complete("done");
+    }
+
+    @Test
+    void aParameterStaysText() {
+        for (String text : List.of("#{1 + 1}", "${prefix}", "' + T(java.lang.Math).PI + '", "#player")) {
+            assertEquals("lock:player-" + text, service.plain(text, Leases::current).name());
+        }
+    }
+
+    @Test
+    void anAnnotationThatWouldLockTheWrongThingIsRefused() {
+        assertTrue(assertThrows(IllegalArgumentException.class, () -> service.plain(null, () -> 1)).getMessage().contains("#p0 is null"));
+        assertTrue(assertThrows(IllegalArgumentException.class, () -> service.withoutBraces(42)).getMessage().contains("withoutBraces"));
+        assertTrue(assertThrows(IllegalArgumentException.class, service::reactive).getMessage().contains("reactive result"));
+    }
+}

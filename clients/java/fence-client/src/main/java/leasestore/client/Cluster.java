@@ -1,0 +1,134 @@
+package leasestore.client;
+
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
+import leasestore.client.CallFailure.Kind;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/** Sends each request to a node that works, preferably the leader. */
+final class Cluster {
+    private static final Logger LOG = LoggerFactory.getLogger(Cluster.class);
+    /** With the request timeout, this stays below the 5 s after which a cluster drops the waiters of a silent node. */
+    private static final long PROBE_EVERY = Clock.SECOND;
+    /** A wait is resent on a new connection after this long, in case the old one died silently. It keeps its place. */
+    private static final long RESEND_WAIT_AFTER = 30 * Clock.SECOND;
+
+    private interface Attempt {
+        Reply at(int node) throws CallFailure, InterruptedException;
+    }
+
+    private final Settings settings;
+    private final List<Node> nodes;
+    private final Selector selector;
+    private final CountDownLatch closed = new CountDownLatch(1);
+    private final CompletableFuture<Void> leaderFound = new CompletableFuture<>();
+
+    Cluster(Settings settings) {
+        this.settings = settings;
+        nodes = settings.addresses().stream().map(address -> new Node(address, settings)).toList();
+        selector = new Selector(nodes.size());
+        for (int i = 0; i < nodes.size(); i++) {
+            int node = i;
+            Threads.POOL.execute(() -> watch(node));
+        }
+    }
+
+    /** Waits until a node answers. The probes first get a moment to find the leader, in case the first node is frozen. */
+    void reach() throws InterruptedException {
+        leaderFound.copy().completeOnTimeout(null, 200, TimeUnit.MILLISECONDS).join();
+        ask(new Retry(settings.clock(), "connect to lease-store", settings.operationTimeout()), List.of("PING"));
+    }
+
+    /** Repeats a command, which must be idempotent, until it is answered or {@code retry} gives up. */
+    Reply ask(Retry retry, List<String> command) throws InterruptedException {
+        while (true) {
+            try {
+                return call(() -> command, settings.requestTimeout());
+            } catch (CallFailure failure) {
+                retry.failed(failure);
+            }
+        }
+    }
+
+    /** Makes one attempt at a command that does not block. */
+    Reply call(Supplier<List<String>> command, long timeout) throws CallFailure, InterruptedException {
+        return attempt(node -> nodes.get(node).shared().call(command, timeout), true);
+    }
+
+    /** Makes one attempt at a command that blocks its connection for up to {@code wait}. */
+    Reply callBlocking(Supplier<List<String>> command, long wait) throws CallFailure, InterruptedException {
+        boolean lastPart = wait <= RESEND_WAIT_AFTER;
+        return attempt(node -> {
+            Connection connection = nodes.get(node).borrow();
+            try {
+                Reply reply = connection.call(command, lastPart ? wait + settings.requestTimeout() : RESEND_WAIT_AFTER);
+                nodes.get(node).giveBack(connection);
+                return reply;
+            } catch (CallFailure | InterruptedException error) {
+                connection.close("its wait was abandoned");
+                throw error;
+            }
+        }, lastPart);
+    }
+
+    void close() {
+        closed.countDown();
+        nodes.forEach(Node::close);
+    }
+
+    /** A node at its connection limit is skipped but stays current, because open connections to it still work. */
+    private Reply attempt(Attempt attempt, boolean expectsReply) throws CallFailure, InterruptedException {
+        int first = selector.current();
+        for (int skipped = 0; ; skipped++) {
+            int node = (first + skipped) % nodes.size();
+            try {
+                return attempt.at(node);
+            } catch (CallFailure failure) {
+                if (failure.kind == Kind.FULL && skipped + 1 < nodes.size()) {
+                    continue;
+                }
+                boolean silent = failure.kind == Kind.NOT_SENT || (failure.kind == Kind.TIMED_OUT && expectsReply);
+                if (silent || failure.kind == Kind.UNKNOWN || failure.kind == Kind.NO_LEADER) {
+                    selector.failed(node, silent, settings.clock().now());
+                }
+                throw failure;
+            }
+        }
+    }
+
+    private void watch(int node) {
+        try {
+            do {
+                probe(node);
+            } while (!closed.await(PROBE_EVERY, TimeUnit.NANOSECONDS));
+        } catch (InterruptedException error) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    /** A frozen node does not close its connections, so only a probe can tell that waits at it must move. */
+    private void probe(int node) throws InterruptedException {
+        try {
+            Reply view = nodes.get(node).shared().call(() -> List.of("LEASE.LEADER"), settings.requestTimeout());
+            if (view.item(0).value().equals(view.item(1).value())) {
+                int replaced = selector.leads(node, view.number(2), settings.clock().now());
+                leaderFound.complete(null);
+                if (replaced >= 0) {
+                    nodes.get(replaced).disconnect("another node leads now");
+                }
+            }
+        } catch (CallFailure failure) {
+            LOG.debug("probe failed: {}", failure.getMessage());
+            if (failure.kind == Kind.NOT_SENT || failure.kind == Kind.TIMED_OUT) {
+                selector.failed(node, true, settings.clock().now());
+                nodes.get(node).disconnect(failure.getMessage());
+            }
+        } catch (RuntimeException error) {
+            LOG.debug("probe failed", error);
+        }
+    }
+}

@@ -1,0 +1,161 @@
+package leasestore.client;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.cert.CertificateException;
+import java.security.cert.CertificateFactory;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+import java.util.UUID;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManagerFactory;
+
+/** The settings of a {@link FenceClient}. The defaults need no tuning for failover. Invalid values throw {@link IllegalArgumentException}. */
+public final class FenceClientBuilder {
+    private final String servers;
+    private String user;
+    private String password;
+    private SSLContext tls;
+    private String owner;
+    private long defaultTtl = 10 * Clock.SECOND;
+    private long requestTimeout = 2 * Clock.SECOND;
+    private long operationTimeout = 5 * Clock.SECOND;
+    private int maxWaiters = 256;
+    Clock clock = Clock.system();
+
+    FenceClientBuilder(String servers) {
+        this.servers = Objects.requireNonNull(servers, "the server list is null");
+    }
+
+    /** Sets the user. Null or empty means {@code default}. */
+    public FenceClientBuilder user(String user) {
+        this.user = user == null || user.isEmpty() ? null : user;
+        return this;
+    }
+
+    /** Sets the password. Null or empty means none. */
+    public FenceClientBuilder password(String password) {
+        this.password = password == null || password.isEmpty() ? null : password;
+        return this;
+    }
+
+    /** Uses TLS with this context. Without one, {@code rediss://} URLs use the JVM's trust store. Host names are always verified. */
+    public FenceClientBuilder tls(SSLContext context) {
+        tls = Objects.requireNonNull(context, "the TLS context is null");
+        return this;
+    }
+
+    /** Uses TLS, and trusts only the certificate authorities in this PEM file. */
+    public FenceClientBuilder tlsCa(Path file) {
+        try (var input = Files.newInputStream(file)) {
+            var authorities = KeyStore.getInstance(KeyStore.getDefaultType());
+            authorities.load(null, null);
+            for (var certificate : CertificateFactory.getInstance("X.509").generateCertificates(input)) {
+                authorities.setCertificateEntry("ca-" + authorities.size(), certificate);
+            }
+            if (authorities.size() == 0) {
+                throw new CertificateException("it contains no certificate");
+            }
+            var trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+            trust.init(authorities);
+            var context = SSLContext.getInstance("TLS");
+            context.init(null, trust.getTrustManagers(), null);
+            return tls(context);
+        } catch (IOException | GeneralSecurityException error) {
+            throw new IllegalArgumentException("cannot read the CA file " + file + ": " + error, error);
+        }
+    }
+
+    /** Sets the holder's name that operators see. It must be unique. The default has the host, the process id and a random part. */
+    public FenceClientBuilder owner(String owner) {
+        this.owner = LeaseRequest.checkName("owner", owner);
+        return this;
+    }
+
+    /** Sets the TTL of requests that give none. The default is 10 s. */
+    public FenceClientBuilder defaultTtl(Duration ttl) {
+        defaultTtl = LeaseRequest.checkTtl("the default TTL", ttl);
+        return this;
+    }
+
+    /** Sets how long one attempt waits for a connection and a reply before the next node is tried. The default is 2 s. */
+    public FenceClientBuilder requestTimeout(Duration timeout) {
+        requestTimeout = checkTimeout("request", timeout);
+        return this;
+    }
+
+    /** Sets for how long a failed operation is retried, unless it has a longer wait. The default is 5 s. */
+    public FenceClientBuilder operationTimeout(Duration timeout) {
+        operationTimeout = checkTimeout("operation", timeout);
+        return this;
+    }
+
+    /** Sets how many acquires may wait in the store's queues, each on its own connection. Further ones poll. The default is 256. */
+    public FenceClientBuilder maxWaiters(int count) {
+        if (count < 1) {
+            throw new IllegalArgumentException("the maximum number of waiters must be at least 1, not " + count);
+        }
+        maxWaiters = count;
+        return this;
+    }
+
+    /** Returns a client that connects in the background, so that an application can start while the store is down. */
+    public FenceClient build() {
+        var parsed = new Servers(servers, user, password);
+        var greeting = new ArrayList<List<String>>();
+        if (parsed.user != null || parsed.password != null) {
+            greeting.add(List.of("AUTH", Objects.requireNonNullElse(parsed.user, "default"), Objects.requireNonNullElse(parsed.password, "")));
+        }
+        if (parsed.database != null) {
+            greeting.add(List.of("SELECT", parsed.database.toString()));
+        }
+        greeting.add(List.of("PING"));
+        SSLContext context = tls == null && Boolean.TRUE.equals(parsed.tls) ? defaultTls() : tls;
+        return new FenceClient(new Settings(parsed.addresses, greeting, context, owner == null ? uniqueOwner() : owner,
+            defaultTtl, requestTimeout, operationTimeout, maxWaiters, clock));
+    }
+
+    /**
+     * Returns a client once a node has accepted its connection.
+     *
+     * @throws LeaseException if no node is reachable or accepts the credentials
+     */
+    public FenceClient connect() {
+        FenceClient client = build();
+        try {
+            client.cluster.reach();
+            return client;
+        } catch (InterruptedException error) {
+            client.close();
+            throw FenceClient.interrupted("connect to lease-store", error);
+        } catch (RuntimeException error) {
+            client.close();
+            throw error;
+        }
+    }
+
+    private static long checkTimeout(String which, Duration timeout) {
+        if (timeout == null || timeout.compareTo(Duration.ofMillis(1)) < 0 || timeout.compareTo(Duration.ofHours(1)) > 0) {
+            throw new IllegalArgumentException("the " + which + " timeout must be between 1 ms and 1 h, not " + timeout);
+        }
+        return timeout.toNanos();
+    }
+
+    private static SSLContext defaultTls() {
+        try {
+            return SSLContext.getDefault();
+        } catch (GeneralSecurityException error) {
+            throw new IllegalArgumentException("the JVM's TLS settings are invalid: " + error, error);
+        }
+    }
+
+    /** The host name comes from the environment, because a lookup can block. */
+    private static String uniqueOwner() {
+        return System.getenv().getOrDefault("HOSTNAME", "java") + ":" + ProcessHandle.current().pid() + ":" + UUID.randomUUID().toString().substring(24);
+    }
+}

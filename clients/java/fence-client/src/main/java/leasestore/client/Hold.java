@@ -1,0 +1,90 @@
+package leasestore.client;
+
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+
+/** The grant of one name. Once it has ended, no late reply revives it. */
+final class Hold {
+    private static final long MAX_RETRY_PAUSE = 500 * Clock.MILLISECOND;
+
+    final String name;
+    /** Renews and releases. It differs from the fencing token for a co-holder. */
+    final long token;
+    final long fencingToken;
+    final long ttl;
+    private final Clock clock;
+    /** Shared by the holds of one {@link Lease}. Whatever depends on it must be asynchronous. */
+    private final CompletableFuture<LeaseLostException> loss;
+    private Window window;
+    private boolean renewing;
+    private boolean ended;
+
+    Hold(String name, long token, long fencingToken, long ttl, Window window, Clock clock, CompletableFuture<LeaseLostException> loss) {
+        this.name = name;
+        this.token = token;
+        this.fencingToken = fencingToken;
+        this.ttl = ttl;
+        this.window = window;
+        this.clock = clock;
+        this.loss = loss;
+    }
+
+    /** Reads the clock, so the first call after a pause sees the loss even if the watchdog has not run yet. */
+    synchronized long remaining() {
+        long remaining = window.deadline() - clock.now();
+        if (remaining <= 0) {
+            lose("no renewal was confirmed before its deadline");
+        }
+        return ended ? 0 : remaining;
+    }
+
+    synchronized void lose(String reason) {
+        if (!ended) {
+            ended = true;
+            loss.complete(new LeaseLostException(name, reason));
+        }
+    }
+
+    /** Like {@link #remaining}, this reports a deadline that has passed. */
+    boolean isLost() {
+        return remaining() == 0 && loss.isDone();
+    }
+
+    /** Ends the hold without a loss, unless its deadline has already passed. */
+    synchronized void stop() {
+        remaining();
+        ended = true;
+    }
+
+    /** Returns when the watchdog must next act on this hold. */
+    synchronized long alarm() {
+        if (ended) {
+            return Long.MAX_VALUE;
+        }
+        return renewing ? window.deadline() : Math.min(window.renewAt(), window.deadline());
+    }
+
+    /** Returns whether the hold should be part of a renewal now. If so, that renewal counts as in flight. */
+    synchronized boolean joinRenewal(long now) {
+        boolean joins = !ended && !renewing && window.joinAt() <= now;
+        renewing |= joins;
+        return joins;
+    }
+
+    synchronized void renewed(long sent, long remainingMs) {
+        if (remaining() > 0) {
+            window = Window.of(ttl, sent, 0, remainingMs);
+            renewing = false;
+        }
+    }
+
+    /** The jitter, from 0.5 to 1, is the same for a whole batch, so that the batch stays together. */
+    synchronized void renewalFailed(long now, double jitter) {
+        window = window.retryAt(now + (long) (jitter * Math.min(ttl / 16, MAX_RETRY_PAUSE)));
+        renewing = false;
+    }
+
+    List<String> releaseCommand() {
+        return List.of("LEASE.RELEASE", name, Long.toString(token));
+    }
+}

@@ -1,0 +1,164 @@
+package leasestore.client;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Consumer;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * A lease on one or more names. The client renews it until it is closed or lost. Any thread may use it.
+ *
+ * <p>A process can pause between any check and its write, so send {@link #token()} with every write, and let the
+ * resource refuse tokens below the highest that it has seen.
+ */
+public final class Lease implements AutoCloseable {
+    private static final Logger LOG = LoggerFactory.getLogger(Lease.class);
+
+    private final FenceClient client;
+    private final List<Hold> holds;
+    private final CompletableFuture<LeaseLostException> loss;
+    private final AtomicBoolean released = new AtomicBoolean();
+
+    Lease(FenceClient client, List<Hold> holds, CompletableFuture<LeaseLostException> loss) {
+        this.client = client;
+        this.holds = holds;
+        this.loss = loss;
+        onLost(lost -> LOG.warn(lost.getMessage()));
+    }
+
+    /** Returns the name, or the first of several. */
+    public String name() {
+        return holds.get(0).name;
+    }
+
+    /** Returns the names, in the order of the request. */
+    public List<String> names() {
+        return holds.stream().map(hold -> hold.name).toList();
+    }
+
+    /** Returns the fencing token of {@link #name()}. Renewals do not change it, and co-holders share it. */
+    public long token() {
+        return holds.get(0).fencingToken;
+    }
+
+    /**
+     * Returns the fencing token of one of several names.
+     *
+     * @throws IllegalArgumentException if the lease does not have this name
+     */
+    public long token(String name) {
+        return holds.stream().filter(hold -> hold.name.equals(name)).findFirst()
+            .orElseThrow(() -> new IllegalArgumentException(name + " is not among the names of this lease, " + names())).fencingToken;
+    }
+
+    /** Returns how long the lease is certain to last without another renewal, or zero if it is lost or released. */
+    public Duration remaining() {
+        return Duration.ofNanos(holds.stream().mapToLong(Hold::remaining).min().orElseThrow());
+    }
+
+    /** Returns whether all names are still held. It reads the local clock and sends nothing. Once false, it stays false. */
+    public boolean isValid() {
+        return !remaining().isZero();
+    }
+
+    /**
+     * Checks {@link #isValid()}. Call it before a step that is expensive or cannot be fenced.
+     *
+     * @throws LeaseLostException if the lease is lost or released
+     */
+    public void check() {
+        if (!isValid()) {
+            throw loss.isDone() ? loss.join() : new LeaseLostException(name(), "its holder released it");
+        }
+    }
+
+    /**
+     * Calls {@code callback} once, on a thread of its own, when the lease is lost, or at once if it already is. The
+     * callback may block. A release is not a loss.
+     *
+     * @return this lease
+     */
+    public Lease onLost(Consumer<? super LeaseLostException> callback) {
+        Objects.requireNonNull(callback, "callback");
+        loss.thenAcceptAsync(lost -> {
+            try {
+                callback.accept(lost);
+            } catch (RuntimeException | Error error) {
+                LOG.error("the loss callback of lease {} failed", name(), error);
+            }
+        }, Threads.POOL);
+        return this;
+    }
+
+    /**
+     * Stops the renewals and releases the lease, also in an interrupted thread. It never ends a successor's lease. If
+     * the store does not answer, the client keeps trying in the background. Only the first call has an effect.
+     *
+     * @throws LeaseLostException if the lease was lost before the release
+     * @throws LeaseException if the release was not confirmed
+     */
+    public void release() {
+        if (released.getAndSet(true)) {
+            return;
+        }
+        holds.forEach(Hold::stop);
+        int done = 0;
+        try {
+            if (loss.isDone()) {
+                throw loss.join();
+            }
+            var retry = new Retry(client.settings.clock(), "release lease " + name(), client.settings.operationTimeout());
+            while (done < holds.size()) {
+                Hold hold = holds.get(done);
+                Reply reply = askUninterruptibly(retry, hold.releaseCommand());
+                done++;
+                // "lost, released" answers a retry whose first attempt succeeded.
+                if (!reply.text(0).equals("released") && !reply.text(1).equals("released")) {
+                    throw new LeaseLostException(hold.name, "the store ended it (" + reply.text(1) + ")");
+                }
+            }
+        } finally {
+            holds.subList(done, holds.size()).forEach(hold -> client.cleanup.send(hold.releaseCommand()));
+            holds.forEach(client.watchdog::remove);
+        }
+    }
+
+    /** Like {@link #release()}, but logs a failure instead of throwing it: by now, the work may have been committed. */
+    @Override
+    public void close() {
+        try {
+            release();
+        } catch (LeaseException error) {
+            if (!loss.isDone()) {
+                LOG.warn(error.getMessage());
+            }
+        }
+    }
+
+    @Override
+    public String toString() {
+        return "lease " + String.join(", ", names()) + " with token " + token();
+    }
+
+    private Reply askUninterruptibly(Retry retry, List<String> command) {
+        boolean interrupted = Thread.interrupted();
+        try {
+            while (true) {
+                try {
+                    return client.cluster.ask(retry, command);
+                } catch (InterruptedException error) {
+                    interrupted = true;
+                    retry.interrupted();
+                }
+            }
+        } finally {
+            if (interrupted) {
+                Thread.currentThread().interrupt();
+            }
+        }
+    }
+}

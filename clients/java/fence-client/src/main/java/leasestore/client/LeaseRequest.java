@@ -1,0 +1,122 @@
+package leasestore.client;
+
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+
+/**
+ * The options of an acquire. It is immutable: each option returns a new request, and each {@link #acquire()} is a new
+ * attempt. Invalid options throw {@link IllegalArgumentException}.
+ */
+public final class LeaseRequest {
+    private static final int MAX_NAMES = 64;
+    private static final int MAX_NAME_BYTES = 1_024;
+    private static final int MAX_LIMIT = 1_000_000_000;
+    /** Half of this is left after the safety margin, which is enough for a renewal. */
+    private static final Duration MIN_TTL = Duration.ofMillis(21);
+
+    private final FenceClient client;
+    final List<String> names;
+    final long ttl;
+    final long wait;
+    /** The sharing options of LEASE.LOCK; empty for an exclusive lease. */
+    final List<String> mode;
+
+    private LeaseRequest(FenceClient client, List<String> names, long ttl, long wait, List<String> mode) {
+        this.client = client;
+        this.names = names;
+        this.ttl = ttl;
+        this.wait = wait;
+        this.mode = mode;
+    }
+
+    static LeaseRequest of(FenceClient client, List<String> names) {
+        names.forEach(name -> checkName("lease name", name));
+        if (names.isEmpty() || names.size() > MAX_NAMES) {
+            throw new IllegalArgumentException("a request needs 1 to " + MAX_NAMES + " lease names, not " + names.size());
+        }
+        if (Set.copyOf(names).size() < names.size()) {
+            throw new IllegalArgumentException("a lease name is repeated in " + names);
+        }
+        return new LeaseRequest(client, List.copyOf(names), client.settings.defaultTtl(), 0, List.of());
+    }
+
+    /** Sets how long the lease outlives a dead holder: at least 21 ms, and 10 s by default. The work may take longer. */
+    public LeaseRequest ttl(Duration ttl) {
+        return new LeaseRequest(client, names, checkTtl("the TTL of " + this, ttl), wait, mode);
+    }
+
+    /** Waits up to this long for the lease, in order of arrival and through outages of the store. The default is not to wait. */
+    public LeaseRequest waitUpTo(Duration wait) {
+        if (wait == null || wait.isNegative()) {
+            throw new IllegalArgumentException("the wait for " + this + " must be zero or more, not " + wait);
+        }
+        return new LeaseRequest(client, names, ttl, Clock.nanos(wait), mode);
+    }
+
+    /** Asks for a shared lease, which excludes only exclusive ones. */
+    public LeaseRequest shared() {
+        return new LeaseRequest(client, names, ttl, wait, List.of("SHARED"));
+    }
+
+    /** Asks for {@code permits} of a semaphore that has {@code limit}. All holders must give the same limit. */
+    public LeaseRequest semaphore(int limit, int permits) {
+        if (permits < 1 || permits > limit || limit > MAX_LIMIT) {
+            throw new IllegalArgumentException(this + " needs 1 <= permits <= limit <= " + MAX_LIMIT + ", not " + permits + " of " + limit);
+        }
+        return new LeaseRequest(client, names, ttl, wait, List.of("LIMIT", Integer.toString(limit), "PERMITS", Integer.toString(permits)));
+    }
+
+    /**
+     * Acquires the lease. Leases are not reentrant. If this method throws, the client withdraws the request in the
+     * background, so that no lease is left behind.
+     *
+     * @throws LeaseHeldException if another holder kept the lease for the whole wait
+     * @throws StoreUnavailableException if the store could not be reached
+     * @throws UnknownOutcomeException if the request was sent but never answered
+     * @throws LeaseLostException if the lease was granted but had ended when the reply arrived
+     * @throws LeaseException if the store refused the request or the client is closed. Also if the thread was
+     *     interrupted: the cause is then an {@link InterruptedException}, and the interrupt status stays set
+     */
+    public Lease acquire() {
+        return new Acquisition(client, this).run();
+    }
+
+    /** Like {@link #acquire()}, but returns nothing if another holder has the lease. */
+    public Optional<Lease> tryAcquire() {
+        try {
+            return Optional.of(acquire());
+        } catch (LeaseHeldException held) {
+            return Optional.empty();
+        }
+    }
+
+    @Override
+    public String toString() {
+        return "lease " + String.join(", ", names);
+    }
+
+    static long checkTtl(String what, Duration ttl) {
+        if (ttl == null || ttl.compareTo(MIN_TTL) < 0) {
+            throw new IllegalArgumentException(what + " must be at least " + MIN_TTL.toMillis() + " ms, not " + ttl);
+        }
+        return Clock.nanos(ttl);
+    }
+
+    static String checkName(String what, String name) {
+        if (name == null || name.isEmpty()) {
+            throw new IllegalArgumentException("the " + what + " is null or empty");
+        }
+        byte[] bytes = name.getBytes(StandardCharsets.UTF_8);
+        if (bytes.length > MAX_NAME_BYTES) {
+            throw new IllegalArgumentException("the " + what + " " + name.substring(0, 40) + "... is longer than " + MAX_NAME_BYTES + " bytes");
+        }
+        // Encoding turns half a surrogate pair into '?', which would make two names the same.
+        if (!new String(bytes, StandardCharsets.UTF_8).equals(name)) {
+            throw new IllegalArgumentException("the " + what + " " + name + " is not valid Unicode");
+        }
+        return name;
+    }
+}

@@ -1,0 +1,10 @@
+package leasestore.client;
+
+/** No reply arrived, so the request may have been applied. The client withdraws it, or finishes a release, in the background. */
+public final class UnknownOutcomeException extends LeaseException {
+    private static final long serialVersionUID = 1;
+
+    UnknownOutcomeException(String message, Throwable cause) {
+        super(message, cause);
+    }
+}

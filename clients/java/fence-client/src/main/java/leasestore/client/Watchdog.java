@@ -1,0 +1,143 @@
+package leasestore.client;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.TimeUnit;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Renews a client's leases in batches, and ends them at their deadlines. Its own thread only keeps time: requests,
+ * logging and loss callbacks run on others.
+ */
+final class Watchdog {
+    private static final Logger LOG = LoggerFactory.getLogger(Watchdog.class);
+    /** The store's limit for LEASE.MRENEW. */
+    private static final int MAX_BATCH = 1_024;
+    /** Timers stand still during a suspend, so the clock is read at least this often. */
+    private static final long MAX_SLEEP = 250 * Clock.MILLISECOND;
+
+    private final Cluster cluster;
+    private final Settings settings;
+    private final Clock clock;
+    private final Set<Hold> holds = ConcurrentHashMap.newKeySet();
+    private long wakeAt = Long.MAX_VALUE;
+    private boolean closed;
+
+    Watchdog(Cluster cluster, Settings settings) {
+        this.cluster = cluster;
+        this.settings = settings;
+        clock = settings.clock();
+        Threads.POOL.execute(this::run);
+    }
+
+    void add(Hold hold) {
+        holds.add(hold);
+        wakeBy(hold.alarm());
+    }
+
+    void remove(Hold hold) {
+        holds.remove(hold);
+    }
+
+    /** Stops, and returns the holds that have not been released. */
+    synchronized List<Hold> close() {
+        closed = true;
+        notifyAll();
+        return new ArrayList<>(holds);
+    }
+
+    private synchronized void wakeBy(long time) {
+        if (time < wakeAt) {
+            wakeAt = time;
+            notifyAll();
+        }
+    }
+
+    private synchronized boolean sleep() throws InterruptedException {
+        for (long now = clock.now(); !closed && now < wakeAt; now = clock.now()) {
+            TimeUnit.NANOSECONDS.timedWait(this, Math.min(wakeAt - now, MAX_SLEEP));
+        }
+        wakeAt = Long.MAX_VALUE;
+        return !closed;
+    }
+
+    private void run() {
+        while (true) {
+            try {
+                if (!sleep()) {
+                    return;
+                }
+                renewWhatIsDue();
+            } catch (InterruptedException | RuntimeException | Error error) {
+                // For example, no memory for a thread. Deadlines must still be reported.
+                wakeBy(clock.now() + MAX_SLEEP);
+                LOG.error("the watchdog failed and will continue", error);
+            }
+        }
+    }
+
+    private void renewWhatIsDue() {
+        long now = clock.now();
+        long next = Long.MAX_VALUE;
+        boolean anyDue = holds.stream().anyMatch(hold -> hold.alarm() <= now);
+        var due = new ArrayList<Hold>();
+        for (Hold hold : holds) {
+            if (hold.isLost()) {
+                holds.remove(hold);
+            } else if (anyDue && hold.joinRenewal(now)) {
+                due.add(hold);
+            }
+            next = Math.min(next, hold.alarm());
+        }
+        wakeBy(next);
+        for (int from = 0; from < due.size(); from += MAX_BATCH) {
+            List<Hold> batch = due.subList(from, Math.min(from + MAX_BATCH, due.size()));
+            Threads.POOL.execute(() -> renew(batch));
+        }
+    }
+
+    private void renew(List<Hold> batch) {
+        // A quarter of the TTL leaves time for an attempt at another node.
+        long timeout = batch.stream().mapToLong(hold -> hold.ttl / 4).reduce(settings.requestTimeout(), Math::min);
+        var sent = new ArrayList<Hold>();
+        Exception failure = null;
+        try {
+            Reply replies = cluster.call(() -> command(batch, sent), timeout);
+            for (int i = 0; i < sent.size(); i++) {
+                Reply reply = replies.item(i);
+                switch (reply.text(0)) {
+                    case "renewed" -> sent.get(i).renewed(reply.sent(), reply.number(1));
+                    case "lost" -> sent.get(i).lose("the store ended it (" + reply.text(1) + ")");
+                    default -> throw reply.unexpected();
+                }
+            }
+        } catch (CallFailure | InterruptedException | RuntimeException error) {
+            long now = clock.now();
+            double jitter = ThreadLocalRandom.current().nextDouble(0.5, 1);
+            batch.forEach(hold -> hold.renewalFailed(now, jitter));
+            failure = error;
+        }
+        wakeBy(batch.stream().mapToLong(Hold::alarm).min().orElseThrow());
+        if (failure != null) {
+            LOG.warn("cannot renew {} lease(s), among them {}; retrying: {}", batch.size(), batch.get(0).name, failure.getMessage());
+        }
+    }
+
+    /** Runs just before the write, so that a lease that was released in the meantime is left out. */
+    private static List<String> command(List<Hold> batch, List<Hold> sent) {
+        sent.clear();
+        var command = new ArrayList<>(List.of("LEASE.MRENEW"));
+        for (Hold hold : batch) {
+            if (hold.remaining() > 0) {
+                sent.add(hold);
+                command.add(hold.name);
+                command.add(Long.toString(hold.token));
+            }
+        }
+        return sent.isEmpty() ? null : command;
+    }
+}
