@@ -50,9 +50,9 @@ pub(super) async fn check(
             .filter(|privilege| writes || (**privilege == "SELECT" && name != "reward_lane"));
         wanted.extend(needed.map(|privilege| (name, *privilege)));
     }
-    // Only older versions call reward_claim_draw.
+    // Only older versions call reward_claim_draw, and only applications call the ledger_* functions.
     let functions: Vec<_> = created("FUNCTION")
-        .filter(|name| writes && *name != "reward_claim_draw")
+        .filter(|name| writes && name.starts_with("reward_") && *name != "reward_claim_draw")
         .collect();
     let params: Params<'_> = &[&schema, &wanted.0, &wanted.1, &functions];
     let action = "check the role's privileges";

@@ -49,6 +49,11 @@ pub(super) const MIGRATIONS: &[Migration] = &[
         name: "outbox trigger schema",
         text: include_str!("../../../migrations/0006_outbox_trigger_schema.sql"),
     },
+    Migration {
+        version: 7,
+        name: "claim functions",
+        text: include_str!("../../../migrations/0007_claim_functions.sql"),
+    },
 ];
 
 /// Taken for as long as tables are changed.

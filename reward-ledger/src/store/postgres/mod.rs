@@ -16,6 +16,8 @@
 //! many they are: beginning and reads, numbers, writes, commit.
 
 #[cfg(test)]
+mod application_tests;
+#[cfg(test)]
 mod audit_tests;
 mod certificates;
 mod changes;

@@ -156,8 +156,10 @@ async fn many_leases_in_one_group_are_all_answered() {
 async fn rows_that_waited_before_there_were_heads_are_found() {
     let (url, admin) = waiting(PostgresServer::shared().await, 6, 2).await;
     let older = format!(
-        "DROP FUNCTION reward_outbox_move_heads CASCADE; DROP TABLE reward_outbox_head; \
-         DROP FUNCTION reward_claim_key CASCADE; ALTER TABLE reward_claim DROP event_key, DROP is_duplicate; \
+        "DO $$ BEGIN EXECUTE (SELECT 'DROP FUNCTION ' || string_agg(oid::regprocedure::text, ', ') || ' CASCADE' \
+           FROM pg_proc WHERE pronamespace = 'public'::regnamespace AND proname <> 'reward_claim_draw'); END $$; \
+         DROP TYPE reward_request, reward_decision, ledger_number; DROP TABLE reward_outbox_head; \
+         ALTER TABLE reward_claim DROP event_key, DROP is_duplicate; \
          ALTER TABLE reward_claim DROP player_text, DROP redeemed_source; DROP TABLE reward_void, reward_outbox_pruned; \
          DROP INDEX payment_attempt_unresolved; \
          ALTER TABLE payment_attempt DROP order_key, DROP contradicted_at_ms, DROP contradicted_by_token, \
