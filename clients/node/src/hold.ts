@@ -48,7 +48,7 @@ export class Hold {
 
     /** Compares the deadline with the clock, because a timer may be late. The first call after it reports the loss. */
     isHeld(at = now()): boolean {
-        if (this.end === undefined && at >= this.validUntil) {
+        if (this.end === undefined && !(at < this.validUntil)) {
             if (this.#holdUntil <= this.#deadline) {
                 this.lose("max-hold", "it was held for maxHoldMs");
             } else {
