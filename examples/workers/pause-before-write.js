@@ -5,6 +5,7 @@ const { Client } = require("pg");
 
 const query = Client.prototype.query;
 Client.prototype.query = function (...args) {
+  Client.prototype.query = query;
   process.kill(process.pid, "SIGSTOP");
   return query.apply(this, args);
 };

@@ -1,110 +1,96 @@
-// A reward worker: holds a lease while it works, and has the database check the lease's token when it writes.
+// A reward worker: holds a lease while it works, then claims the reward and credits the wallet in one transaction.
+//
+// Setup:
+//   npm ci && npm install --no-save PATH/fence-client-0.2.0.tgz
+//   reward-ledger migrate --store postgres://USER@HOST/DATABASE --schema ledger
+//   psql -c 'CREATE TABLE wallet (player bigint PRIMARY KEY, gold bigint NOT NULL)'
 //
 // node worker.js PLAYER EVENT AMOUNT TTL_MS WORK_MS
-//   LEASE_SENTINELS   the nodes, such as 10.0.0.1:7420,10.0.0.2:7420,10.0.0.3:7420
-//   LEASE_PASSWORD    their password, if they have one
-//   REDIS_URL         a single node instead, such as redis://127.0.0.1:7420
+//   LEASE_SERVERS    the nodes, such as 10.0.0.1:7420,10.0.0.2:7420,10.0.0.3:7420
+//   LEASE_PASSWORD   their password, if they have one
 //   PGHOST, PGUSER, PGDATABASE   as libpq reads them
 // WORK_MS stands in for the work. Prints one line:
-//   granted    the reward was written
-//   replayed   it had been written before
+//   applied    the reward was paid
+//   replayed   it had been paid before
 //   held       another worker has the lease; try again later
 //   lost       the lease ended during the work, and nothing was written
 //   stale      the lease ended unnoticed, and the database refused the write
 "use strict";
 
+const { randomUUID } = require("node:crypto");
 const { setTimeout: sleep } = require("node:timers/promises");
-const { Redis } = require("ioredis");
+const { FenceClient, LeaseHeldError, LeaseLostError } = require("fence-client");
 const { Client, DatabaseError } = require("pg");
-const { Lease, LeaseLost } = require("./lease.js");
 
 const STALE_TOKEN = "FN001";
+const CLAIM = "SELECT outcome FROM ledger.ledger_claim($1, $2, $3, $4, 'gold', $5, $6)";
+const CREDIT = "INSERT INTO wallet VALUES ($1, $2) ON CONFLICT (player) DO UPDATE SET gold = wallet.gold + $2";
 
 /** @typedef {{player: string, event: string, amount: string}} Reward */
 
-/** @returns {Redis} */
-function connect() {
-  const { LEASE_SENTINELS: addresses, LEASE_PASSWORD: password, REDIS_URL: url } = process.env;
-  // Tokens are 64-bit integers, which a JavaScript number cannot hold.
-  const options = { stringNumbers: true, commandTimeout: 5000 };
-  if (!addresses) {
-    if (!url) throw new Error("no lease store is configured; set LEASE_SENTINELS or REDIS_URL");
-    return new Redis(url, options);
-  }
-  const sentinels = addresses.split(",").map((address) => {
-    const colon = address.lastIndexOf(":");
-    return { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) };
-  });
-  return new Redis({
-    ...options,
-    name: "lease-store",
-    sentinels,
-    password,
-    sentinelPassword: password,
-    // These settings move the client away from a leader that is frozen but keeps its connections.
-    sentinelCommandTimeout: 500,
-    connectTimeout: 1000,
-    socketTimeout: 1000,
-  });
-}
-
 /**
- * Checks the token and writes the reward in one statement, so no pause can come between the two.
+ * The token is checked in the transaction that writes, so no pause between the two matters.
  * @param {Client} db
- * @param {{name: string, token: string}} lease
+ * @param {import("fence-client").Fence} fence
  * @param {Reward} reward
  * @returns {Promise<string>}
  */
-async function grant(db, lease, { player, event, amount }) {
+async function pay(db, fence, { player, event, amount }) {
+  await db.query("BEGIN");
   try {
-    const values = [lease.name, lease.token, player, event, amount];
-    const { rows } = await db.query("SELECT outcome FROM reward_grant_once($1, $2, $3, $4, $5)", values);
+    const { rows } = await db.query(CLAIM, [fence.name, fence.token, player, event, amount, randomUUID()]);
+    if (rows[0].outcome === "applied") await db.query(CREDIT, [player, amount]);
+    await db.query("COMMIT");
     return rows[0].outcome;
   } catch (error) {
-    if (error instanceof DatabaseError && error.code === STALE_TOKEN) return "stale";
-    // After a connection error the reward may exist. Running the worker again is safe.
+    // After a connection error the reward may have been paid. Running the worker again is safe.
+    if (!(error instanceof DatabaseError)) throw error;
+    await db.query("ROLLBACK");
+    if (error.code === STALE_TOKEN) return "stale";
     throw error;
   }
 }
 
 /**
- * @param {Redis} store
+ * @param {FenceClient} client
  * @param {Client} db
  * @param {Reward} reward
  * @param {number} ttlMs
  * @param {number} workMs
  * @returns {Promise<string>}
  */
-async function work(store, db, reward, ttlMs, workMs) {
-  const lease = await Lease.acquire(store, `lock:reward:player-${reward.player}`, ttlMs);
-  if (!lease) return "held";
+async function work(client, db, reward, ttlMs, workMs) {
+  /** @type {string | undefined} */
+  let outcome;
   try {
-    // Pass the signal to everything that takes time.
-    await sleep(workMs, undefined, { signal: lease.signal });
-    return await grant(db, lease, reward);
+    return await client.withLease(`lock:reward:player-${reward.player}`, { ttlMs }, async (lease) => {
+      // Pass the signal to everything that takes time.
+      await sleep(workMs, undefined, { signal: lease.signal });
+      outcome = await pay(db, lease, reward);
+      return outcome;
+    });
   } catch (error) {
-    if (error instanceof Error && error.cause instanceof LeaseLost) return "lost";
+    if (error instanceof LeaseHeldError) return "held";
+    // The database's answer stands, even if the lease was lost meanwhile.
+    if (error instanceof LeaseLostError) return outcome ?? "lost";
     throw error;
-  } finally {
-    await lease.release();
   }
 }
 
 /** @returns {Promise<string>} */
 async function main() {
   const [player, event, amount, ttlMs, workMs] = process.argv.slice(2);
-  if (!(Number(ttlMs) > 0 && Number(workMs) >= 0)) {
-    throw new Error("usage: node worker.js PLAYER EVENT AMOUNT TTL_MS WORK_MS");
+  const { LEASE_SERVERS: servers, LEASE_PASSWORD: password } = process.env;
+  if (!(servers && Number(ttlMs) > 0 && Number(workMs) >= 0)) {
+    throw new Error("usage: LEASE_SERVERS=HOST:PORT,.. node worker.js PLAYER EVENT AMOUNT TTL_MS WORK_MS");
   }
-  const store = connect().on("error", (error) => console.error(`lease store: ${error.message}`));
+  const client = await FenceClient.connect(servers, { password });
   const db = new Client();
   try {
-    // Connecting first keeps its duration out of the lease's TTL.
-    await Promise.all([db.connect(), store.ping()]);
-    return await work(store, db, { player, event, amount }, Number(ttlMs), Number(workMs));
+    await db.connect();
+    return await work(client, db, { player, event, amount }, Number(ttlMs), Number(workMs));
   } finally {
-    store.disconnect();
-    await db.end();
+    await Promise.all([client.close(), db.end()]);
   }
 }
 
