@@ -26,7 +26,9 @@ use std::io::IsTerminal as _;
 use std::path::Path;
 use std::process::ExitCode;
 
-use clap::{Args, Parser, Subcommand};
+use clap::builder::BoolishValueParser;
+use clap::{Args, CommandFactory as _, Parser, Subcommand};
+use clap_complete::Shell;
 use tracing_subscriber::EnvFilter;
 
 use self::backend::Backend;
@@ -59,7 +61,7 @@ struct Common {
     #[command(flatten)]
     store: StoreArgs,
     /// Print JSON instead of text
-    #[arg(long)]
+    #[arg(long, env = "REWARD_LEDGER_JSON", value_parser = BoolishValueParser::new())]
     json: bool,
 }
 
@@ -103,6 +105,11 @@ enum Command {
     Fence(fences::FenceCommand),
     /// Create or upgrade the ledger and exit; on PostgreSQL, run it as the owner of the tables
     Migrate(Common),
+    /// Print a shell completion script
+    Completions {
+        /// Shell to generate the script for
+        shell: Shell,
+    },
 }
 
 /// How a command ended that could be carried out.
@@ -182,6 +189,14 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
                 "the ledger is up to date",
                 &serde_json::json!({"up_to_date": true}),
             )?;
+            Ok(Ended::Done)
+        }
+        Command::Completions { shell } => {
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Cli::command(), "reward-ledger", &mut script);
+            // For bash, clap_complete 4.6 spells a program's hyphen in two ways, and no subcommand completes.
+            let script = String::from_utf8(script)?.replace("reward__subcmd__ledger", "reward__ledger");
+            lease_process::output::print(script)?;
             Ok(Ended::Done)
         }
     }

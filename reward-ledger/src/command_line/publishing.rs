@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::BoolishValueParser;
 
-use super::Failure;
 use super::watched::{self, Watched};
+use super::{BadArguments, Failure};
 use crate::ledger::Ledger;
 use crate::limits::LEASED_ROWS_MAX;
 use crate::outbox::{HttpTarget, HttpTargetBuilder, PublishPolicy, Publisher, Territory};
@@ -26,37 +27,84 @@ pub(super) struct PublishArgs {
     )]
     target: Option<String>,
     /// File with the bearer token for the target; reloaded when it changes
-    #[arg(long, value_name = "FILE", requires = "target")]
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_TARGET_TOKEN_FILE",
+        value_name = "FILE",
+        requires = "target"
+    )]
     target_token_file: Option<PathBuf>,
     /// File with extra headers for the target, as `Name: value` lines; reloaded when it changes
-    #[arg(long, value_name = "FILE", requires = "target")]
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_TARGET_HEADER_FILE",
+        value_name = "FILE",
+        requires = "target"
+    )]
     target_header_file: Option<PathBuf>,
     /// Query a delivery's status with GET URL?NAME=KEY instead of GET URL/KEY
-    #[arg(long, value_name = "NAME", requires = "target")]
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_TARGET_STATUS_QUERY",
+        value_name = "NAME",
+        requires = "target"
+    )]
     target_status_query: Option<String>,
     /// The target has no status route; a delivery still unknown at the give-up time becomes a dead letter
-    #[arg(long, requires = "target", conflicts_with_all = ["target_status_query", "target_tells"])]
+    #[arg(long, env = "REWARD_LEDGER_TARGET_NO_STATUS", requires = "target", value_parser = BoolishValueParser::new())]
     target_no_status: bool,
     /// CA bundle (PEM) for the target, in addition to the system's; reloaded when it changes
-    #[arg(long, value_name = "FILE", requires = "target")]
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_TARGET_CA",
+        value_name = "FILE",
+        requires = "target"
+    )]
     target_ca: Option<PathBuf>,
     /// Request timeout; a crashed service's in-flight deliveries are taken over after six times this
-    #[arg(long, value_name = "SECONDS", default_value_t = 5, requires = "target")]
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_TARGET_TIMEOUT",
+        value_name = "SECONDS",
+        default_value_t = 5,
+        requires = "target"
+    )]
     target_timeout: u64,
     /// Deliveries that this service sends at once, up to 1024 [default: 16, and up to 256 while the target keeps up]
-    #[arg(long, value_name = "N", requires = "target")]
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_TARGET_CONCURRENCY",
+        value_name = "N",
+        requires = "target"
+    )]
     target_concurrency: Option<usize>,
     /// How long the target retains an idempotency key; too high a value can cause duplicates
-    #[arg(long, value_name = "SECONDS", default_value_t = 86_400, requires = "target")]
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_TARGET_REMEMBERS",
+        value_name = "SECONDS",
+        default_value_t = 86_400,
+        requires = "target"
+    )]
     target_remembers: u64,
     /// How long the target's status route reports an applied key [default: --target-remembers]
-    #[arg(long, value_name = "SECONDS", requires = "target")]
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_TARGET_TELLS",
+        value_name = "SECONDS",
+        requires = "target"
+    )]
     target_tells: Option<u64>,
     /// How long a delivery is resent after the target may first have received it [default: half of --target-remembers]
-    #[arg(long, value_name = "SECONDS", requires = "target")]
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_TARGET_GIVE_UP",
+        value_name = "SECONDS",
+        requires = "target"
+    )]
     target_give_up: Option<u64>,
     /// Maximum tries per delivery [default: unlimited]
-    #[arg(long, requires = "target")]
+    #[arg(long, env = "REWARD_LEDGER_TARGET_TRIES", requires = "target")]
     target_tries: Option<u32>,
     /// Share deliveries with other ledger services through these lease-store servers: comma-separated HOST:PORT, or
     /// redis:// or rediss:// URLs
@@ -69,14 +117,25 @@ pub(super) struct PublishArgs {
     )]
     publish_guard: Option<String>,
     /// File with the password for --publish-guard
-    #[arg(long, value_name = "FILE", requires = "publish_guard")]
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_PUBLISH_GUARD_PASSWORD_FILE",
+        value_name = "FILE",
+        requires = "publish_guard"
+    )]
     publish_guard_password_file: Option<PathBuf>,
     /// CA bundle (PEM) for --publish-guard; enables TLS
-    #[arg(long, value_name = "FILE", requires = "publish_guard")]
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_PUBLISH_GUARD_CA",
+        value_name = "FILE",
+        requires = "publish_guard"
+    )]
     publish_guard_ca: Option<PathBuf>,
     /// Name of this ledger in lease-store; the same for all its services, and different for each ledger
     #[arg(
         long,
+        env = "REWARD_LEDGER_PUBLISH_GUARD_NAME",
         value_name = "NAME",
         default_value = "rewards",
         requires = "publish_guard"
@@ -195,6 +254,13 @@ impl PublishArgs {
             policy = policy.concurrency(deliveries).rows_in_flight_max(LEASED_ROWS_MAX);
         }
         if self.target_no_status {
+            // Not left to clap, which would also see a conflict with a variable that is set to false.
+            if self.target_status_query.is_some() || self.target_tells.is_some() {
+                return Err(BadArguments(
+                    "--target-no-status excludes --target-status-query and --target-tells",
+                )
+                .into());
+            }
             policy = policy.without_status();
         }
         Ok(policy.build()?)

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::BoolishValueParser;
 use lease_tls::Identity;
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -67,10 +68,10 @@ pub(super) struct ServeArgs {
     )]
     tls_key: Option<PathBuf>,
     /// Allow a non-loopback address without TLS or without a token
-    #[arg(long)]
+    #[arg(long, env = "REWARD_LEDGER_INSECURE", value_parser = BoolishValueParser::new())]
     insecure: bool,
     /// Accept claims without a fencing token; only the unique event id protects them
-    #[arg(long)]
+    #[arg(long, env = "REWARD_LEDGER_ALLOW_UNFENCED", value_parser = BoolishValueParser::new())]
     allow_unfenced: bool,
     /// Regularly prune grants that were delivered longer ago than this, such as 30d [default: keep them]
     #[arg(long, env = "REWARD_LEDGER_OUTBOX_RETENTION", value_name = "AGE", value_parser = retention)]

@@ -10,6 +10,7 @@
 mod archive;
 mod audits;
 mod contradictions;
+mod environment;
 mod frameworks;
 mod outage;
 mod outside;

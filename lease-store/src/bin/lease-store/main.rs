@@ -15,9 +15,11 @@ mod tls_settings;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::string::FromUtf8Error;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, Parser, Subcommand};
+use clap_complete::Shell;
 use lease_store::{Server, ServerError};
 use thiserror::Error;
 use tokio::signal::unix::{SignalKind, signal};
@@ -55,6 +57,11 @@ enum Command {
     Restore(RestoreArgs),
     /// Generate a CA and node certificates
     Certs(CertsArgs),
+    /// Print a shell completion script
+    Completions {
+        /// Shell to generate the script for
+        shell: Shell,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -98,6 +105,7 @@ fn main() -> ExitCode {
         Some(Command::Verify(args)) => return show(backup::check(&args)),
         Some(Command::Restore(args)) => return run(backup::start_anew(args)),
         Some(Command::Certs(args)) => return show(certs::make(&args)),
+        Some(Command::Completions { shell }) => return show(completions(shell)),
         None => cli.serve,
     };
     let _serving = lease_process::serve();
@@ -120,6 +128,14 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn completions(shell: Shell) -> Result<Shown, FromUtf8Error> {
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "lease-store", &mut script);
+    // For bash, clap_complete 4.6 spells a program's hyphen in two ways, and no subcommand completes.
+    let output = String::from_utf8(script)?.replace("lease__subcmd__store", "lease__store");
+    Ok(Shown { output, note: None })
 }
 
 fn run<E: std::error::Error>(command: impl Future<Output = Result<Shown, E>>) -> ExitCode {
