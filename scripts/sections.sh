@@ -5,6 +5,9 @@
 #   skip WHAT WHY         says what is left out; an error under CI=true, where nothing may be skipped
 #   need PROGRAM PACKAGE WHY   finds PROGRAM, or installs the Debian PACKAGE if root and apt-get are there, or skips
 #   need_python WHY       the same for python3 with venv and pip, which Debian has in a package of their own
+#   need_postgres WHY     the same for PostgreSQL's server and psql
+#
+# With LEASE_TEST_INSTALL=no, nothing is installed, even as root.
 
 export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-auto}"
 repository=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -72,16 +75,24 @@ need_python() {
     return 1
 }
 
+need_postgres() {
+    there_or_installed postgresql "$1" has_postgres && return 0
+    skip "PostgreSQL" "$1; it is in the package postgresql"
+    return 1
+}
+
+has_postgres() {
+    command -v psql && { command -v initdb || compgen -G '/usr/lib/postgresql/*/bin/initdb'; }
+}
+
 # there_or_installed PACKAGES WHY TEST..: whether TEST holds, now or once the space-separated PACKAGES are installed.
 there_or_installed() {
     local package=$1 why=$2
-    local install=(apt-get install -y -qq --no-install-recommends $package)
     shift 2
     "$@" >/dev/null 2>&1 && return 0
-    if [[ $(id -u) == 0 ]] && command -v apt-get >/dev/null; then
+    if [[ ${LEASE_TEST_INSTALL:-} != no && $(id -u) == 0 ]] && command -v apt-get >/dev/null; then
         printf 'installing %s: %s\n' "$package" "$why"
-        { DEBIAN_FRONTEND=noninteractive "${install[@]}" ||
-            { apt-get update -qq && DEBIAN_FRONTEND=noninteractive "${install[@]}"; }; } >/dev/null
+        "$repository/scripts/install-packages" $package >/dev/null || true
         "$@" >/dev/null 2>&1 && return 0
     fi
     return 1

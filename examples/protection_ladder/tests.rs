@@ -45,7 +45,10 @@ async fn every_rung_holds_what_it_claims_and_fails_where_the_next_is_needed() {
     let told = json::of(&run);
     assert_eq!(told["cells"].as_array().unwrap().len(), run.cells.len());
     assert!(matrix::text(&run).lines().count() > run.rungs.len());
-    assert_eq!(matrix::markdown(&run).lines().count(), run.scenarios.len() + 2);
+    // A skipped rung adds a warning below the table.
+    let markdown = matrix::markdown(&run);
+    let rows = markdown.lines().filter(|line| line.starts_with('|'));
+    assert_eq!(rows.count(), run.scenarios.len() + 2);
 }
 
 fn everything_that_fails_is_explained(run: &Run) {
