@@ -1,6 +1,6 @@
 # Shortcuts for the commands in scripts/.
 
-.PHONY: verify fix test quick soak bench advisories
+.PHONY: verify fix test quick soak release bench advisories
 
 verify:      ## Check format, lints, features, documentation, dependencies. Writes nothing.
 	scripts/verify
@@ -14,8 +14,11 @@ test:        ## Everything: verify, all tests, the examples.
 quick:       ## Format, lints, tests.
 	scripts/test --quick
 
-soak:        ## Release builds and long runs of the simulation, nemesis and fuzzers.
+soak:        ## Release builds, failover times, and long runs of the simulation, nemesis and fuzzers.
 	scripts/soak
+
+release:     ## The archive, the Debian package and the clients, in target/release-files.
+	scripts/release --out target/release-files
 
 bench:       ## Every benchmark; docs/operate/performance.md explains the figures.
 	cargo bench -p benches
