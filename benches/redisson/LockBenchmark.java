@@ -2,23 +2,27 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.function.Function;
 import java.util.function.ToDoubleFunction;
 import java.util.regex.Pattern;
 import java.util.stream.IntStream;
+import leasestore.client.FenceClient;
 import org.redisson.Redisson;
 import org.redisson.api.RLock;
 import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 import org.redisson.config.ReadMode;
 
-/** Redisson's lock and unlock on three lease-store nodes, and on Redis with two acknowledging replicas. */
+/** The Java client and Redisson on three lease-store nodes, against Redisson on Redis with two acknowledging replicas. */
 final class LockBenchmark {
     private static final int THREADS = 64;
-    private static final double TARGET = 1.3;
+    private static final double CLIENT_TARGET = 1.5;
+    private static final double REDISSON_TARGET = 1.3;
     private static final int WARM_UP_ROUNDS = 5;
     private static final ExecutorService POOL = Executors.newFixedThreadPool(THREADS);
 
@@ -26,15 +30,32 @@ final class LockBenchmark {
     private record Round(long cycles, double perSecond, double clientCpu, double serverCpu) {}
 
     private final Servers servers;
-    private final RedissonClient client;
+    /** Gives a thread its cycle on a lock name. */
+    private final Function<String, Runnable> cycleOn;
     private final List<Round> rounds = new ArrayList<>();
 
-    private LockBenchmark(Servers servers) {
+    private LockBenchmark(Servers servers, Function<String, Runnable> cycleOn) {
         this.servers = servers;
+        this.cycleOn = cycleOn;
+    }
+
+    private static LockBenchmark redisson(Servers servers) {
         var config = new Config();
         var sentinels = config.useSentinelServers().setMasterName(Servers.SERVICE).setReadMode(ReadMode.MASTER);
         servers.sentinels().forEach(port -> sentinels.addSentinelAddress("redis://" + Servers.HOST + ":" + port));
-        client = Redisson.create(config);
+        RedissonClient client = Redisson.create(config);
+        return new LockBenchmark(servers, name -> {
+            RLock lock = client.getLock(name);
+            return () -> {
+                lock.lock();
+                lock.unlock();
+            };
+        });
+    }
+
+    private static LockBenchmark fenceClient(Servers servers) {
+        var client = FenceClient.connect(String.join(",", servers.sentinels().stream().map(port -> Servers.HOST + ":" + port).toList()));
+        return new LockBenchmark(servers, name -> () -> client.lease(name).waitUpTo(Duration.ofMinutes(1)).acquire().release());
     }
 
     /** Arguments: lease-store, redis-server, data directory, rounds, seconds per round. */
@@ -53,23 +74,25 @@ final class LockBenchmark {
         }
         int rounds = Integer.parseInt(args[3]);
         long nanos = (long) (Double.parseDouble(args[4]) * 1e9);
-        var store = new LockBenchmark(Servers.leaseStore(args[0], dir));
-        var redis = new LockBenchmark(Servers.redis(args[1], dir));
+        Servers nodes = Servers.leaseStore(args[0], dir);
+        var client = fenceClient(nodes);
+        var store = redisson(nodes);
+        var redis = redisson(Servers.redis(args[1], dir));
+        var systems = new ArrayList<>(List.of(client, store, redis));
 
         for (int round = 0; round < WARM_UP_ROUNDS; round++) {
-            store.measure(nanos);
-            redis.measure(nanos);
+            for (var system : systems) {
+                system.measure(nanos);
+            }
         }
         long waitsBefore = redis.waits();
-        var ratios = new ArrayList<Double>();
         for (int round = 0; round < rounds; round++) {
-            for (var system : round % 2 == 0 ? List.of(store, redis) : List.of(redis, store)) {
+            for (var system : systems) {
                 system.rounds.add(system.measure(nanos));
             }
-            double ours = store.rounds.get(round).perSecond();
-            double theirs = redis.rounds.get(round).perSecond();
-            ratios.add(ours / theirs);
-            System.out.printf("round %2d: lease-store %,.0f/s, Redis %,.0f/s, ratio %.2f%n", round + 1, ours, theirs, ours / theirs);
+            Collections.rotate(systems, 1);
+            System.out.printf("round %2d: Java client %,.0f/s, Redisson on lease-store %,.0f/s, Redisson on Redis %,.0f/s%n", round + 1,
+                client.rounds.get(round).perSecond(), store.rounds.get(round).perSecond(), redis.rounds.get(round).perSecond());
         }
         double waits = (double) (redis.waits() - waitsBefore) / redis.rounds.stream().mapToLong(Round::cycles).sum();
         if (waits < 2) {
@@ -77,13 +100,19 @@ final class LockBenchmark {
         }
 
         System.out.println("\n| System | Cycles per second | Client CPU per cycle | Server CPU per cycle |\n|---|---:|---:|---:|");
-        store.print("lease-store, three nodes");
-        redis.print("Redis, two replicas, `appendfsync always`, %.2f `WAIT` per cycle".formatted(waits));
-        double ratio = median(ratios, Double::doubleValue);
-        System.out.printf("%nMedian ratio %.2f, target %.1f: %s%n", ratio, TARGET, ratio >= TARGET ? "met" : "MISSED");
-        store.client.shutdown();
-        redis.client.shutdown();
-        System.exit(ratio >= TARGET ? 0 : 1);
+        client.print("Java client on three nodes");
+        store.print("Redisson on three nodes");
+        redis.print("Redisson on Redis, two replicas, `appendfsync always`, %.2f `WAIT` per cycle".formatted(waits));
+        System.out.println();
+        boolean met = client.reaches("Java client", CLIENT_TARGET, redis) & store.reaches("Redisson", REDISSON_TARGET, redis);
+        System.exit(met ? 0 : 1);
+    }
+
+    private boolean reaches(String client, double target, LockBenchmark redis) {
+        List<Integer> indexes = IntStream.range(0, rounds.size()).boxed().toList();
+        double ratio = median(indexes, i -> rounds.get(i).perSecond() / redis.rounds.get(i).perSecond());
+        System.out.printf("%s on lease-store: median ratio to Redis %.2f, target %.1f: %s%n", client, ratio, target, ratio >= target ? "met" : "MISSED");
+        return ratio >= target;
     }
 
     private Round measure(long nanos) throws Exception {
@@ -91,11 +120,10 @@ final class LockBenchmark {
         Duration serverCpu = servers.cpuTime();
         long start = System.nanoTime();
         var threads = IntStream.range(0, THREADS).<Callable<Long>>mapToObj(thread -> () -> {
-            RLock lock = client.getLock("lock:bench:" + thread);
+            Runnable cycle = cycleOn.apply("lock:bench:" + thread);
             long cycles = 0;
             do {
-                lock.lock();
-                lock.unlock();
+                cycle.run();
                 cycles++;
             } while (System.nanoTime() - start < nanos);
             return cycles;
