@@ -22,6 +22,18 @@
     <module>fence-client-spring-boot</module>
   </modules>
 
+  <profiles>
+    <!-- The examples are projects of their own, as a user's would be. clients/java/test builds them with the client. -->
+    <profile>
+      <id>examples</id>
+      <modules>
+        <module>../../examples/java/rewards</module>
+        <module>../../examples/java/from-redis</module>
+        <module>../../examples/workers/java</module>
+      </modules>
+    </profile>
+  </profiles>
+
   <properties>
     <revision>0.2.0</revision>
     <maven.compiler.release>17</maven.compiler.release>

@@ -7,18 +7,14 @@ import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.Objects;
-import java.util.concurrent.TimeUnit;
-import org.redisson.Redisson;
-import org.redisson.api.RFencedLock;
-import org.redisson.api.RedissonClient;
-import org.redisson.client.RedisException;
-import org.redisson.config.Config;
-import org.redisson.config.ConstantDelay;
-import org.redisson.config.ReadMode;
+import leasestore.client.FenceClient;
+import leasestore.client.Lease;
+import leasestore.client.LeaseHeldException;
+import leasestore.client.LeaseLostException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** Pays an order once, even if a worker pauses for longer than its lock's TTL. */
+/** Pays an order once, even if a worker pauses for longer than its lease's TTL. */
 public final class PaymentWorker {
     private static final Logger LOG = LoggerFactory.getLogger(PaymentWorker.class);
     private static final String STALE_TOKEN = "FN001";
@@ -33,13 +29,14 @@ public final class PaymentWorker {
         }
     }
 
-    private final RedissonClient redisson;
+    private final FenceClient client;
+    private final Duration ttl = Duration.ofMillis(Long.parseLong(System.getenv().getOrDefault("LEASE_TTL_MS", "10000")));
     private final String databaseUrl = required("DATABASE_URL");
     private final String gatewayUrl = required("GATEWAY_URL");
     private final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
 
-    PaymentWorker(RedissonClient redisson) {
-        this.redisson = redisson;
+    PaymentWorker(FenceClient client) {
+        this.client = client;
     }
 
     public static void main(String[] args) throws SQLException, InterruptedException {
@@ -48,41 +45,18 @@ public final class PaymentWorker {
             System.exit(2);
         }
         var payment = new Payment(args[0], args[1], Long.parseLong(args[2]));
-        RedissonClient redisson = connect();
-        try {
-            System.out.println(new PaymentWorker(redisson).pay(payment));
-        } finally {
-            redisson.shutdown();
+        try (FenceClient client = FenceClient.connect(required("LEASE_STORE_ADDRESSES"))) {
+            System.out.println(new PaymentWorker(client).pay(payment));
         }
-    }
-
-    static RedissonClient connect() {
-        var config = new Config()
-            .setPassword(System.getenv("LEASE_PASSWORD"))
-            .setLockWatchdogTimeout(Long.parseLong(System.getenv().getOrDefault("LEASE_TTL_MS", "30000")));
-        var sentinels = config.useSentinelServers()
-            .setMasterName("lease-store")
-            .setReadMode(ReadMode.MASTER)
-            .setScanInterval(250)
-            .setConnectTimeout(1000)
-            .setTimeout(1000)
-            .setRetryDelay(new ConstantDelay(Duration.ofMillis(250)));
-        for (String address : required("LEASE_SENTINELS").split(",")) {
-            sentinels.addSentinelAddress("redis://" + address);
-        }
-        return Redisson.create(config);
     }
 
     String pay(Payment payment) throws SQLException, InterruptedException {
-        RFencedLock lock = redisson.getFencedLock("lock:payment:" + payment.order());
-        // Without a lease time, Redisson's watchdog renews the lock every third of its TTL.
-        // Use the token returned here: getToken() reads the latest one, which may be a successor's.
-        Long token = lock.tryLockAndGetToken(30, TimeUnit.SECONDS);
-        if (token == null) {
+        try (Lease lease = client.lease("lock:payment:" + payment.order()).ttl(ttl).waitUpTo(Duration.ofSeconds(30)).acquire()) {
+            return payLocked(payment, lease);
+        } catch (LeaseHeldException held) {
             return "held";
-        }
-        try {
-            return payLocked(payment, lock, token);
+        } catch (LeaseLostException lost) {
+            return "lost";
         } catch (SQLException error) {
             if (STALE_TOKEN.equals(error.getSQLState())) {
                 return "stale"; // Another worker has taken over. Never retry with this token.
@@ -91,20 +65,14 @@ public final class PaymentWorker {
                 return "conflict";
             }
             throw error;
-        } finally {
-            try {
-                lock.unlock();
-            } catch (IllegalMonitorStateException | RedisException error) {
-                LOG.warn("{} was lost or will expire: {}", lock.getName(), error.getMessage());
-            }
         }
     }
 
-    private String payLocked(Payment payment, RFencedLock lock, long token) throws SQLException, InterruptedException {
+    private String payLocked(Payment payment, Lease lease) throws SQLException, InterruptedException {
         // The attempt is committed before the charge, so a successor knows what may have happened.
         String status = query(
             "SELECT CASE outcome WHEN 'started' THEN outcome ELSE status END FROM order_payment_start(?, ?, ?, ?, ?)",
-            lock.getName(), token, payment.order(), payment.attempt(), payment.amount());
+            lease.name(), lease.token(), payment.order(), payment.attempt(), payment.amount());
         if (status.equals("approved") || status.equals("failed")) {
             return status;
         }
@@ -112,11 +80,8 @@ public final class PaymentWorker {
         // An earlier worker may have charged an existing attempt. 404 means that it did not.
         int reply = status.equals("started") ? 404 : send(HttpRequest.newBuilder(URI.create(gatewayUrl + "/" + payment.attempt())));
         if (reply == 404) {
-            // Redisson does not report a lost lock, so ask before an expensive step. A pause can still follow
-            // this check: safety comes from the idempotency key and the token.
-            if (!lock.isHeldByCurrentThread()) {
-                return "lost";
-            }
+            // A pause can still follow this check: safety comes from the idempotency key and the token.
+            lease.check();
             reply = send(HttpRequest.newBuilder(URI.create(gatewayUrl))
                 .header("Idempotency-Key", payment.attempt())
                 .header("Content-Type", "application/json")
@@ -128,9 +93,9 @@ public final class PaymentWorker {
             case 422 -> "failed";
             default -> "unknown";
         };
-        if (query("SELECT order_payment_report(?, ?, ?, ?)::text", lock.getName(), token, payment.attempt(), result).equals("false")) {
+        if (query("SELECT order_payment_report(?, ?, ?, ?)::text", lease.name(), lease.token(), payment.attempt(), result).equals("false")) {
             // An approval under a stale token is kept as evidence and raises no error, so check the token.
-            query("SELECT fence_advance(?, ?)", lock.getName(), token);
+            query("SELECT fence_advance(?, ?)", lease.name(), lease.token());
         }
         return result;
     }

@@ -1,0 +1,65 @@
+package com.example.rewards;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+
+import java.sql.SQLException;
+import javax.sql.DataSource;
+import leasestore.client.FenceClient;
+import leasestore.client.Lease;
+import leasestore.junit.LeaseStoreExtension;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.junit.jupiter.api.extension.RegisterExtension;
+import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.boot.health.contributor.HealthIndicator;
+import org.springframework.boot.health.contributor.Status;
+import org.springframework.boot.test.context.SpringBootTest;
+import org.springframework.dao.DataAccessException;
+import org.springframework.jdbc.core.simple.JdbcClient;
+import org.springframework.test.context.DynamicPropertyRegistry;
+import org.springframework.test.context.DynamicPropertySource;
+
+/** Needs an empty ledger at the JDBC URL in DATABASE_URL. */
+@EnabledIfEnvironmentVariable(named = "DATABASE_URL", matches = ".+")
+@SpringBootTest
+class RewardsTest {
+    @RegisterExtension
+    static final LeaseStoreExtension STORE = new LeaseStoreExtension();
+
+    @DynamicPropertySource
+    static void useTestStore(DynamicPropertyRegistry properties) {
+        properties.add("lease-store.addresses", STORE::address);
+    }
+
+    @Test
+    void aRewardIsPaidOnce(@Autowired Rewards rewards) {
+        assertEquals("applied", rewards.grant(42, "s34:player-42:rank-3"));
+        assertEquals("replayed", rewards.grant(42, "s34:player-42:rank-3"));
+    }
+
+    @Test
+    void aLateWriteIsRefused(@Autowired Rewards rewards, @Autowired JdbcClient jdbc) {
+        Lease ended = STORE.client().lease("lock:player-43").acquire();
+        ended.release();
+        rewards.grant(43, "s34:player-43:rank-3");
+        var late = jdbc.sql("SELECT outcome FROM ledger_claim(?, ?, 43, 's34:player-43:quest-9', 'gold', 500, 'late')")
+            .params(ended.name(), ended.token()).query(String.class);
+        assertEquals("FN001", ((SQLException) assertThrows(DataAccessException.class, late::single).getCause()).getSQLState());
+    }
+
+    @Test
+    void plainJavaPaysOnceToo(@Autowired DataSource database) throws SQLException {
+        String addresses = STORE.address();
+        try (FenceClient client = FenceClient.connect(addresses)) {
+            var rewards = new PlainRewards(client, database);
+            assertEquals("applied", rewards.grant(44, "s34:player-44:rank-3"));
+            assertEquals("replayed", rewards.grant(44, "s34:player-44:rank-3"));
+        }
+    }
+
+    @Test
+    void theStoreIsHealthy(@Autowired HealthIndicator leaseStoreHealthIndicator) {
+        assertEquals(Status.UP, leaseStoreHealthIndicator.health().getStatus());
+    }
+}

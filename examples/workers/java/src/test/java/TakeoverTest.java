@@ -1,0 +1,124 @@
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.sun.net.httpserver.HttpExchange;
+import com.sun.net.httpserver.HttpServer;
+import java.io.IOException;
+import java.net.InetSocketAddress;
+import java.net.Socket;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Path;
+import java.sql.DriverManager;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
+import leasestore.junit.LeaseStoreExtension;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.junit.jupiter.api.extension.RegisterExtension;
+
+/** Runs workers as processes and plays the gateway, so it decides where each worker is when it loses its lease. */
+@EnabledIfEnvironmentVariable(named = "DATABASE_URL", matches = ".+")
+class TakeoverTest {
+    @RegisterExtension
+    static final LeaseStoreExtension STORE = new LeaseStoreExtension();
+
+    private final BlockingQueue<HttpExchange> requests = new LinkedBlockingQueue<>();
+    private final HttpServer gateway = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
+    private final List<Process> workers = new ArrayList<>();
+
+    TakeoverTest() throws IOException {
+        gateway.createContext("/charges", requests::add);
+        gateway.start();
+    }
+
+    @AfterEach
+    void stop() {
+        workers.forEach(Process::destroyForcibly);
+        gateway.stop(0);
+    }
+
+    @Test
+    void aWorkerPausedAfterTheChargeIsRefused() throws Exception {
+        Process first = worker("order-1", "attempt-1");
+        HttpExchange charge = request("POST /charges");
+        assertEquals("attempt-1", charge.getRequestHeaders().getFirst("Idempotency-Key"), "the idempotency key");
+
+        Process second = worker("order-1", "attempt-1");
+        signal("STOP", first);
+        reply(request("GET /charges/attempt-1"), 200);
+        assertEquals("approved", outcome(second), "the second worker");
+
+        // Were the late report accepted, this reply would mark the payment as contradicted.
+        reply(charge, 422);
+        signal("CONT", first);
+        assertEquals("stale", outcome(first), "the first worker, paused past its TTL");
+        assertEquals("conflict", outcome(worker("order-1", "attempt-2")), "another attempt for the paid order");
+        assertEquals("attempt-1 approved f", payments("order-1"), "the order's payments");
+        assertEquals(0, requests.size(), "further gateway requests");
+    }
+
+    @Test
+    void aWorkerThatLostItsLeaseDoesNotCharge() throws Exception {
+        query("SELECT order_payment_start('lock:payment:order-2', 1, 'order-2', 'attempt-3', 4900)");
+        Process worker = worker("order-2", "attempt-3");
+        HttpExchange status = request("GET /charges/attempt-3");
+        try (var store = new Socket("127.0.0.1", Integer.parseInt(STORE.address().split(":")[1]))) {
+            store.getOutputStream().write("LEASE.FORCE lock:payment:order-2\r\n".getBytes(StandardCharsets.UTF_8));
+            assertTrue(worker.errorReader().lines().anyMatch(line -> line.contains("is lost")));
+        }
+        reply(status, 404);
+        assertEquals("lost", outcome(worker), "a worker whose lease was ended by force");
+        assertEquals(0, requests.size(), "further gateway requests");
+    }
+
+    private Process worker(String order, String attempt) throws IOException {
+        var builder = new ProcessBuilder(Path.of(System.getProperty("java.home"), "bin", "java").toString(), "-XX:TieredStopAtLevel=1",
+            "-XX:+UseSerialGC", "-cp", System.getProperty("java.class.path"), "PaymentWorker", order, attempt, "4900");
+        builder.environment().put("LEASE_STORE_ADDRESSES", STORE.address());
+        builder.environment().put("GATEWAY_URL", "http://127.0.0.1:" + gateway.getAddress().getPort() + "/charges");
+        builder.environment().put("LEASE_TTL_MS", "6000");
+        Process worker = builder.start();
+        workers.add(worker);
+        return worker;
+    }
+
+    private static String outcome(Process worker) throws Exception {
+        assertTrue(worker.waitFor(60, TimeUnit.SECONDS), "the worker did not finish");
+        assertEquals(0, worker.exitValue(), new String(worker.getErrorStream().readAllBytes(), StandardCharsets.UTF_8));
+        return new String(worker.getInputStream().readAllBytes(), StandardCharsets.UTF_8).strip();
+    }
+
+    private static void signal(String signal, Process worker) throws Exception {
+        assertEquals(0, new ProcessBuilder("sh", "-c", "kill -" + signal + " " + worker.pid()).start().waitFor(), "SIG" + signal);
+    }
+
+    private HttpExchange request(String expected) throws InterruptedException {
+        HttpExchange request = Objects.requireNonNull(requests.poll(60, TimeUnit.SECONDS), "no request: " + expected);
+        assertEquals(expected, request.getRequestMethod() + " " + request.getRequestURI(), "the gateway's next request");
+        return request;
+    }
+
+    private static void reply(HttpExchange request, int status) throws IOException {
+        request.sendResponseHeaders(status, -1);
+        request.close();
+    }
+
+    private static String payments(String order) throws SQLException {
+        return query("SELECT string_agg(concat_ws(' ', attempt_id, status, contradicted), ', ') FROM order_payment WHERE order_id = '"
+            + order + "'");
+    }
+
+    private static String query(String sql) throws SQLException {
+        try (var connection = DriverManager.getConnection(System.getenv("DATABASE_URL"));
+             var rows = connection.createStatement().executeQuery(sql)) {
+            rows.next();
+            return rows.getString(1);
+        }
+    }
+}
