@@ -97,8 +97,9 @@ export class Acquire {
 
     #attempt(blocking: boolean): Promise<Answer> {
         const { cluster, settings } = this.#session;
-        const waitMs = blocking ? this.#waitLeftMs : 0;
-        const timeoutMs = waitMs > ASK_AGAIN_MS ? ASK_AGAIN_MS : waitMs + settings.requestTimeoutMs;
+        const waitMs = this.#waitLeftMs;
+        const blockMs = waitMs > ASK_AGAIN_MS ? ASK_AGAIN_MS : waitMs + settings.requestTimeoutMs;
+        const timeoutMs = blocking ? blockMs : this.#attempts.timeoutMs(settings.requestTimeoutMs);
         const command = () => this.#command(blocking ? this.#waitLeftMs : 0);
         return cluster.call(blocking ? "wait" : "request", { command, timeoutMs, signal: this.#signal });
     }

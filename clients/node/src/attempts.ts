@@ -18,11 +18,17 @@ export class Attempts {
     readonly #what: string;
     readonly #until: number;
     #failures = 0;
+    #wasUnreachable = false;
 
     /** `what` completes "cannot ..". The operation is never given up before `waitMs` are over. */
     constructor(what: string, timeoutMs: number, waitMs = 0) {
         this.#what = what;
         this.#until = now() + Math.max(timeoutMs, waitMs + PAUSE_MS_MAX);
+    }
+
+    /** The next attempt's timeout. A store that answers gets all of it, or its refusal would become an unknown outcome. */
+    timeoutMs(fullMs: number): number {
+        return this.#wasUnreachable ? Math.min(fullMs, Math.max(this.#until - now(), PAUSE_MS_MAX)) : fullMs;
     }
 
     /** The store was serving until now, so the next failure is retried quickly. */
@@ -34,6 +40,7 @@ export class Attempts {
     async failed(error: unknown, signal?: AbortSignal): Promise<void> {
         if (!(error instanceof CallError)) throw error;
         this.mayHaveApplied ||= error.mayHaveApplied;
+        this.#wasUnreachable = error.failure === "unreachable";
         const pauseMs = backoff(++this.#failures, PAUSE_MS_MIN, PAUSE_MS_MAX);
         if (error.failure === "refused" || now() + pauseMs > this.#until) throw this.#error(error);
         await sleep(pauseMs, undefined, { signal }).catch(() => signal?.throwIfAborted());

@@ -44,9 +44,9 @@ export class FenceClient implements AsyncDisposable {
      * with a `LeaseLostError`, although the work may be complete. A failed release is only a warning.
      */
     withLease<N extends Names, T>(name: N, work: Work<N, T>): Promise<T>;
-    withLease<N extends Names, T>(name: N, options: LeaseOptions, work: Work<N, T>): Promise<T>;
-    async withLease<N extends Names, T>(name: N, second: LeaseOptions | Work<N, T>, third?: Work<N, T>): Promise<T> {
-        const [options, work] = third === undefined ? [{}, second] : [second as LeaseOptions, third];
+    withLease<N extends Names, T>(name: N, options: LeaseOptions | undefined, work: Work<N, T>): Promise<T>;
+    async withLease<N extends Names, T>(name: N, second?: LeaseOptions | Work<N, T>, third?: Work<N, T>): Promise<T> {
+        const [options = {}, work] = third === undefined ? [{}, second] : [second as LeaseOptions | undefined, third];
         if (typeof work !== "function") throw new TypeError("withLease needs a function as its last argument");
         const lease = await this.#acquire(name, options);
         return lease.run(() => work(lease));

@@ -12,6 +12,6 @@ export {
 } from "./errors.js";
 export type { Holder } from "./errors.js";
 export type { Fence, Lease, LeaseHandle, MultiLease } from "./lease.js";
-export type { ClientOptions, LeaseOptions, TlsOptions } from "./options.js";
+export type { ClientOptions, LeaseOptions, StoreOptions, TlsOptions } from "./options.js";
 export { startStore } from "./start-store.js";
-export type { StoreOptions, TestStore } from "./start-store.js";
+export type { TestStore } from "./start-store.js";

@@ -47,6 +47,13 @@ export interface LeaseOptions {
     metadata?: string | undefined;
 }
 
+export interface StoreOptions {
+    /** The `lease-store` program. The default is `$LEASE_STORE_BIN`, or else `lease-store` on the `PATH`. */
+    bin?: string | undefined;
+    /** More arguments for the server, such as `["--password-file", path]`. */
+    args?: readonly string[] | undefined;
+}
+
 /** @internal A validated acquire. */
 export interface LeaseRequest {
     readonly names: readonly string[];
@@ -103,7 +110,12 @@ function text(minBytes: number, maxBytes: number): Rule {
 const CLIENT_RULES: Record<keyof ClientOptions, Rule> = {
     username: type("string"),
     password: type("string", "function"),
-    tls: type("boolean", "object"),
+    tls: (value, what) => {
+        type("boolean", "object")(value, what);
+        if ([(value as TlsOptions).ca].flat().some((ca) => typeof ca === "string" && !ca.includes("-----BEGIN"))) {
+            throw new TypeError(`${what}.ca must be the contents of a PEM file, not its name`);
+        }
+    },
     owner: text(1, NAME_BYTES_MAX),
     requestTimeoutMs: range(1, TIMEOUT_MS_MAX),
     operationTimeoutMs: range(1, TIMEOUT_MS_MAX),
@@ -126,8 +138,20 @@ const LEASE_RULES: Record<keyof LeaseOptions, Rule> = {
     metadata: text(0, METADATA_BYTES_MAX),
 };
 
+const STORE_RULES: Record<keyof StoreOptions, Rule> = {
+    bin: type("string"),
+    args: (value, what) => {
+        if (!Array.isArray(value)) throw new TypeError(`${what} must be an array of strings`);
+    },
+};
+
 function checkOptions(options: unknown, rules: Record<string, Rule>, failure: string): void {
     type("object")(options, `${failure}: the options`);
+    // A signal or a promise has no keys of its own, and would select every default.
+    const kind = Object.prototype.toString.call(options).slice("[object ".length, -1);
+    if (!["Object", "Module"].includes(kind)) {
+        throw new TypeError(`${failure}: the options must be a plain object, not ${kind}`);
+    }
     for (const [key, value] of Object.entries(options as object)) {
         const rule = Object.hasOwn(rules, key) ? rules[key] : undefined;
         if (!rule) throw new TypeError(`${failure}: unknown option ${key}; use ${Object.keys(rules).join(", ")}`);
@@ -138,6 +162,11 @@ function checkOptions(options: unknown, rules: Record<string, Rule>, failure: st
 /** @internal */
 export function checkClientOptions(options: ClientOptions): void {
     checkOptions(options, CLIENT_RULES, "cannot connect to lease-store");
+}
+
+/** @internal */
+export function checkStoreOptions(options: StoreOptions): void {
+    checkOptions(options, STORE_RULES, "cannot start lease-store");
 }
 
 /** @internal */

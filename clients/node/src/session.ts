@@ -58,8 +58,8 @@ export class Session {
     /** Repeats a command that is safe to repeat, within the operation timeout. */
     async #send(what: string, command: Command): Promise<unknown> {
         const attempts = new Attempts(what, this.settings.operationTimeoutMs);
-        const timeoutMs = this.settings.requestTimeoutMs;
         for (;;) {
+            const timeoutMs = attempts.timeoutMs(this.settings.requestTimeoutMs);
             try {
                 return (await this.cluster.call("request", { command: () => command, timeoutMs })).reply;
             } catch (error) {

@@ -3,19 +3,13 @@ import { Socket } from "node:net";
 
 import { startTimeout } from "./clock.js";
 import { FenceError } from "./errors.js";
+import { checkStoreOptions, type StoreOptions } from "./options.js";
 
 const START_TIMEOUT_MS = 30_000;
 const LOG_CHARACTERS_KEPT = 4000;
 const HOW_TO_INSTALL =
     "Install it from a release's archive or Debian package, or run `cargo install --locked --path lease-store` in a " +
     "clone. Then put it on the PATH, or name it in LEASE_STORE_BIN or the option `bin`.";
-
-export interface StoreOptions {
-    /** The `lease-store` program. The default is `$LEASE_STORE_BIN`, or else `lease-store` on the `PATH`. */
-    bin?: string | undefined;
-    /** More arguments for the server, such as `["--password-file", path]`. */
-    args?: readonly string[] | undefined;
-}
 
 export interface TestStore extends AsyncDisposable {
     /** `127.0.0.1:PORT`, for `FenceClient.connect`. */
@@ -26,14 +20,21 @@ export interface TestStore extends AsyncDisposable {
     stop(): Promise<void>;
 }
 
-const running = new Set<ChildProcess>();
-
-function killAll(): void {
-    for (const child of running) child.kill("SIGKILL");
+/** No handler runs when this process is killed, but its pipes always close. A shell waits for that. */
+function killAtExit(server: ChildProcess): void {
+    if (server.pid === undefined) return;
+    const guard = spawn("/bin/sh", ["-c", `read -r line; kill -KILL ${server.pid}`], {
+        stdio: ["pipe", "ignore", "ignore"],
+    });
+    guard.on("error", ({ message }) => process.emitWarning(`lease-store may outlive this process: ${message}`));
+    guard.unref();
+    server.on("exit", () => guard.kill("SIGKILL"));
 }
 
 /** Starts an in-memory node on a free port, for tests. It stops at `stop()`, or when this process exits. */
-export async function startStore({ bin, args = [] }: StoreOptions = {}): Promise<TestStore> {
+export async function startStore(options: StoreOptions = {}): Promise<TestStore> {
+    checkStoreOptions(options);
+    const { bin, args = [] } = options;
     const program = bin ?? (process.env.LEASE_STORE_BIN || "lease-store");
     // Settings for a real server, such as LEASE_STORE_DATA_DIR, must not reach this one.
     const env = Object.fromEntries(Object.entries(process.env).filter(([key]) => !key.startsWith("LEASE_STORE_")));
@@ -41,12 +42,8 @@ export async function startStore({ bin, args = [] }: StoreOptions = {}): Promise
         env,
         stdio: ["ignore", "pipe", "pipe"],
     });
-    if (running.size === 0) process.on("exit", killAll);
-    running.add(child);
-    const exited = new Promise((resolve) => child.on("close", resolve)).then(() => {
-        running.delete(child);
-        if (running.size === 0) process.off("exit", killAll);
-    });
+    killAtExit(child);
+    const exited = new Promise<void>((resolve) => child.on("close", () => resolve()));
     const handles = [child, ...[child.stdout, child.stderr].filter((pipe) => pipe instanceof Socket)];
     const stop = () => {
         for (const handle of handles) handle.ref();

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { Attempts } from "../src/attempts.js";
+import { CallError } from "../src/connection.js";
 import { ClientClosedError, type Lease } from "../src/index.js";
 import { blockEventLoop, fixture, LONG, waitUntil } from "./fixture.js";
 
@@ -105,6 +107,15 @@ test("an acquire without an answer is unknown and is cancelled; one that was nev
     await client.tryAcquire("c").catch(() => undefined);
     const message = /^cannot acquire lease "b": the store is unavailable: 127.0.0.1:\d+: /;
     await assert.rejects(client.acquire("b"), { name: "StoreUnavailableError", message });
+});
+
+test("an attempt that follows a silent one gets only the time that is left", async () => {
+    const attempts = new Attempts("test", LONG);
+    await attempts.failed(new CallError("no reply", "unreachable", true));
+    assert.ok(attempts.timeoutMs(2 * LONG) < LONG);
+    assert.equal(attempts.timeoutMs(2000), 2000);
+    await attempts.failed(new CallError("LIMIT", "busy"));
+    assert.equal(attempts.timeoutMs(2 * LONG), 2 * LONG);
 });
 
 test("a grant that arrives after its deadline is not returned, and a wait asks again", async (t) => {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -11,6 +12,16 @@ import { LONG, Relay, temporaryDirectory, waitUntil } from "./fixture.js";
 
 const run = promisify(execFile);
 const PATIENT = { requestTimeoutMs: 60_000 };
+const INDEX = JSON.stringify(join(__dirname, "../src/index.js"));
+
+function hasStopped(adminUrl: string): Promise<void> {
+    return waitUntil(() =>
+        fetch(adminUrl).then(
+            () => false,
+            () => true,
+        ),
+    );
+}
 
 test("server lists and URLs give hosts, credentials, a database and TLS", () => {
     const cases: [string | string[], string][] = [
@@ -107,7 +118,7 @@ test("startStore says how to install the server, and why it did not start", asyn
 
 test("a process exits by itself after close, and takes a forgotten store with it", async () => {
     const program = `
-    import { FenceClient, startStore } from ${JSON.stringify(join(__dirname, "../src/index.js"))};
+    import { FenceClient, startStore } from ${INDEX};
     const store = await startStore();
     const client = await FenceClient.connect([store.address, store.address], { requestTimeoutMs: ${LONG} });
     await client.acquire("a", { ttlMs: ${LONG} });
@@ -122,10 +133,29 @@ test("a process exits by itself after close, and takes a forgotten store with it
     });
     const [error, adminUrl = ""] = stdout.trim().split(" ");
     assert.deepEqual([error, stderr], ["ClientClosedError", ""]);
-    await waitUntil(() =>
-        fetch(adminUrl).then(
-            () => false,
-            () => true,
-        ),
-    );
+    await hasStopped(adminUrl);
+});
+
+test("a store stops when its process is killed, as test runners do after a timeout", async () => {
+    const program = `require(${INDEX}).startStore().then((store) => console.log(store.adminUrl)); process.stdin.resume();`;
+    for (const signal of ["SIGTERM", "SIGKILL"] as const) {
+        const child = spawn(process.execPath, ["-e", program], { stdio: ["pipe", "pipe", "inherit"] });
+        const [line] = (await once(child.stdout, "data")) as [Buffer];
+        const adminUrl = line.toString().trim();
+        await (await fetch(adminUrl)).arrayBuffer();
+        child.kill(signal);
+        await hasStopped(adminUrl);
+    }
+});
+
+test("startStore refuses options that it would otherwise ignore", async () => {
+    await assert.rejects(startStore({ path: "a" } as never), /unknown option path; use bin, args/);
+    await assert.rejects(startStore("a" as never), /options must be of type object/);
+    await assert.rejects(startStore({ args: "--allow-flush" } as never), /args must be an array of strings/);
+});
+
+test("a file name in place of a certificate is refused", () => {
+    for (const ca of ["ca.pem", ["ca.pem"]]) {
+        assert.throws(() => settingsOf("a", { tls: { ca } }), /tls.ca must be the contents of a PEM file/);
+    }
 });

@@ -32,6 +32,7 @@ test("a lease excludes others until its release, and the next token is higher", 
 test("withLease and `await using` release after a result and after an error", async (t) => {
     const { client, stored } = await fixture(t);
     assert.equal(await client.withLease("a", (lease) => lease.name), "a");
+    assert.equal(await client.withLease("a", undefined, (lease) => lease.name), "a");
     assert.equal(await stored("a"), null);
     const failure = new Error("the work failed");
     await assert.rejects(
@@ -58,6 +59,15 @@ test("the deadline counts from the send, less the clock rate error and the margi
         assert.ok(hold.isHeld(deadline - 0.01));
         assert.ok(!hold.isHeld(deadline + 0.01));
         assert.ok(!hold.isHeld(0), "a loss is permanent");
+    }
+});
+
+test("a confirmation without a usable time ends the lease", () => {
+    for (const field of ["waitedMs", "remainingMs"]) {
+        for (const value of [undefined, "OK"]) {
+            const grant = { sentAt: 0, waitedMs: 0, remainingMs: LONG, [field]: value };
+            assert.ok(!new Hold("a", 1, 1, leaseRequest("a", {}), grant).isHeld(0), `${field}: ${value}`);
+        }
     }
 });
 
@@ -209,6 +219,8 @@ test("bad arguments name the lease and the cause, and nothing is sent", async (t
         [[], {}, /number of names must be a whole number from 1 to 64/],
         [["a", "a"], {}, /leases "a", "a": a name is listed twice/],
         ["a", 5000, /lease "a": the options must be of type object/],
+        ["a", AbortSignal.abort(), /lease "a": the options must be a plain object, not AbortSignal/],
+        ["a", Promise.resolve({}), /not Promise/],
         ["a", { ttl: 5000 }, /lease "a": unknown option ttl; use ttlMs,/],
         ["a", { ttlMs: "5000" }, /lease "a": ttlMs must be of type number, not string/],
         ["a", { ttlMs: 5 }, /ttlMs must be a whole number of at least 21, not 5/],
