@@ -86,6 +86,8 @@ async function main() {
   }
   const client = await FenceClient.connect(servers, { password });
   const db = new Client();
+  // The next query reports a lost connection. Without a listener, the process would end with its lease still held.
+  db.on("error", () => {});
   try {
     await db.connect();
     return await work(client, db, { player, event, amount }, Number(ttlMs), Number(workMs));
