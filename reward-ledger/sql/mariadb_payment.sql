@@ -24,11 +24,35 @@ ALTER TABLE order_payment
     ADD COLUMN IF NOT EXISTS settled_reason TEXT CHARACTER SET utf8mb4,
     -- A worker with a stale token reported the attempt as approved.
     ADD COLUMN IF NOT EXISTS stale_approval BOOLEAN NOT NULL DEFAULT FALSE,
+    ADD COLUMN IF NOT EXISTS approvals_kept INT NOT NULL DEFAULT 0,
     ADD UNIQUE IF NOT EXISTS order_payment_spelled_once (order_key, active_key, duplicate_id);
 UPDATE IGNORE order_payment SET order_key = order_id_canonical(order_id) WHERE order_key IS NULL ORDER BY started_at;
 UPDATE order_payment SET order_key = order_id_canonical(order_id), duplicate_id = attempt_id WHERE order_key IS NULL;
 
+-- A stale approval raises an error and is also evidence of a charge. Aria has no rollback, so this table keeps it.
+CREATE TABLE IF NOT EXISTS order_payment_approval (
+    attempt_id VARCHAR(128) CHARACTER SET ascii COLLATE ascii_bin NOT NULL PRIMARY KEY,
+    order_key  VARCHAR(128) CHARACTER SET ascii COLLATE ascii_bin NOT NULL,
+    approvals  INT NOT NULL,
+    KEY (order_key)
+) ENGINE = Aria TRANSACTIONAL = 1;
+
 DELIMITER //
+
+-- Copies the new stale approvals of an order, or of all for NULL, into order_payment. The status stays; the attempt is
+-- contradicted if it has failed or fails later.
+DROP PROCEDURE IF EXISTS order_payment_collect //
+CREATE PROCEDURE order_payment_collect(wanted_order VARCHAR(128) CHARACTER SET ascii COLLATE ascii_bin)
+    MODIFIES SQL DATA
+BEGIN
+    DECLARE wanted_key VARCHAR(128) CHARACTER SET ascii COLLATE ascii_bin DEFAULT order_id_canonical(wanted_order);
+    -- A join would hold Aria's table lock while it waits for a row.
+    FOR kept IN (SELECT attempt_id, approvals FROM order_payment_approval WHERE wanted_order IS NULL OR order_key = wanted_key) DO
+        UPDATE order_payment
+            SET stale_approval = TRUE, approvals_kept = kept.approvals, contradicted = (contradicted OR status = 'failed')
+            WHERE attempt_id = kept.attempt_id AND approvals_kept < kept.approvals;
+    END FOR;
+END //
 
 -- 'started': call the gateway. 'existing': this attempt was started before, by whomever; its status says what to do, and it
 -- is under the token shown from now on. 'approved' is paid and 'failed' wants an attempt with a new id; 'READY' and 'unknown'
@@ -46,6 +70,7 @@ BEGIN
     DECLARE wanted_key VARCHAR(128) CHARACTER SET ascii COLLATE ascii_bin DEFAULT order_id_canonical(wanted_order);
     DECLARE others, contradictions INT;
     CALL fence_advance(lease, shown);
+    CALL order_payment_collect(COALESCE(wanted_order, ''));
     SET outcome = 'started', stands = NULL;
     BEGIN
         -- Of this insert alone: the attempt is there, or another one of the order is active.
@@ -80,28 +105,28 @@ END //
 -- Records the gateway's result: 'approved', 'failed', or 'unknown' if its response was lost. A final status is kept; the opposite
 -- result marks the attempt as contradicted.
 --
--- A stale token fails with 45001. A stale approval is evidence of a charge, which the caller's rollback must not undo: the
--- procedure first rolls the transaction back itself and commits only the evidence.
+-- A stale token fails with 45001. A stale approval is kept even if the transaction is rolled back.
 DROP PROCEDURE IF EXISTS order_payment_report //
 CREATE PROCEDURE order_payment_report(
     lease VARBINARY(1024), shown BIGINT, attempt VARCHAR(128) CHARACTER SET ascii COLLATE ascii_bin, finding VARCHAR(8))
     MODIFIES SQL DATA
 BEGIN
+    DECLARE of_order VARCHAR(128) CHARACTER SET ascii COLLATE ascii_bin;
     DECLARE EXIT HANDLER FOR SQLSTATE '45001'
     BEGIN
-        DECLARE was_in_transaction BOOLEAN DEFAULT @@in_transaction;
         IF finding = 'approved' THEN
-            ROLLBACK AND CHAIN;
-            UPDATE order_payment SET stale_approval = TRUE, contradicted = (status = 'failed')
-                WHERE attempt_id = attempt AND status <> 'approved';
-            COMMIT AND NO CHAIN NO RELEASE;
-            IF was_in_transaction THEN
-                START TRANSACTION;
-            END IF;
+            SET of_order = (SELECT order_id FROM order_payment WHERE attempt_id = attempt AND status <> 'approved' FOR UPDATE);
+        END IF;
+        IF of_order IS NOT NULL THEN
+            INSERT INTO order_payment_approval VALUES (attempt, order_id_canonical(of_order), 1)
+                ON DUPLICATE KEY UPDATE approvals = approvals + 1;
+            CALL order_payment_collect(of_order);
         END IF;
         RESIGNAL;
     END;
     CALL fence_advance(lease, shown);
+    SET of_order = (SELECT order_id FROM order_payment WHERE attempt_id = attempt FOR UPDATE);
+    CALL order_payment_collect(COALESCE(of_order, ''));
     UPDATE order_payment SET active_key = IF(finding = 'failed', NULL, 'active'), status = finding,
             contradicted = (stale_approval AND finding = 'failed')
         WHERE attempt_id = attempt AND status IN ('READY', 'unknown');
@@ -121,6 +146,8 @@ BEGIN
     DECLARE stands VARCHAR(8);
     DECLARE others INT DEFAULT 0;
     DECLARE CONTINUE HANDLER FOR 1062 SET others = 1;
+    SET of_order = (SELECT order_id FROM order_payment WHERE attempt_id = attempt FOR UPDATE);
+    CALL order_payment_collect(COALESCE(of_order, ''));
     SELECT order_key, status INTO of_order, stands FROM order_payment WHERE attempt_id = attempt AND contradicted FOR UPDATE;
     IF (stands IS NOT NULL AND finding IN ('approved', 'failed') AND TRIM(reason) <> '') IS NOT TRUE THEN
         SIGNAL SQLSTATE '45006'

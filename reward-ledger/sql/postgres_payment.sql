@@ -35,8 +35,96 @@ BEGIN
 END
 $$;
 
--- A worker with a stale token reported the attempt as approved.
-ALTER TABLE order_payment ADD COLUMN IF NOT EXISTS stale_approval boolean NOT NULL DEFAULT false;
+ALTER TABLE order_payment
+    -- A worker with a stale token reported the attempt as approved.
+    ADD COLUMN IF NOT EXISTS stale_approval boolean NOT NULL DEFAULT false,
+    ADD COLUMN IF NOT EXISTS approvals_kept integer NOT NULL DEFAULT 0;
+
+-- A stale approval raises an error and is also evidence of a charge. Only a sequence outlasts the rollback, so the approval
+-- waits in one of 32 slots until a later transaction collects it. A slot holds this hash of its attempt. Collecting changes
+-- the hash, so the slot becomes free exactly when that transaction commits.
+CREATE INDEX IF NOT EXISTS order_payment_by_slot ON order_payment (hashtextextended(attempt_id, approvals_kept));
+DO $$
+BEGIN
+    IF to_regclass('order_payment_slot_1') IS NOT NULL THEN
+        RETURN;
+    END IF;
+    FOR slot IN 1..32 LOOP
+        EXECUTE format('CREATE SEQUENCE order_payment_slot_%s MINVALUE -9223372036854775808 OWNED BY order_payment.attempt_id', slot);
+        -- A role that was granted only the tables must keep working.
+        EXECUTE format('GRANT SELECT, UPDATE ON SEQUENCE order_payment_slot_%s TO PUBLIC', slot);
+    END LOOP;
+END
+$$;
+
+-- The values of the slots that have ever been used, which are the first ones.
+CREATE OR REPLACE FUNCTION order_payment_slots() RETURNS bigint[]
+LANGUAGE plpgsql AS $$
+DECLARE
+    hashes bigint[] := '{}';
+    hash   bigint;
+BEGIN
+    FOR slot IN 1..32 LOOP
+        hash := pg_sequence_last_value(('order_payment_slot_' || slot)::regclass);
+        EXIT WHEN hash IS NULL;
+        hashes := hashes || hash;
+    END LOOP;
+    RETURN hashes;
+END
+$$;
+
+-- Puts a stale approval into a free slot. Only order_payment_report calls it, just before it raises its error.
+CREATE OR REPLACE FUNCTION order_payment_fill_slot(attempt text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    hashes    bigint[];
+    hash      bigint;
+    -- This transaction may be rolled back, so the slots that it has collected are not free.
+    collected bigint[] := nullif(current_setting('order_payment.collected', true), '');
+BEGIN
+    PERFORM pg_advisory_xact_lock('order_payment'::regclass::oid::int, 0);
+    hashes := order_payment_slots();
+    SELECT hashtextextended(attempt_id, approvals_kept) INTO hash FROM order_payment
+        WHERE attempt_id = attempt AND status <> 'approved';
+    IF hash IS NULL OR hash = ANY (hashes) THEN
+        RETURN;
+    END IF;
+    FOR slot IN 1..32 LOOP
+        CONTINUE WHEN hashes[slot] = ANY (collected)
+            OR EXISTS (SELECT FROM order_payment WHERE hashtextextended(attempt_id, approvals_kept) = hashes[slot]);
+        PERFORM setval('order_payment_slot_' || slot, hash);
+        RETURN;
+    END LOOP;
+    RAISE WARNING 'the approval of payment attempt % is not recorded, because 32 others are waiting', attempt
+        USING HINT = 'Roll back, then call order_payment_keep_approval.';
+END
+$$;
+
+-- Records an approval without a token. The status stays; the attempt is contradicted if it has failed or fails later.
+CREATE OR REPLACE FUNCTION order_payment_keep_approval(attempt text) RETURNS void
+LANGUAGE sql AS $$
+    UPDATE order_payment
+        SET stale_approval = true, approvals_kept = approvals_kept + 1, contradicted = contradicted OR status = 'failed'
+        WHERE attempt_id = attempt
+$$;
+
+-- Moves the waiting approvals into order_payment. It skips locked rows, except those of the given order.
+CREATE OR REPLACE FUNCTION order_payment_collect("order" text DEFAULT NULL) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    hashes  bigint[] := order_payment_slots();
+    attempt text;
+BEGIN
+    PERFORM FROM order_payment WHERE hashtextextended(attempt_id, approvals_kept) = ANY (hashes)
+        AND order_id_canonical(order_id) = order_id_canonical("order") FOR UPDATE;
+    FOR attempt IN
+        SELECT attempt_id FROM order_payment WHERE hashtextextended(attempt_id, approvals_kept) = ANY (hashes)
+            FOR UPDATE SKIP LOCKED
+    LOOP
+        PERFORM order_payment_keep_approval(attempt), set_config('order_payment.collected', hashes::text, true);
+    END LOOP;
+END
+$$;
 
 -- 'started': call the gateway. 'existing': this attempt was started before, by whomever; its status says what to do, and it
 -- is under the token shown from now on. 'approved' is paid and 'failed' wants an attempt with a new id; 'READY' and 'unknown'
@@ -53,6 +141,7 @@ DECLARE
     made   bigint;
 BEGIN
     PERFORM fence_advance(lease, shown);
+    PERFORM order_payment_collect("order");
     INSERT INTO order_payment (attempt_id, order_id, amount, fencing_token) VALUES (attempt, "order", wanted_amount, shown)
         ON CONFLICT DO NOTHING;
     GET DIAGNOSTICS made = ROW_COUNT;
@@ -86,30 +175,21 @@ $$;
 -- Records the gateway's result: 'approved', 'failed', or 'unknown' if its response was lost. Returns whether the status was set.
 -- A final status is kept; the opposite result marks the attempt as contradicted, so commit whatever this returns.
 --
--- A stale token raises FN001. An error would roll back the evidence of a charge, so a stale approval is instead recorded with a
--- warning, and the rest of the transaction is read-only. That needs a transaction that has not written anything yet.
+-- A stale token raises FN001. A stale approval is kept even though the transaction is rolled back.
 CREATE OR REPLACE FUNCTION order_payment_report(lease text, shown bigint, attempt text, finding text) RETURNS boolean
 LANGUAGE plpgsql AS $$
 DECLARE
-    changed     bigint;
-    has_written boolean := txid_current_if_assigned() IS NOT NULL;
-    is_stale    boolean := false;
+    changed bigint;
 BEGIN
     BEGIN
         PERFORM fence_advance(lease, shown);
     EXCEPTION WHEN SQLSTATE 'FN001' THEN
-        IF has_written OR finding IS DISTINCT FROM 'approved' THEN
-            RAISE;
+        IF finding = 'approved' THEN
+            PERFORM order_payment_fill_slot(attempt);
         END IF;
-        RAISE WARNING '%; the approval is recorded', SQLERRM USING ERRCODE = 'FN001';
-        is_stale := true;
+        RAISE;
     END;
-    IF is_stale THEN
-        UPDATE order_payment SET stale_approval = true, contradicted = (status = 'failed')
-            WHERE attempt_id = attempt AND status <> 'approved';
-        SET LOCAL transaction_read_only = on;
-        RETURN false;
-    END IF;
+    PERFORM order_payment_collect((SELECT order_id FROM order_payment WHERE attempt_id = attempt));
     UPDATE order_payment SET status = finding, active_key = CASE finding WHEN 'failed' THEN NULL ELSE 'active' END,
             contradicted = (stale_approval AND finding = 'failed')
         WHERE attempt_id = attempt AND status IN ('READY', 'unknown');
@@ -127,6 +207,7 @@ LANGUAGE plpgsql AS $$
 DECLARE
     same order_payment;
 BEGIN
+    PERFORM order_payment_collect((SELECT order_id FROM order_payment WHERE attempt_id = attempt));
     SELECT * INTO same FROM order_payment WHERE attempt_id = attempt AND contradicted FOR UPDATE;
     IF (FOUND AND finding IN ('approved', 'failed') AND btrim(reason) <> '') IS NOT TRUE THEN
         RAISE EXCEPTION 'cannot settle payment attempt %: it must be contradicted, with a result of approved or failed and a reason',

@@ -339,9 +339,22 @@ fn on_mariadb_a_stale_approval_outlasts_the_callers_rollback() {
         session.run(&call(Step::Start(0, 6)));
         session.run(&format!("{begin}; INSERT INTO shipped VALUES (1)"));
         failed("45001", &session.run(&call(Step::Report(0, 5, "approved"))));
+        let shipped = session.run("SELECT count(*) FROM shipped");
+        assert_eq!(shipped, ["1"], "the caller decides how its transaction ends");
         session.run("INSERT INTO shipped VALUES (2); ROLLBACK");
         assert_eq!(session.run("SELECT count(*) FROM shipped"), ["0"]);
         assert_eq!(session.run(&call(Step::Report(0, 6, "failed"))), [""; 0]);
         failed("45004", &session.run(&call(Step::Start(1, 6))));
+
+        let settle = format!("CALL order_payment_settle('{order}-0', 'failed', 'refunded'); COMMIT");
+        assert_eq!(session.run(&settle), [""; 0]);
+        for (step, state) in [
+            (Step::Report(0, 5, "approved"), "45001"),
+            (Step::Start(1, 6), "45004"),
+        ] {
+            failed(state, &session.run(&format!("{begin}; {}; ROLLBACK", call(step))));
+        }
+        assert_eq!(session.run(&settle), [""; 0]);
+        assert_eq!(session.run(&call(Step::Start(1, 6))), [""; 0]);
     }
 }

@@ -292,7 +292,11 @@ impl Payments for Kit {
     }
 
     async fn read(&mut self, order: &str) -> Order {
+        // Rolled back, so that the routines still have to collect the approvals themselves.
+        let collect = "BEGIN; SELECT order_payment_collect()";
+        self.0.batch_execute(collect).await.unwrap();
         let rows = self.0.query(&payment_orders::query(order), &[]).await.unwrap();
+        self.0.batch_execute("ROLLBACK").await.unwrap();
         payment_orders::order(&Vec::from_iter(rows.iter().map(|row| row.get(0))))
     }
 }
@@ -306,31 +310,67 @@ async fn no_order_of_requests_drops_a_charge_in_the_postgresql_kit() {
     check_every_order(Kit(session)).await;
 }
 
-#[tokio::test]
-async fn a_stale_approval_commits_without_the_callers_own_writes() {
+/// A database with the kit, whose order `N` has the attempt `N-0` under a fence of 6.
+async fn taken_over(orders: usize) -> String {
     let url = PostgresServer::shared().await.database().await;
     let setup = format!(
         "{KIT}{PAYMENT}; CREATE TABLE shipped (); \
-         SELECT order_payment_start('lock', 5, 'order', 'a', 900), order_payment_start('lock', 6, 'order', 'a', 900)"
+         SELECT order_payment_start(n::text, 6, n::text, n || '-0', 900) FROM generate_series(1, {orders}) AS n"
     );
     execute(&url, &setup).await.unwrap();
-    let report = "SELECT order_payment_report('lock', 5, 'a', 'approved')";
-    let ship = "INSERT INTO shipped DEFAULT VALUES";
-    let before = execute(&url, &format!("BEGIN; {ship}; {report}; COMMIT")).await;
-    assert_eq!(code(before), "FN001");
-    let after = execute(&url, &format!("BEGIN; {report}; {ship}; COMMIT")).await;
-    assert!(code(after).contains("read-only"));
-    assert_eq!(
-        execute(&url, "SELECT count(*) FROM shipped").await.unwrap(),
-        ["0"]
-    );
+    url
+}
 
-    let session = connect(&url).await.unwrap();
-    session.batch_execute("BEGIN").await.unwrap();
-    assert!(!session.query_one(report, &[]).await.unwrap().get::<_, bool>(0));
-    session.batch_execute("COMMIT").await.unwrap();
-    let failed = "SELECT order_payment_report('lock', 6, 'a', 'failed')";
-    session.batch_execute(failed).await.unwrap();
-    let second = "SELECT order_payment_start('lock', 6, 'order', 'b', 900)";
-    assert_eq!(code(session.batch_execute(second).await), "FN004");
+fn select(order: usize, step: Step) -> String {
+    let call = payment_orders::call(&order.to_string(), step, "checked");
+    format!("SELECT {}", call.replace('#', ""))
+}
+
+#[tokio::test]
+async fn a_stale_approval_aborts_the_callers_transaction_and_is_kept() {
+    let url = taken_over(6).await;
+    // Like a role from before the slots, it has privileges only on the tables.
+    let role = "GRANT ALL ON fence, order_payment, shipped TO pg_monitor";
+    execute(&url, role).await.unwrap();
+    let run = async |text: String| execute(&url, &format!("SET ROLE pg_monitor; {text}")).await;
+    let ship = "INSERT INTO shipped DEFAULT VALUES";
+    for (order, (before, after)) in (1..).zip([("", ""), (ship, ""), ("", ship)].repeat(2)) {
+        let failed = select(order, Step::Report(0, 6, "failed"));
+        if order > 3 {
+            run(failed.clone()).await.unwrap();
+        }
+        let report = select(order, Step::Report(0, 5, "approved"));
+        let stale = run(format!("BEGIN; {before}; {report}; {after}; COMMIT")).await;
+        assert_eq!(code(stale), "FN001");
+        if order <= 3 {
+            run(failed).await.unwrap();
+        }
+        assert_eq!(code(run(select(order, Step::Start(1, 6))).await), "FN004");
+        run(select(order, Step::Judge(0, "failed"))).await.unwrap();
+        run(select(order, Step::Start(1, 6))).await.unwrap();
+    }
+    let shipped = execute(&url, "SELECT count(*) FROM shipped").await;
+    assert_eq!(shipped.unwrap(), ["0"]);
+}
+
+#[tokio::test]
+async fn a_waiting_approval_is_not_overwritten_until_its_collection_commits() {
+    let url = taken_over(34).await;
+    let report = |order| select(order, Step::Report(0, 5, "approved"));
+    let collect = "SELECT order_payment_collect()";
+    let kept = async || {
+        execute(&url, collect).await.unwrap();
+        let count = "SELECT count(*) FROM order_payment WHERE stale_approval";
+        execute(&url, count).await.unwrap()
+    };
+    for order in 1..=33 {
+        let stale = execute(&url, &format!("BEGIN; {collect}; {}", report(order))).await;
+        assert_eq!(code(stale), "FN001");
+    }
+    assert_eq!(kept().await, ["32"]);
+    execute(&url, "SELECT order_payment_keep_approval('33-0')")
+        .await
+        .unwrap();
+    assert_eq!(code(execute(&url, &report(34)).await), "FN001");
+    assert_eq!(kept().await, ["34"]);
 }

@@ -93,10 +93,7 @@ public final class PaymentWorker {
             case 422 -> "failed";
             default -> "unknown";
         };
-        if (query("SELECT order_payment_report(?, ?, ?, ?)::text", lease.name(), lease.token(), payment.attempt(), result).equals("false")) {
-            // An approval under a stale token is kept as evidence and raises no error, so check the token.
-            query("SELECT fence_advance(?, ?)", lease.name(), lease.token());
-        }
+        query("SELECT order_payment_report(?, ?, ?, ?)", lease.name(), lease.token(), payment.attempt(), result);
         return result;
     }
 
