@@ -70,7 +70,7 @@ pub(super) struct PublishArgs {
         requires = "target"
     )]
     target_timeout: u64,
-    /// Deliveries that this service sends at once, up to 1024 [default: 16, and up to 256 while the target keeps up]
+    /// Deliveries that this service sends at once, up to 1024 [default: as many as keep the target busy, up to 256]
     #[arg(
         long,
         env = "REWARD_LEDGER_TARGET_CONCURRENCY",

@@ -28,6 +28,8 @@ struct Server {
 struct Load {
     free_at: Vec<Instant>,
     requests: u64,
+    /// When the token bucket of a rate limiter is full again.
+    refilled_at: Instant,
 }
 
 impl Server {
@@ -35,6 +37,7 @@ impl Server {
         let load = Load {
             free_at: vec![Instant::now(); workers],
             requests: 0,
+            refilled_at: Instant::now(),
         };
         Self {
             takes: Duration::from_millis(takes_ms),
@@ -65,10 +68,8 @@ impl Target for Server {
     fn deliver_with_hints<'a>(&'a self, delivery: &'a Delivery) -> TargetFuture<'a, Reply> {
         let mut load = self.load.lock().unwrap();
         load.requests += 1;
-        let is_full = load
-            .free_at
-            .iter()
-            .all(|at| *at > Instant::now() + 10 * self.takes);
+        let now = Instant::now();
+        let wait = load.free_at.iter().min().unwrap().saturating_duration_since(now);
         let busy = Reply::from(Answer::Busy("status 429".into()));
         let reply = match delivery.receipt.event().as_str() {
             "hangs" => return Box::pin(pending()),
@@ -77,7 +78,15 @@ impl Target for Server {
                 ..Answer::Unreachable("status 403".into()).into()
             },
             "busy" => busy,
-            "limited" if is_full => busy,
+            "limited" if wait > 10 * self.takes => busy,
+            "unqueued" if wait > self.takes => busy,
+            // The kernel ignores a connection beyond the listen backlog.
+            "backlog" if wait > 6 * self.takes => return Box::pin(pending()),
+            "bucket" if load.refilled_at > now + 10 * self.takes => busy,
+            "bucket" => {
+                load.refilled_at = now.max(load.refilled_at) + self.takes;
+                Answer::Done.into()
+            }
             _ => {
                 let worker = load.free_at.iter_mut().min().unwrap();
                 *worker = Instant::now().max(*worker) + self.takes;
@@ -176,16 +185,38 @@ async fn a_backlog_in_one_partition_does_not_starve_the_others() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rate_limited_target_is_not_flooded() {
-    let (ledger, server) = (backlog(400, &["limited"]).await, Server::new(1, 30));
+    for event in ["limited", "unqueued", "bucket"] {
+        let (ledger, server) = (backlog(400, &[event]).await, Server::new(1, 30));
+        let took = delivered_in(&server.publisher(&ledger, defaults()), 400).await;
+        let requests = server.requests();
+        assert!(
+            took <= 15_000 && requests <= 800,
+            "{event}: {took} ms, {requests} requests"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_listen_backlog_of_a_single_threaded_target_does_not_overflow() {
+    for (rows, takes_ms) in [(400, 30), (4_000, 30), (400, 20), (400, 100)] {
+        let (ledger, server) = (backlog(rows, &["backlog"]).await, Server::new(1, takes_ms));
+        let took = delivered_in(&server.publisher(&ledger, defaults()), rows).await;
+        assert_eq!(server.requests(), rows, "{takes_ms} ms each");
+        assert!(took <= u128::from(rows * takes_ms) + 500, "{took} ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_target_that_has_become_distant_gets_many_requests_at_once() {
+    let (ledger, server) = (backlog(20, &["bucket"]).await, Server::new(256, 200));
     let publisher = server.publisher(&ledger, defaults());
-    // The last few rows wait for their random backoff.
-    let took = delivered_in(&publisher, 380).await;
-    delivered_in(&publisher, 400).await;
-    let requests = server.requests();
-    assert!(
-        took <= 15_000 && requests <= 800,
-        "{took} ms, {requests} requests"
-    );
+    delivered_in(&publisher, 20).await;
+    sleep(Duration::from_secs(3)).await;
+    for player in 0..2_000 {
+        claim(&ledger, player, "a").await;
+    }
+    let took = delivered_in(&publisher, 2_020).await;
+    assert!(took <= 5_000, "{took} ms; 16 at a time would take 25 s");
 }
 
 #[tokio::test(start_paused = true)]

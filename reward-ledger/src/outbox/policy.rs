@@ -152,7 +152,7 @@ impl PublishPolicyBuilder {
     }
 
     /// Sets how many deliveries are sent at once, from 1 to [`LEASED_ROWS_MAX`], within [`Self::rows_in_flight_max`].
-    /// Default: 16, and more while the target confirms them quickly.
+    /// Default: as many as keep the target busy.
     pub const fn concurrency(mut self, deliveries: usize) -> Self {
         self.policy.concurrency = Some(deliveries);
         self

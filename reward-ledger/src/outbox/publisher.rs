@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::task::{self, JoinError, JoinSet};
 use tracing::Instrument as _;
 
-use super::pace::{Pace, Try};
+use super::pace::{Pace, Run, Try};
 use super::policy::PublishPolicy;
 use super::run::{Courier, Tokio, is_within, random};
 use super::target::Target;
@@ -181,7 +181,7 @@ struct Task {
     territory: Territory,
     under_way: JoinSet<Vec<Keyed>>,
     /// How many rows each task has: one that panics settles none, and they are no longer in flight all the same.
-    rows_of: HashMap<task::Id, (usize, Try)>,
+    rows_of: HashMap<task::Id, (usize, Run)>,
     rows_in_flight: usize,
     /// What was last passed over, in words.
     unreadable: Vec<String>,
@@ -257,12 +257,14 @@ impl Task {
                 (error.id(), Vec::new())
             }
         };
-        let (rows, tried) = self.rows_of.remove(&id).unwrap_or((0, Try::First));
+        let Some((rows, run)) = self.rows_of.remove(&id) else {
+            return settlements;
+        };
         if let Some((_, last)) = settlements
             .iter()
             .rfind(|(_, it)| it.verdict != Verdict::Released)
         {
-            self.pace.ended(tried, last, self.courier.ledger.now());
+            self.pace.ended(run, last, self.courier.ledger.now());
         }
         self.rows_in_flight = self.rows_in_flight.saturating_sub(rows);
         settlements
@@ -273,9 +275,13 @@ impl Task {
         self.rows_in_flight <= self.courier.policy.rows_in_flight_max / 2
     }
 
+    fn runs(&self) -> impl Iterator<Item = Run> {
+        self.rows_of.values().map(|(_, run)| *run)
+    }
+
     async fn lease(&mut self) -> Result<Found, StoreError> {
         let (policy, at) = (&self.courier.policy, self.courier.ledger.now());
-        let room = self.pace.room(self.rows_of.values().map(|(_, tried)| *tried), at);
+        let room = self.pace.room(self.runs(), at);
         if room == 0 {
             return Ok(Found::Nothing);
         }
@@ -330,6 +336,8 @@ impl Task {
     /// Starts one task for each player.
     fn start(&mut self, leased: Vec<Delivery>) {
         self.rows_in_flight = self.rows_in_flight.saturating_add(leased.len());
+        let now = self.courier.ledger.now();
+        self.courier.is_paced = self.pace.is_recovering(now);
         let mut players: BTreeMap<_, Vec<Delivery>> = BTreeMap::new();
         for delivery in leased {
             players
@@ -348,7 +356,8 @@ impl Task {
             let task = self
                 .under_way
                 .spawn(async { keys.into_iter().zip(settlements.await).collect() });
-            self.rows_of.insert(task.id(), (rows, tried));
+            let run = self.pace.start(tried, self.runs(), now);
+            self.rows_of.insert(task.id(), (rows, run));
         }
     }
 

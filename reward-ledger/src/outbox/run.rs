@@ -21,6 +21,8 @@ use crate::types::{ClaimId, Delivery, DeliveryState, Settlement, UnixMillis, Ver
 const RECALL_EVERY: Duration = Duration::from_secs(5);
 /// Rows in each of the two pages that are searched.
 const RECALL_ROWS: u16 = 256;
+/// A row that a rate-limited target has refused this often is not merely unlucky.
+const PACED_TRIES_MAX: u32 = 20;
 const TIMED_OUT: &str = "the request timed out";
 
 /// The timeouts and randomness that a publisher uses. A simulation supplies its own.
@@ -57,6 +59,8 @@ pub(super) struct Courier<R = Tokio> {
     pub(super) ledger: Ledger,
     target: Arc<dyn Target>,
     pub(super) policy: PublishPolicy,
+    /// The publisher's pace protects a busy target, so a growing backoff would only delay the last rows of a backlog.
+    pub(super) is_paced: bool,
     /// When delivered rows were last searched for. Held during the search, so that other queries wait for its result.
     recalled: Arc<Mutex<Option<UnixMillis>>>,
 }
@@ -68,6 +72,7 @@ impl<R: Runtime> Courier<R> {
             ledger,
             target: Arc::new(target),
             policy,
+            is_paced: false,
             recalled: Arc::default(),
         }
     }
@@ -117,9 +122,13 @@ impl<R: Runtime> Courier<R> {
             }
         }
         let reply = self.send(delivery).await;
+        let mut policy = self.policy;
+        if self.is_paced && matches!(reply.answer, Answer::Busy(_)) && row.tries() < PACED_TRIES_MAX {
+            policy.backoff_cap = policy.backoff_base;
+        }
         Settlement {
             unauthorized: reply.unauthorized && matches!(reply.answer, Answer::Unreachable(_)),
-            ..settle(judge_reply(row, reply, self.moment(), &self.policy))
+            ..settle(judge_reply(row, reply, self.moment(), &policy))
         }
     }
 
