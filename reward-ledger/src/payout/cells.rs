@@ -66,8 +66,8 @@ pub(super) fn amount(cell: &str, separator: Option<char>) -> Result<Amount, Stri
     let text = digits.as_deref().unwrap_or(text);
     // Folding turns an exponent or a footnote, as in `500¹`, into one more digit.
     let is_plain = !cell.contains(|c: char| c.is_numeric() && !matches!(c, '0'..='9' | '０'..='９'));
-    let separator = separator.filter(|mark| text.contains(*mark));
-    let mut readings = Vec::from_iter(readings(text, separator).filter(|_| is_plain));
+    let used = separator.filter(|mark| text.contains(*mark));
+    let mut readings = Vec::from_iter(readings(text, used).filter(|_| is_plain));
     readings.dedup();
     match readings.as_slice() {
         [(digits, "")] => {
@@ -76,11 +76,15 @@ pub(super) fn amount(cell: &str, separator: Option<char>) -> Result<Amount, Stri
                 .map_err(|_| "is above the limit of 2^63 - 1".to_owned())?;
             Amount::new(number).map_err(|_| "must be 1 or more; remove a row that pays nothing".to_owned())
         }
-        [_, _] => Err(
-            "is ambiguous: the mark may separate thousands or decimals; write only the digits, or name \
-                       the mark with --thousands-separator"
+        [_, _] => Err(match separator {
+            Some(mark) => format!(
+                "seems to separate thousands with another mark, but --thousands-separator is {mark:?}; use one mark, or \
+                 write only the digits"
+            ),
+            None => "is ambiguous: the mark may separate thousands or decimals; write only the digits, or name the mark \
+                     with --thousands-separator"
                 .to_owned(),
-        ),
+        }),
         _ => Err("must be a positive whole number; write only its digits".to_owned()),
     }
 }

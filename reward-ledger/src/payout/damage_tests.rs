@@ -153,11 +153,27 @@ fn a_suspect_cell_is_refused_unless_it_is_allowed() {
             "1,e,a,5\nAverage,e,a,6",
             "row 3: player_id \"Average\": looks like",
         ),
+    ] {
+        assert_suspect(rows, expected);
+    }
+}
+
+#[test]
+fn a_split_or_rounded_amount_is_refused_unless_it_is_allowed() {
+    for (rows, expected) in [
         (
             "21,e,gold,12,500\n22,e,gold,5,7",
             "row 2: amount \"12,500\": may be one number",
         ),
         ("2,e,gold,12,500", "row 2: amount \"12,500\": may be one number"),
+        ("2,e,gold,12, 500", "row 2: amount \"12, 500\": may be one"),
+        ("2,e,gold,12 ,500", "row 2: amount \"12 ,500\": may be one"),
+        ("2,e,gold,12,50", "row 2: amount \"12,50\": may be one"),
+        ("1,e,a,5,\n2,e,a,1250,5", "row 3: amount \"1250,5\": may be one"),
+        ("1,e,a,1234567890123450", "row 2: amount \"1234567890123450\""),
+        ("1,e,a,1234567890123450000", "row 2: amount \"12345678901234500"),
+        ("1,e,a,1234567890123000000", "row 2: amount \"12345678901230000"),
+        ("1,e,a,1 234 567 890 123 450 000", "row 2: amount \"1 234 567"),
         (
             "1,e,gold,5,first\n2,e,gold,1,000.00",
             "row 3: amount \"1,000.00\": may be one number",
@@ -180,7 +196,6 @@ fn long_numbers_that_all_end_in_zero_get_a_warning() {
     };
     let found = warnings("76561198000000010,e,a,5\n76561198000000020,e,a,5");
     assert!(found[0].starts_with("row 2: player_id \"76561198000000010\" ends in 0"));
-    assert!(warnings("1,e,a,1234567890123450")[0].starts_with("row 2: amount"));
     assert!(warnings("76561198000000010,e,a,5\n76561198000000021,1766620800000000,a,5").is_empty());
 }
 
@@ -194,6 +209,22 @@ fn correct_rows_that_resemble_damage_are_read() {
             "1 e a 500 / 2 e a 5",
         ),
         (format!("{HEADER},note\n1,e,a,\"12\",500"), "1 e a 12"),
+        (
+            format!("{HEADER},note\n1,e,a,12,00\n2,e,a,5,2026"),
+            "1 e a 12 / 2 e a 5",
+        ),
+        (
+            format!("{HEADER},note\n1,e,a,12,1\n2,e,a,5,2"),
+            "1 e a 12 / 2 e a 5",
+        ),
+        (
+            format!("{HEADER}\n1,e,a,1500000000000000000"),
+            "1 e a 1500000000000000000",
+        ),
+        (
+            format!("{HEADER}\n1,e,a,'1234567890123450"),
+            "1 e a 1234567890123450",
+        ),
         (
             "player_id,reward_event_id,amount,item\n1,e,5,100\n2,e,5,a".to_owned(),
             "1 e 100 5 / 2 e a 5",
@@ -252,6 +283,8 @@ fn an_amount_is_never_read_as_another_number() {
             "{cell}"
         );
     }
+    let problem = cells::amount("12.000", Some(',')).unwrap_err();
+    assert!(problem.contains("--thousands-separator is ','"), "{problem}");
 }
 
 #[test]
@@ -420,13 +453,13 @@ async fn a_reversed_row_is_not_paid_again_under_a_rounded_id() {
 }
 
 #[tokio::test]
-async fn one_damaged_row_is_found_in_a_file_that_is_only_sampled() {
+async fn every_damaged_row_of_a_large_file_is_found() {
     let ledger = Ledger::open(MemoryStore::new());
-    pay(&ledger, "1,0042,a,5").await;
-    let rows = String::from_iter((2..5_000).map(|player| format!("{player},20261225,a,5\n")));
-    let payout = pay(&ledger, &format!("{rows}1,42,a,5")).await;
-    assert_eq!(Vec::from_iter(payout.refused().map(|row| row.number)), [5_000]);
-    assert!(payout.warnings[0].contains("a sample of the rows"));
+    pay(&ledger, "1001,0042,a,5\n1002,0042,a,5\n4999,0042,a,5").await;
+    let rows = String::from_iter((2..5_000).map(|player| format!("{player},42,a,5\n")));
+    let payout = pay(&ledger, &rows).await;
+    let refused = Vec::from_iter(payout.refused().map(|row| row.number));
+    assert_eq!(refused, [1_001, 1_002, 4_999]);
 }
 
 #[test]
@@ -441,6 +474,7 @@ fn weak_signs_of_a_summary_or_a_split_amount_get_a_warning() {
     ));
     assert!(!warns("1,e,a,5\nann,e,a,7\n2,e,a,6", "row"));
     assert!(warns("1,e,a,12,500\n2,e,a,5,7", "row 2: amount \"12,500\""));
+    assert!(warns("1,e,a,12,50", "row 2: amount \"12,50\""));
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use futures_util::future::try_join_all;
 use lease_core::Fence;
 
 use super::cells::{AS_TEXT, problem, unmarked};
@@ -13,8 +14,8 @@ use crate::ledger::ClaimFilter;
 use crate::store::ClaimRecord;
 use crate::types::{ClaimField, PlayerId, Receipt};
 
-/// Rows whose players' claims are all read. A spreadsheet damages a whole column, so a sample of a larger file finds it.
-const SAMPLE_ROWS_MAX: usize = 2_000;
+/// Searches that run at once. A file needs one for each player whose event id may be damaged.
+const SEARCHES_MAX: usize = 32;
 
 /// Passes each claim that matches one of the filters to `take`.
 async fn search<P: Payer>(
@@ -22,15 +23,18 @@ async fn search<P: Payer>(
     filters: Vec<ClaimFilter>,
     mut take: impl FnMut(ClaimRecord),
 ) -> Result<(), P::Error> {
-    for filter in filters {
-        let mut after = None;
-        loop {
-            let page = payer.search(&filter, after).await?;
+    let mut pending = Vec::from_iter(filters.into_iter().map(|filter| (filter, None)));
+    while !pending.is_empty() {
+        let batch = pending.split_off(pending.len().saturating_sub(SEARCHES_MAX));
+        let searches = Vec::from_iter(
+            batch
+                .iter()
+                .map(|(filter, after)| payer.search(filter, after.clone())),
+        );
+        let pages = try_join_all(searches).await?;
+        for ((filter, _), page) in batch.into_iter().zip(pages) {
             page.records.into_iter().for_each(&mut take);
-            after = page.next;
-            if after.is_none() {
-                break;
-            }
+            pending.extend(page.next.map(|next| (filter, Some(next))));
         }
     }
     Ok(())
@@ -131,13 +135,13 @@ impl Payout {
         payer: &P,
         fence: Option<&Fence>,
     ) -> Result<(), P::Error> {
-        let (sampled, filters) = self.searches(fence);
+        let (players, filters) = self.searches(fence);
         if filters.is_empty() {
             return Ok(());
         }
         let mut index = Index::new();
         for (at, row) in self.rows.iter().enumerate() {
-            if row.is_unpaid() && (sampled.contains(&row.player) || row.has_round_player()) {
+            if row.is_unpaid() && (players.contains(&row.player) || row.has_round_player()) {
                 add(&mut index, at, row);
             }
         }
@@ -164,17 +168,10 @@ impl Payout {
     }
 
     /// The players whose claims are all read, and the searches that find the claims which unpaid rows may repeat.
-    fn searches(&mut self, fence: Option<&Fence>) -> (BTreeSet<PlayerId>, Vec<ClaimFilter>) {
+    fn searches(&self, fence: Option<&Fence>) -> (BTreeSet<PlayerId>, Vec<ClaimFilter>) {
         let unpaid = || self.rows.iter().filter(|row| row.is_unpaid());
         let fragile = Vec::from_iter(unpaid().filter(|row| row.has_fragile_event()));
-        let step = fragile.len().div_ceil(SAMPLE_ROWS_MAX);
-        let (mut players, mut seen) = (BTreeSet::new(), HashSet::new());
-        for (at, row) in fragile.iter().enumerate() {
-            let is_first = seen.len() < SAMPLE_ROWS_MAX && seen.insert(row.event.as_str());
-            if is_first || at % step == 0 || likeness::is_round(row.event.as_str()) {
-                players.insert(row.player);
-            }
-        }
+        let players = BTreeSet::from_iter(fragile.iter().map(|row| row.player));
         let round = unpaid().filter(|row| row.has_round_player());
         let events = BTreeSet::from_iter(round.map(|row| &row.event));
         let mut filters = Vec::from_iter(players.iter().map(|id| filter(|it| it.player = Some(*id))));
@@ -188,16 +185,6 @@ impl Payout {
             && fragile.iter().any(|row| row.has_round_player())
         {
             filters.push(filter(|it| it.resource = Some(fence.resource.clone())));
-        }
-        let left_out = fragile
-            .iter()
-            .filter(|row| !players.contains(&row.player))
-            .count();
-        if left_out > 0 {
-            self.warnings.push(format!(
-                "a spreadsheet can change event ids like these, so a sample of the rows was compared with earlier \
-                 claims; {left_out} rows were not"
-            ));
         }
         (players, filters)
     }

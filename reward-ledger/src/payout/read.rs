@@ -43,7 +43,7 @@ impl InvalidPayout {
         }
     }
 
-    fn append(&mut self, other: Self) {
+    pub(super) fn append(&mut self, other: Self) {
         self.count += other.count;
         self.problems.extend(other.problems);
         self.problems.truncate(PROBLEMS_SHOWN_MAX);

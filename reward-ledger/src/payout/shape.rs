@@ -49,7 +49,9 @@ fn has_several_rows(text: &str, header: &Header) -> bool {
 #[derive(Debug, Default)]
 pub(super) struct SplitAmounts {
     found: InvalidPayout,
-    /// The other rows, by what they have in that column.
+    /// Rows such as `12,50`, where the cell may as well be a small number of its own.
+    fractions: InvalidPayout,
+    /// The rows that are not in `found`, by what they have in that column.
     numbers: usize,
     words: usize,
     blanks: usize,
@@ -59,18 +61,28 @@ impl SplitAmounts {
     pub(super) fn note(&mut self, record: &Record<'_>, header: &Header) {
         let [amount, next] = [0, 1].map(|at| record.cells.get(header.amount() + at).unwrap_or_default());
         let joined = format!("{amount}{}{next}", char::from(header.delimiter));
-        let is_number = || {
-            cells::readings(joined.trim().trim_start_matches('+'), Some(','))
-                .next()
-                .is_some()
-        };
-        if header.delimiter == b',' && is_number() && record.text.contains(&joined) {
+        let may_be_split = || header.delimiter == b',' && record.text.contains(&joined);
+        let note = |rows: &mut InvalidPayout| {
             let why = "may be one number that its comma has split into two cells; write only its digits, or quote the amount";
-            let problem = problem("amount", &joined, why);
-            self.found.note(format!("row {}: {problem}", record.number));
-        } else if is_digits(&trimmed(next)) {
+            rows.note(format!(
+                "row {}: {}",
+                record.number,
+                problem("amount", &joined, why)
+            ));
+        };
+        let (whole, next) = (amount.trim().trim_start_matches('+'), trimmed(next));
+        if cells::readings(&format!("{whole},{next}"), Some(','))
+            .next()
+            .is_some()
+            && may_be_split()
+        {
+            note(&mut self.found);
+        } else if is_digits(&next) {
             self.numbers += 1;
-        } else if trimmed(next).is_empty() {
+            if next.len() <= 2 && next.contains(|digit| digit != '0') && may_be_split() {
+                note(&mut self.fractions);
+            }
+        } else if next.is_empty() {
             self.blanks += 1;
         } else {
             self.words += 1;
@@ -78,19 +90,26 @@ impl SplitAmounts {
     }
 
     /// The suspect rows, unless the column holds numbers. If only its other rows suggest that, they become warnings.
-    pub(super) fn finish(self, header: &Header, warnings: &mut Vec<String>) -> InvalidPayout {
+    pub(super) fn finish(mut self, header: &Header, warnings: &mut Vec<String>) -> InvalidPayout {
         let next = header.amount() + 1;
         let is_needed = |at| header.places.contains(&Some(at));
         let name = trimmed(header.names.get(next).unwrap_or_default()).to_lowercase();
         let is_named = is_needed(next) || NUMERIC.iter().any(|ending| name.ends_with(ending));
         // Without an optional column to fill, a split amount makes its row too long.
         if (next..header.names.len()).all(is_needed) || (is_named && self.words == 0) {
-            InvalidPayout::default()
-        } else if self.numbers > self.words + self.blanks && !TEXTUAL.iter().any(|part| name.contains(part)) {
-            warnings.extend(self.found.lines());
-            InvalidPayout::default()
-        } else {
-            self.found
+            return InvalidPayout::default();
         }
+        let (is_textual, others) = (
+            TEXTUAL.iter().any(|part| name.contains(part)),
+            self.words + self.blanks,
+        );
+        match (is_textual || self.words > 0) && self.numbers <= others + 1 {
+            true => self.found.append(self.fractions),
+            false => warnings.extend(self.fractions.lines()),
+        }
+        if self.numbers > others && !is_textual {
+            warnings.extend(std::mem::take(&mut self.found).lines());
+        }
+        self.found
     }
 }

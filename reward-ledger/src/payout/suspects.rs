@@ -9,6 +9,8 @@ use super::{InvalidPayout, PayoutRow};
 
 /// With this many trailing zeros, ids that were not rounded are taken for rounded once in a million files.
 const ROUNDED_DIGITS_MIN: usize = 6;
+/// A long amount with this many digits before its trailing zeros is no round figure.
+const ODD_AMOUNT_DIGITS_MIN: usize = 12;
 /// What stands in the player's column of a row that is no player's.
 const LABELS: [&str; 15] = [
     "average",
@@ -34,7 +36,7 @@ const MISSING: [&str; 6] = ["NULL", "null", "NaN", "undefined", "<NA>", "\\N"];
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
     found: InvalidPayout,
-    rounding: [Rounding; 4],
+    rounding: [Rounding; 3],
     /// The number of rows whose player id has a digit, and the sum of their amounts.
     rows: usize,
     sum: i128,
@@ -49,12 +51,12 @@ impl Suspects {
     pub(super) fn note(&mut self, row: &PayoutRow, cells: [&str; 4], misread_as: Option<&str>) {
         let number = row.number;
         for (at, (rounding, cell)) in self.rounding.iter_mut().zip(cells).enumerate() {
-            // Outside the player's column, numbers with many zeros are timestamps and round amounts.
+            // Outside the player's column, numbers with many zeros are timestamps.
             if at == 0 || likeness::significant(cell) >= EXACT_DIGITS - 1 {
                 rounding.note(number, cell);
             }
         }
-        let [player, event, item, _] = cells;
+        let [player, event, item, amount] = cells;
         let doubts = [
             ("player_id", player, self.summary(row)),
             (
@@ -63,6 +65,7 @@ impl Suspects {
                 damage(event, row.event.as_str(), misread_as),
             ),
             ("item", item, damage(item, row.item.as_str(), misread_as)),
+            ("amount", amount, rounded(amount, row)),
         ];
         for (column, cell, why) in doubts {
             if let Some(why) = why.or_else(|| formula(cell)) {
@@ -111,6 +114,15 @@ impl Suspects {
         warnings.extend(self.footer);
         self.found
     }
+}
+
+/// Why an amount that is not marked as text has probably lost its last digits.
+fn rounded(cell: &str, row: &PayoutRow) -> Option<String> {
+    let digits = row.amount.to_string();
+    let is_rounded = likeness::is_round(&digits) && likeness::significant(&digits) >= ODD_AMOUNT_DIGITS_MIN;
+    (is_rounded && cells::unmarked(cell) == cell).then(|| {
+        format!("has only zeros after its 15th digit, so a spreadsheet may have rounded it; {AS_TEXT}")
+    })
 }
 
 /// Why a cell is probably a formula, or text that was joined with a formula's error value.
