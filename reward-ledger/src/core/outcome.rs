@@ -111,7 +111,7 @@ impl fmt::Display for ClaimOutcome {
                     "reward_event_id is another spelling of {earlier}, which was already granted; use that id"
                 )
             }
-            Self::Voided(void) => write!(f, "the event was voided: {}", void.reason),
+            Self::Voided(void) => write!(f, "the event or its source key was voided: {}", void.reason),
         }
     }
 }

@@ -25,7 +25,8 @@ fn support_commands_do_their_work(store: &str) {
         "source key GPA.pack-1; sku=starter",
     );
     done(&run(&format!("void {PLAYER} pack-2 --reason refund")), "voided: ");
-    refused(&buy(PLAYER, "pack-2"), "voided: the event was voided: refund");
+    let voided = "voided: the event or its source key was voided: refund";
+    refused(&buy(PLAYER, "pack-2"), voided);
     done(
         &run("find --source-key GPA.pack-1 --item gems"),
         "claim 1: 5 gems",
@@ -64,9 +65,8 @@ fn support_commands_do_their_work(store: &str) {
         dir.path().join("export"),
     );
     done(&run(&format!("export --to {}", file.display())), "");
-    let copy = copy.as_str();
     done(
-        &crate::run(copy, &["import", "--from", file.to_str().unwrap()]),
+        &crate::run(&copy, &["import", "--from", file.to_str().unwrap()]),
         "rows imported",
     );
     let lines = |export: &str| {
@@ -77,7 +77,7 @@ fn support_commands_do_their_work(store: &str) {
     };
     let exported = lines(&std::fs::read_to_string(file).unwrap());
     assert!(exported.iter().any(|row| row.contains(r#""row":"void""#)));
-    assert_eq!(lines(&crate::run(copy, &["export"]).stdout), exported);
+    assert_eq!(lines(&crate::run(&copy, &["export"]).stdout), exported);
 }
 
 #[tokio::test]
