@@ -112,6 +112,43 @@ async fn on_postgresql_an_export_of_the_last_release_is_imported_whole() {
     an_export_of_the_last_release_is_imported_whole(&database().await, &sled(dir.path()));
 }
 
+#[tokio::test]
+async fn a_ledger_that_moved_from_sled_to_postgresql_answers_as_before() {
+    let (dir, postgres) = (tempfile::tempdir().unwrap(), database().await);
+    let (sled, run) = (sled(dir.path()), |store: &str, words: &str| {
+        run(store, &Vec::from_iter(words.split_whitespace()))
+    });
+    let claim = |store: &str, token: u64, event: &str, key: &str| {
+        let words = format!(
+            "claim --json --resource lock --fence-token {token} --player ann --event {event} --attempt {event}-{token} \
+             --item gold --amount 500 --also gems=5 --source-key {key} --source-once"
+        );
+        run(store, &words)
+    };
+    done(&claim(&sled, 7, "kept", "k1"), "applied");
+    done(&claim(&sled, 7, "refunded", "k2"), "applied");
+    for void in ["ann refunded", "ann early", "--source-key k3"] {
+        done(&run(&sled, &format!("void {void} --reason refund")), "");
+    }
+    done(&import(&postgres, run(&sled, "export").stdout), "rows imported");
+
+    for (token, event, key, outcome) in [
+        (7, "kept", "k1", "replayed"),
+        (7, "refunded", "k2", "replayed"),
+        (6, "late", "k4", "stale-token"),
+        (7, "early", "k5", "voided"),
+        (7, "again", "k3", "voided"),
+        (7, "twice", "k1", "conflict"),
+    ] {
+        let moved = claim(&postgres, token, event, key).stdout;
+        assert!(moved.contains(outcome), "{event}: {moved}");
+        assert_eq!(moved, claim(&sled, token, event, key).stdout);
+    }
+    done(&claim(&postgres, 8, "new", "k6"), "applied");
+    done(&run(&postgres, "totals ann"), "1000 gold (1500 granted");
+    done(&run(&postgres, "audit"), "no violation");
+}
+
 fn a_damaged_import_fails_every_audit_until_it_is_finished(store: &str) {
     for (start, cause) in [("", "the input is empty"), (&OLD[..20], "cut off")] {
         fails(&import(store, start), 1, cause);

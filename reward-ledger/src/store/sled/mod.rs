@@ -65,6 +65,8 @@ use past::{Asked, Reader};
 ///
 /// The directory contains `sled/` (the database), `lock` (the process that has it open) and `witness` (commit progress,
 /// used to detect a truncated log).
+///
+/// It is intended for about a million claims, and logs a warning beyond that.
 #[derive(Debug)]
 pub struct SledStore {
     writer: WriterHandle,

@@ -21,6 +21,8 @@ use crate::types::{ClaimId, Receipt, UnixMillis};
 
 /// The number of packed grants. No other row would show that one is missing.
 pub(super) const GRANT_COUNT: &[u8] = b"mgrants";
+/// The intended size of a ledger. Memory and the time to open it grow with every grant.
+const INTENDED_GRANTS: u64 = 1_000_000;
 /// Decoded grants that are kept, since the rows of one are usually read together.
 const RECENT_GRANTS: usize = 4_096;
 /// Index entries that are sorted together while loading. They take about 40 MiB.
@@ -133,6 +135,12 @@ impl SledRows {
     fn add(&mut self, grant: &Grant) {
         for (key, value) in grant.entries(self.receipts.push(&grant.receipt)) {
             self.stage(key.encode(), value);
+        }
+        if self.grants == INTENDED_GRANTS {
+            tracing::warn!(
+                "the ledger has more than {INTENDED_GRANTS} claims, the intended size on sled; its memory and startup \
+                 time keep growing, so move it to PostgreSQL with export and import"
+            );
         }
         self.grants += 1;
         self.derived_attempts += u64::from(grant.has_answer());
@@ -316,5 +324,31 @@ impl Rows for SledRows {
 
     fn derived_attempts(&self) -> u64 {
         self.derived_attempts
+    }
+}
+
+#[cfg(all(test, feature = "server"))]
+mod tests {
+    use super::*;
+    use crate::store::sled::{SledConfig, directory, tests};
+
+    #[tokio::test]
+    async fn one_warning_is_logged_when_the_intended_size_is_exceeded() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, log) = (dir.path().join("ledger"), dir.path().join("log"));
+        let ledger = tests::open(&path);
+        tests::grant(&ledger, "a").await;
+        ledger.close().await.unwrap();
+        let mut opened = directory::open(&SledConfig::of(path)).unwrap();
+        let stored = opened.rows.tree.scan(GRANTS, None, 1).unwrap();
+
+        let subscriber = tracing_subscriber::fmt().with_writer(std::fs::File::create(&log).unwrap());
+        let _logging = tracing::subscriber::set_default(subscriber.finish());
+        opened.rows.grants = 999_999;
+        for warnings in [0, 1, 1] {
+            opened.rows.load_grants(&stored).unwrap();
+            let logged = std::fs::read_to_string(&log).unwrap();
+            assert_eq!(logged.matches("move it to PostgreSQL").count(), warnings);
+        }
     }
 }
