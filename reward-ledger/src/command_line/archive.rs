@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::backend::Backend;
 use super::output::{progress_every, say_progress};
 use super::remote::Remote;
-use super::{Common, Ended, Failure, of_file, with_ledger_read_only};
+use super::{Common, Ended, Failure, Intent, of_file, with_ledger};
 use crate::archive::{Exporter, Reader, import_from};
 
 /// Rows between two lines of progress.
@@ -49,7 +49,7 @@ fn failed(action: String, source: impl Into<Failure>) -> Failure {
 }
 
 pub(super) async fn export(args: ExportArgs) -> Result<Ended, Failure> {
-    with_ledger_read_only(&args.common, async |ledger| {
+    with_ledger(&args.common, Intent::Read, async |ledger| {
         let rows = match &args.to {
             Some(path) => export_to_file(ledger, path).await,
             None => write_export(ledger, io::stdout()).await,
@@ -111,7 +111,6 @@ async fn download(remote: &Remote, mut out: impl Write) -> Result<u64, Failure> 
 }
 
 pub(super) async fn import(args: ImportArgs) -> Result<Ended, Failure> {
-    let format = args.common.format();
     let input: Box<dyn BufRead> = match &args.from {
         Some(path) => Box::new(BufReader::new(File::open(path).map_err(of_file(path))?)),
         None => Box::new(BufReader::new(io::stdin())),
@@ -129,6 +128,6 @@ pub(super) async fn import(args: ImportArgs) -> Result<Ended, Failure> {
         0 => "0 rows imported: the export is empty or was already imported".to_owned(),
         rows => format!("{rows} rows imported"),
     };
-    format.say(&words, &json!({ "rows": rows.to_string() }))?;
-    Ok(Ended::Done)
+    args.common
+        .end(Ended::Done, &words, json!({ "rows": rows.to_string() }))
 }

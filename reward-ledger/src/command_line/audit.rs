@@ -9,10 +9,10 @@ use lease_core::text::{Lines, TextError};
 use serde_json::{Value, json};
 
 use super::backend::Backend;
-use super::output::{Format, list, printable, progress_every, say_progress, say_warning, text};
+use super::output::{list, printable, progress_every, say_progress, say_warning, text};
 use super::remote::{Problem, Remote};
 use super::sheet::SheetArgs;
-use super::{BadArguments, Common, Ended, Failure, of_file, with_ledger_read_only};
+use super::{BadArguments, Common, Ended, Failure, Intent, of_file, with_ledger};
 use crate::audit::{AuditReport, Period, Violation};
 use crate::json::{self, BookKind, Books, Fields};
 use crate::ledger::Ledger;
@@ -66,9 +66,12 @@ pub(super) async fn audit(args: AuditArgs) -> Result<Ended, Failure> {
         .into_iter()
         .filter_map(|(file, kind)| Some(Input::open(file.as_deref()?, kind, &options)));
     let inputs: Vec<_> = inputs.collect::<Result<_, _>>()?;
-    let format = args.common.format();
-    with_ledger_read_only(&args.common, async |backend| {
-        let mut findings = Findings::new(format);
+    with_ledger(&args.common, Intent::Read, async |backend| {
+        let mut findings = Findings {
+            is_json: args.common.json,
+            said: 0,
+            written: Ok(()),
+        };
         let report = match backend {
             Backend::Local(ledger) => audit_here(ledger, inputs, period, &mut findings).await?,
             Backend::Remote(remote) => audit_there(remote, inputs, period, &mut findings).await?,
@@ -101,16 +104,10 @@ async fn audit_here(
         }
     }
     books.limit_to(period);
-    let progress = progress_every(PROGRESS_ROWS);
-    let (expected, outside) = (&books.expectations, books.outside.as_ref());
-    let mut report = ledger.audit_with(expected, outside, &mut say, progress).await?;
+    let mut report = books.audit(ledger, say, progress_every(PROGRESS_ROWS)).await?;
     // Violations are printed as they are found, so only the counts are carried over.
     report.receipts += early.receipts;
     report.violations_found += early.violations_found;
-    books.report_input(&mut report, &mut say);
-    ledger
-        .audit_receipts(books.receipts, &mut report, &mut say)
-        .await?;
     Ok(json!(json::AuditReport::counts(&report)))
 }
 
@@ -179,7 +176,7 @@ fn in_words(report: &Value) -> String {
 /// Names each violation when it is found: a report keeps only the first thousand. In JSON all of it is one object, whose list of
 /// violations comes first.
 struct Findings {
-    format: Format,
+    is_json: bool,
     said: u64,
     written: io::Result<()>,
 }
@@ -188,26 +185,18 @@ struct Findings {
 const LIST: &str = r#"{"violations":["#;
 
 impl Findings {
-    const fn new(format: Format) -> Self {
-        Self {
-            format,
-            said: 0,
-            written: Ok(()),
-        }
-    }
-
     fn say(&mut self, violation: &Value) {
-        match self.format {
-            Format::Words => say_progress(&format!(
+        match self.is_json {
+            false => say_progress(&format!(
                 "{}: {}",
                 text(violation, "check"),
                 printable(text(violation, "detail"))
             )),
-            Format::Json if self.written.is_ok() => {
+            true if self.written.is_ok() => {
                 let before = if self.said == 0 { LIST } else { "," };
                 self.written = write!(io::stdout().lock(), "{before}{violation}");
             }
-            Format::Json => {}
+            true => {}
         }
         self.said += 1;
     }
@@ -215,14 +204,14 @@ impl Findings {
     fn end(self, report: &Value) -> io::Result<()> {
         self.written?;
         let mut out = io::stdout().lock();
-        match self.format {
-            Format::Words => {
+        match self.is_json {
+            false => {
                 list(report, "warnings")
                     .filter_map(Value::as_str)
                     .for_each(say_warning);
                 writeln!(out, "{}", in_words(report))
             }
-            Format::Json => {
+            true => {
                 let before = if self.said == 0 { LIST } else { "" };
                 let counts = report.to_string();
                 writeln!(out, "{before}],{}", counts.trim_start_matches('{'))

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 
 use super::Failure;
 use super::remote::Remote;
-use crate::core::{BatchOutcome, ClaimOutcome};
+use crate::core::ClaimOutcome;
 use crate::event_id::RewardEventId;
-use crate::json::{self, Fields, Response};
+use crate::json::{self, Fields, Response, merged};
 use crate::ledger::{ClaimFilter, CountedReversals, Ledger, Reversals};
 use crate::limits::QUERY_ROWS_MAX;
 use crate::payout::Payer;
@@ -51,7 +51,14 @@ impl Payer for Backend {
     }
 
     async fn search(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, Failure> {
-        Self::search(self, filter, after).await
+        let remote = remote!(self, ledger => ledger.search(filter, after, QUERY_ROWS_MAX).await?);
+        let paging = json!({ "after": after.map(json::Cursor), "limit": json::Limit(QUERY_ROWS_MAX) });
+        let query = merged(json!(json::ClaimFilter::of(filter.clone())?), paging);
+        let mut page = remote.ask(remote.get(&["claims"], &query)).await?;
+        Ok(Records {
+            records: page.objects("claims")?,
+            next: page.get::<Option<json::Cursor>>("next")?.map(|it| it.0),
+        })
     }
 }
 
@@ -66,14 +73,6 @@ async fn batch(
         .ask(remote.post(&["claims", "batch"], &body))
         .await?
         .objects("results")?)
-}
-
-/// `object` with the fields of `more`.
-fn merged(mut object: Value, more: Value) -> Value {
-    if let (Some(fields), Value::Object(more)) = (object.as_object_mut(), more) {
-        fields.extend(more);
-    }
-    object
 }
 
 fn reversal_request(filter: &ClaimFilter, reason: Option<&Reason>) -> Result<Value, Failure> {
@@ -95,24 +94,13 @@ async fn get<T: Response>(remote: &Remote, path: &[&str], what: &str) -> Result<
 impl Backend {
     /// The outcomes of all items, or the first refusal.
     pub(super) async fn claim_bundle(&self, bundle: &Bundle) -> Result<Vec<ClaimOutcome>, Failure> {
-        let remote = remote!(self, ledger => match ledger.claim_bundle(bundle).await? {
-            BatchOutcome::Accepted(outcomes) => outcomes,
-            BatchOutcome::Refused(refused) => refused.into_iter().take(1).map(|it| it.outcome).collect(),
-        });
+        let remote = remote!(self, ledger => json::bundle_outcomes(ledger.claim_bundle(bundle).await?));
         let item =
             |claim: &Claim| json!({ "item": claim.item().as_str(), "amount": claim.amount().to_string() });
-        let mut fields = Fields::of(
-            bundle
-                .claims()
-                .first()
-                .map(json::claim_request)
-                .unwrap_or_default(),
-        )?;
-        let _of_first = (fields.take("item"), fields.take("amount"));
-        let body = merged(
-            fields.into_value(),
-            json!({ "items": Vec::from_iter(bundle.claims().iter().map(item)) }),
-        );
+        let first = bundle.claims().first().map(json::claim_request);
+        let items = Vec::from_iter(bundle.claims().iter().map(item));
+        let items = json!({ "items": items, "item": null, "amount": null });
+        let body = json::without_nulls(merged(first.unwrap_or_default(), items));
         match remote.try_ask(remote.post(&["bundles"], &body)).await? {
             Ok(mut granted) => Ok(Response::read(&mut granted)?),
             Err(problem) => {
@@ -131,21 +119,6 @@ impl Backend {
     ) -> Result<Option<ClaimRecord>, Failure> {
         let remote = remote!(self, ledger => ledger.record(player, event).await?);
         get(remote, &["claims", &player.to_string(), event.as_str()], "claim").await
-    }
-
-    pub(super) async fn search(
-        &self,
-        filter: &ClaimFilter,
-        after: Option<Cursor>,
-    ) -> Result<Records, Failure> {
-        let remote = remote!(self, ledger => ledger.search(filter, after, QUERY_ROWS_MAX).await?);
-        let paging = json!({ "after": after.map(json::Cursor), "limit": json::Limit(QUERY_ROWS_MAX) });
-        let query = merged(json!(json::ClaimFilter::of(filter.clone())?), paging);
-        let mut page = remote.ask(remote.get(&["claims"], &query)).await?;
-        Ok(Records {
-            records: page.objects("claims")?,
-            next: page.get::<Option<json::Cursor>>("next")?.map(|it| it.0),
-        })
     }
 
     pub(super) async fn reverse(

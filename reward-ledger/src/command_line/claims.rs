@@ -4,8 +4,7 @@ use clap::Args;
 use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
-use super::output::Format;
-use super::{Common, Ended, Failure, with_ledger_or_new, with_ledger_read_only};
+use super::{Common, Ended, Failure, Intent, with_ledger};
 use crate::core::ClaimOutcome;
 use crate::event_id::RewardEventId;
 use crate::json;
@@ -78,6 +77,7 @@ pub(super) struct GetArgs {
 }
 
 pub(super) async fn claim(args: ClaimArgs) -> Result<Ended, Failure> {
+    let common = &args.common;
     let event = if args.allow_random_event_id {
         RewardEventId::parse_allowing_random_look(&args.event)?
     } else {
@@ -100,8 +100,7 @@ pub(super) async fn claim(args: ClaimArgs) -> Result<Ended, Failure> {
         claim = claim.metadata(key, value);
     }
     let bundle = claim.build_bundle(args.also)?;
-    let format = args.common.format();
-    with_ledger_or_new(&args.common, async |ledger| {
+    with_ledger(common, Intent::Create, async |ledger| {
         let outcomes = match bundle.claims() {
             [claim] => ledger.claim_each(vec![claim.clone()]).await?,
             _ => ledger.claim_bundle(&bundle).await?,
@@ -112,7 +111,7 @@ pub(super) async fn claim(args: ClaimArgs) -> Result<Ended, Failure> {
                 outcome.reversal().map(json::Reversal::from),
             );
             let line = json!({ "outcome": outcome.name(), "answer": answer, "reversal": reversal });
-            format.say(&in_words(outcome), &json::without_nulls(line))?;
+            common.say(&in_words(outcome), json::without_nulls(line))?;
         }
         Ok(match outcomes.iter().all(ClaimOutcome::is_accepted) {
             true => Ended::Done,
@@ -138,7 +137,7 @@ fn in_words(outcome: &ClaimOutcome) -> String {
     format!("stale: token {presented} is below {seen}; {applied}")
 }
 
-pub(super) fn say_record(format: Format, record: &ClaimRecord) -> std::io::Result<()> {
+pub(super) fn say_record(common: &Common, record: &ClaimRecord) -> std::io::Result<()> {
     let mut words = format!("{}; {}", record.receipt, record.progress.state().name());
     if let Some(key) = record.receipt.source_key() {
         words.push_str(&format!("; source key {key}"));
@@ -149,18 +148,17 @@ pub(super) fn say_record(format: Format, record: &ClaimRecord) -> std::io::Resul
     if let Some(reversal) = &record.reversal {
         words.push_str(&format!("; reversed: {}", reversal.reason));
     }
-    format.say(&words, &json!(json::ClaimRecord::from(record)))
+    common.say(&words, json::ClaimRecord::from(record))
 }
 
 pub(super) async fn get(args: GetArgs) -> Result<Ended, Failure> {
+    let common = &args.common;
     let event = RewardEventId::parse_allowing_random_look(&args.event)?;
-    let format = args.common.format();
-    with_ledger_read_only(&args.common, async |ledger| {
+    with_ledger(common, Intent::Read, async |ledger| {
         let Some(record) = ledger.record(args.player, &event).await? else {
-            format.say("no such claim", &Value::Null)?;
-            return Ok(Ended::Refused);
+            return common.end(Ended::Refused, "no such claim", Value::Null);
         };
-        say_record(format, &record)?;
+        say_record(common, &record)?;
         Ok(Ended::Done)
     })
     .await

@@ -2,9 +2,9 @@
 
 use clap::{Args, Subcommand};
 use lease_core::{FenceToken, LeaseName};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::{Common, Ended, Failure, with_ledger, with_ledger_read_only};
+use super::{Common, Ended, Failure, Intent, with_ledger};
 use crate::json;
 use crate::types::FenceState;
 
@@ -39,36 +39,24 @@ pub(super) struct ResetArgs {
 }
 
 pub(super) async fn fence(command: FenceCommand) -> Result<Ended, Failure> {
-    match command {
-        FenceCommand::Get(args) => {
-            let resource = LeaseName::new(&args.resource)?;
-            let format = args.common.format();
-            with_ledger_read_only(&args.common, async |ledger| {
-                match ledger.fence(&args.resource).await? {
-                    Some(state) => {
-                        format.say(&in_words(&state), &json!(json::Fence::new(&resource, &state)))?;
-                        Ok(Ended::Done)
-                    }
-                    None => {
-                        format.say("no token has been seen for this resource", &Value::Null)?;
-                        Ok(Ended::Refused)
-                    }
-                }
-            })
-            .await
-        }
-        FenceCommand::Reset(args) => {
-            let resource = LeaseName::new(&args.resource)?;
-            let to = args.to.map(FenceToken::new).transpose()?;
-            let format = args.common.format();
-            with_ledger(&args.common, async |ledger| {
-                let state = ledger.reset_fence(&args.resource, to, &args.reason).await?;
-                format.say(&in_words(&state), &json!(json::Fence::new(&resource, &state)))?;
-                Ok(Ended::Done)
-            })
-            .await
-        }
-    }
+    let (common, name, intent, to) = match &command {
+        FenceCommand::Get(args) => (&args.common, &args.resource, Intent::Read, None),
+        FenceCommand::Reset(args) => (&args.common, &args.resource, Intent::Write, args.to),
+    };
+    let (resource, to) = (LeaseName::new(name)?, to.map(FenceToken::new).transpose()?);
+    with_ledger(common, intent, async |ledger| {
+        let state = match &command {
+            FenceCommand::Get(_) => ledger.fence(name).await?,
+            FenceCommand::Reset(args) => Some(ledger.reset_fence(name, to, &args.reason).await?),
+        };
+        let Some(state) = state else {
+            let words = "no token has been seen for this resource";
+            return common.end(Ended::Refused, words, Value::Null);
+        };
+        let fence = json::Fence::new(&resource, &state);
+        common.end(Ended::Done, &in_words(&state), fence)
+    })
+    .await
 }
 
 fn in_words(state: &FenceState) -> String {

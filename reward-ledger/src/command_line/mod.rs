@@ -29,11 +29,13 @@ use std::process::ExitCode;
 use clap::builder::BoolishValueParser;
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use clap_complete::Shell;
+use serde::Serialize;
+use serde_json::json;
 use tracing_subscriber::EnvFilter;
 
 use self::backend::Backend;
 use self::opening::{Intent, StoreArgs};
-use self::output::{Format, say_error, say_progress};
+use self::output::{say_error, say_progress};
 use crate::types::{InvalidField, PlayerId};
 
 /// What help says of the whole.
@@ -66,8 +68,18 @@ struct Common {
 }
 
 impl Common {
-    const fn format(&self) -> Format {
-        if self.json { Format::Json } else { Format::Words }
+    /// Writes one answer.
+    fn say(&self, words: &str, json: impl Serialize) -> std::io::Result<()> {
+        lease_process::output::print(match self.json {
+            true => json!(json).to_string(),
+            false => words.to_owned(),
+        })
+    }
+
+    /// Writes the last answer of a command.
+    fn end(&self, ended: Ended, words: &str, json: impl Serialize) -> Result<Ended, Failure> {
+        self.say(words, json)?;
+        Ok(ended)
     }
 }
 
@@ -185,11 +197,11 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
         Command::Fence(command) => fences::fence(command).await,
         Command::Migrate(common) => {
             common.store.open().await?.open().close().await?;
-            common.format().say(
+            common.end(
+                Ended::Done,
                 "the ledger is up to date",
-                &serde_json::json!({"up_to_date": true}),
-            )?;
-            Ok(Ended::Done)
+                json!({"up_to_date": true}),
+            )
         }
         Command::Completions { shell } => {
             let mut script = Vec::new();
@@ -212,31 +224,8 @@ fn of_file(path: &Path) -> impl Fn(std::io::Error) -> Failure {
     move |error| format!("{}: {error}", path.display()).into()
 }
 
-/// Opens the ledger, which must be there, does the work, closes it.
+/// Opens the ledger, does the work, and closes it.
 async fn with_ledger(
-    common: &Common,
-    work: impl AsyncFnOnce(&Backend) -> Result<Ended, Failure>,
-) -> Result<Ended, Failure> {
-    with_intent(common, Intent::Write, work).await
-}
-
-/// Like [`with_ledger`], for work that a read-only role or a standby can do.
-async fn with_ledger_read_only(
-    common: &Common,
-    work: impl AsyncFnOnce(&Backend) -> Result<Ended, Failure>,
-) -> Result<Ended, Failure> {
-    with_intent(common, Intent::Read, work).await
-}
-
-/// As [`with_ledger`], but makes the ledger if there is none.
-async fn with_ledger_or_new(
-    common: &Common,
-    work: impl AsyncFnOnce(&Backend) -> Result<Ended, Failure>,
-) -> Result<Ended, Failure> {
-    with_intent(common, Intent::Create, work).await
-}
-
-async fn with_intent(
     common: &Common,
     intent: Intent,
     work: impl AsyncFnOnce(&Backend) -> Result<Ended, Failure>,
@@ -250,6 +239,17 @@ async fn with_intent(
     let ended = ended?;
     closed?;
     Ok(ended)
+}
+
+/// Calls `page` with each cursor that it returns, until it returns none.
+async fn each_page<C>(
+    mut page: impl AsyncFnMut(Option<C>) -> Result<Option<C>, Failure>,
+) -> Result<Ended, Failure> {
+    let mut after = page(None).await?;
+    while after.is_some() {
+        after = page(after).await?;
+    }
+    Ok(Ended::Done)
 }
 
 #[cfg(test)]

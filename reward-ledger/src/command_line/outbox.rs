@@ -6,8 +6,8 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use super::backend::Backend;
-use super::output::{Format, say_progress};
-use super::{Common, Ended, Failure, with_ledger, with_ledger_read_only};
+use super::output::say_progress;
+use super::{Common, Ended, Failure, Intent, each_page, with_ledger};
 use crate::json;
 use crate::store::{Amended, OutboxQuery};
 use crate::types::{ClaimId, Delivery, PlayerId, Reason};
@@ -106,18 +106,15 @@ impl Filter {
         ledger: &Backend,
         query: OutboxQuery,
         mut visit: impl AsyncFnMut(Delivery) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
-        let mut after = None;
-        loop {
+    ) -> Result<Ended, Failure> {
+        each_page(async |after| {
             let found = ledger.deliveries(query, after).await?;
             for row in found.deliveries.into_iter().filter(|row| self.matches(row)) {
                 visit(row).await?;
             }
-            after = found.next;
-            if after.is_none() {
-                return Ok(());
-            }
-        }
+            Ok(found.next)
+        })
+        .await
     }
 }
 
@@ -136,32 +133,31 @@ pub(super) async fn outbox(command: OutboxCommand) -> Result<Ended, Failure> {
     match command {
         OutboxCommand::List(args) => list(args).await,
         OutboxCommand::Retry(args) => {
+            let common = &args.common;
             let reason = args.reason.as_ref().map(Reason::new).transpose()?;
-            let format = args.common.format();
-            with_ledger(&args.common, async |ledger| match args.delivery {
-                Some(id) => answer(format, &ledger.retry(ClaimId::new(id), reason).await?),
-                None => retry_all(ledger, &args.filter, reason, format).await,
+            with_ledger(common, Intent::Write, async |ledger| match args.delivery {
+                Some(id) => answer(common, &ledger.retry(ClaimId::new(id), reason).await?),
+                None => retry_all(ledger, &args.filter, reason, common).await,
             })
             .await
         }
-        OutboxCommand::Prune(args) => {
-            with_ledger(&args.common, async |ledger| {
-                let rows = ledger.prune(args.older_than).await?;
-                let format = args.common.format();
-                format.say(
+        OutboxCommand::Prune(PruneArgs { common, older_than }) => {
+            with_ledger(&common, Intent::Write, async |ledger| {
+                let rows = ledger.prune(older_than).await?;
+                common.end(
+                    Ended::Done,
                     &format!("{rows} rows pruned"),
-                    &json!({ "pruned": json::Count(rows) }),
-                )?;
-                Ok(Ended::Done)
+                    json!({ "pruned": json::Count(rows) }),
+                )
             })
             .await
         }
         OutboxCommand::Discard(args) => {
+            let common = &args.common;
             let reason = Reason::new(&args.reason)?;
-            let format = args.common.format();
-            with_ledger(&args.common, async |ledger| {
+            with_ledger(common, Intent::Write, async |ledger| {
                 let id = ClaimId::new(args.delivery);
-                answer(format, &ledger.discard(id, reason).await?)
+                answer(common, &ledger.discard(id, reason).await?)
             })
             .await
         }
@@ -169,16 +165,15 @@ pub(super) async fn outbox(command: OutboxCommand) -> Result<Ended, Failure> {
 }
 
 async fn list(args: ListArgs) -> Result<Ended, Failure> {
+    let common = &args.common;
     let query = if args.all {
         OutboxQuery::All
     } else {
         OutboxQuery::Dead
     };
-    let format = args.common.format();
-    with_ledger_read_only(&args.common, async |ledger| {
-        let say = async |row: Delivery| Ok(format.say(&in_words(&row), &json!(json::Delivery::from(&row)))?);
-        args.filter.for_each(ledger, query, say).await?;
-        Ok(Ended::Done)
+    with_ledger(common, Intent::Read, async |ledger| {
+        let say = async |row: Delivery| Ok(common.say(&in_words(&row), json::Delivery::from(&row))?);
+        args.filter.for_each(ledger, query, say).await
     })
     .await
 }
@@ -187,7 +182,7 @@ async fn retry_all(
     ledger: &Backend,
     filter: &Filter,
     reason: Option<Reason>,
-    format: Format,
+    common: &Common,
 ) -> Result<Ended, Failure> {
     let (mut requeued, mut rejected) = (0_u64, 0_u64);
     let visit = async |row: Delivery| {
@@ -204,7 +199,7 @@ async fn retry_all(
             | Amended::Held(_)
             | Amended::NotFound) => other,
         };
-        match answer(format, &amended)? == Ended::Done {
+        match answer(common, &amended)? == Ended::Done {
             true => requeued += 1,
             false => rejected += 1,
         }
@@ -219,25 +214,16 @@ async fn retry_all(
     })
 }
 
-fn answer(format: Format, amended: &Amended) -> Result<Ended, Failure> {
-    let (words, json, ended) = match (amended, amended.rejection()) {
-        (Amended::Done(row), _) => (in_words(row), json!(json::Delivery::from(row)), Ended::Done),
+fn answer(common: &Common, amended: &Amended) -> Result<Ended, Failure> {
+    let (ended, words, row) = match (amended, amended.rejection()) {
+        (Amended::Done(row), _) => (Ended::Done, in_words(row), row),
         (_, Some((_, why, row))) => {
             let why = why.replace("give a reason", "give --reason");
-            (
-                format!("{why}: {}", in_words(row)),
-                json!(json::Delivery::from(row)),
-                Ended::Refused,
-            )
+            (Ended::Refused, format!("{why}: {}", in_words(row)), row)
         }
-        (_, None) => (
-            "no such row; see `outbox list`".to_owned(),
-            Value::Null,
-            Ended::Refused,
-        ),
+        (_, None) => return common.end(Ended::Refused, "no such row; see `outbox list`", Value::Null),
     };
-    format.say(&words, &json)?;
-    Ok(ended)
+    common.end(ended, &words, json::Delivery::from(row))
 }
 
 fn in_words(delivery: &Delivery) -> String {

@@ -1,29 +1,12 @@
 //! Words for people and JSON for programs.
 
 use std::error::Error;
-use std::io::{self, Write as _};
+use std::io::Write as _;
 
-use lease_process::output::{self, Log};
+use lease_process::output::Log;
 use serde_json::Value;
 
 use crate::types::spelling;
-
-/// How answers are written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Format {
-    Words,
-    Json,
-}
-
-impl Format {
-    /// Writes one answer.
-    pub(super) fn say(self, words: &str, json: &Value) -> io::Result<()> {
-        output::print(match self {
-            Self::Words => words.to_owned(),
-            Self::Json => json.to_string(),
-        })
-    }
-}
 
 /// A line for people who wait: on the error output, so that it is not in anybody's JSON.
 pub(super) fn say_progress(line: &str) {

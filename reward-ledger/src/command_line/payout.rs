@@ -11,10 +11,9 @@ use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
 use super::backend::Backend;
-use super::opening::Intent;
 use super::output::{list, printable, progress_every, say_progress, say_warning, text};
 use super::sheet::SheetArgs;
-use super::{BadArguments, Common, Ended, Failure, of_file, with_intent};
+use super::{BadArguments, Common, Ended, Failure, Intent, of_file, with_ledger};
 use crate::json::PayoutSummary;
 use crate::payout::{Payout, PayoutOptions};
 
@@ -75,7 +74,7 @@ pub(super) async fn payout(args: PayoutArgs) -> Result<Ended, Failure> {
     } else {
         Intent::Create
     };
-    with_intent(&args.common, intent, async |backend| {
+    with_ledger(&args.common, intent, async |backend| {
         if let Some(dir) = new_directory {
             payout.warn(format!(
                 "created a new ledger in {}; it knows no earlier payout, so check --store if there was one",
@@ -169,6 +168,6 @@ fn report(payout: &Payout, args: &PayoutArgs) -> Result<Ended, Failure> {
         text(&summary, "players"),
         String::from_iter(list(&summary, "totals").map(line)),
     );
-    args.common.format().say(&words, &summary)?;
+    args.common.say(&words, summary)?;
     Ok(payout.refused().next().map_or(Ended::Done, |_| Ended::Refused))
 }

@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::Args;
 use serde_json::json;
 
-use super::opening::Intent;
-use super::output::{Format, list, say_progress, text};
+use super::output::{list, say_progress, text};
 use super::support::Filter;
-use super::{BadArguments, Common, Ended, Failure, with_intent, with_ledger};
+use super::{BadArguments, Common, Ended, Failure, Intent, each_page, with_ledger};
 use crate::clock::{Clock as _, SystemClock};
 use crate::event_id::RewardEventId;
 use crate::json;
@@ -33,7 +32,7 @@ pub(super) struct ReverseArgs {
 }
 
 pub(super) async fn reverse(args: ReverseArgs) -> Result<Ended, Failure> {
-    let (filter, format) = (args.filter.checked()?, args.common.format());
+    let (filter, common) = (args.filter.checked()?, &args.common);
     if filter.without_open_ends() == ClaimFilter::default() {
         return Err(
             BadArguments("select the claims, as with --player and --event, or --event-prefix").into(),
@@ -49,11 +48,11 @@ pub(super) async fn reverse(args: ReverseArgs) -> Result<Ended, Failure> {
         .transpose()?
         .filter(|_| !args.dry_run);
     let intent = if args.dry_run { Intent::Read } else { Intent::Write };
-    with_intent(&args.common, intent, async |ledger| {
-        let (mut listing, mut after) = (Listing::default(), None);
+    with_ledger(common, intent, async |ledger| {
+        let mut listing = Listing::default();
         if let Some(expected) = args.expect {
             match ledger.reverse_exactly(&filter, reason.as_ref(), expected).await? {
-                CountedReversals::Done(claims) => listing.say(format, &claims)?,
+                CountedReversals::Done(claims) => listing.say(common, &claims)?,
                 CountedReversals::Unexpected(matched) => {
                     say_progress(&format!(
                         "{matched} claims match, not {expected}; nothing was changed"
@@ -63,14 +62,13 @@ pub(super) async fn reverse(args: ReverseArgs) -> Result<Ended, Failure> {
             }
             return Ok(listing.finish());
         }
-        loop {
+        each_page(async |after| {
             let page = ledger.reverse(&filter, reason.as_ref(), after).await?;
-            listing.say(format, &page.claims)?;
-            after = page.next;
-            if after.is_none() {
-                return Ok(listing.finish());
-            }
-        }
+            listing.say(common, &page.claims)?;
+            Ok(page.next)
+        })
+        .await?;
+        Ok(listing.finish())
     })
     .await
 }
@@ -85,7 +83,7 @@ struct Listing {
 }
 
 impl Listing {
-    fn say(&mut self, format: Format, claims: &[Selected]) -> std::io::Result<()> {
+    fn say(&mut self, common: &Common, claims: &[Selected]) -> std::io::Result<()> {
         for claim in claims {
             let left = claim
                 .left_in_bundle
@@ -99,7 +97,7 @@ impl Listing {
                 *claims += 1;
                 *amount += i128::from(receipt.amount().get());
             }
-            format.say(&lines.join("\n"), &json!(json::Selected::from(claim)))?;
+            common.say(&lines.join("\n"), json::Selected::from(claim))?;
         }
         Ok(())
     }
@@ -142,8 +140,8 @@ pub(super) async fn void(args: VoidArgs) -> Result<Ended, Failure> {
         .event
         .map(RewardEventId::parse_allowing_random_look)
         .transpose()?;
-    let (reason, format) = (Reason::new(&args.reason)?, args.common.format());
-    with_ledger(&args.common, async |ledger| {
+    let (reason, common) = (Reason::new(&args.reason)?, &args.common);
+    with_ledger(common, Intent::Write, async |ledger| {
         let Some((player, event)) = args.player.zip(event) else {
             let key = args.source_key.unwrap_or_default();
             let result = ledger.void_source(&key, reason).await?;
@@ -152,23 +150,16 @@ pub(super) async fn void(args: VoidArgs) -> Result<Ended, Failure> {
                 let [event, player] = ["reward_event_id", "player_id"].map(|field| text(reversal, field));
                 words.push_str(&format!("\nreversed: {event} of player {player}"));
             }
-            format.say(&words, &result)?;
-            return Ok(Ended::Done);
+            return common.end(Ended::Done, &words, result);
         };
         match ledger.void(player, &event, reason).await? {
             Ok(result) => {
-                format.say(
-                    &format!("{}: {event} of player {player}", text(&result, "outcome")),
-                    &result,
-                )?;
-                Ok(Ended::Done)
+                let words = format!("{}: {event} of player {player}", text(&result, "outcome"));
+                common.end(Ended::Done, &words, result)
             }
             Err(detail) => {
-                format.say(
-                    &format!("refused: {detail}"),
-                    &json!({ "outcome": "refused", "detail": detail }),
-                )?;
-                Ok(Ended::Refused)
+                let result = json!({ "outcome": "refused", "detail": detail });
+                common.end(Ended::Refused, &format!("refused: {detail}"), result)
             }
         }
     })

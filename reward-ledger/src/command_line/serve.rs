@@ -119,9 +119,9 @@ pub(super) async fn serve(args: ServeArgs) -> Result<Ended, Failure> {
         spawn(keep_pruning(ledger.clone(), age));
     }
     let address = service.address();
-    args.common.format().say(
+    args.common.say(
         &format!("ready http={scheme}://{address}"),
-        &json!({ "ready": { "http": format!("{scheme}://{address}") } }),
+        json!({ "ready": { "http": format!("{scheme}://{address}") } }),
     )?;
     let stop = async move {
         tokio::select! {

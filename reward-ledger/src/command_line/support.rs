@@ -2,14 +2,14 @@
 
 use clap::Args;
 use lease_core::{FenceToken, LeaseName};
-use serde_json::json;
 
 use super::claims::say_record;
 use super::output::{list, text};
-use super::{Common, Ended, Failure, with_ledger_read_only};
+use super::{Common, Ended, Failure, Intent, each_page, with_ledger};
 use crate::event_id::RewardEventId;
 use crate::json;
 use crate::ledger::ClaimFilter;
+use crate::payout::Payer as _;
 use crate::store::PaymentQuery;
 use crate::types::{Item, PlayerId, UnixMillis};
 
@@ -72,18 +72,16 @@ pub(super) struct FindArgs {
 }
 
 pub(super) async fn find(FindArgs { common, filter }: FindArgs) -> Result<Ended, Failure> {
-    let (filter, mut after) = (filter.checked()?, None);
-    with_ledger_read_only(&common, async |ledger| {
-        loop {
-            let page = ledger.search(&filter, after.take()).await?;
+    let filter = filter.checked()?;
+    with_ledger(&common, Intent::Read, async |ledger| {
+        each_page(async |after| {
+            let page = ledger.search(&filter, after).await?;
             page.records
                 .iter()
-                .try_for_each(|record| say_record(common.format(), record))?;
-            after = page.next;
-            if after.is_none() {
-                return Ok(Ended::Done);
-            }
-        }
+                .try_for_each(|record| say_record(&common, record))?;
+            Ok(page.next)
+        })
+        .await
     })
     .await
 }
@@ -98,7 +96,7 @@ pub(super) struct TotalsArgs {
 }
 
 pub(super) async fn totals(args: TotalsArgs) -> Result<Ended, Failure> {
-    with_ledger_read_only(&args.common, async |ledger| {
+    with_ledger(&args.common, Intent::Read, async |ledger| {
         let totals = ledger.totals(args.player).await?;
         let lines = list(&totals, "totals").map(|total| {
             let [net, item, granted, reversed] =
@@ -107,9 +105,7 @@ pub(super) async fn totals(args: TotalsArgs) -> Result<Ended, Failure> {
         });
         let words = lines.reduce(|all, line| format!("{all}\n{line}"));
         args.common
-            .format()
-            .say(words.as_deref().unwrap_or("no claims"), &totals)?;
-        Ok(Ended::Done)
+            .end(Ended::Done, words.as_deref().unwrap_or("no claims"), totals)
     })
     .await
 }
@@ -124,10 +120,10 @@ pub(super) struct PaymentsArgs {
 }
 
 pub(super) async fn payments(args: PaymentsArgs) -> Result<Ended, Failure> {
-    let (query, mut after) = (PaymentQuery::named(args.status.as_deref()), None);
-    with_ledger_read_only(&args.common, async |ledger| {
-        loop {
-            let page = ledger.payments(query, after.take()).await?;
+    let query = PaymentQuery::named(args.status.as_deref());
+    with_ledger(&args.common, Intent::Read, async |ledger| {
+        each_page(async |after| {
+            let page = ledger.payments(query, after).await?;
             for it in &page.attempts {
                 let words = format!(
                     "{}: {} {} for order {}; {}",
@@ -137,15 +133,11 @@ pub(super) async fn payments(args: PaymentsArgs) -> Result<Ended, Failure> {
                     it.order,
                     it.status.name()
                 );
-                args.common
-                    .format()
-                    .say(&words, &json!(json::PaymentAttempt::from(it)))?;
+                args.common.say(&words, json::PaymentAttempt::from(it))?;
             }
-            after = page.next;
-            if after.is_none() {
-                return Ok(Ended::Done);
-            }
-        }
+            Ok(page.next)
+        })
+        .await
     })
     .await
 }

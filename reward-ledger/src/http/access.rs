@@ -3,16 +3,15 @@
 use std::net::IpAddr;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use axum::extract::{Request, State as Shared};
+use axum::extract::Request;
 use axum::http::HeaderMap;
 use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
 use axum::http::uri::Authority;
 use axum::middleware::Next;
-use axum::response::Response;
 
-use super::State;
 use super::problem::Problem;
 use super::roles::Role;
+use super::{Reply, State};
 
 /// Which clients the HTTP service accepts.
 #[derive(Clone, PartialEq, Eq)]
@@ -123,11 +122,7 @@ fn may_be_of_a_page(headers: &HeaderMap) -> bool {
     headers.contains_key(ORIGIN) || host.is_some_and(|host| !host.is_ok_and(is_local))
 }
 
-pub(super) async fn check(
-    Shared(state): Shared<State>,
-    mut request: Request,
-    next: Next,
-) -> Result<Response, Problem> {
+pub(super) async fn check(state: State, mut request: Request, next: Next) -> Reply {
     if *state.access == Access::LoopbackOnly && may_be_of_a_page(request.headers()) {
         return Err(Problem::unauthorized(
             "requests from web pages or for a host name other than localhost need authentication; start the service with --token-file",

@@ -6,21 +6,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 
 use axum::body::Body;
-use axum::extract::{FromRequest as _, Request, State as Shared};
-use axum::http::{HeaderMap, StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use axum::extract::{FromRequest as _, Request};
+use axum::http::{HeaderMap, header};
+use axum::response::IntoResponse;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
-use super::State;
 use super::problem::Problem;
 use super::request::{self, Json, read_body};
 use super::whole::JSON_LINES;
-use crate::audit::{AuditReport, Period, Violation};
-use crate::error::StoreError;
+use super::{Reply, State};
+use crate::audit::{Period, Violation};
 use crate::json::{self, BadField, Books, Fields, Raw};
-use crate::ledger::Ledger;
 
 /// Bytes of the books that an audit is sent at the most: some 50,000 receipts. The command line takes files of any size.
 pub(super) const BOOKS_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -34,7 +32,7 @@ const REPORT: &str = "The report; clean is true if there are no violations. With
 #[utoipa::path(get, path = "/v1/audit", responses(
     (status = 200, description = REPORT, content((json::AuditReport = "application/json"), ("application/jsonl"))),
 ))]
-pub(super) async fn audit(Shared(state): Shared<State>, headers: HeaderMap) -> Result<Response, Problem> {
+pub(super) async fn audit(state: State, headers: HeaderMap) -> Reply {
     answer(state, &headers, Books::default()).await
 }
 
@@ -56,11 +54,7 @@ struct AuditRequest {
 #[utoipa::path(post, path = "/v1/audit", operation_id = "auditAgainst", request_body = AuditRequest, responses(
     (status = 200, description = REPORT, content((json::AuditReport = "application/json"), ("application/jsonl"))),
 ))]
-pub(super) async fn audit_against(
-    Shared(state): Shared<State>,
-    headers: HeaderMap,
-    request: Request,
-) -> Result<Response, Problem> {
+pub(super) async fn audit_against(state: State, headers: HeaderMap, request: Request) -> Reply {
     let (parts, body) = request.into_parts();
     let body = read_body(body, BOOKS_BYTES_MAX).await?;
     let Json(mut fields) = Json::from_request(Request::from_parts(parts, body.into()), &state).await?;
@@ -84,27 +78,14 @@ pub(super) async fn audit_against(
     answer(state, &headers, books).await
 }
 
-async fn answer(state: State, headers: &HeaderMap, books: Books) -> Result<Response, Problem> {
+async fn answer(state: State, headers: &HeaderMap, books: Books) -> Reply {
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
     let mut kinds = accepted.unwrap_or_default().split([',', ';']);
     if kinds.any(|kind| kind.trim().eq_ignore_ascii_case(JSON_LINES)) {
         return Ok(([(header::CONTENT_TYPE, JSON_LINES)], streamed(state, books)).into_response());
     }
-    let report = run(&state.ledger, books, |_| {}, |_| {}).await?;
-    Ok(request::answer(StatusCode::OK, json::AuditReport::from(&report)))
-}
-
-async fn run(
-    ledger: &Ledger,
-    books: Books,
-    found: impl Fn(&Violation),
-    progress: impl FnMut(u64),
-) -> Result<AuditReport, StoreError> {
-    let (expectations, outside) = (&books.expectations, books.outside.as_ref());
-    let mut report = ledger.audit_with(expectations, outside, &found, progress).await?;
-    books.report_input(&mut report, &found);
-    ledger.audit_receipts(books.receipts, &mut report, found).await?;
-    Ok(report)
+    let report = books.audit(&state.ledger, |_| {}, |_| {}).await?;
+    request::ok(json::AuditReport::from(&report))
 }
 
 /// Lines that are not sent yet.
@@ -135,7 +116,7 @@ fn streamed(state: State, books: Books) -> Body {
                 lines.push(&json!({ "progress": { "rows": rows.to_string() } }));
             }
         };
-        let last = match run(&state.ledger, books, found, progress).await {
+        let last = match books.audit(&state.ledger, found, progress).await {
             Ok(report) => json!({ "report": json::AuditReport::counts(&report) }),
             Err(error) => json!({ "problem": Problem::from(error).into_json() }),
         };

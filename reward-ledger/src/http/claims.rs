@@ -1,21 +1,15 @@
 //! Claims, batches and bundles.
-#![expect(
-    unused_qualifications,
-    reason = "in the code that utoipa generates for params"
-)]
 
 use std::collections::BTreeMap;
 
-use axum::extract::State as Shared;
 use axum::http::StatusCode;
-use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::{IntoParams, ToSchema};
 
-use super::State;
 use super::problem::Problem;
-use super::request::{Json, Path, answer};
+use super::request::{Json, Path, answer, ok};
+use super::{Reply, State};
 use crate::core::{BatchOutcome, ClaimOutcome};
 use crate::json::{self, BadField, Fields, Raw};
 use crate::types::{Amount, Claim, ClaimBuilder, InvalidClaim};
@@ -96,12 +90,12 @@ fn invalid(error: InvalidClaim) -> BadField {
     (status = 200, description = "Already granted; the original receipt, with its reversal if it has one", body = json::Receipt),
     (status = 403), (status = 409), (status = 422),
 ))]
-pub(super) async fn claim(Shared(state): Shared<State>, Json(body): Json) -> Result<Response, Problem> {
+pub(super) async fn claim(state: State, Json(body): Json) -> Reply {
     let outcome = state.ledger.claim(read_claim(body)?).await?;
     state.metrics.note(&outcome);
     let mut receipt = json::Receipt::from(outcome.receipt().ok_or_else(|| refusal(&outcome))?);
     receipt.reversal = outcome.reversal().map(Into::into);
-    Ok(answer(status(&outcome), receipt))
+    answer(status(&outcome), receipt)
 }
 
 const fn status(outcome: &ClaimOutcome) -> StatusCode {
@@ -151,7 +145,7 @@ struct BundleReceipts {
     (status = 200, description = "Already granted; the original receipts", body = BundleReceipts),
     (status = 403), (status = 409), (status = 422),
 ))]
-pub(super) async fn bundle(Shared(state): Shared<State>, Json(mut body): Json) -> Result<Response, Problem> {
+pub(super) async fn bundle(state: State, Json(mut body): Json) -> Reply {
     let BundleRequest { items } = body.part()?;
     let mut items = items.into_iter().map(|it| (it.item.0, it.amount.0));
     let (item, amount) = items
@@ -161,10 +155,7 @@ pub(super) async fn bundle(Shared(state): Shared<State>, Json(mut body): Json) -
         .item(item)
         .build_bundle(items)
         .map_err(invalid)?;
-    let outcomes = match state.ledger.claim_bundle(&bundle).await? {
-        BatchOutcome::Accepted(outcomes) => outcomes,
-        BatchOutcome::Refused(refused) => refused.into_iter().take(1).map(|it| it.outcome).collect(),
-    };
+    let outcomes = json::bundle_outcomes(state.ledger.claim_bundle(&bundle).await?);
     let (mut code, mut receipts) = (StatusCode::OK, Vec::new());
     for outcome in &outcomes {
         state.metrics.note(outcome);
@@ -181,14 +172,14 @@ pub(super) async fn bundle(Shared(state): Shared<State>, Json(mut body): Json) -
         .filter_map(ClaimOutcome::reversal)
         .map(Into::into)
         .collect();
-    Ok(answer(
+    answer(
         code,
         BundleReceipts {
             outcome,
             receipts,
             reversals,
         },
-    ))
+    )
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -223,7 +214,7 @@ struct BatchResults {
     (status = 200, description = "One result per claim, in order", body = BatchResults),
     (status = 403), (status = 422),
 ))]
-pub(super) async fn batch(Shared(state): Shared<State>, Json(body): Json) -> Result<Response, Problem> {
+pub(super) async fn batch(state: State, Json(body): Json) -> Reply {
     let BatchRequest {
         mode,
         claims,
@@ -244,7 +235,7 @@ pub(super) async fn batch(Shared(state): Shared<State>, Json(body): Json) -> Res
             .iter()
             .map(|it| it.as_ref().map_or_else(would_apply, result))
             .collect();
-        return Ok(answer(StatusCode::OK, BatchResults { results }));
+        return ok(BatchResults { results });
     }
     let outcome = match mode {
         Mode::Each => BatchOutcome::Accepted(state.ledger.claim_each(claims).await?),
@@ -254,21 +245,14 @@ pub(super) async fn batch(Shared(state): Shared<State>, Json(body): Json) -> Res
         BatchOutcome::Accepted(outcomes) => {
             outcomes.iter().for_each(|outcome| state.metrics.note(outcome));
             let results = outcomes.iter().map(result).collect();
-            Ok(answer(StatusCode::OK, BatchResults { results }))
+            ok(BatchResults { results })
         }
         BatchOutcome::Refused(refused) => {
             let refused: Vec<_> = refused
                 .iter()
-                .map(|refused| {
-                    let mut entry = result(&refused.outcome);
-                    if let Value::Object(fields) = &mut entry {
-                        fields.insert("index".to_owned(), refused.index.into());
-                    }
-                    entry
-                })
+                .map(|it| json::merged(result(&it.outcome), json!({ "index": it.index })))
                 .collect();
-            Err(Problem::new(
-                StatusCode::UNPROCESSABLE_ENTITY,
+            Err(Problem::unprocessable(
                 "batch-refused",
                 format!("{} claims would be refused; nothing was applied", refused.len()),
             )
@@ -302,16 +286,11 @@ pub(super) struct ClaimPath {
     get, path = "/v1/claims/{player_id}/{reward_event_id}", operation_id = "getClaim", params(ClaimPath),
     responses((status = 200, description = "The claim", body = json::ClaimRecord), (status = 404)),
 )]
-pub(super) async fn record(Shared(state): Shared<State>, Path(path): Path) -> Result<Response, Problem> {
+pub(super) async fn record(state: State, Path(path): Path) -> Reply {
     let key: ClaimPath = path.read()?;
-    match state
-        .ledger
-        .record(key.player_id.0, &key.reward_event_id.0)
-        .await?
-    {
-        Some(record) => Ok(answer(StatusCode::OK, json::ClaimRecord::from(&record))),
-        None => Err(Problem::not_found("claim")),
-    }
+    let record = state.ledger.record(key.player_id.0, &key.reward_event_id.0);
+    let record = record.await?.ok_or_else(|| Problem::not_found("claim"))?;
+    ok(json::ClaimRecord::from(&record))
 }
 
 #[derive(Deserialize, ToSchema)]

@@ -1,14 +1,11 @@
 //! Fences: what is known of a resource's tokens, and an operator's reset.
 
-use axum::extract::State as Shared;
-use axum::http::StatusCode;
-use axum::response::Response;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::State;
 use super::problem::Problem;
-use super::request::{Json, Path, answer};
+use super::request::{Json, Path, ok};
+use super::{Reply, State};
 use crate::json;
 
 /// Get a resource's highest token
@@ -16,10 +13,10 @@ use crate::json;
     get, path = "/v1/fences/{resource}", operation_id = "getFence", params(("resource" = json::Resource, Path)),
     responses((status = 200, description = "The fence", body = json::Fence), (status = 404)),
 )]
-pub(super) async fn get(Shared(state): Shared<State>, Path(mut path): Path) -> Result<Response, Problem> {
+pub(super) async fn get(state: State, Path(mut path): Path) -> Reply {
     let json::Resource(resource) = path.get("resource")?;
     match state.ledger.fence(&resource).await? {
-        Some(fence) => Ok(answer(StatusCode::OK, json::Fence::new(&resource, &fence))),
+        Some(fence) => ok(json::Fence::new(&resource, &fence)),
         None => Err(Problem::not_found("resource")),
     }
 }
@@ -37,14 +34,10 @@ struct ResetRequest {
     params(("resource" = json::Resource, Path)), request_body = ResetRequest,
     responses((status = 200, description = "The fence", body = json::Fence)),
 )]
-pub(super) async fn reset(
-    Shared(state): Shared<State>,
-    Path(mut path): Path,
-    Json(body): Json,
-) -> Result<Response, Problem> {
+pub(super) async fn reset(state: State, Path(mut path): Path, Json(body): Json) -> Reply {
     let json::Resource(resource) = path.get("resource")?;
     let ResetRequest { fence_token, reason } = body.read()?;
     let to = fence_token.map(|token| token.0);
     let fence = state.ledger.reset_fence(&resource, to, reason.0.as_str()).await?;
-    Ok(answer(StatusCode::OK, json::Fence::new(&resource, &fence)))
+    ok(json::Fence::new(&resource, &fence))
 }

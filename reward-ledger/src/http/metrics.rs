@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use axum::extract::{Request, State as Shared};
+use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -17,6 +17,8 @@ use crate::store::{Health, Standing};
 /// How long the store is asked how far it has come: scrapers wait some seconds.
 const STANDING_WITHIN: Duration = Duration::from_secs(1);
 
+const OUTCOMES: [&str; 4] = ["applied", "replayed", "stale", "conflict"];
+
 #[derive(Debug)]
 pub(super) struct Metrics {
     /// One permit for each request that may be worked on.
@@ -27,10 +29,8 @@ pub(super) struct Metrics {
     pub(super) connections_max: AtomicUsize,
     /// Connections that were closed unanswered.
     pub(super) connections_refused: AtomicU64,
-    applied: AtomicU64,
-    replayed: AtomicU64,
-    stale: AtomicU64,
-    conflict: AtomicU64,
+    /// By the position in [`OUTCOMES`].
+    claims: [AtomicU64; 4],
     /// By the first digit of the status.
     responses: [AtomicU64; 6],
 }
@@ -42,34 +42,27 @@ impl Metrics {
             connections: AtomicUsize::new(0),
             connections_max: AtomicUsize::new(0),
             connections_refused: AtomicU64::new(0),
-            applied: AtomicU64::new(0),
-            replayed: AtomicU64::new(0),
-            stale: AtomicU64::new(0),
-            conflict: AtomicU64::new(0),
+            claims: Default::default(),
             responses: Default::default(),
         }
     }
 
     pub(super) fn note(&self, outcome: &ClaimOutcome) {
+        let [applied, replayed, stale, conflict] = &self.claims;
         let counter = match outcome {
-            ClaimOutcome::Applied(_) => &self.applied,
-            ClaimOutcome::Replayed(_) => &self.replayed,
-            ClaimOutcome::Stale { .. } => &self.stale,
+            ClaimOutcome::Applied(_) => applied,
+            ClaimOutcome::Replayed(_) => replayed,
+            ClaimOutcome::Stale { .. } => stale,
             ClaimOutcome::Conflict { .. }
             | ClaimOutcome::SpellingConflict { .. }
-            | ClaimOutcome::Voided(_) => &self.conflict,
+            | ClaimOutcome::Voided(_) => conflict,
         };
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
     fn expose(&self, out: &mut Exposition) {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let claims = [
-            ("applied", &self.applied),
-            ("replayed", &self.replayed),
-            ("stale", &self.stale),
-            ("conflict", &self.conflict),
-        ];
+        let claims = OUTCOMES.into_iter().zip(&self.claims);
         let claims = claims.map(|(outcome, count)| ([("outcome", outcome.to_owned())], read(count)));
         out.labeled(
             Kind::Counter,
@@ -96,7 +89,7 @@ impl Metrics {
     }
 }
 
-pub(super) async fn count(Shared(state): Shared<State>, request: Request, next: Next) -> Response {
+pub(super) async fn count(state: State, request: Request, next: Next) -> Response {
     let response = next.run(request).await;
     let class = usize::from(response.status().as_u16() / 100);
     if let Some(counter) = state.metrics.responses.get(class) {
@@ -112,7 +105,7 @@ pub(super) async fn count(Shared(state): Shared<State>, request: Request, next: 
     (status = 200, description = "Health check", body = String),
     (status = 503, description = "The store is unavailable", body = String),
 ))]
-pub(super) async fn healthz(Shared(state): Shared<State>) -> Response {
+pub(super) async fn healthz(state: State) -> Response {
     let (status, text) = match state.ledger.health() {
         Health::Serving => (StatusCode::OK, "ok\n".to_owned()),
         Health::Stalled => match tokio::time::timeout(STANDING_WITHIN, recovery(&state)).await.ok() {
@@ -147,7 +140,7 @@ async fn standing(state: &State) -> Option<Standing> {
 #[utoipa::path(get, path = "/metrics", responses(
     (status = 200, description = "Metrics in the Prometheus text format", body = String),
 ))]
-pub(super) async fn metrics(Shared(state): Shared<State>) -> Response {
+pub(super) async fn metrics(state: State) -> Response {
     let standing = standing(&state).await;
     let mut out = Exposition::default();
     state.metrics.expose(&mut out);

@@ -2,6 +2,10 @@
 //!
 //! It turns requests into calls of [`Ledger`] and answers into JSON; it decides nothing. An answer is sent when the store
 //! has given it, so not before the barrier or the commit.
+#![expect(
+    unused_qualifications,
+    reason = "in the code that utoipa generates for params"
+)]
 
 mod access;
 mod audits;
@@ -41,7 +45,8 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::DefaultBodyLimit;
+use axum::extract::{DefaultBodyLimit, FromRequestParts};
+use axum::http::request::Parts;
 use axum::middleware::{from_fn, from_fn_with_state, map_request};
 use thiserror::Error;
 use tokio::net::TcpListener;
@@ -103,6 +108,17 @@ pub(crate) struct State {
     metrics: Arc<Metrics>,
     tls: Option<lease_tls::Server>,
 }
+
+impl FromRequestParts<Self> for State {
+    type Rejection = std::convert::Infallible;
+
+    async fn from_request_parts(_: &mut Parts, state: &Self) -> Result<Self, Self::Rejection> {
+        Ok(state.clone())
+    }
+}
+
+/// What a handler returns.
+type Reply = Result<axum::response::Response, problem::Problem>;
 
 impl Service {
     /// Binds the address. Requests are not served until [`Service::run`].

@@ -1,23 +1,16 @@
 //! The outbox: what is still to be delivered, and what a person does about dead letters.
-#![expect(
-    unused_qualifications,
-    reason = "in the code that utoipa generates for params"
-)]
 
 use std::time::Duration;
 
-use axum::extract::State as Shared;
-use axum::http::StatusCode;
-use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::openapi::ObjectBuilder;
 use utoipa::{IntoParams, ToSchema};
 
-use super::State;
 use super::claims::ReasonRequest;
 use super::problem::Problem;
-use super::request::{Json, MaybeJson, Params, Path, answer};
+use super::request::{Json, MaybeJson, Params, Path, ok};
+use super::{Reply, State};
 use crate::json::{self, BadField};
 use crate::store::{Amended, OutboxQuery};
 
@@ -50,7 +43,7 @@ struct DeliveryPage {
 #[utoipa::path(get, path = "/v1/outbox", operation_id = "listOutbox", params(OutboxParams), responses(
     (status = 200, description = "A page of rows; pass next as after for the next page", body = DeliveryPage),
 ))]
-pub(super) async fn list(Shared(state): Shared<State>, Params(params): Params) -> Result<Response, Problem> {
+pub(super) async fn list(state: State, Params(params): Params) -> Reply {
     let params: OutboxParams = params.read()?;
     let query = match (params.state.as_deref(), params.player_id) {
         (None | Some("dead"), None) => OutboxQuery::Dead,
@@ -66,7 +59,7 @@ pub(super) async fn list(Shared(state): Shared<State>, Params(params): Params) -
     let found = state.ledger.deliveries(query, after, rows_max).await?;
     let deliveries = found.deliveries.iter().map(Into::into).collect();
     let next = found.next.map(json::Id);
-    Ok(answer(StatusCode::OK, DeliveryPage { deliveries, next }))
+    ok(DeliveryPage { deliveries, next })
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -87,11 +80,7 @@ struct RetryRequest {
             undelivered grant (delivery-held)"),
     ),
 )]
-pub(super) async fn retry(
-    Shared(state): Shared<State>,
-    Path(mut path): Path,
-    MaybeJson(body): MaybeJson,
-) -> Result<Response, Problem> {
+pub(super) async fn retry(state: State, Path(mut path): Path, MaybeJson(body): MaybeJson) -> Reply {
     let json::Id(id) = path.get("delivery_id")?;
     let RetryRequest { reason } = body.read()?;
     amendment(&match reason {
@@ -106,11 +95,7 @@ pub(super) async fn retry(
     params(("delivery_id" = json::Id, Path)), request_body = ReasonRequest,
     responses((status = 200, description = "The outbox row", body = json::Delivery), (status = 404), (status = 409)),
 )]
-pub(super) async fn discard(
-    Shared(state): Shared<State>,
-    Path(mut path): Path,
-    Json(body): Json,
-) -> Result<Response, Problem> {
+pub(super) async fn discard(state: State, Path(mut path): Path, Json(body): Json) -> Reply {
     let json::Id(id) = path.get("delivery_id")?;
     let ReasonRequest { reason } = body.read()?;
     amendment(&state.ledger.discard_delivery(id, reason.0).await?)
@@ -137,19 +122,19 @@ struct PruneResult {
     post, path = "/v1/outbox/prune", operation_id = "pruneOutbox", request_body = PruneRequest,
     responses((status = 200, description = "The number of rows pruned; repeat with next as after", body = PruneResult)),
 )]
-pub(super) async fn prune(Shared(state): Shared<State>, Json(body): Json) -> Result<Response, Problem> {
+pub(super) async fn prune(state: State, Json(body): Json) -> Reply {
     let PruneRequest { older_than_ms, after } = body.read()?;
     let age = Duration::from_millis(older_than_ms.0);
     let step = state.ledger.prune_outbox(age, after.map(|id| id.0)).await?;
     let (pruned, next) = (json::Count(step.rows as u64), step.next.map(json::Id));
-    Ok(answer(StatusCode::OK, PruneResult { pruned, next }))
+    ok(PruneResult { pruned, next })
 }
 
-fn amendment(amended: &Amended) -> Result<Response, Problem> {
+fn amendment(amended: &Amended) -> Reply {
     match (amended, amended.rejection()) {
-        (Amended::Done(delivery), _) => Ok(answer(StatusCode::OK, json::Delivery::from(delivery))),
+        (Amended::Done(delivery), _) => ok(json::Delivery::from(delivery)),
         (_, Some((kind, why, delivery))) => {
-            Err(Problem::new(StatusCode::CONFLICT, kind, why).with(json!(json::Delivery::from(delivery))))
+            Err(Problem::conflict(kind, why).with(json!(json::Delivery::from(delivery))))
         }
         (_, None) => Err(Problem::not_found("delivery")),
     }

@@ -1,19 +1,13 @@
 //! Payment attempts. The gateway is called by the worker, with the attempt's id as its idempotency key.
-#![expect(
-    unused_qualifications,
-    reason = "in the code that utoipa generates for params"
-)]
 
-use axum::extract::State as Shared;
 use axum::http::StatusCode;
-use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::{IntoParams, ToSchema};
 
-use super::State;
 use super::problem::Problem;
-use super::request::{Json, Params, Path, answer};
+use super::request::{Json, Params, Path, answer, ok};
+use super::{Reply, State};
 use crate::core::{Judgement, PaymentOutcome, PaymentReport, ReportOutcome};
 use crate::json;
 use crate::store::PaymentQuery;
@@ -35,36 +29,31 @@ struct PaymentRequest {
     (status = 200, description = "Already started; query the gateway's status first", body = json::PaymentAttempt),
     (status = 409), (status = 422),
 ))]
-pub(super) async fn start(Shared(state): Shared<State>, Json(mut body): Json) -> Result<Response, Problem> {
+pub(super) async fn start(state: State, Json(mut body): Json) -> Reply {
     let (request, fence): (PaymentRequest, _) = (body.part()?, body.fence()?);
     body.end()?;
     let (order, attempt) = (request.order_id.0, request.attempt_id.0);
     let currency = request.currency.unwrap_or_default().0;
     let start = PaymentStart::new(order, attempt, fence, currency, request.amount.0);
     match state.ledger.start_payment(start).await? {
-        PaymentOutcome::Started(attempt) => {
-            Ok(answer(StatusCode::CREATED, json::PaymentAttempt::from(&attempt)))
-        }
-        PaymentOutcome::Existing(attempt) => Ok(answer(StatusCode::OK, json::PaymentAttempt::from(&attempt))),
+        PaymentOutcome::Started(attempt) => answer(StatusCode::CREATED, json::PaymentAttempt::from(&attempt)),
+        PaymentOutcome::Existing(attempt) => ok(json::PaymentAttempt::from(&attempt)),
         PaymentOutcome::Blocked(attempt) => Err(refused(
-            StatusCode::CONFLICT,
             "order-has-active-attempt",
             "another attempt of this order is active",
-            Some(&attempt),
+            &attempt,
         )),
         PaymentOutcome::Contradicted(attempt) => Err(refused(
-            StatusCode::CONFLICT,
             "payment-contradicted",
             "an attempt of this order was reported as both approved and failed; settle it with a judgement first",
-            Some(&attempt),
+            &attempt,
         )),
         PaymentOutcome::Stale {
             presented,
             seen,
             active,
         } => Err(stale(presented.get(), seen.get(), active.as_ref())),
-        PaymentOutcome::TooMany { attempts } => Err(Problem::new(
-            StatusCode::CONFLICT,
+        PaymentOutcome::TooMany { attempts } => Err(Problem::conflict(
             "too-many-attempts",
             format!(
                 "{attempts} attempts of this order have failed, which is the limit; investigate, then use a new order id"
@@ -76,15 +65,14 @@ pub(super) async fn start(Shared(state): Shared<State>, Json(mut body): Json) ->
                 "the attempt id was already used with a different {}",
                 fields.join(", ")
             );
-            Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "conflict", detail)
+            Err(Problem::unprocessable("conflict", detail)
                 .with(json!({ "subject": "attempt_id", "fields": fields })))
         }
     }
 }
 
 fn stale(presented: u64, seen: u64, attempt: Option<&PaymentAttempt>) -> Problem {
-    Problem::new(
-        StatusCode::CONFLICT,
+    Problem::conflict(
         "stale-token",
         format!("token {presented} is below {seen}, the highest seen for this resource"),
     )
@@ -105,11 +93,11 @@ struct PaymentAttempts {
     get, path = "/v1/payments/{order_id}", operation_id = "listPayments", params(("order_id" = json::Order, Path)),
     responses((status = 200, description = "The attempts", body = PaymentAttempts)),
 )]
-pub(super) async fn list(Shared(state): Shared<State>, Path(mut path): Path) -> Result<Response, Problem> {
+pub(super) async fn list(state: State, Path(mut path): Path) -> Reply {
     let json::Order(order) = path.get("order_id")?;
     let attempts = state.ledger.payments(&order).await?;
     let attempts = attempts.iter().map(Into::into).collect();
-    Ok(answer(StatusCode::OK, PaymentAttempts { attempts }))
+    ok(PaymentAttempts { attempts })
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -135,7 +123,7 @@ struct PaymentPage {
 #[utoipa::path(get, path = "/v1/payments", operation_id = "findPayments", params(PaymentParams), responses(
     (status = 200, description = "A page of attempts, possibly empty; pass next as after until it is null", body = PaymentPage),
 ))]
-pub(super) async fn find(Shared(state): Shared<State>, Params(params): Params) -> Result<Response, Problem> {
+pub(super) async fn find(state: State, Params(params): Params) -> Reply {
     let params: PaymentParams = params.read()?;
     let query = PaymentQuery::named(params.status.as_deref());
     if query.status() != params.status.as_deref() {
@@ -144,13 +132,8 @@ pub(super) async fn find(Shared(state): Shared<State>, Params(params): Params) -
     let (after, rows_max) = (params.after.map(|id| id.0), params.limit.unwrap_or_default().0);
     let found = state.ledger.find_payments(query, after, rows_max).await?;
     let attempts = found.attempts.iter().map(Into::into).collect();
-    Ok(answer(
-        StatusCode::OK,
-        PaymentPage {
-            attempts,
-            next: found.next.map(json::Attempt),
-        },
-    ))
+    let next = found.next.map(json::Attempt);
+    ok(PaymentPage { attempts, next })
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -184,11 +167,7 @@ enum Reported {
     params(AttemptPath), request_body = ReportRequest,
     responses((status = 200, description = "The attempt", body = json::PaymentAttempt), (status = 404), (status = 409)),
 )]
-pub(super) async fn report(
-    Shared(state): Shared<State>,
-    Path(path): Path,
-    Json(body): Json,
-) -> Result<Response, Problem> {
+pub(super) async fn report(state: State, Path(path): Path, Json(body): Json) -> Reply {
     let (path, request): (AttemptPath, ReportRequest) = (path.read()?, body.read()?);
     let result = match request.result {
         Reported::Approved => PaymentResult::Approved,
@@ -214,11 +193,7 @@ struct JudgementRequest {
     params(AttemptPath), request_body = JudgementRequest,
     responses((status = 200, description = "The attempt", body = json::PaymentAttempt), (status = 404), (status = 409)),
 )]
-pub(super) async fn judge(
-    Shared(state): Shared<State>,
-    Path(path): Path,
-    Json(body): Json,
-) -> Result<Response, Problem> {
+pub(super) async fn judge(state: State, Path(path): Path, Json(body): Json) -> Reply {
     let (path, request): (AttemptPath, JudgementRequest) = (path.read()?, body.read()?);
     let judgement = match request.result {
         json::FinalResult::Approved => Judgement::Approved,
@@ -228,13 +203,13 @@ pub(super) async fn judge(
     note_result(&state, &path.order_id.0, report).await
 }
 
-async fn note_result(state: &State, order: &OrderId, report: PaymentReport) -> Result<Response, Problem> {
+async fn note_result(state: &State, order: &OrderId, report: PaymentReport) -> Reply {
     let attempts = state.ledger.payments(order).await?;
     if !attempts.iter().any(|attempt| attempt.attempt == report.attempt) {
         return Err(Problem::not_found("payment attempt of this order"));
     }
     match state.ledger.report_payment(report).await? {
-        ReportOutcome::Recorded(attempt) => Ok(answer(StatusCode::OK, json::PaymentAttempt::from(&attempt))),
+        ReportOutcome::Recorded(attempt) => ok(json::PaymentAttempt::from(&attempt)),
         ReportOutcome::NotFound => Err(Problem::not_found("payment attempt")),
         ReportOutcome::Stale {
             presented,
@@ -248,27 +223,16 @@ async fn note_result(state: &State, order: &OrderId, report: PaymentReport) -> R
                     "; a contradiction is recorded and blocks new attempts until a judgement settles it",
                 );
             }
-            Err(refused(
-                StatusCode::CONFLICT,
-                "payment-is-final",
-                &detail,
-                Some(&attempt),
-            ))
+            Err(refused("payment-is-final", &detail, &attempt))
         }
         ReportOutcome::Blocked(active) => Err(refused(
-            StatusCode::CONFLICT,
             "order-has-active-attempt",
             "another attempt of this order is active; cancel or refund one of the two and judge it failed",
-            Some(&active),
+            &active,
         )),
     }
 }
 
-fn refused(
-    status: StatusCode,
-    kind: &'static str,
-    detail: &str,
-    attempt: Option<&PaymentAttempt>,
-) -> Problem {
-    Problem::new(status, kind, detail).with(json!({ "attempt": attempt.map(json::PaymentAttempt::from) }))
+fn refused(kind: &'static str, detail: &str, attempt: &PaymentAttempt) -> Problem {
+    Problem::conflict(kind, detail).with(json!({ "attempt": json::PaymentAttempt::from(attempt) }))
 }

@@ -1,22 +1,15 @@
 //! A payout from a CSV file in the request body.
-#![expect(
-    unused_qualifications,
-    reason = "in the code that utoipa generates for params"
-)]
 
 use axum::body::Body;
-use axum::extract::State as Shared;
-use axum::http::StatusCode;
-use axum::response::Response;
 use lease_core::Fence;
 use serde::Deserialize;
 use serde_json::json;
 use utoipa::IntoParams;
 
-use super::State;
 use super::audits::BOOKS_BYTES_MAX;
 use super::problem::Problem;
-use super::request::{Params, answer, read_body};
+use super::request::{Params, ok, read_body};
+use super::{Reply, State};
 use crate::json::{self, BadField};
 use crate::payout::{Payout, PayoutOptions};
 
@@ -107,11 +100,7 @@ enum Flag {
         (status = 422, description = "Rows were refused (payout-refused); the problem has the summary and results"),
     ),
 )]
-pub(super) async fn pay(
-    Shared(state): Shared<State>,
-    Params(params): Params,
-    body: Body,
-) -> Result<Response, Problem> {
+pub(super) async fn pay(state: State, Params(params): Params, body: Body) -> Reply {
     let params: PayoutParams = params.read()?;
     let file = read_body(body, BOOKS_BYTES_MAX).await?;
     let options = params.options()?;
@@ -133,9 +122,8 @@ pub(super) async fn pay(
     }
     let report = json::PayoutReport::from(&payout);
     match payout.refused().count() {
-        0 => Ok(answer(StatusCode::OK, report)),
-        rows => Err(Problem::new(
-            StatusCode::UNPROCESSABLE_ENTITY,
+        0 => ok(report),
+        rows => Err(Problem::unprocessable(
             "payout-refused",
             format!("{rows} rows were refused; see results"),
         )

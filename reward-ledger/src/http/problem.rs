@@ -46,6 +46,21 @@ impl Problem {
         Self::new(StatusCode::UNAUTHORIZED, "unauthorized", detail)
     }
 
+    /// Refused in the current state.
+    pub(super) fn conflict(kind: &'static str, detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::CONFLICT, kind, detail)
+    }
+
+    /// Refused for good.
+    pub(super) fn unprocessable(kind: &'static str, detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::UNPROCESSABLE_ENTITY, kind, detail)
+    }
+
+    /// The same request may be sent again.
+    pub(super) fn unavailable(kind: &'static str, detail: &str) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, kind, detail)
+    }
+
     /// The problem details object.
     pub(super) fn into_json(self) -> Value {
         let mut fields = self.more;
@@ -96,7 +111,7 @@ impl From<StoreError> for Problem {
             Some(trouble) => format!("{error}: {trouble}"),
             None => error.to_string(),
         };
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, "store-unavailable", detail)
+        Self::unavailable("store-unavailable", &detail)
             .with(serde_json::json!({ "may_have_applied": error.may_have_applied() }))
     }
 }

@@ -1,29 +1,23 @@
 //! What every request passes: a bound on how many there are, a bound on its time, its body as fields.
 
 use axum::body::{Body, Bytes, to_bytes};
-use axum::extract::{FromRequest, Query, Request, State as Shared};
+use axum::extract::{FromRequest, Query, Request};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
+use serde_json::json;
 
 use super::problem::Problem;
-use super::{BODY_BYTES_MAX, REQUEST_TIMEOUT, State};
+use super::{BODY_BYTES_MAX, REQUEST_TIMEOUT, Reply, State};
 use crate::json::{BadField, Fields};
 
 /// Lets a request in if there is room for one.
-pub(super) async fn admit(
-    Shared(state): Shared<State>,
-    request: Request,
-    next: Next,
-) -> Result<Response, Problem> {
+pub(super) async fn admit(state: State, request: Request, next: Next) -> Reply {
     let Ok(_room) = state.metrics.room.try_acquire() else {
-        return Err(Problem::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "too-many-requests-at-once",
-            "the limit of concurrent requests is reached; nothing was applied, so retry",
-        )
-        .with(serde_json::json!({ "may_have_applied": false })));
+        let detail = "the limit of concurrent requests is reached; nothing was applied, so retry";
+        let problem = Problem::unavailable("too-many-requests-at-once", detail);
+        return Err(problem.with(json!({ "may_have_applied": false })));
     };
     Ok(next.run(request).await)
 }
@@ -37,7 +31,7 @@ pub(super) async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, Pro
             "body-too-large",
             format!("the request body exceeds the limit of {bytes_max} bytes"),
         )
-        .with(serde_json::json!({ "field": "body" }))),
+        .with(json!({ "field": "body" }))),
         Err(_) => Err(Problem::new(
             StatusCode::REQUEST_TIMEOUT,
             "request-timeout",
@@ -66,18 +60,14 @@ fn refuse_dry_run(request: &Request) -> Result<(), BadField> {
 }
 
 /// Ends a request that takes too long. No route with this limit has a `dry_run` query parameter.
-pub(super) async fn in_time(request: Request, next: Next) -> Result<Response, Problem> {
+pub(super) async fn in_time(request: Request, next: Next) -> Reply {
     let request = buffered(request).await?;
     refuse_dry_run(&request)?;
-    match tokio::time::timeout(REQUEST_TIMEOUT, next.run(request)).await {
-        Ok(response) => Ok(response),
-        Err(_) => Err(Problem::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "store-unavailable",
-            "the store did not respond in time; send the same request again",
-        )
-        .with(serde_json::json!({ "may_have_applied": true }))),
-    }
+    let response = tokio::time::timeout(REQUEST_TIMEOUT, next.run(request)).await;
+    let detail = "the store did not respond in time; send the same request again";
+    response.map_err(|_| {
+        Problem::unavailable("store-unavailable", detail).with(json!({ "may_have_applied": true }))
+    })
 }
 
 /// A JSON object in the body.
@@ -93,7 +83,7 @@ impl<S: Send + Sync> FromRequest<S> for Json {
                 "media-type",
                 "Content-Type must be application/json",
             )
-            .with(serde_json::json!({ "field": "content-type" })));
+            .with(json!({ "field": "content-type" })));
         }
         let body = Bytes::from_request(request, state).await;
         let body = body.map_err(|error| BadField::new("body", error.body_text()))?;
@@ -114,7 +104,7 @@ impl<S: Send + Sync> FromRequest<S> for MaybeJson {
         let bytes = to_bytes(body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|error| BadField::new("body", error.to_string()))?;
         if bytes.is_empty() {
-            return Ok(Self(Fields::of(serde_json::json!({}))?));
+            return Ok(Self(Fields::of(json!({}))?));
         }
         let request = Request::from_parts(parts, Body::from(bytes));
         let Json(fields) = Json::from_request(request, state).await?;
@@ -183,6 +173,10 @@ impl<S: Send + Sync, const IS_STRICT: bool> axum::extract::FromRequestParts<S> f
 }
 
 /// A JSON response with sorted keys.
-pub(super) fn answer(status: StatusCode, body: impl serde::Serialize) -> Response {
-    (status, axum::Json(serde_json::json!(body))).into_response()
+pub(super) fn answer(status: StatusCode, body: impl serde::Serialize) -> Reply {
+    Ok((status, axum::Json(json!(body))).into_response())
+}
+
+pub(super) fn ok(body: impl serde::Serialize) -> Reply {
+    answer(StatusCode::OK, body)
 }

@@ -1,17 +1,15 @@
 //! Reversals and voids.
 
-use axum::extract::State as Shared;
 use axum::http::header::USER_AGENT;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
-use super::State;
 use super::claims::{ClaimPath, ReasonRequest};
 use super::problem::Problem;
-use super::request::{Json, Params, Path, answer};
+use super::request::{Json, Params, Path, answer, ok};
+use super::{Reply, State};
 use crate::core::VoidRefusal;
 use crate::json::{self, BadField, Fields, Raw};
 use crate::ledger::{ClaimFilter, CountedReversals, Reversals};
@@ -36,11 +34,7 @@ struct ReversalResult {
         (status = 404),
     ),
 )]
-pub(super) async fn reverse_one(
-    Shared(state): Shared<State>,
-    Path(path): Path<true>,
-    Json(body): Json,
-) -> Result<Response, Problem> {
+pub(super) async fn reverse_one(state: State, Path(path): Path<true>, Json(body): Json) -> Reply {
     let (key, ReasonRequest { reason }): (ClaimPath, _) = (path.read()?, body.read()?);
     let filter = ClaimFilter {
         player: Some(key.player_id.0),
@@ -64,7 +58,7 @@ pub(super) async fn reverse_one(
         true => StatusCode::OK,
         false => StatusCode::CREATED,
     };
-    Ok(answer(status, result))
+    answer(status, result)
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -110,11 +104,11 @@ fn read_filter(filter: Value) -> Result<ClaimFilter, BadField> {
     (status = 409, description = "The number of matching claims, in matched, differs from expect"),
 ))]
 pub(super) async fn reverse(
-    Shared(state): Shared<State>,
+    state: State,
     Params(params): Params,
     headers: HeaderMap,
     Json(body): Json,
-) -> Result<Response, Problem> {
+) -> Reply {
     // Ignoring `?dry_run=true` or `?player_id=42` would reverse more than was meant.
     params.end()?;
     let (has_expect, has_dry_run) = (body.has("expect"), body.has("dry_run"));
@@ -151,13 +145,13 @@ pub(super) async fn reverse(
             CountedReversals::Done(claims) => Reversals { claims, next: None },
             CountedReversals::Unexpected(matched) => {
                 let detail = format!("{matched} claims match, not {expected}; nothing was changed");
-                let problem = Problem::new(StatusCode::CONFLICT, "unexpected-count", detail);
+                let problem = Problem::conflict("unexpected-count", detail);
                 return Err(problem.with(json!({ "matched": json::Count(matched) })));
             }
         },
         _ => return Err(BadField::new("expect", "must not be null, or combined with after").into()),
     };
-    Ok(answer(StatusCode::OK, json::ReversalPage::from(page)))
+    ok(json::ReversalPage::from(page))
 }
 
 /// Cancel an event: reverse it if it was granted, and otherwise refuse its claim in future
@@ -166,20 +160,13 @@ pub(super) async fn reverse(
     params(ClaimPath), request_body = ReasonRequest,
     responses((status = 200, description = "The void or the reversals", body = json::VoidResult), (status = 422)),
 )]
-pub(super) async fn void(
-    Shared(state): Shared<State>,
-    Path(path): Path<true>,
-    Json(body): Json,
-) -> Result<Response, Problem> {
+pub(super) async fn void(state: State, Path(path): Path<true>, Json(body): Json) -> Reply {
     let (key, ReasonRequest { reason }): (ClaimPath, _) = (path.read()?, body.read()?);
     let outcome = state
         .ledger
         .void(key.player_id.0, &key.reward_event_id.0, reason.0)
         .await?;
-    Ok(answer(
-        StatusCode::OK,
-        json::VoidResult::try_from(outcome).map_err(refused)?,
-    ))
+    ok(json::VoidResult::try_from(outcome).map_err(refused)?)
 }
 
 /// The problem that a claim with the same ids gets.
@@ -189,7 +176,7 @@ fn refused(refusal: VoidRefusal) -> Problem {
         VoidRefusal::SharedHash => ClaimField::Player,
         VoidRefusal::BundleItem(_) => ClaimField::Bundle,
     };
-    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "conflict", refusal.to_string())
+    Problem::unprocessable("conflict", refusal.to_string())
         .with(json!({ "subject": "reward_event_id", "fields": [field.name()] }))
 }
 
@@ -204,11 +191,7 @@ struct SourceVoidRequest {
 #[utoipa::path(post, path = "/v1/voids", operation_id = "voidSource", request_body = SourceVoidRequest, responses(
     (status = 200, description = "The void and the reversals", body = json::SourceVoidResult),
 ))]
-pub(super) async fn void_source(
-    Shared(state): Shared<State>,
-    Params(params): Params,
-    Json(body): Json,
-) -> Result<Response, Problem> {
+pub(super) async fn void_source(state: State, Params(params): Params, Json(body): Json) -> Reply {
     params.end()?;
     let SourceVoidRequest { source_key, reason } = body.read()?;
     tracing::info!(
@@ -217,5 +200,5 @@ pub(super) async fn void_source(
         "void requested"
     );
     let outcome = state.ledger.void_source(&source_key.0, reason.0).await?;
-    Ok(answer(StatusCode::OK, json::SourceVoidResult::from(outcome)))
+    ok(json::SourceVoidResult::from(outcome))
 }

@@ -8,6 +8,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use tracing::{Instrument as _, Span};
 
+use super::Reply;
 use super::problem::Problem;
 
 /// The header in which a client names the person that it acts for. It is logged and not verified.
@@ -19,7 +20,7 @@ pub(super) enum Role {
     Application,
 }
 
-pub(super) async fn require_operator(request: Request, next: Next) -> Result<Response, Problem> {
+pub(super) async fn require_operator(request: Request, next: Next) -> Reply {
     if request.extensions().get() != Some(&Role::Operator) {
         let detail = "this route requires the operator's token, and the request has the application's";
         return Err(Problem::new(StatusCode::FORBIDDEN, "forbidden", detail));

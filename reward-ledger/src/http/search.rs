@@ -1,18 +1,10 @@
 //! Searches and totals.
-#![expect(
-    unused_qualifications,
-    reason = "in the code that utoipa generates for params"
-)]
 
-use axum::extract::State as Shared;
-use axum::http::StatusCode;
-use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::State;
-use super::problem::Problem;
-use super::request::{Params, Path, answer};
+use super::request::{Params, Path, ok};
+use super::{Reply, State};
 use crate::json;
 
 #[derive(Deserialize, IntoParams)]
@@ -37,10 +29,7 @@ struct ClaimPage {
 #[utoipa::path(get, path = "/v1/claims", operation_id = "findClaims", params(json::ClaimFilter, Paging), responses(
     (status = 200, description = "A page of claims, possibly empty; pass next as after until it is null", body = ClaimPage),
 ))]
-pub(super) async fn find(
-    Shared(state): Shared<State>,
-    Params(mut params): Params,
-) -> Result<Response, Problem> {
+pub(super) async fn find(state: State, Params(mut params): Params) -> Reply {
     let (filter, paging): (json::ClaimFilter, Paging) = (params.part()?, params.read()?);
     let (after, rows_max) = (
         paging.after.map(|after| after.0),
@@ -49,7 +38,7 @@ pub(super) async fn find(
     let found = state.ledger.search(&filter.checked()?, after, rows_max).await?;
     let claims = found.records.iter().map(Into::into).collect();
     let next = found.next.map(json::Cursor);
-    Ok(answer(StatusCode::OK, ClaimPage { claims, next }))
+    ok(ClaimPage { claims, next })
 }
 
 /// Get a player's totals by item, net of reversals
@@ -57,8 +46,8 @@ pub(super) async fn find(
     get, path = "/v1/players/{player_id}/totals", operation_id = "getTotals", params(("player_id" = json::Player, Path)),
     responses((status = 200, description = "The totals", body = json::Totals)),
 )]
-pub(super) async fn totals(Shared(state): Shared<State>, Path(mut path): Path) -> Result<Response, Problem> {
+pub(super) async fn totals(state: State, Path(mut path): Path) -> Reply {
     let json::Player(player) = path.get("player_id")?;
     let totals = state.ledger.totals(player).await?;
-    Ok(answer(StatusCode::OK, json::Totals::new(player, &totals)))
+    ok(json::Totals::new(player, &totals))
 }

@@ -3,12 +3,11 @@
 use std::error::Error;
 
 use axum::body::{Body, Bytes};
-use axum::extract::State as Shared;
 use axum::http::header;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 
-use super::State;
 use super::problem::Problem;
+use super::{Reply, State};
 use crate::archive::Exporter;
 use crate::error::StoreError;
 
@@ -24,7 +23,7 @@ const PAGES_AHEAD: usize = 12;
 #[utoipa::path(get, path = "/v1/export", responses(
     (status = 200, description = "The export; the last line has the line count", content(("application/jsonl"))),
 ))]
-pub(super) async fn export(Shared(state): Shared<State>) -> Result<Response, Problem> {
+pub(super) async fn export(state: State) -> Reply {
     let mut exporter = Exporter::new(state.ledger);
     let mut first = String::new();
     for _ in 0..PAGES_AHEAD {

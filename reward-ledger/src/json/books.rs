@@ -8,7 +8,9 @@ use serde_json::Value;
 use super::fields::{BadField, Fields};
 use super::{Item, Player};
 use crate::audit::{AuditReport, Expectations, OutsideRecords, Period, RecordDetails, Violation};
+use crate::error::StoreError;
 use crate::event_id::RewardEventId;
+use crate::ledger::Ledger;
 use crate::limits::VIOLATIONS_KEPT_MAX;
 use crate::types::{Amount, Receipt};
 
@@ -168,6 +170,20 @@ impl Books {
         if self.problems.len() < VIOLATIONS_KEPT_MAX {
             self.problems.push(problem);
         }
+    }
+
+    /// Audits the ledger against this input.
+    pub(crate) async fn audit(
+        self,
+        ledger: &Ledger,
+        mut found: impl FnMut(&Violation),
+        progress: impl FnMut(u64),
+    ) -> Result<AuditReport, StoreError> {
+        let (expected, outside) = (&self.expectations, self.outside.as_ref());
+        let mut report = ledger.audit_with(expected, outside, &mut found, progress).await?;
+        self.report_input(&mut report, &mut found);
+        ledger.audit_receipts(self.receipts, &mut report, found).await?;
+        Ok(report)
     }
 
     /// Adds what is wrong with the input itself to the report of its audit.

@@ -38,6 +38,14 @@ pub(crate) fn without_nulls(mut object: Value) -> Value {
     object
 }
 
+/// `object` with the fields of `more`.
+pub(crate) fn merged(mut object: Value, more: Value) -> Value {
+    if let (Some(fields), Value::Object(more)) = (object.as_object_mut(), more) {
+        fields.extend(more);
+    }
+    object
+}
+
 /// An object in a response.
 pub(crate) trait Response: Sized {
     fn read(fields: &mut Fields) -> Result<Self, BadField>;

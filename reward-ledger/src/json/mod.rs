@@ -18,7 +18,7 @@ mod unique;
 
 pub(crate) use archive::{read_archived, write_archived};
 pub(crate) use books::{BookKind, Books};
-pub(crate) use client::{Response, claim_request, without_nulls};
+pub(crate) use client::{Response, claim_request, merged, without_nulls};
 pub(crate) use fields::{BadField, Fields, lease_name};
 pub(crate) use line::read_line;
 pub(crate) use payout::{PayoutReport, PayoutSummary};

@@ -13,7 +13,7 @@ use super::scalars::{
     Amount, Attempt, Count, Id, Item, Millis, Order, Player, Reason, Resource, ResourceHex, SourceKey,
     StoredEvent, Token,
 };
-use crate::core::ClaimOutcome;
+use crate::core::{BatchOutcome, ClaimOutcome};
 use crate::store;
 use crate::types::{self, Authority, DeliveryState, Extras, FoundBy, Grant};
 
@@ -139,6 +139,14 @@ impl Receipt {
             amount: receipt.amount.0,
             attempt: receipt.attempt_id.0,
         }))
+    }
+}
+
+/// The outcomes of all items of a bundle, or its first refusal.
+pub(crate) fn bundle_outcomes(outcome: BatchOutcome) -> Vec<ClaimOutcome> {
+    match outcome {
+        BatchOutcome::Accepted(outcomes) => outcomes,
+        BatchOutcome::Refused(refused) => refused.into_iter().take(1).map(|it| it.outcome).collect(),
     }
 }
 
