@@ -175,7 +175,7 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         {
             self.violated(Violation::SourceKeyUnbound { claim_id, player });
         }
-        if entry.void.is_some() && entry.reversal.is_none() {
+        if entry.voided_at.is_some() && entry.reversal.is_none() {
             self.violated(Violation::GrantedAfterVoid { claim_id });
         }
     }

@@ -25,7 +25,7 @@ pub use report::AuditReport;
 pub use violation::Violation;
 
 use crate::error::{StorageFailure, StoreError};
-use crate::store::{Cursor, Entry, Store, Table};
+use crate::store::{Cursor, Entry, Store, TablePages};
 use crate::types::{ClaimId, PlayerId};
 use check::Checker;
 
@@ -54,10 +54,10 @@ pub(crate) async fn audit(
         }
         Err(error) => return Err(error),
     }
-    let upto = store.complete_upto().await?;
-    walk_players(store, upto, &mut checker).await?;
-    for table in [Table::Outbox, Table::Attempts, Table::Payments] {
-        let mut walk = Walk::new(store, table);
+    let inspection = store.inspect().await?;
+    let [claims, ledger, others @ ..] = inspection.tables.map(Walk::new);
+    walk_players(claims, ledger, inspection.upto, &mut checker).await?;
+    for mut walk in others {
         while let Some(entry) = walk.next().await? {
             checker.entry(&entry);
         }
@@ -69,12 +69,11 @@ pub(crate) async fn audit(
 /// Walks claims and ledger rows side by side, both in the order of players, so that each player's sums are compared
 /// without keeping any other's. Sums leave out what was granted after the audit began.
 async fn walk_players<F: FnMut(&Violation), P: FnMut(u64)>(
-    store: &dyn Store,
+    mut claims: Walk<'_>,
+    mut ledger: Walk<'_>,
     upto: ClaimId,
     checker: &mut Checker<'_, F, P>,
 ) -> Result<(), StoreError> {
-    let mut claims = Walk::new(store, Table::Claims);
-    let mut ledger = Walk::new(store, Table::Ledger);
     loop {
         let (claimant, holder) = (claims.player(checker).await?, ledger.player(checker).await?);
         let Some(player) = claimant.into_iter().chain(holder).min() else {
@@ -115,27 +114,19 @@ async fn sum_player<F: FnMut(&Violation), P: FnMut(u64)>(
 
 /// Goes through one table, a page at a time.
 struct Walk<'a> {
-    store: &'a dyn Store,
-    table: Table,
+    table: Box<dyn TablePages + 'a>,
     read: VecDeque<Entry>,
-    from: From,
+    /// Where the next page starts; `None` after the last.
+    from: Option<Option<Cursor>>,
     derived: u64,
 }
 
-/// Where the next page starts.
-enum From {
-    Start,
-    After(Cursor),
-    End,
-}
-
 impl<'a> Walk<'a> {
-    const fn new(store: &'a dyn Store, table: Table) -> Self {
+    fn new(table: Box<dyn TablePages + 'a>) -> Self {
         Self {
-            store,
             table,
             read: VecDeque::new(),
-            from: From::Start,
+            from: Some(None),
             derived: 0,
         }
     }
@@ -165,24 +156,14 @@ impl<'a> Walk<'a> {
     }
 
     async fn fill(&mut self) -> Result<(), StoreError> {
-        while self.read.is_empty() {
-            match self.read_on().await? {
-                Some(page) => self.read.extend(page),
-                None => break,
-            }
+        while self.read.is_empty()
+            && let Some(after) = self.from.take()
+        {
+            let page = self.table.page(after).await?;
+            self.derived += page.derived;
+            self.from = page.next.map(Some);
+            self.read = page.entries.into();
         }
         Ok(())
-    }
-
-    async fn read_on(&mut self) -> Result<Option<Vec<Entry>>, StoreError> {
-        let after = match &self.from {
-            From::Start => None,
-            From::After(cursor) => Some(cursor.clone()),
-            From::End => return Ok(None),
-        };
-        let page = self.store.page(self.table, after).await?;
-        self.derived += page.derived;
-        self.from = page.next.map_or(From::End, From::After);
-        Ok(Some(page.entries))
     }
 }

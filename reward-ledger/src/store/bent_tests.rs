@@ -42,7 +42,10 @@ fn say_the_same(row: &Archived) -> Result<(), TestCaseError> {
         Archived::Attempt(attempt) => {
             let row = stored(&AttemptRow::of_archived(attempt));
             prop_assert_eq!(&row.body().unwrap(), &attempt.body);
-            prop_assert_eq!(&row.archived_answer().unwrap(), &attempt.answer);
+            prop_assert_eq!(
+                &row.archived(&attempt.attempt, attempt.token).unwrap().answer,
+                &attempt.answer
+            );
         }
         Archived::Payment(payment) => {
             let row = stored(&PaymentRow::of(payment));
@@ -143,7 +146,7 @@ proptest! {
             let _ = row.state();
         }
         if let Some(row) = settled::<AttemptRow>(&bytes) {
-            let _ = (row.body(), row.archived_answer(), row.outcome(None, None));
+            let _ = (row.archived(&AttemptId::new("a").unwrap(), None), row.outcome(None, None));
         }
         if let Some(row) = settled::<OutboxRow>(&bytes) {
             let progress = row.progress();

@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
-use super::row_store::{RowStore, Scope};
+use super::row_store::RowStore;
 use super::rows::{Batch, Rows, encode_writes, scan_start};
 use super::schema::{Key, Range, Row};
 use super::transaction::{Transaction, archive};
@@ -112,7 +112,7 @@ impl Sealed for MemoryStore {}
 impl RowStore for MemoryStore {
     fn run<T: Send + 'static>(
         &self,
-        _scope: Scope,
+        _weight: usize,
         job: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
     ) -> StoreFuture<'_, T> {
         ready(self.write(job))

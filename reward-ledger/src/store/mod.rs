@@ -10,8 +10,6 @@ pub mod conformance;
 mod golden_tests;
 #[cfg(any(feature = "sled", feature = "postgres"))]
 mod hook;
-#[cfg(any(feature = "sled", feature = "postgres"))]
-mod job;
 mod keys;
 mod memory;
 pub(crate) mod outbox_records;
@@ -24,6 +22,7 @@ pub(crate) mod records;
 mod requests;
 mod row_store;
 mod rows;
+mod rules;
 pub(crate) mod schema;
 #[cfg(feature = "sled")]
 mod sled;
@@ -45,10 +44,12 @@ pub use self::memory::MemoryStore;
 pub use self::postgres::PostgresStage;
 #[cfg(feature = "postgres")]
 pub use self::postgres::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder, PostgresStore};
+#[cfg(any(test, feature = "server"))]
+pub(crate) use self::records::ReceiptShown as Shown;
 pub(crate) use self::requests::{
     AmendRequest, Amendment, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, ArchivedGrant, BatchRequest,
     ClaimRequest, LeaseRequest, LeasedRows, PruneRequest, ResetRequest, Restored, ReversalRequest,
-    SettleRequest, Share, Shown,
+    SettleRequest, Share,
 };
 pub use self::requests::{
     Amended, ArchivePage, ArchiveTable, Archived, ClaimRecord, Deliveries, ImportStart, OutboxQuery,
@@ -186,8 +187,9 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     /// Returns the last claim id, after waiting for all lower ids to commit or abort.
     fn complete_upto(&self) -> StoreFuture<'_, ClaimId>;
 
-    /// Returns the next page of a table in key order, with the related rows that an audit checks.
-    fn page(&self, table: Table, after: Option<Cursor>) -> StoreFuture<'_, Page>;
+    /// Starts reading the tables for an audit.
+    #[doc(hidden)]
+    fn inspect(&self) -> StoreFuture<'_, Inspection<'_>>;
 
     /// Returns the receipts that the store lacks or holds differently, each with the stored receipt, if any.
     fn lacking(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<(Receipt, Option<Receipt>)>>;
@@ -250,7 +252,7 @@ pub enum Health {
 
 /// The tables that an audit walks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Table {
+pub(crate) enum Table {
     /// Claims, by player.
     Claims,
     /// Ledger rows, by player.
@@ -261,6 +263,33 @@ pub enum Table {
     Attempts,
     /// Payment attempts.
     Payments,
+}
+
+impl Table {
+    /// A row that does not read back is an entry too: an audit names it and goes on.
+    fn entry(self, read: Result<Entry, StorageFailure>) -> Result<Entry, StorageFailure> {
+        match read {
+            Err(failure) if failure.is_of_one_request() => Ok(Entry::Unreadable {
+                table: self,
+                problem: lease_core::error_chain(&failure),
+            }),
+            entry => entry,
+        }
+    }
+}
+
+/// The tables as an audit reads them.
+#[derive(Debug)]
+pub struct Inspection<'a> {
+    /// Sums leave out later ids, whose rows may not all be seen.
+    pub(crate) upto: ClaimId,
+    /// In the order of [`Table`].
+    pub(crate) tables: [Box<dyn TablePages + 'a>; 5],
+}
+
+pub(crate) trait TablePages: fmt::Debug + Send {
+    /// Returns the next page, with the related rows that an audit checks.
+    fn page(&mut self, after: Option<Cursor>) -> StoreFuture<'_, Page>;
 }
 
 /// An opaque position from which to read the next page.
@@ -295,7 +324,7 @@ impl Cursor {
 
 /// A page of a table.
 #[derive(Debug)]
-pub struct Page {
+pub(crate) struct Page {
     pub(crate) entries: Vec<Entry>,
     /// Rows of the table that no page lists, because they are derived from claims and checked with those.
     pub(crate) derived: u64,
@@ -345,8 +374,8 @@ pub(crate) struct ClaimEntry {
     pub(crate) has_answer: bool,
     /// The player to whom its source key is bound.
     pub(crate) redeemer: Option<PlayerId>,
-    /// A void of its event, which only an older version can have ignored, or of its source key.
-    pub(crate) void: Option<Void>,
+    /// When its event was voided, which only an older version can have ignored, or its source key.
+    pub(crate) voided_at: Option<UnixMillis>,
 }
 
 impl ClaimEntry {

@@ -18,7 +18,7 @@ use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
 use crate::types::{AttemptId, ClaimId, Delivery, PlayerId, Receipt};
 
-/// The next page of a table, of at most `rows_max` rows. Rows that do not read back are entries, too: an audit names them and goes on.
+/// The next page of a table, of at most `rows_max` rows.
 pub(crate) fn page(
     rows: &dyn Rows,
     table: Table,
@@ -38,13 +38,7 @@ pub(crate) fn page(
     let after = after.and_then(|cursor| cursor.key_in(&range));
     let found = rows.scan(&range, after.as_ref(), rows_max)?;
     let next = Cursor::after(&found, rows_max);
-    let entries = found.into_iter().map(|row| match entry(rows, row) {
-        Err(failure) if failure.is_of_one_request() => Ok(Entry::Unreadable {
-            table,
-            problem: lease_core::error_chain(&failure),
-        }),
-        entry => entry,
-    });
+    let entries = found.into_iter().map(|row| table.entry(entry(rows, row)));
     Ok(Page {
         entries: entries.collect::<Result<_, _>>()?,
         derived,
@@ -102,7 +96,8 @@ fn claim(rows: &dyn Rows, player: PlayerKey, event: String, receipt: Receipt) ->
         event,
         reversal,
         redeemer: read_redeemer(rows, receipt.source_key())?,
-        void: read_void_against(rows, receipt.player(), receipt.event(), receipt.extras())?,
+        voided_at: read_void_against(rows, receipt.player(), receipt.event(), receipt.extras())?
+            .map(|void| void.recorded_at),
         has_answer: has_answer(rows, &receipt)?,
         receipt,
         ledger: ledger.map(line),

@@ -15,27 +15,13 @@ pub(crate) fn find(
     after: Option<&Cursor>,
     rows_max: usize,
 ) -> Result<Records, StorageFailure> {
-    let mut start = None;
-    let range = match query {
-        Query::All => Range::Outbox,
-        Query::Player(player) => Range::Ledger(Some(player.key())),
-        Query::Event(event) => Range::ByEvent(event.as_str().to_owned()),
-        Query::EventPrefix(prefix) if prefix.contains('\0') => {
-            return Ok(Records {
-                records: Vec::new(),
-                next: None,
-            });
-        }
-        Query::EventPrefix(prefix) => Range::ByEventPrefix(prefix.clone()),
-        Query::Resource(resource) => Range::ByToken(resource.clone(), None),
-        Query::Token(fence) => Range::ByToken(fence.resource.clone(), Some(fence.token)),
-        Query::Time { from, .. } => {
-            start = Some(Key::Index(Index::ByTime(*from, ClaimId::new(0))));
-            Range::ByTime
-        }
-    };
-    let after = after.and_then(|cursor| cursor.key_in(&range));
-    let after = after.into_iter().chain(start).max_by_key(Key::encode);
+    if matches!(query, Query::EventPrefix(prefix) if prefix.contains('\0')) {
+        return Ok(Records {
+            records: Vec::new(),
+            next: None,
+        });
+    }
+    let (range, after) = query.position(after);
     let found = rows.scan(&range, after.as_ref(), rows_max)?;
     let mut next = Cursor::after(&found, rows_max);
     let mut records = Vec::with_capacity(found.len());
@@ -76,16 +62,7 @@ pub(crate) fn payments(
     for row in rows.scan(&range, after.as_ref(), rows_max)? {
         attempts.push(listed_payment(rows, &row)?);
     }
-    let next = attempts
-        .last()
-        .filter(|_| attempts.len() == rows_max)
-        .map(|last| last.attempt.clone());
-    attempts.retain(|attempt| {
-        query
-            .status()
-            .is_none_or(|status| status == attempt.status.name())
-    });
-    Ok(Payments { attempts, next })
+    Ok(query.page(attempts, rows_max))
 }
 
 /// The claim whose number a row's key ends with.
@@ -119,7 +96,6 @@ pub(crate) fn deliveries(
         .iter()
         .map(Row::key)
         .collect();
-    found.iter().for_each(|key| rows.prefetch(key));
     let mut deliveries = Vec::with_capacity(found.len());
     for key in &found {
         let (id, row) = listed_outbox_row(rows, key)?;

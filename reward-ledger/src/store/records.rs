@@ -10,12 +10,12 @@ use thiserror::Error;
 
 use super::codec::Record;
 use super::schema::PlayerKey;
-use super::{ArchivedAnswer, ArchivedAttempt, AttemptStanding, Shown};
+use super::{ArchivedAnswer, ArchivedAttempt, AttemptStanding};
 use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::event_id::RewardEventId;
 use crate::types::{
-    Amount, ClaimBody, ClaimField, FenceReset, FenceState, InvalidField, Item, PlayerId, Reason, Receipt,
-    SourceVoid, UnixMillis, Void,
+    Amount, AttemptId, ClaimBody, ClaimField, FenceReset, FenceState, InvalidField, Item, PlayerId, Reason,
+    Receipt, SourceVoid, UnixMillis, Void,
 };
 
 /// Where the ledger stands: one row.
@@ -100,6 +100,7 @@ pub(crate) enum AnswerRow {
     EventConflict { fields: u8 },
 }
 
+/// Whether a refusal showed the event's receipt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ReceiptShown {
     No,
@@ -153,13 +154,23 @@ impl VoidRow {
         }
     }
 
-    pub(crate) fn of_source(void: &SourceVoid) -> Self {
-        Self {
+    /// The row with its key.
+    pub(crate) fn keyed(void: &Void) -> (PlayerKey, String, Self) {
+        (
+            void.player.key(),
+            void.event.canonical().to_owned(),
+            Self::of(void),
+        )
+    }
+
+    pub(crate) fn keyed_source(void: &SourceVoid) -> (PlayerKey, String, Self) {
+        let row = Self {
             player: String::new(),
             event: String::new(),
             at_ms: void.recorded_at.get(),
             reason: void.reason.to_string(),
-        }
+        };
+        (SOURCE_VOID_PLAYER, source_void_key(&void.source_key), row)
     }
 
     pub(crate) fn source_void(&self, source_key: &str) -> Result<SourceVoid, InvalidField> {
@@ -305,10 +316,7 @@ impl AttemptRow {
                 ArchivedAnswer::Accepted => AnswerRow::Accepted,
                 ArchivedAnswer::Stale { seen, receipt } => AnswerRow::Stale {
                     seen: seen.get(),
-                    receipt: match receipt {
-                        Shown::No => ReceiptShown::No,
-                        Shown::Yes => ReceiptShown::Yes,
-                    },
+                    receipt: *receipt,
                 },
                 ArchivedAnswer::EventConflict { fields } => AnswerRow::EventConflict {
                     fields: field_bits(fields),
@@ -318,19 +326,27 @@ impl AttemptRow {
     }
 
     /// The answer as an export writes it.
-    pub(crate) fn archived_answer(&self) -> Result<ArchivedAnswer, InvalidRow> {
-        Ok(match self.answer {
+    pub(crate) fn archived(
+        &self,
+        attempt: &AttemptId,
+        token: Option<FenceToken>,
+    ) -> Result<ArchivedAttempt, InvalidRow> {
+        let answer = match self.answer {
             AnswerRow::Accepted => ArchivedAnswer::Accepted,
             AnswerRow::Stale { seen, receipt } => ArchivedAnswer::Stale {
                 seen: FenceToken::new(seen).map_err(|_| InvalidRow::Fence)?,
-                receipt: match receipt {
-                    ReceiptShown::No => Shown::No,
-                    ReceiptShown::Yes => Shown::Yes,
-                },
+                receipt,
             },
             AnswerRow::EventConflict { fields } => ArchivedAnswer::EventConflict {
                 fields: fields_of(fields),
             },
+        };
+        Ok(ArchivedAttempt {
+            attempt: attempt.clone(),
+            token,
+            body: self.body()?,
+            at: UnixMillis::new(self.at_ms),
+            answer,
         })
     }
 
@@ -396,7 +412,7 @@ fn field_bits(fields: &[ClaimField]) -> u8 {
     bits.fold(0, |bits, (bit, _)| bits | 1 << bit)
 }
 
-fn fields_of(bits: u8) -> Vec<ClaimField> {
+pub(crate) fn fields_of(bits: u8) -> Vec<ClaimField> {
     let fields = (0..).zip(ClaimField::ALL);
     fields
         .filter_map(|(bit, field)| (bits & 1 << bit != 0).then_some(field))

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use lease_core::{Fence, FenceToken, LeaseName};
 
 use super::Cursor;
+use super::records::ReceiptShown;
 use crate::event_id::RewardEventId;
 use crate::types::{
     AttemptId, Claim, ClaimBody, ClaimField, ClaimId, Delivery, DeliveryProgress, FenceState, Partition,
@@ -359,15 +360,8 @@ pub struct ArchivedAttempt {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ArchivedAnswer {
     Accepted,
-    Stale { seen: FenceToken, receipt: Shown },
+    Stale { seen: FenceToken, receipt: ReceiptShown },
     EventConflict { fields: Vec<ClaimField> },
-}
-
-/// Whether a refusal showed the event's receipt.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shown {
-    No,
-    Yes,
 }
 
 /// A page of an export.

@@ -11,9 +11,9 @@ use super::transaction::{
 };
 use super::{
     AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Deliveries, Health,
-    ImportStart, LeaseRequest, LeasedRows, OutboxQuery, Page, PaymentQuery, Payments, PruneRequest, Pruned,
-    Query, Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest, Snapshot, Standing,
-    Store, StoreFuture, Table, pages, queries,
+    ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery, Page, PaymentQuery, Payments,
+    PruneRequest, Pruned, Query, Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest,
+    Snapshot, Standing, Store, StoreFuture, Table, TablePages, pages, queries,
 };
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
@@ -27,79 +27,29 @@ use crate::types::{
     SourceVoid, UnixMillis, Void,
 };
 
-/// What a job touches: a store that runs several transactions at once keeps those apart that would only meet.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Scope {
-    /// It writes nothing.
-    Read,
-    /// New claims; those of one key come one after another anyway.
-    Claims {
-        /// The resource, or the event where there is none.
-        key: Vec<u8>,
-        /// How many they are.
-        count: usize,
-    },
-    /// Anything else.
-    Rest,
-}
-
-impl Scope {
-    fn of(claims: &[Claim]) -> Self {
-        let key = claims.first().map(|claim| match claim.resource() {
-            Some(resource) => resource.as_bytes().to_vec(),
-            None => claim.event().canonical().as_bytes().to_vec(),
-        });
-        Self::Claims {
-            key: key.unwrap_or_default(),
-            count: claims.len(),
-        }
-    }
-}
-
 /// A store over ordered rows.
 pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
     /// Runs `job` in a transaction; its answer leaves when all that it rests on is durable. A store may run it more than
-    /// once, and only the last run counts.
+    /// once, and only the last run counts. In a group, it counts as `weight` requests.
     fn run<T: Send + 'static>(
         &self,
-        scope: Scope,
+        weight: usize,
         job: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
     ) -> StoreFuture<'_, T>;
 
     /// As [`RowStore::run`], but for nobody while an import is unfinished.
     fn serve<T: Send + 'static>(
         &self,
-        scope: Scope,
         job: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
     ) -> StoreFuture<'_, T> {
-        self.run(scope, move |transaction| {
+        self.run(1, move |transaction| {
             transaction.refuse_unfinished_import()?;
             job(transaction)
         })
     }
 
-    /// Whether it was opened only for reading.
-    fn is_read_only(&self) -> bool {
-        false
-    }
-
-    /// How far the ledger has come.
-    fn standing(&self) -> StoreFuture<'_, Standing> {
-        self.serve(Scope::Read, |transaction| transaction.standing())
-    }
-
     /// The ledger as it is now, to be read at leisure.
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>>;
-
-    /// The last number, once nothing with a lower one is under way any more. A store with one writer never has such.
-    fn complete_upto(&self) -> StoreFuture<'_, ClaimId> {
-        self.run(Scope::Read, |transaction| Ok(transaction.last_number()))
-    }
-
-    /// Rows that one step of an audit reads at the most.
-    fn page_rows_max(&self) -> usize {
-        PAGE_ROWS_MAX
-    }
 
     fn health(&self) -> Health;
 
@@ -110,49 +60,37 @@ pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
 
 impl<S: RowStore> Store for S {
     fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome> {
-        self.serve(
-            Scope::of(std::slice::from_ref(&request.claim)),
-            move |transaction| {
-                transaction.forget_refusals(request.forget_before)?;
-                transaction.claim(&request.claim, request.at)
-            },
-        )
+        self.serve(move |transaction| {
+            transaction.forget_refusals(request.forget_before)?;
+            transaction.claim(&request.claim, request.at)
+        })
     }
 
     fn claim_each(&self, request: BatchRequest) -> StoreFuture<'_, Vec<ClaimOutcome>> {
-        self.serve(Scope::of(&request.claims), move |transaction| {
-            transaction.forget_refusals(request.forget_before)?;
-            let claims = request.claims.iter();
-            claims.map(|claim| transaction.claim(claim, request.at)).collect()
+        self.run(request.claims.len(), move |transaction| {
+            transaction.claim_each(&request)
         })
     }
 
     fn claim_all(&self, request: BatchRequest) -> StoreFuture<'_, BatchOutcome> {
-        self.serve(Scope::of(&request.claims), move |transaction| {
-            transaction.forget_refusals(request.forget_before)?;
+        self.run(request.claims.len(), move |transaction| {
             transaction.claim_all(&request)
         })
     }
 
     fn reverse(&self, request: ReversalRequest) -> StoreFuture<'_, ReversalOutcome> {
-        self.serve(Scope::Rest, move |transaction| transaction.reverse(&request))
+        self.serve(move |transaction| transaction.reverse(&request))
     }
 
     fn preview(&self, claims: Vec<Claim>) -> StoreFuture<'_, Vec<Option<ClaimOutcome>>> {
-        // Callers take a replay as proof of payment, so it must wait for a synchronous standby as a claim does.
-        let scope = match self.is_read_only() {
-            true => Scope::Read,
-            false => Scope::of(&claims),
-        };
-        self.serve(scope, move |transaction| {
-            // All are tried before an error counts, so that a database fetches their rows together.
-            let outcomes: Vec<_> = claims.iter().map(|claim| transaction.preview(claim)).collect();
-            outcomes.into_iter().collect()
+        self.run(claims.len(), move |transaction| {
+            transaction.refuse_unfinished_import()?;
+            claims.iter().map(|claim| transaction.preview(claim)).collect()
         })
     }
 
     fn reverse_each(&self, requests: Vec<ReversalRequest>) -> StoreFuture<'_, Vec<ReversalOutcome>> {
-        self.serve(Scope::Rest, move |transaction| {
+        self.serve(move |transaction| {
             requests
                 .iter()
                 .map(|request| transaction.reverse(request))
@@ -161,15 +99,15 @@ impl<S: RowStore> Store for S {
     }
 
     fn void(&self, void: Void) -> StoreFuture<'_, VoidOutcome> {
-        self.serve(Scope::Rest, move |transaction| transaction.void(&void))
+        self.serve(move |transaction| transaction.void(&void))
     }
 
     fn void_source(&self, void: SourceVoid) -> StoreFuture<'_, SourceVoidOutcome> {
-        self.serve(Scope::Rest, move |transaction| transaction.void_source(&void))
+        self.serve(move |transaction| transaction.void_source(&void))
     }
 
     fn rest_of_bundles(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<Vec<Receipt>>> {
-        self.serve(Scope::Read, move |transaction| {
+        self.serve(move |transaction| {
             receipts
                 .iter()
                 .map(|receipt| transaction.rest_of_bundle(receipt))
@@ -178,9 +116,7 @@ impl<S: RowStore> Store for S {
     }
 
     fn redeemer(&self, source_key: String) -> StoreFuture<'_, Option<PlayerId>> {
-        self.serve(Scope::Read, move |transaction| {
-            read_redeemer(transaction.rows(), Some(&source_key))
-        })
+        self.serve(move |transaction| read_redeemer(transaction.rows(), Some(&source_key)))
     }
 
     fn find_payments(
@@ -189,13 +125,11 @@ impl<S: RowStore> Store for S {
         after: Option<AttemptId>,
         rows_max: usize,
     ) -> StoreFuture<'_, Payments> {
-        self.serve(Scope::Read, move |transaction| {
-            queries::payments(transaction.rows(), query, after.as_ref(), rows_max)
-        })
+        self.serve(move |transaction| queries::payments(transaction.rows(), query, after.as_ref(), rows_max))
     }
 
     fn record(&self, player: PlayerId, event: RewardEventId) -> StoreFuture<'_, Option<ClaimRecord>> {
-        self.serve(Scope::Read, move |transaction| {
+        self.serve(move |transaction| {
             let rows = transaction.rows();
             find_receipt(rows, player, &event)?
                 .map(|receipt| join_record(rows, receipt))
@@ -204,37 +138,31 @@ impl<S: RowStore> Store for S {
     }
 
     fn find(&self, query: Query, after: Option<Cursor>, rows_max: usize) -> StoreFuture<'_, Records> {
-        self.serve(Scope::Read, move |transaction| {
-            queries::find(transaction.rows(), &query, after.as_ref(), rows_max)
-        })
+        self.serve(move |transaction| queries::find(transaction.rows(), &query, after.as_ref(), rows_max))
     }
 
     fn fence(&self, resource: LeaseName) -> StoreFuture<'_, Option<FenceState>> {
-        self.serve(Scope::Read, move |transaction| {
-            read_fence_state(transaction.rows(), &resource)
-        })
+        self.serve(move |transaction| read_fence_state(transaction.rows(), &resource))
     }
 
     fn reset_fence(&self, request: ResetRequest) -> StoreFuture<'_, FenceState> {
-        self.serve(Scope::Rest, move |transaction| transaction.reset_fence(&request))
+        self.serve(move |transaction| transaction.reset_fence(&request))
     }
 
     fn lease_outbox(&self, request: LeaseRequest) -> StoreFuture<'_, LeasedRows> {
-        self.serve(Scope::Rest, move |transaction| transaction.lease_outbox(&request))
+        self.serve(move |transaction| transaction.lease_outbox(&request))
     }
 
     fn settle_outbox(&self, request: SettleRequest) -> StoreFuture<'_, Vec<Settled>> {
-        self.serve(Scope::Rest, move |transaction| {
-            transaction.settle_outbox(&request)
-        })
+        self.serve(move |transaction| transaction.settle_outbox(&request))
     }
 
     fn amend_outbox(&self, request: AmendRequest) -> StoreFuture<'_, Amended> {
-        self.serve(Scope::Rest, move |transaction| transaction.amend_outbox(&request))
+        self.serve(move |transaction| transaction.amend_outbox(&request))
     }
 
     fn prune_outbox(&self, request: PruneRequest) -> StoreFuture<'_, Pruned> {
-        self.serve(Scope::Rest, move |transaction| transaction.prune_outbox(&request))
+        self.serve(move |transaction| transaction.prune_outbox(&request))
     }
 
     fn deliveries(
@@ -243,47 +171,48 @@ impl<S: RowStore> Store for S {
         after: Option<ClaimId>,
         rows_max: usize,
     ) -> StoreFuture<'_, Deliveries> {
-        self.serve(Scope::Read, move |transaction| {
-            queries::deliveries(transaction.rows(), query, after, rows_max)
-        })
+        self.serve(move |transaction| queries::deliveries(transaction.rows(), query, after, rows_max))
     }
 
     fn start_payment(&self, start: PaymentStart, at: UnixMillis) -> StoreFuture<'_, PaymentOutcome> {
-        self.serve(Scope::Rest, move |transaction| {
-            transaction.start_payment(&start, at)
-        })
+        self.serve(move |transaction| transaction.start_payment(&start, at))
     }
 
     fn report_payment(&self, report: PaymentReport, at: UnixMillis) -> StoreFuture<'_, ReportOutcome> {
-        self.serve(Scope::Rest, move |transaction| {
-            transaction.report_payment(&report, at)
-        })
+        self.serve(move |transaction| transaction.report_payment(&report, at))
     }
 
     fn payments(&self, order: OrderId) -> StoreFuture<'_, Vec<PaymentAttempt>> {
-        self.serve(Scope::Read, move |transaction| {
-            read_payments(transaction.rows(), &order)
-        })
+        self.serve(move |transaction| read_payments(transaction.rows(), &order))
     }
 
     fn standing(&self) -> StoreFuture<'_, Standing> {
-        RowStore::standing(self)
+        self.serve(|transaction| transaction.standing())
     }
 
     fn complete_upto(&self) -> StoreFuture<'_, ClaimId> {
-        RowStore::complete_upto(self)
+        self.run(1, |transaction| Ok(transaction.last_number()))
     }
 
     /// Also of an import that was not finished: whoever looks for what went wrong with it must see it.
-    fn page(&self, table: Table, after: Option<Cursor>) -> StoreFuture<'_, Page> {
-        let rows_max = self.page_rows_max();
-        self.run(Scope::Read, move |transaction| {
-            pages::page(transaction.rows(), table, after.as_ref(), rows_max)
+    fn inspect(&self) -> StoreFuture<'_, Inspection<'_>> {
+        let tables = [
+            Table::Claims,
+            Table::Ledger,
+            Table::Outbox,
+            Table::Attempts,
+            Table::Payments,
+        ];
+        Box::pin(async move {
+            Ok(Inspection {
+                upto: self.complete_upto().await?,
+                tables: tables.map(|table| Box::new((self, table)) as Box<dyn TablePages + '_>),
+            })
         })
     }
 
     fn lacking(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<(Receipt, Option<Receipt>)>> {
-        self.run(Scope::Read, move |transaction| {
+        self.run(1, move |transaction| {
             let mut lacking = Vec::new();
             for receipt in &receipts {
                 let held = match read_receipt(transaction.rows(), receipt.player(), receipt.event()) {
@@ -301,31 +230,21 @@ impl<S: RowStore> Store for S {
 
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {
         Box::pin(async {
-            self.serve(Scope::Read, |_| Ok(())).await?;
+            self.serve(|_| Ok(())).await?;
             RowStore::snapshot(self).await
         })
     }
 
     fn begin_import(&self, exported_at: UnixMillis) -> StoreFuture<'_, ImportStart> {
-        Box::pin(async move {
-            let begin = self.run(Scope::Rest, move |transaction| {
-                transaction.begin_import(exported_at)
-            });
-            let start = begin.await?;
-            // Claims that were under way by then have their rows before the first one of the import.
-            RowStore::complete_upto(self).await?;
-            Ok(start)
-        })
+        self.run(1, move |transaction| transaction.begin_import(exported_at))
     }
 
     fn restore(&self, rows: Vec<Archived>, exported_at: UnixMillis) -> StoreFuture<'_, Restored> {
-        self.run(Scope::Rest, move |transaction| {
-            transaction.restore(&rows, exported_at)
-        })
+        self.run(1, move |transaction| transaction.restore(&rows, exported_at))
     }
 
     fn finish_import(&self) -> StoreFuture<'_, ()> {
-        self.run(Scope::Rest, |transaction| {
+        self.run(1, |transaction| {
             transaction.finish_import();
             Ok(())
         })
@@ -341,5 +260,14 @@ impl<S: RowStore> Store for S {
 
     fn close(&self) -> StoreFuture<'_, ()> {
         RowStore::close(self)
+    }
+}
+
+impl<S: RowStore> TablePages for (&S, Table) {
+    fn page(&mut self, after: Option<Cursor>) -> StoreFuture<'_, Page> {
+        let (store, table) = *self;
+        store.run(1, move |transaction| {
+            pages::page(transaction.rows(), table, after.as_ref(), PAGE_ROWS_MAX)
+        })
     }
 }

@@ -71,15 +71,6 @@ pub(crate) trait Rows {
     fn has_derived_outbox(&self, _receipt: &Receipt) -> Result<bool, StorageFailure> {
         Ok(false)
     }
-
-    /// Announces that the outbox row which `key` lists is about to be read, so that a server is asked for many at once.
-    fn prefetch(&self, _key: &Key) {}
-
-    /// Whether a server has yet to send something that was read. This run is then repeated, and only serves to find out
-    /// what else is needed.
-    fn has_missed(&self) -> bool {
-        false
-    }
 }
 
 /// Where a scan of encoded keys begins.
@@ -186,16 +177,5 @@ impl Rows for Overlay<'_> {
 
     fn has_derived_outbox(&self, receipt: &Receipt) -> Result<bool, StorageFailure> {
         self.base.has_derived_outbox(receipt)
-    }
-
-    fn prefetch(&self, key: &Key) {
-        // No server has a row that this transaction made.
-        if !self.writes.contains_key(&key.encode()) {
-            self.base.prefetch(key);
-        }
-    }
-
-    fn has_missed(&self) -> bool {
-        self.base.has_missed()
     }
 }

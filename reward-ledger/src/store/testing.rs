@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, oneshot};
 
 use super::memory::MemoryRows;
-use super::row_store::{RowStore, Scope};
+use super::row_store::RowStore;
 use super::rows::{Batch, encode_writes};
 use super::transaction::Transaction;
 use super::{Health, Sealed, Snapshot, StoreFuture};
@@ -119,7 +119,7 @@ impl Sealed for SimulatedStore {}
 impl RowStore for SimulatedStore {
     fn run<T: Send + 'static>(
         &self,
-        _scope: Scope,
+        _weight: usize,
         job: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
     ) -> StoreFuture<'_, T> {
         Box::pin(async move {

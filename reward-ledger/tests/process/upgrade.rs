@@ -224,3 +224,36 @@ async fn rows_that_a_running_old_process_writes_after_the_migration_are_covered(
     is_refused_for(&service, 42, "s34:player-42:rank-4", "s34:player-42:Rank-4");
     old_rows_are_protected(&service);
 }
+
+/// Written by `migration-5/generate`.
+#[tokio::test]
+async fn a_database_at_migration_5_keeps_its_receipts_and_takes_claims_in_sql() {
+    let store = database().await;
+    let read = |name| std::fs::read_to_string(fixture("../migration-5").join(name)).unwrap();
+    execute(&store, &read("postgres.sql")).await.unwrap();
+    assert_eq!(run(&store, &["migrate"]).code, Some(0));
+    let (old, new) = (read("postgres.jsonl"), run(&store, &["export"]).stdout);
+    assert_eq!(
+        Vec::from_iter(new.lines().skip(1)),
+        Vec::from_iter(old.lines().skip(1))
+    );
+    for (player, event, expected) in [
+        ("42", "s34:player-42:Rank-1", Some("replayed 1")),
+        ("5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11", "pack", Some("replayed 3")),
+        ("43", "s34:player-43:rank-1", Some("replayed 4")),
+        ("42", "s34:player-42:rank-1", None),
+        ("42", "refunded", None),
+        ("42", "new", Some("applied 6")),
+    ] {
+        let claim = format!(
+            "SELECT outcome || ' ' || claim_id FROM ledger_claim('lock', 7, '{player}', '{event}', 'gold', 500, '{event}')"
+        );
+        let told = execute(&store, &claim).await;
+        assert_eq!(
+            told.ok().map(|rows| rows.concat()).as_deref(),
+            expected,
+            "{event}"
+        );
+    }
+    crate::done(&run(&store, &["audit"]), "5 claims");
+}

@@ -278,6 +278,34 @@ async fn applications_services_and_voids_that_race_grant_each_event_at_most_once
     assert_eq!(report.reversals + voided, PLAYERS.unsigned_abs() / 2);
 }
 
+/// A paused caller holds its own fence and player. Claims in the same group as one that waits for it go on.
+#[tokio::test]
+async fn a_paused_caller_holds_up_only_its_own_resource_and_player() {
+    let (_, ledger, paused) = opened().await;
+    let hold = format!("BEGIN; SELECT * FROM {}", call(1, 0, "a", "paused"));
+    paused.batch_execute(&hold).await.unwrap();
+    let claim = |player| {
+        let ledger = ledger.clone();
+        async move { ledger.claim(gold(1, player, "b").build().unwrap()).await.unwrap() }
+    };
+    let mut claims = JoinSet::from_iter((0..=20).map(claim));
+    for _ in 1..=20 {
+        let told = claims.join_next().await.unwrap().unwrap();
+        assert_ne!(told.receipt().unwrap().player().key(), 0);
+    }
+    let voided = ledger.void(1, &event("c"), refund()).await.unwrap();
+    assert!(matches!(voided, VoidOutcome::Voided(_)));
+    assert_eq!(ledger.audit().await.unwrap().claims, 20);
+
+    let a = event("a");
+    let (voided, ()) = tokio::join!(ledger.void(0, &a, refund()), async {
+        paused.batch_execute("COMMIT").await.unwrap();
+    });
+    assert!(matches!(voided.unwrap(), VoidOutcome::Reversed(_)));
+    assert!(claims.join_next().await.unwrap().unwrap().is_accepted());
+    is_sound(&ledger).await;
+}
+
 /// An older process inserts claims itself, and may have read the voids before one was committed.
 #[tokio::test]
 async fn an_older_process_cannot_grant_a_voided_event() {

@@ -8,6 +8,7 @@ use super::conninfo::{Conninfo, invalid};
 use super::hosts::Servers;
 use super::pooler::Pooler;
 use super::stage::PostgresStage;
+#[cfg(any(test, feature = "test-util"))]
 use crate::core::Protections;
 use crate::error::{InvalidConfig, StorageFailure};
 use crate::store::hook::Hook;
@@ -44,6 +45,7 @@ pub struct PostgresConfigBuilder {
     existing: Option<Access>,
     writers: usize,
     patience: Duration,
+    #[cfg(any(test, feature = "test-util"))]
     protections: Protections,
     hook: Hook<PostgresStage>,
 }
@@ -65,6 +67,7 @@ impl PostgresConfig {
             existing: None,
             writers: WRITERS,
             patience: PATIENCE,
+            #[cfg(any(test, feature = "test-util"))]
             protections: Protections::ALL,
             hook: Hook::none(),
         }
@@ -96,6 +99,10 @@ impl PostgresConfig {
         self.options.existing.is_none()
     }
 
+    pub(super) const fn allows_fsync_off(&self) -> bool {
+        self.options.allows_fsync_off
+    }
+
     pub(super) const fn writers(&self) -> usize {
         self.options.writers
     }
@@ -104,6 +111,7 @@ impl PostgresConfig {
         self.options.patience
     }
 
+    #[cfg(any(test, feature = "test-util"))]
     pub(super) const fn protections(&self) -> Protections {
         self.options.protections
     }
@@ -167,7 +175,7 @@ impl PostgresConfigBuilder {
         self
     }
 
-    /// Opens an existing ledger for one command that only reads. On a standby, all reads share one snapshot.
+    /// Opens an existing ledger for one command that only reads.
     #[cfg(feature = "server")]
     pub(crate) const fn read_only(mut self) -> Self {
         self.existing = Some(Access::ReadOnly);
@@ -178,8 +186,8 @@ impl PostgresConfigBuilder {
         self.existing.unwrap_or(Access::ReadWrite)
     }
 
-    /// Sets the number of connections that write claims, from 1 to 64. The default is 2. The store uses three more: for
-    /// other writes, for reads and for health checks.
+    /// Sets the number of connections that write claims, from 1 to 64. The default is 2. The store opens up to five
+    /// more: two for other writes, two for reads and one for health checks.
     ///
     /// With too few, batches wait for each other's commits. With too many, batches are small and each costs a commit.
     pub const fn writers(mut self, writers: usize) -> Self {
@@ -195,8 +203,7 @@ impl PostgresConfigBuilder {
         self
     }
 
-    /// Disables protections for a negative control. Disabling the unique key permanently drops an index, so use a
-    /// disposable database.
+    /// Disables protections for a negative control. This permanently changes the database, so use a disposable one.
     #[cfg(any(test, feature = "test-util"))]
     pub const fn protections(mut self, protections: Protections) -> Self {
         self.protections = protections;

@@ -1,11 +1,14 @@
 //! Servers that take no writes, as one does that has become a standby.
 
 use super::connection::Role::{Any, ReadWrite};
-use super::tests::{gold, is_sound};
+use super::tests::{failing, gold, is_sound, ledger};
 use super::trouble::Trouble;
-use super::{PostgresConfig, PostgresStore};
+use super::{PostgresConfig, PostgresStage, PostgresStore};
+use crate::core::ReversalOutcome;
+use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::testing::server::{PostgresServer, connect};
+use crate::types::Reason;
 
 #[tokio::test]
 async fn of_several_hosts_the_one_that_takes_writes_is_used() {
@@ -38,6 +41,21 @@ async fn a_write_that_a_standby_refuses_is_tried_over_a_new_connection() {
     let refused = session.batch_execute("CREATE TABLE later ()").await;
     let trouble = Trouble::of("write", refused.unwrap_err());
     assert!(matches!(trouble, Trouble::Lost(_)), "{trouble:?}");
+}
+
+#[tokio::test]
+async fn a_reversal_whose_connection_is_lost_around_its_commit_is_reported_as_made_once() {
+    for stage in [PostgresStage::BeforeCommit, PostgresStage::AfterCommit] {
+        let url = PostgresServer::shared().await.database().await;
+        let granted = ledger(&url).await.claim(gold(1, 42, "a").build().unwrap()).await;
+        assert!(granted.unwrap().is_accepted());
+        let config = PostgresConfig::builder(&url).on_stage(failing(stage, 1));
+        let ledger = Ledger::open(PostgresStore::open_with(config.build().unwrap()).await.unwrap());
+        let (event, reason) = (RewardEventId::parse("a").unwrap(), Reason::new("refund").unwrap());
+        let told = ledger.reverse(42, &event, reason).await.unwrap();
+        assert!(matches!(told, ReversalOutcome::Reversed(_)), "{stage}: {told:?}");
+        is_sound(&ledger).await;
+    }
 }
 
 #[test]

@@ -117,7 +117,7 @@ async fn for_update_locks_no_missing_row_and_the_upsert_does() {
 
 /// Who waits for a lock alone holds up all that want to share it later: what is read every few seconds must not.
 #[tokio::test]
-async fn how_far_the_ledger_has_come_is_told_beside_an_open_transaction_and_an_audit_waits_for_it() {
+async fn only_the_last_complete_id_waits_for_an_open_transaction() {
     let url = PostgresServer::shared().await.database().await;
     let ledger = Ledger::open(PostgresStore::open(&url).await.unwrap());
     let writer = connect(&url).await.unwrap();
@@ -128,11 +128,12 @@ async fn how_far_the_ledger_has_come_is_told_beside_an_open_transaction_and_an_a
         0,
         "it is told while the writer is still there"
     );
-    let (report, ()) = tokio::join!(ledger.audit(), async {
+    is_sound(&ledger).await;
+    let (upto, ()) = tokio::join!(ledger.store().complete_upto(), async {
         until_somebody_waits(&writer).await;
         run(&writer, "COMMIT").await;
     });
-    assert!(report.unwrap().is_clean());
+    assert_eq!(upto.unwrap().get(), 0);
 }
 
 /// A fence that is only read may be raised before the write commits.

@@ -2,18 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use tokio::sync::watch;
-
-use super::group::Purpose;
-use super::link::Link;
+use super::link::{BEGIN_READING, Link};
 use super::trouble::{Trouble, describe, failed};
-use super::{Access, OpenPostgresError, PostgresConfig, grants, statements as sql};
+use super::{Access, OpenPostgresError, PostgresConfig, grants};
 use crate::clock::monotonic_now;
-use crate::error::StorageFailure;
 use crate::store::Health;
 
 const PROBE_EVERY: Duration = Duration::from_secs(1);
@@ -30,65 +25,52 @@ const STUCK_COMMITS: &str = "SELECT FROM pg_stat_activity \
 /// Who observed a fault. A successful read must not clear a failed write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
-    Lane(Purpose),
+    Claims,
+    Writes,
+    Reads,
     Probe,
 }
 
 /// The latest cause from each source, and when it was seen.
 type Faults = BTreeMap<Source, (String, Instant)>;
 
-/// Shared by the lanes and the probe. Dropping it publishes how the store ended.
-#[derive(Debug)]
+/// Shared by the pools and the probe.
+#[derive(Debug, Default)]
 pub(super) struct Monitor {
-    health: watch::Sender<Health>,
     faults: Mutex<Faults>,
-    /// Lanes that have not ended normally.
-    running: AtomicUsize,
 }
 
 impl Monitor {
-    pub(super) const fn new(health: watch::Sender<Health>, lanes: usize) -> Self {
-        Self {
-            health,
-            faults: Mutex::new(Faults::new()),
-            running: AtomicUsize::new(lanes),
+    pub(super) fn health(&self) -> Health {
+        match self.faults().is_empty() {
+            true => Health::Serving,
+            false => Health::Stalled,
         }
-    }
-
-    pub(super) fn lane_ended(&self) {
-        self.running.fetch_sub(1, Ordering::SeqCst);
     }
 
     /// Marks the store unhealthy, and logs the cause unless it repeats a current one.
     pub(super) fn failed(&self, source: Source, error: &dyn Error) {
         let cause = describe(error);
-        self.update(|faults| {
-            if faults.values().all(|(known, _)| *known != cause) {
-                tracing::warn!(cause, "the database is unavailable");
-            }
-            faults.insert(source, (cause, monotonic_now()));
-        });
+        let mut faults = self.faults();
+        if faults.values().all(|(known, _)| *known != cause) {
+            tracing::warn!(cause, "the database is unavailable");
+        }
+        faults.insert(source, (cause, monotonic_now()));
     }
 
     pub(super) fn succeeded(&self, source: Source) {
-        self.update(|faults| {
-            let recovered = faults.remove(&source).is_some();
-            if source == Source::Probe {
-                faults.retain(|_, (_, seen)| !recovered && monotonic_now() < *seen + FAULT_EXPIRES);
-            }
-        });
+        let mut faults = self.faults();
+        let (was_healthy, recovered) = (faults.is_empty(), faults.remove(&source).is_some());
+        if source == Source::Probe {
+            faults.retain(|_, (_, seen)| !recovered && monotonic_now() < *seen + FAULT_EXPIRES);
+        }
+        if !was_healthy && faults.is_empty() {
+            tracing::info!("the database is available again");
+        }
     }
 
-    fn update(&self, change: impl FnOnce(&mut Faults)) {
-        let mut faults = self.faults.lock().unwrap_or_else(PoisonError::into_inner);
-        let was_healthy = faults.is_empty();
-        change(&mut faults);
-        if was_healthy && !faults.is_empty() {
-            self.health.send_replace(Health::Stalled);
-        } else if !was_healthy && faults.is_empty() {
-            tracing::info!("the database is available again");
-            self.health.send_replace(Health::Serving);
-        }
+    fn faults(&self) -> MutexGuard<'_, Faults> {
+        self.faults.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Probes the server until the future is dropped: periodically, and as soon as the connection closes.
@@ -111,16 +93,6 @@ impl Monitor {
     }
 }
 
-impl Drop for Monitor {
-    fn drop(&mut self) {
-        let end = match self.running.load(Ordering::SeqCst) {
-            0 => Health::Closed,
-            _ => Health::Stopped(Arc::new(StorageFailure::WriterDied)),
-        };
-        self.health.send_replace(end);
-    }
-}
-
 /// Checks, without writing, that the server would accept the store's requests.
 async fn probe(open: Option<Link>, config: &PostgresConfig, schema: &str) -> Result<Link, OpenPostgresError> {
     let action = "run a health check";
@@ -131,7 +103,7 @@ async fn probe(open: Option<Link>, config: &PostgresConfig, schema: &str) -> Res
     link.set_patience(PROBE_TIMEOUT);
     let suitable = tokio::time::timeout(PROBE_TIMEOUT, link.connection.check_role()).await;
     suitable.map_err(|_| Trouble::timed_out(action))??;
-    link.begin(sql::BEGIN_READING).await?;
+    link.begin(BEGIN_READING).await?;
     grants::check(&link, config, schema).await?;
     if config.access() == Access::ReadWrite {
         let row = link.last_row(action, SETTINGS).await?;

@@ -2,31 +2,34 @@
 //!
 //! Every setting and lock is scoped to a transaction, because a pooler may give the session to another client afterwards.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::future::Future;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Row, SimpleQueryRow, Statement};
 
 use super::connection::Connection;
-use super::group::Purpose;
+use super::decode::{Decoded, Fields};
 use super::pooler::Pooler;
 use super::trouble::{Trouble, failed};
-use super::{PostgresConfig, fetch, queues, scans, schema, statements as sql};
-use crate::core::Protections;
+use super::{PostgresConfig, schema};
 
 /// Parameters of a statement.
 pub(super) type Params<'a> = &'a [&'a (dyn ToSql + Sync)];
+
+/// READ COMMITTED, whatever the server's default: each statement sees what was committed while earlier ones waited for locks.
+pub(super) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE";
+/// One snapshot for all that is read.
+pub(super) const BEGIN_READING: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
 
 /// Rows are found by their indexes, whatever the server knows of its tables: a plan that was made while they were empty goes
 /// through the whole of them, and is kept until they are next analysed. What has to be read as a whole still is; its made-up
 /// cost must not start the compiler. A bitmap scan reads all that matches before the first row counts against a limit, and
 /// leaves dead entries for the next scan to meet again.
-const PLANNING: &str = "SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; \
+pub(super) const PLANNING: &str = "SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; \
      SET LOCAL enable_hashjoin = off; SET LOCAL enable_mergejoin = off; SET LOCAL jit = off";
-/// A snapshot blocks vacuum, so it ends when its reader has been idle for this long.
-const SNAPSHOT_TIMEOUT: &str = "SET LOCAL idle_in_transaction_session_timeout = '300s'";
 
 /// An open connection. Dropping it closes it, and the server rolls back what was not committed.
 #[derive(Debug)]
@@ -37,8 +40,7 @@ pub(super) struct Link {
     settings: String,
     pooler: Pooler,
     /// By their texts.
-    prepared: BTreeMap<&'static str, Prepared>,
-    holds_snapshot: bool,
+    prepared: Mutex<HashMap<String, Prepared>>,
 }
 
 #[derive(Debug, Clone)]
@@ -52,10 +54,11 @@ enum Prepared {
 impl Link {
     pub(super) async fn open(config: &PostgresConfig) -> Result<Self, Trouble> {
         let wait_ms = config.patience().as_millis();
-        // A commit that was not replicated is reported only by a warning.
+        // A commit that was not replicated is reported only by a warning. A plan for the actual arrays always looks
+        // cheaper than the generic one, so the server would plan every execution again.
         let mut settings = format!(
             "SET LOCAL statement_timeout = {wait_ms}; SET LOCAL idle_in_transaction_session_timeout = {wait_ms}; \
-             SET LOCAL client_min_messages = warning; {PLANNING}"
+             SET LOCAL client_min_messages = warning; SET LOCAL plan_cache_mode = force_generic_plan"
         );
         if let Some(name) = config.schema() {
             settings.push_str(&format!("; SET LOCAL search_path = {}", schema::quoted(name)));
@@ -65,30 +68,28 @@ impl Link {
             patience: config.patience(),
             settings,
             pooler: config.pooler().clone(),
-            prepared: BTreeMap::new(),
-            holds_snapshot: false,
+            prepared: Mutex::default(),
         })
     }
 
-    /// Starts a transaction with [`sql::BEGIN`] or [`sql::BEGIN_READING`].
+    /// Starts a transaction with [`BEGIN`] or [`BEGIN_READING`], in which rows are found by their indexes.
     pub(super) async fn begin(&self, begin: &str) -> Result<(), Trouble> {
-        if self.holds_snapshot {
-            return Ok(());
-        }
-        self.run("begin a transaction", &format!("{begin}; {}", self.settings))
-            .await
+        self.begin_with(begin, PLANNING).await
+    }
+
+    /// Starts a transaction, and runs `first` in the same message.
+    pub(super) async fn begin_with(&self, begin: &str, first: &str) -> Result<(), Trouble> {
+        let text = format!("{begin}; {}; {first}", self.settings);
+        self.run("begin a transaction", &text).await
     }
 
     pub(super) async fn roll_back(&self) -> Result<(), Trouble> {
-        if self.holds_snapshot {
-            return Ok(());
-        }
-        self.run("end a transaction", sql::ROLLBACK).await
+        self.run("end a transaction", "ROLLBACK").await
     }
 
     /// Commits. After any error but [`Trouble::Overtaken`], the outcome is unknown.
     pub(super) async fn commit(&self) -> Result<(), Trouble> {
-        let commit = self.connection.client.batch_execute(sql::COMMIT);
+        let commit = self.connection.client.batch_execute("COMMIT");
         match tokio::time::timeout(self.patience, commit).await {
             Ok(Ok(())) if self.connection.skipped_replication() => Err(Trouble::Lost(failed(
                 "commit",
@@ -103,27 +104,13 @@ impl Link {
     pub(super) async fn transact(
         &self,
         action: &'static str,
-        text: &'static str,
+        text: &str,
         params: Params<'_>,
     ) -> Result<Vec<Row>, Trouble> {
-        self.begin(sql::BEGIN).await?;
+        self.begin(BEGIN).await?;
         let rows = self.rows(action, text, params).await?;
         self.commit().await?;
         Ok(rows)
-    }
-
-    /// Makes all further reads share one read-only transaction.
-    pub(super) async fn hold_snapshot(&mut self) -> Result<(), Trouble> {
-        self.begin(sql::BEGIN_READING).await?;
-        // The server takes the snapshot at the first query.
-        self.run("take a snapshot", &format!("{SNAPSHOT_TIMEOUT}; SELECT"))
-            .await?;
-        self.holds_snapshot = true;
-        Ok(())
-    }
-
-    pub(super) const fn holds_snapshot(&self) -> bool {
-        self.holds_snapshot
     }
 
     /// Sets how long the client waits for each response.
@@ -131,31 +118,13 @@ impl Link {
         self.patience = patience;
     }
 
-    /// Prepares what transactions run; statements that are not prepared are planned each time.
-    pub(super) async fn prepare(&mut self, purpose: Purpose, config: &PostgresConfig) -> Result<(), Trouble> {
-        let mut texts = [fetch::PREPARED, scans::PREPARED, queues::PREPARED].concat();
-        if purpose == Purpose::Reads {
-            // Even parsing a write takes a lock that a standby may refuse.
-            texts.retain(|text| !text.starts_with("INSERT"));
-            texts.push(sql::LAST_NUMBER);
-        } else {
-            texts.extend_from_slice(sql::PREPARED);
-            texts.push(insert_claims(config.protections()));
+    /// Prepares a statement between transactions, so that [`Link::rows`] sends it when it is first polled.
+    pub(super) async fn prepare(&self, text: &str) -> Result<(), Trouble> {
+        if self.prepared().contains_key(text) {
+            return Ok(());
         }
-        if purpose == Purpose::Claims {
-            // A plan for the actual arrays always looks cheaper, so the server would plan every execution again.
-            self.settings
-                .push_str("; SET LOCAL plan_cache_mode = force_generic_plan");
-        }
-        self.begin(sql::BEGIN_READING).await?;
-        for text in texts {
-            let statement = self.parse("prepare a statement", text).await?;
-            let prepared = match self.pooler.loses_statements() {
-                true => Prepared::Unnamed(statement.params().to_vec()),
-                false => Prepared::Named(statement),
-            };
-            self.prepared.insert(text, prepared);
-        }
+        self.begin(BEGIN_READING).await?;
+        self.statement("prepare a statement", text).await?;
         self.roll_back().await
     }
 
@@ -165,17 +134,25 @@ impl Link {
             .await
     }
 
-    async fn statement(
-        &self,
-        action: &'static str,
-        text: &str,
-        params: Params<'_>,
-    ) -> Result<Prepared, Trouble> {
-        Ok(match self.prepared.get(text) {
-            Some(prepared) => prepared.clone(),
-            None if params.is_empty() => Prepared::Unnamed(Vec::new()),
-            None => Prepared::Unnamed(self.parse(action, text).await?.params().to_vec()),
-        })
+    async fn statement(&self, action: &'static str, text: &str) -> Result<Prepared, Trouble> {
+        // The columns of a cursor are not known for longer than its transaction.
+        if text.starts_with("FETCH") {
+            return Ok(Prepared::Unnamed(Vec::new()));
+        }
+        if let Some(prepared) = self.prepared().get(text) {
+            return Ok(prepared.clone());
+        }
+        let statement = self.parse(action, text).await?;
+        let prepared = match self.pooler.loses_statements() {
+            true => Prepared::Unnamed(statement.params().to_vec()),
+            false => Prepared::Named(statement),
+        };
+        self.prepared().insert(text.to_owned(), prepared.clone());
+        Ok(prepared)
+    }
+
+    fn prepared(&self) -> MutexGuard<'_, HashMap<String, Prepared>> {
+        self.prepared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn is_closed(&self) -> bool {
@@ -200,43 +177,33 @@ impl Link {
     pub(super) async fn rows(
         &self,
         action: &'static str,
-        text: &'static str,
+        text: &str,
         params: Params<'_>,
     ) -> Result<Vec<Row>, Trouble> {
         let client = &self.connection.client;
-        match self.statement(action, text, params).await? {
+        match self.statement(action, text).await? {
             Prepared::Named(statement) => {
                 self.timed(action, Box::pin(client.query(&statement, params)))
                     .await
             }
             Prepared::Unnamed(types) => {
-                self.timed(action, Box::pin(client.query_typed(text, &typed(params, types))))
+                let typed = Vec::from_iter(params.iter().copied().zip(types));
+                self.timed(action, Box::pin(client.query_typed(text, &typed)))
                     .await
             }
         }
     }
 
-    /// How many rows a statement wrote. Requires an open transaction.
-    pub(super) async fn write(
+    /// The rows of a query, each read by `read`.
+    pub(super) async fn select<T>(
         &self,
-        action: &'static str,
-        text: &'static str,
+        text: &str,
         params: Params<'_>,
-    ) -> Result<u64, Trouble> {
-        let client = &self.connection.client;
-        match self.statement(action, text, params).await? {
-            Prepared::Named(statement) => {
-                self.timed(action, Box::pin(client.execute(&statement, params)))
-                    .await
-            }
-            Prepared::Unnamed(types) => {
-                self.timed(
-                    action,
-                    Box::pin(client.execute_typed(text, &typed(params, types))),
-                )
-                .await
-            }
-        }
+        read: impl Fn(&mut Fields<'_>) -> Decoded<T>,
+    ) -> Result<Vec<T>, Trouble> {
+        let rows = self.rows("read the ledger", text, params).await?;
+        let values = rows.iter().map(|row| read(&mut Fields::of(row)));
+        Ok(values.collect::<Decoded<_>>()?)
     }
 
     /// Futures come on the heap: many of them are waited for at once, and each is some kilobytes.
@@ -249,24 +216,5 @@ impl Link {
             Ok(answered) => answered.map_err(|error| self.pooler.classify(action, error)),
             Err(_) => Err(Trouble::timed_out(action)),
         }
-    }
-}
-
-fn typed(params: Params<'_>, types: Vec<Type>) -> Vec<(&(dyn ToSql + Sync), Type)> {
-    params.iter().copied().zip(types).collect()
-}
-
-/// How claims are written.
-#[cfg(not(any(test, feature = "test-util")))]
-pub(super) const fn insert_claims(_: Protections) -> &'static str {
-    sql::INSERT_CLAIMS
-}
-
-/// How claims are written.
-#[cfg(any(test, feature = "test-util"))]
-pub(super) const fn insert_claims(protections: Protections) -> &'static str {
-    match protections.are_with(crate::core::Protection::UniqueEvent) {
-        true => sql::INSERT_CLAIMS,
-        false => sql::REPLACE_CLAIMS,
     }
 }

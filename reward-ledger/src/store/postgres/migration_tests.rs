@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
+use super::hazard_tests::until_somebody_waits;
 use super::link::Link;
 use super::migrations::{MIGRATIONS, Migration, apply};
 use super::tests::{gold, is_sound};
@@ -79,4 +80,36 @@ async fn a_migration_that_fails_leaves_the_database_as_it_was() {
     let ledger = Ledger::open(PostgresStore::open(&url).await.unwrap());
     is_sound(&ledger).await;
     assert_eq!(ledger.audit().await.unwrap().claims, 1);
+}
+
+/// The last migration is killed while it waits for a lock, halfway through its statements.
+#[tokio::test]
+async fn a_killed_migration_leaves_nothing_and_can_be_run_again() {
+    let url = PostgresServer::shared().await.database().await;
+    let config = PostgresConfig::builder(&url).build().unwrap();
+    let mut link = Link::open(&config).await.unwrap();
+    apply(&mut link, &config, &MIGRATIONS[..6]).await.unwrap();
+    let admin = connect(&url).await.unwrap();
+    admin
+        .batch_execute("BEGIN; LOCK reward_claim IN SHARE MODE")
+        .await
+        .unwrap();
+    let (killed, ()) = tokio::join!(apply(&mut link, &config, MIGRATIONS), async {
+        until_somebody_waits(&admin).await;
+        let kill = "SELECT pg_terminate_backend(pid) FROM pg_locks \
+             WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid)); COMMIT";
+        admin.batch_execute(kill).await.unwrap();
+    });
+    assert!(
+        matches!(killed, Err(OpenPostgresError::Migration { version: 7, .. })),
+        "{killed:?}"
+    );
+    let left = admin
+        .query("SELECT FROM pg_type WHERE typname = 'reward_request'", &[])
+        .await;
+    assert!(left.unwrap().is_empty());
+    let ledger = Ledger::open(PostgresStore::open(&url).await.unwrap());
+    let told = ledger.claim(gold(1, 42, "week-34").build().unwrap()).await;
+    assert!(told.unwrap().is_accepted());
+    is_sound(&ledger).await;
 }

@@ -5,10 +5,10 @@ use std::time::Duration;
 use tokio_postgres::error::SqlState;
 
 use super::decode::column;
-use super::link::Link;
+use super::link::{BEGIN, BEGIN_READING, Link};
 use super::open_error::OpenPostgresError;
 use super::trouble::{Trouble, describe, sql_state};
-use super::{PostgresConfig, schema, statements as sql};
+use super::{PostgresConfig, schema};
 
 /// A step from one shape of the tables to the next. Numbers are never used again, and what was released never changes.
 #[derive(Debug, Clone, Copy)]
@@ -72,15 +72,13 @@ pub(super) async fn apply(
     migrations: &[Migration],
 ) -> Result<(), OpenPostgresError> {
     // An up-to-date database requires neither the lock nor the privilege to create tables.
-    link.begin(sql::BEGIN_READING).await?;
+    link.begin(BEGIN_READING).await?;
     let (_, missing) = pending(link, config, migrations).await?;
     link.roll_back().await?;
     let Some(first) = missing.first() else {
         return Ok(());
     };
-    link.begin(sql::BEGIN)
-        .await
-        .map_err(|trouble| first.failed(trouble))?;
+    link.begin(BEGIN).await.map_err(|trouble| first.failed(trouble))?;
     link.run("disable the statement timeout", "SET LOCAL statement_timeout = 0")
         .await?;
     link.set_patience(Duration::MAX);

@@ -1,27 +1,23 @@
 //! The shared store: PostgreSQL, for any number of processes at once.
 //!
 //! ```text
-//! Ledger clones ──claims, by resource──────────────▶ lanes (a mailbox is one group, one transaction) ──▶ server
-//!        ├────────outbox, payments, corrections────▶ a lane of their own ───────────────────────────▶ server
-//!        ├────────reads, pages─────────────────────▶ the lane that reads ───────────────────────────▶ server
-//!        └────────an export────────────────────────▶ one transaction, over a connection of its own ─▶ server
+//! Ledger clones ──claims, by resource──────────────▶ batchers (a group is one call of reward_claim_many) ──▶ server
+//!        ├────────outbox, payments, corrections────▶ the pool that writes ────────────────────────────────▶ server
+//!        ├────────reads────────────────────────────▶ the pool that reads ─────────────────────────────────▶ server
+//!        └────────an audit or an export────────────▶ one snapshot, over a connection of its own ──────────▶ server
 //! ```
-//! Each lane is a task with a connection of its own. A group runs over rows that were not read yet, what it missed is read
-//! and locked, and it runs again until it misses nothing; so the transaction is the one that every store runs. The server orders
-//! processes: a fence is locked from the first look at it to the commit; what two sessions write under different fences
-//! meets at a unique key, whereupon the later one decides anew; whatever changes rows that are there already is done by one
-//! session at a time. So no process has to know of any other.
-//!
-//! A statement waits for the answer to the one before it only where it needs it. New claims take four round trips, however
-//! many they are: beginning and reads, numbers, writes, commit.
+//! Claims are decided in SQL, so that applications can make them in their own transactions. Every other write locks what it
+//! depends on, lets [`crate::core`] decide, and writes. The server orders processes: a fence is locked until the commit, and
+//! what two sessions write under different fences meets at a unique key, whereupon the later one decides again.
 
 #[cfg(test)]
 mod application_tests;
+mod audit;
 #[cfg(test)]
 mod audit_tests;
+mod batcher;
 mod certificates;
-mod changes;
-mod columns;
+mod claims;
 mod config;
 mod connection;
 mod conninfo;
@@ -29,35 +25,41 @@ mod conninfo;
 mod crash_tests;
 mod decode;
 #[cfg(test)]
+#[cfg(feature = "sled")]
+mod differential_tests;
+mod export;
+#[cfg(test)]
 mod failover_tests;
-mod fetch;
+mod fences;
 mod grants;
-mod group;
 #[cfg(test)]
 mod hazard_tests;
 mod health;
 mod hosts;
-mod lane;
+mod import;
 mod link;
-mod mailbox;
+mod lookup;
 #[cfg(test)]
 mod migration_tests;
 mod migrations;
 mod open_error;
+mod operations;
+mod outbox;
 mod payments;
+mod pool;
 mod pooler;
 mod preflight;
-mod pruned;
-mod purchases;
 #[cfg(test)]
 mod queue_tests;
-mod queues;
-mod rows;
-mod scans;
+mod reversals;
+mod scan;
 mod schema;
-mod snapshot;
+#[cfg(test)]
+#[cfg(feature = "sled")]
+mod spelling_tests;
 mod stage;
-mod statements;
+#[cfg(any(test, feature = "test-util"))]
+mod testing;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -66,11 +68,11 @@ mod tls_tests;
 mod trouble;
 
 use std::future::Future;
-use std::pin::Pin;
-use std::sync::Arc;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use lease_core::FenceToken;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
 pub use config::{PostgresConfig, PostgresConfigBuilder};
@@ -78,24 +80,19 @@ pub use open_error::OpenPostgresError;
 #[cfg(any(test, feature = "test-util"))]
 pub use stage::PostgresStage;
 
-use super::row_store::{RowStore, Scope};
-use super::transaction::Transaction;
-use super::{Health, Sealed, Snapshot, Standing, StoreFuture};
-use crate::error::StorageFailure;
-use crate::limits::DATABASE_PAGE_ROWS_MAX;
-use crate::types::{ClaimId, Partition, PlayerId, UnixMillis};
-use group::{Purpose, Wait};
-use health::Monitor;
-use lane::Lane;
-use mailbox::{Lanes, MAILBOX_DEPTH, Mailboxes};
-use snapshot::PostgresSnapshot;
+use super::{BatchRequest, StoreFuture};
+use crate::core::ClaimOutcome;
+use crate::error::{Certainty, StorageFailure, StoreError};
+use batcher::{Batch, Job, MAILBOX_DEPTH};
+use health::{Monitor, Source};
+use pool::{Mode, Pool, Work};
 
-/// The advisory lock between transactions that draw numbers of claims (shared) and an audit that asks for the last one (alone).
+/// The advisory lock that every writer shares. A migration and the start of an import take it exclusively.
 const READERS_LOCK: i64 = 0x7265_7761_7264_0001;
-/// The advisory lock of whoever changes rows that are there already.
+/// The advisory lock of all writes but claims. Corrections, and processes of older versions, take it exclusively.
 const WRITERS_LOCK: i64 = 0x7265_7761_7264_0004;
-/// The advisory lock for as long as numbers are drawn.
-const DRAWING_LOCK: i64 = 0x7265_7761_7264_0002;
+/// Connections of each pool: while one waits for a lock or a commit, the other goes on.
+const POOL_SIZE: usize = 2;
 
 /// What a store needs from its server and its role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,12 +106,16 @@ enum Access {
 /// Its tasks run on the Tokio runtime that opened it, which must have the time and I/O drivers enabled.
 #[derive(Debug)]
 pub struct PostgresStore {
-    lanes: Lanes,
-    /// For connections beside those of the lanes.
-    config: Arc<PostgresConfig>,
-    /// Held by the export that is under way.
+    /// Of the batchers. Empty once the store is closed.
+    mailboxes: Mutex<Vec<mpsc::Sender<Job>>>,
+    writes: Arc<Pool>,
+    reads: Arc<Pool>,
+    /// Held by the export that is in progress.
     export: Arc<Semaphore>,
-    /// Ends the lanes with the store.
+    monitor: Arc<Monitor>,
+    /// Becomes true after a clean close. Its sender is dropped when the store's tasks end.
+    closed: watch::Receiver<bool>,
+    runtime: Handle,
     _tasks: JoinSet<()>,
 }
 
@@ -144,141 +145,102 @@ impl PostgresStore {
         let mut link = link::Link::open(&config).await?;
         let schema = Box::pin(preflight::run(&mut link, &config)).await?;
         #[cfg(any(test, feature = "test-util"))]
-        drop_keys(&link, &config).await?;
+        testing::disable_protections(&link, &config).await?;
 
-        let (health, watched) = watch::channel(Health::Serving);
-        let monitor = Arc::new(Monitor::new(health, config.writers() + 2));
-        let lane = |purpose| -> Result<_, OpenPostgresError> {
-            let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
-            let lane = Lane::new(Arc::clone(&config), purpose, lane_name()?, Arc::clone(&monitor));
-            Ok((mailbox, Box::pin(lane.run(inbox))))
-        };
-        let (claims, writers): (_, Vec<_>) = (0..config.writers())
-            .map(|_| lane(Purpose::Claims))
-            .collect::<Result<_, _>>()?;
-        let ((rest, writer), (reads, reader)) = (lane(Purpose::Rest)?, lane(Purpose::Reads)?);
-        let mut tasks: JoinSet<()> = writers.into_iter().chain([writer]).collect();
-        let probed = Arc::clone(&config);
-        // The health probe ends with the lanes.
+        let monitor = Arc::new(Monitor::default());
+        let pool = |source, size| Arc::new(Pool::new(&config, &monitor, source, size));
+        let claims = pool(Source::Claims, config.writers());
+        let (writes, reads) = (pool(Source::Writes, POOL_SIZE), pool(Source::Reads, POOL_SIZE));
+        let (mut mailboxes, mut batchers) = (Vec::new(), JoinSet::new());
+        for _ in 0..config.writers() {
+            let (sender, mailbox) = mpsc::channel(MAILBOX_DEPTH);
+            mailboxes.push(sender);
+            batchers.spawn(batcher::run(mailbox, Arc::clone(&claims), Arc::clone(&writes)));
+        }
+        let ((close, closed), mut tasks) = (watch::channel(false), JoinSet::new());
+        let (pools, probe) = (
+            [claims, Arc::clone(&writes), Arc::clone(&reads)],
+            Arc::clone(&monitor),
+        );
         tasks.spawn(async move {
+            // A batcher that panics ends this task too.
             tokio::select! {
-                () = reader => {}
-                () = monitor.watch(link, &probed, &schema) => {}
+                _ = batchers.join_all() => {}
+                () = Box::pin(probe.watch(link, &config, &schema)) => {}
             }
+            for pool in pools {
+                pool.close().await;
+            }
+            close.send_replace(true);
         });
-        let mailboxes = Mailboxes { claims, rest, reads };
         Ok(Self {
-            lanes: Lanes::new(mailboxes, watched),
-            config,
+            mailboxes: Mutex::new(mailboxes),
+            writes,
+            reads,
             export: Arc::new(Semaphore::new(1)),
+            monitor,
+            closed,
+            runtime: Handle::current(),
             _tasks: tasks,
         })
     }
-}
 
-/// A name that no other lane has: 128 random bits as a UUID.
-fn lane_name() -> Result<String, OpenPostgresError> {
-    let mut bits = [0_u8; 16];
-    getrandom::fill(&mut bits).map_err(|_| OpenPostgresError::NoRandomness)?;
-    Ok(format!("{:032x}", u128::from_be_bytes(bits)))
-}
-
-/// A negative control without unique keys has none in the database either.
-#[cfg(any(test, feature = "test-util"))]
-async fn drop_keys(link: &link::Link, config: &PostgresConfig) -> Result<(), trouble::Trouble> {
-    if config
-        .protections()
-        .are_with(crate::core::Protection::UniqueEvent)
-    {
-        return Ok(());
+    /// Claims of one resource always go to the same batcher, so that a process does not wait for its own locks.
+    async fn send(&self, request: BatchRequest, batch: Batch) -> Result<Vec<ClaimOutcome>, StoreError> {
+        let key = request.claims.first().map(|claim| match claim.resource() {
+            Some(resource) => resource.as_bytes(),
+            None => claim.event().canonical().as_bytes(),
+        });
+        let hash = usize::try_from(BuildHasherDefault::<DefaultHasher>::new().hash_one(key) >> 32);
+        let index = hash.unwrap_or(0) % self.reads.config.writers();
+        let mailbox = self.mailboxes().get(index).cloned().ok_or(StoreError::Closed)?;
+        let (reply, answer) = oneshot::channel();
+        let sent = mailbox
+            .send(Job {
+                request,
+                batch,
+                reply,
+            })
+            .await;
+        drop(mailbox);
+        sent.map_err(|_| died(Certainty::NotApplied))?;
+        answer.await.map_err(|_| died(Certainty::Unknown))?
     }
-    link.transact(
-        "drop the unique keys",
-        "DROP INDEX IF EXISTS reward_ledger_once",
-        &[],
-    )
-    .await
-    .map(drop)
-}
 
-impl Sealed for PostgresStore {}
+    fn mailboxes(&self) -> MutexGuard<'_, Vec<mpsc::Sender<Job>>> {
+        self.mailboxes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 
-impl RowStore for PostgresStore {
-    fn run<T: Send + 'static>(
+    fn run<R: Send + Sync + 'static, T: Send + 'static>(
         &self,
-        scope: Scope,
-        job: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
+        mode: Mode,
+        request: R,
+        work: Work<R, T>,
     ) -> StoreFuture<'_, T> {
-        Box::pin(self.lanes.ask(scope, job))
+        let pool = Arc::clone(match mode {
+            Mode::Read | Mode::Inspect => &self.reads,
+            Mode::Write | Mode::Exclusive | Mode::Import => &self.writes,
+        });
+        Box::pin(self.spawn(async move { pool.run(mode, &request, work).await }))
     }
 
-    fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {
-        Box::pin(async {
-            let snapshot = PostgresSnapshot::begin(&self.config, &self.export).await?;
-            Ok(Box::new(snapshot) as Box<dyn Snapshot>)
-        })
-    }
-
-    fn is_read_only(&self) -> bool {
-        self.config.access() == Access::ReadOnly
-    }
-
-    fn standing(&self) -> StoreFuture<'_, Standing> {
-        Box::pin(self.lanes.standing(Wait::ForNobody))
-    }
-
-    fn complete_upto(&self) -> StoreFuture<'_, ClaimId> {
-        Box::pin(async {
-            let standing = self.lanes.standing(Wait::ForWriters).await?;
-            Ok(standing.last)
-        })
-    }
-
-    fn page_rows_max(&self) -> usize {
-        DATABASE_PAGE_ROWS_MAX
-    }
-
-    fn health(&self) -> Health {
-        self.lanes.health()
-    }
-
-    fn ended(&self) -> Pin<Box<dyn Future<Output = Health> + Send + '_>> {
-        Box::pin(self.lanes.ended())
-    }
-
-    fn close(&self) -> StoreFuture<'_, ()> {
-        Box::pin(self.lanes.close())
+    /// Runs `work` on the store's runtime, until the caller drops the future.
+    async fn spawn<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = Result<T, StoreError>> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        if self.mailboxes().is_empty() {
+            return Err(StoreError::Closed);
+        }
+        let mut task = JoinSet::new();
+        task.spawn_on(work, &self.runtime);
+        let done = task.join_next().await.and_then(Result::ok);
+        done.ok_or_else(|| died(Certainty::Unknown))?
     }
 }
 
-/// A player's partition in a column.
-fn part_of(player: PlayerId) -> i16 {
-    i16::try_from(Partition::of(player).get()).unwrap_or(i16::MAX)
-}
-
-/// A time in a column; later ones than a column holds become its last.
-fn millis(at: UnixMillis) -> i64 {
-    /// Year 200,000: the dates of PostgreSQL end at year 294,276.
-    const LAST: i64 = 6_249_223_180_800_000;
-    i64::try_from(at.get()).unwrap_or(LAST).min(LAST)
-}
-
-/// A token or number of ours in a column: none is above 2^63 - 1.
-fn signed(number: u64) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
-}
-
-/// A claim id in a column.
-fn id_column(id: ClaimId) -> i64 {
-    signed(id.get())
-}
-
-/// A token in a column, where 0 stands for none.
-fn token_column(token: Option<FenceToken>) -> i64 {
-    token.map_or(0, |token| signed(token.get()))
-}
-
-/// A token or number of ours out of a column.
-fn number(record: &'static str, value: i64) -> Result<u64, StorageFailure> {
-    u64::try_from(value).map_err(|error| decode::corrupt(record, value, error))
+/// A task ended without an answer: its runtime was shut down, or it panicked.
+fn died(certainty: Certainty) -> StoreError {
+    let failure = Arc::new(StorageFailure::WriterDied);
+    StoreError::Stopped { certainty, failure }
 }

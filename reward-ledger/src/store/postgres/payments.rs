@@ -1,229 +1,235 @@
-//! The table of payment attempts: reading rows, and writing them as columns.
+//! Payment attempts. A transaction locks its order and then its fence, and [`payment`] decides.
 
-use tokio_postgres::Row as SqlRow;
+use lease_core::{Fence, FenceToken, LeaseName};
 
-use super::columns::{Columns, clamped};
-use super::decode::{attempt_id, column, corrupt};
-use super::link::Link;
-use super::rows::LoadedRows;
-use super::trouble::Trouble;
-use super::{WRITERS_LOCK, number, signed, statements as sql};
-use crate::error::StorageFailure;
+use super::decode::{Decoded, Fields, INCONSISTENT, columns, corrupt, millis, signed, token_column};
+use super::link::{BEGIN, Link, Params};
+use super::trouble::{Trouble, failed};
+use super::{WRITERS_LOCK, fences};
+use crate::core::payment::{self, PaymentDecision, PaymentView};
+use crate::core::{PaymentOutcome, PaymentReport, PaymentWitness, ReportOutcome};
 use crate::store::payment_records::{ContradictionRow, FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
-use crate::store::schema::{Key, Row};
-use crate::types::{AttemptId, OrderId};
+use crate::store::{PaymentQuery, Payments};
+use crate::types::{
+    AttemptId, Finding, FoundBy, OrderId, PaymentAttempt, PaymentStart, PaymentStatus, UnixMillis,
+};
 
-macro_rules! select {
-    ($rest:literal) => {
-        concat!(
-            "SELECT attempt_id, order_id, status, resource, fencing_token, currency, amount, started_at_ms, \
-               found_at_ms, found_by_token, found_by_reason, note, \
-               contradicted_at_ms, contradicted_by_token, contradicted_by_reason, contradiction_note, \
-               settled_at_ms, settled_reason FROM payment_attempt ",
-            $rest
-        )
-    };
-}
-
-pub(super) const BY_ID: &str = select!("WHERE attempt_id = ANY($1::text[])");
-pub(super) const PAGE: &str = select!("WHERE attempt_id > $1 ORDER BY attempt_id LIMIT $2");
-pub(super) const UNRESOLVED: &str =
-    select!("WHERE status IN ('READY', 'unknown') AND attempt_id > $1 ORDER BY attempt_id LIMIT $2");
-/// Includes every row without a key, which the caller must filter.
-pub(super) const BY_ORDER: &str = concat!(
-    select!("WHERE order_key = $1 UNION ALL "),
-    select!("WHERE order_key IS NULL")
-);
-
+pub(super) const COLUMNS: &str = "attempt_id, status, found_at_ms, found_by_token, found_by_reason, note, \
+     contradicted_at_ms, contradicted_by_token, contradicted_by_reason, contradiction_note, settled_at_ms, settled_reason, \
+     order_id, p.resource, fencing_token, currency, amount, started_at_ms";
+const LOCK_ORDER: &str = "SELECT FROM pg_advisory_xact_lock(x'72657764'::int, hashtext($1))";
 const UNKEYED: &str = "SELECT attempt_id, order_id FROM payment_attempt WHERE order_key IS NULL LIMIT 2000";
 const SET_KEYS: &str = "UPDATE payment_attempt p SET order_key = n.order_key \
-     FROM unnest($1::text[], $2::text[]) AS n (attempt_id, order_key) WHERE p.attempt_id = n.attempt_id";
+     FROM unnest($1::text[], $2::text[]) AS n (attempt_id, order_key) WHERE p.attempt_id = n.attempt_id RETURNING true";
+
+pub(super) async fn start(
+    link: &Link,
+    (start, at): &(PaymentStart, UnixMillis),
+) -> Result<PaymentOutcome, Trouble> {
+    let seen = lock(link, &start.order, &start.fence).await?;
+    let attempts = of_order(link, &start.order).await?;
+    let view = PaymentView::of(by_id(link, &start.attempt).await?, attempts, seen);
+    write(link, &start.fence.resource, payment::start(&view, start, *at)).await
+}
+
+pub(super) async fn report(
+    link: &Link,
+    (report, at): &(PaymentReport, UnixMillis),
+) -> Result<ReportOutcome, Trouble> {
+    let Some(PaymentAttempt { order, fence, .. }) = by_id(link, &report.attempt).await? else {
+        return Ok(payment::report(None, None, None, report, *at).outcome);
+    };
+    let seen = lock(link, &order, &fence).await?;
+    let seen = seen.filter(|_| matches!(report.witness, PaymentWitness::Worker(_)));
+    let attempts = of_order(link, &order).await?;
+    let same = attempts.iter().find(|it| it.attempt == report.attempt);
+    let active = attempts.iter().find(|it| it.is_active());
+    let active = active.filter(|_| same.is_some_and(PaymentAttempt::is_contradicted));
+    write(
+        link,
+        &fence.resource,
+        payment::report(same, active, seen, report, *at),
+    )
+    .await
+}
+
+/// Returns the highest token of the fence's resource.
+async fn lock(link: &Link, order: &OrderId, fence: &Fence) -> Result<Option<FenceToken>, Trouble> {
+    link.rows("lock an order", LOCK_ORDER, &[&order.canonical()])
+        .await?;
+    fences::raise(link, &fence.resource, None).await
+}
+
+async fn write<O>(link: &Link, resource: &LeaseName, decision: PaymentDecision<O>) -> Result<O, Trouble> {
+    if decision.raise.is_some() {
+        fences::raise(link, resource, decision.raise).await?;
+    }
+    put(link, decision.write.as_slice()).await?;
+    Ok(decision.outcome)
+}
+
+/// The attempts that `rest`, which follows `WHERE`, selects.
+pub(super) async fn select(
+    link: &Link,
+    rest: &str,
+    params: Params<'_>,
+) -> Result<Vec<PaymentAttempt>, Trouble> {
+    let text = format!("SELECT {COLUMNS} FROM payment_attempt p WHERE {rest}");
+    link.select(&text, params, read).await
+}
+
+async fn by_id(link: &Link, attempt: &AttemptId) -> Result<Option<PaymentAttempt>, Trouble> {
+    Ok(select(link, "attempt_id = $1", &[&attempt.as_str()]).await?.pop())
+}
+
+/// Oldest first. Rows that 0.1.0 has written since a store last opened have no key, so they are all read.
+pub(super) async fn of_order(link: &Link, order: &OrderId) -> Result<Vec<PaymentAttempt>, Trouble> {
+    let rest =
+        format!("order_key = $1 UNION ALL SELECT {COLUMNS} FROM payment_attempt p WHERE order_key IS NULL");
+    let key = order.canonical();
+    let mut attempts = select(link, &rest, &[&key]).await?;
+    attempts.retain(|it| it.order.canonical() == key);
+    attempts.sort_by_key(|it| (it.started_at, it.attempt.clone()));
+    Ok(attempts)
+}
+
+pub(super) async fn find(
+    link: &Link,
+    (query, after, rows_max): &(PaymentQuery, Option<AttemptId>, usize),
+) -> Result<Payments, Trouble> {
+    let unresolved = match query {
+        PaymentQuery::Ready | PaymentQuery::Unknown => "status IN ('READY', 'unknown') AND",
+        PaymentQuery::All | PaymentQuery::Approved | PaymentQuery::Failed => "",
+    };
+    let rest = format!("{unresolved} attempt_id > $1 ORDER BY attempt_id LIMIT $2");
+    let after = after.as_ref().map_or("", AttemptId::as_str);
+    Ok(query.page(
+        select(link, &rest, &[&after, &signed(*rows_max)]).await?,
+        *rows_max,
+    ))
+}
 
 /// Stores the canonical order id in rows written by 0.1.0. Lookups are correct without it, but read all such rows.
 pub(super) async fn fill_order_keys(link: &Link) -> Result<(), Trouble> {
     let action = "index order ids";
     loop {
-        link.begin(sql::BEGIN).await?;
-        let (mut attempts, mut orders) = (Vec::<String>::new(), Vec::new());
-        for row in link.rows(action, UNKEYED, &[]).await? {
-            attempts.push(column(&row, 0)?);
-            orders.push(OrderId::canonical_of(column(&row, 1)?));
-        }
-        if attempts.is_empty() {
+        link.begin(BEGIN).await?;
+        let read = |row: &mut Fields<'_>| Ok((row.get::<String>()?, OrderId::canonical_of(row.get()?)));
+        let keys = link.select(UNKEYED, &[], read).await?;
+        if keys.is_empty() {
             return link.roll_back().await;
         }
-        link.rows(action, sql::ENTER_ALONE, &[&WRITERS_LOCK]).await?;
-        let filled = link.write(action, SET_KEYS, &[&attempts, &orders]).await?;
+        link.run(action, &format!("SELECT pg_advisory_xact_lock({WRITERS_LOCK})"))
+            .await?;
+        let params = columns!(keys, |it| [&it.0, &it.1]);
+        let filled = link.rows(action, SET_KEYS, &params).await?;
         link.commit().await?;
         // Row-level security can hide the rows from an update.
-        if filled == 0 {
+        if filled.is_empty() {
             return Ok(());
         }
     }
 }
 
-/// A payment attempt, as every statement reads it; answers with its key.
-pub(super) fn put_payment(rows: &mut LoadedRows, row: &SqlRow) -> Result<Key, StorageFailure> {
-    let attempt = attempt_id(column(row, 0)?)?;
-    let record = payment_row(row, attempt.as_str());
-    rows.put_checked(
-        Key::Payment(attempt.clone()),
-        record.map(|record| Row::Payment(attempt, record.into())),
-    )
-}
-
-fn payment_row(row: &SqlRow, text: &str) -> Result<PaymentRow, StorageFailure> {
-    let status: &str = column(row, 2)?;
-    let status = match (status, finding(row, 8, text)?) {
+/// Reads [`COLUMNS`].
+pub(super) fn read(row: &mut Fields<'_>) -> Decoded<PaymentAttempt> {
+    let id: &str = row.get()?;
+    let status = match (row.get()?, finding(row, id)?) {
         ("READY", None) => PaymentStatusRow::Ready,
         ("unknown", Some(finding)) => PaymentStatusRow::Unknown(finding),
         ("approved", Some(finding)) => PaymentStatusRow::Approved(finding),
         ("failed", Some(finding)) => PaymentStatusRow::Failed(finding),
-        _ => {
-            return Err(corrupt("payment attempt", text, "its columns are inconsistent"));
-        }
+        _ => return Err(corrupt("payment attempt", id, INCONSISTENT)),
     };
-    let settled = match column::<Option<i64>>(row, 16)? {
-        Some(at) => Some((number("payment attempt", at)?, column(row, 17)?)),
-        None => None,
-    };
-    Ok(PaymentRow {
-        order: column(row, 1)?,
-        resource: column(row, 3)?,
-        token: number("payment attempt", column(row, 4)?)?,
-        currency: column(row, 5)?,
-        amount: column(row, 6)?,
-        started_at_ms: number("payment attempt", column(row, 7)?)?,
+    let (report, settled) = (finding(row, id)?, row.number()?.zip(row.get()?));
+    let payment = PaymentRow {
+        order: row.get()?,
+        resource: row.get()?,
+        token: row.count()?,
+        currency: row.get()?,
+        amount: row.get()?,
+        started_at_ms: row.count()?,
         status,
-        contradiction: finding(row, 12, text)?.map(|report| ContradictionRow { report, settled }),
-    })
-}
-
-/// Time, token, reason and note, from column `first` on.
-fn finding(row: &SqlRow, first: usize, attempt: &str) -> Result<Option<FindingRow>, StorageFailure> {
-    let Some(at) = column::<Option<i64>>(row, first)? else {
-        return Ok(None);
+        contradiction: report.map(|report| ContradictionRow { report, settled }),
     };
-    let by = match (
-        column::<Option<i64>>(row, first + 1)?,
-        column::<Option<String>>(row, first + 2)?,
-    ) {
-        (Some(token), None) => FoundByRow::Worker {
-            token: number("payment attempt", token)?,
-        },
-        (None, Some(reason)) => FoundByRow::Person { reason },
-        (Some(_), Some(_)) | (None, None) => {
-            return Err(corrupt(
-                "payment attempt",
-                attempt,
-                "a report needs exactly one of a token and a reason",
-            ));
-        }
+    let attempt = AttemptId::new(id)
+        .map_err(Into::into)
+        .and_then(|id| payment.attempt(id));
+    attempt.map_err(|error| corrupt("payment attempt", id, error))
+}
+
+/// Time, token, reason and note.
+fn finding(row: &mut Fields<'_>, attempt: &str) -> Decoded<Option<FindingRow>> {
+    let (at_ms, by, note) = match (row.number()?, row.number()?, row.get()?, row.get()?) {
+        (None, ..) => return Ok(None),
+        (Some(at), Some(token), None, Some(note)) => (at, FoundByRow::Worker { token }, note),
+        (Some(at), None, Some(reason), Some(note)) => (at, FoundByRow::Person { reason }, note),
+        _ => return Err(corrupt("payment attempt", attempt, INCONSISTENT)),
     };
-    Ok(Some(FindingRow {
-        at_ms: number("payment attempt", at)?,
-        by,
-        note: column(row, first + 3)?,
-    }))
+    Ok(Some(FindingRow { at_ms, by, note }))
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Payments {
-    attempt: Vec<String>,
-    order: Vec<String>,
-    status: Vec<&'static str>,
-    resource: Vec<Vec<u8>>,
-    token: Vec<i64>,
-    currency: Vec<String>,
-    amount: Vec<i64>,
-    started_at_ms: Vec<i64>,
-    active_key: Vec<Option<&'static str>>,
-    found: Findings,
-    order_key: Vec<String>,
-    contradicted: Findings,
-    settled_at_ms: Vec<Option<i64>>,
-    settled_reason: Vec<Option<String>>,
+/// The inverse of [`finding`].
+fn columns_of(finding: Option<&Finding>) -> (Option<i64>, Option<i64>, Option<&str>, Option<&str>) {
+    let (token, reason) = match finding.map(|it| &it.by) {
+        Some(FoundBy::Worker(token)) => (Some(token_column(*token)), None),
+        Some(FoundBy::Person(reason)) => (None, Some(reason.as_str())),
+        None => (None, None),
+    };
+    (
+        finding.map(|it| millis(it.at)),
+        token,
+        reason,
+        finding.map(|it| it.note.as_str()),
+    )
 }
 
-impl Payments {
-    pub(super) fn columns(&self) -> Columns<'_, 20> {
-        Columns {
-            rows: self.attempt.len(),
-            params: [
-                &self.attempt,
-                &self.order,
-                &self.status,
-                &self.resource,
-                &self.token,
-                &self.currency,
-                &self.amount,
-                &self.started_at_ms,
-                &self.active_key,
-                &self.found.at_ms,
-                &self.found.by_token,
-                &self.found.by_reason,
-                &self.found.note,
-                &self.order_key,
-                &self.contradicted.at_ms,
-                &self.contradicted.by_token,
-                &self.contradicted.by_reason,
-                &self.contradicted.note,
-                &self.settled_at_ms,
-                &self.settled_reason,
-            ],
-        }
-    }
-
-    pub(super) fn push(&mut self, attempt: &AttemptId, row: PaymentRow) -> Result<(), StorageFailure> {
-        let is_active = row
-            .attempt(attempt.clone())
-            .map_err(|error| corrupt("payment attempt", attempt, error))?
-            .is_active();
-        let (status, finding) = match row.status {
-            PaymentStatusRow::Ready => ("READY", None),
-            PaymentStatusRow::Unknown(finding) => ("unknown", Some(finding)),
-            PaymentStatusRow::Approved(finding) => ("approved", Some(finding)),
-            PaymentStatusRow::Failed(finding) => ("failed", Some(finding)),
+pub(super) async fn put(link: &Link, attempts: &[PaymentAttempt]) -> Result<(), Trouble> {
+    let rows = Vec::from_iter(attempts.iter().map(|it| {
+        let (status, found) = match &it.status {
+            PaymentStatus::Ready => ("READY", None),
+            PaymentStatus::Unknown(found) | PaymentStatus::Approved(found) | PaymentStatus::Failed(found) => {
+                (it.status.name(), Some(found))
+            }
         };
-        let (report, settled) = row.contradiction.map(|row| (row.report, row.settled)).unzip();
-        let (settled_at_ms, settled_reason) = settled.flatten().unzip();
-        self.attempt.push(attempt.as_str().to_owned());
-        self.order_key.push(OrderId::canonical_of(&row.order));
-        self.order.push(row.order);
-        self.status.push(status);
-        self.resource.push(row.resource);
-        self.token.push(signed(row.token));
-        self.currency.push(row.currency);
-        self.amount.push(row.amount);
-        self.started_at_ms.push(clamped(row.started_at_ms));
-        self.active_key.push(is_active.then_some("active"));
-        self.found.push(finding);
-        self.contradicted.push(report);
-        self.settled_at_ms.push(settled_at_ms.map(clamped));
-        self.settled_reason.push(settled_reason);
-        Ok(())
-    }
-}
-
-#[derive(Debug, Default)]
-struct Findings {
-    at_ms: Vec<Option<i64>>,
-    by_token: Vec<Option<i64>>,
-    by_reason: Vec<Option<String>>,
-    note: Vec<Option<String>>,
-}
-
-impl Findings {
-    fn push(&mut self, finding: Option<FindingRow>) {
-        let (token, reason) = match finding.as_ref().map(|finding| &finding.by) {
-            Some(FoundByRow::Worker { token }) => (Some(signed(*token)), None),
-            Some(FoundByRow::Person { reason }) => (None, Some(reason.clone())),
-            None => (None, None),
-        };
-        self.at_ms
-            .push(finding.as_ref().map(|finding| clamped(finding.at_ms)));
-        self.by_token.push(token);
-        self.by_reason.push(reason);
-        self.note.push(finding.map(|finding| finding.note));
+        let contradiction = it.contradiction.as_deref();
+        let settled = contradiction.and_then(|it| it.settled.as_ref());
+        (
+            status,
+            columns_of(found),
+            columns_of(contradiction.map(|it| &it.report)),
+            settled,
+        )
+    }));
+    let started = columns!(attempts, |it| [
+        it.attempt.as_str(),
+        it.order.as_str(),
+        it.order.canonical(),
+        it.fence.resource.as_bytes(),
+        token_column(it.fence.token),
+        it.currency.as_str(),
+        it.amount.get(),
+        millis(it.started_at),
+    ]);
+    let status = columns!(rows, |it| [it.0, (it.0 != "failed").then_some("active")]);
+    let found = columns!(rows, |(_, it, ..)| [it.0, it.1, it.2, it.3]);
+    let contradicted = columns!(rows, |(.., it, _)| [it.0, it.1, it.2, it.3]);
+    let settled = columns!(rows, |(.., it)| [
+        it.map(|it| millis(it.0)),
+        it.map(|it| it.1.as_str())
+    ]);
+    let params = [started.as_slice(), &status, &found, &contradicted, &settled].concat();
+    let action = "write payments";
+    match link
+        .rows(action, include_str!("sql/put_payments.sql"), &params)
+        .await?
+        .len()
+        == attempts.len()
+    {
+        true => Ok(()),
+        false => Err(Trouble::Overtaken(failed(
+            action,
+            "another order took the attempt id meanwhile",
+        ))),
     }
 }

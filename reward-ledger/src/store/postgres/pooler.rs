@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio_postgres::error::SqlState;
 
-use super::link::Link;
+use super::PostgresConfig;
+use super::link::{BEGIN_READING, Link};
 use super::trouble::{Trouble, failed};
-use super::{PostgresConfig, statements as sql};
 
 const ACTION: &str = "detect a connection pooler";
 const SESSION: &str = "SELECT pg_backend_pid() || ' ' || pg_postmaster_start_time()";
@@ -32,7 +32,7 @@ impl Pooler {
         if session(link).await? == first && session(&other).await? != first && session(link).await? == first {
             return Ok(());
         }
-        link.begin(sql::BEGIN_READING).await?;
+        link.begin(BEGIN_READING).await?;
         let statement = link.parse(ACTION, RENAMED).await?;
         if link.last_row(ACTION, RENAMED).await?.get(0) != Some("t") {
             self.use_unnamed_statements();

@@ -1,8 +1,8 @@
 //! The checks and migrations that run when a store opens.
 
 use super::decode::column;
-use super::link::Link;
-use super::{Access, OpenPostgresError, PostgresConfig, grants, migrations, schema, statements as sql};
+use super::link::{BEGIN_READING, Link};
+use super::{Access, OpenPostgresError, PostgresConfig, grants, migrations, schema};
 
 const SETTINGS: &str = "SELECT current_setting('fsync'), current_setting('synchronous_commit'), current_setting('server_encoding')";
 /// The sequence is read after the snapshot is taken, so concurrent claims cannot make it appear to be behind.
@@ -16,7 +16,7 @@ const SEQUENCE: &str = "SELECT last_value - (NOT is_called)::int, \
 /// Leaves the database ready to serve, and returns the ledger's schema.
 pub(super) async fn run(link: &mut Link, config: &PostgresConfig) -> Result<String, OpenPostgresError> {
     config.pooler().detect(link, config).await?;
-    link.begin(sql::BEGIN_READING).await?;
+    link.begin(BEGIN_READING).await?;
     let ledgers = schema::locate(link, config).await?;
     if ledgers.selected.is_none() && !config.may_create() {
         return Err(OpenPostgresError::NoLedger);
@@ -35,7 +35,7 @@ pub(super) async fn run(link: &mut Link, config: &PostgresConfig) -> Result<Stri
 
     migrations::apply(link, config, migrations::MIGRATIONS).await?;
 
-    link.begin(sql::BEGIN_READING).await?;
+    link.begin(BEGIN_READING).await?;
     let schema = schema::locate(link, config)
         .await?
         .selected

@@ -140,9 +140,17 @@ async fn a_row_that_is_not_committed_when_the_one_before_it_is_delivered_is_foun
     is_sound(&ledger).await;
 }
 
-/// Each lease reads what the one before it has left, so together they take more runs than a group may.
 #[tokio::test]
-async fn many_leases_in_one_group_are_all_answered() {
+async fn a_lease_skips_a_player_whose_head_is_locked() {
+    let (url, admin) = waiting(PostgresServer::shared().await, 3, 1).await;
+    let hold = "BEGIN; SELECT FROM ledger_claim('other', 1, 1, 'paused', 'gold', 5, 'paused')";
+    admin.batch_execute(hold).await.unwrap();
+    let leased = lease(&ledger(&url).await).await;
+    assert_eq!(Vec::from_iter(leased.iter().map(|row| row.id.get())), [1, 3]);
+}
+
+#[tokio::test]
+async fn concurrent_leases_share_out_all_rows() {
     let (url, _) = waiting(PostgresServer::shared().await, 640, 1).await;
     let ledger = ledger(&url).await;
     let publishers = std::iter::repeat_n(ledger, 40).map(|ledger| async move { lease(&ledger).await });

@@ -8,13 +8,13 @@ use std::fmt;
 pub enum PostgresStage {
     /// Nothing has been sent.
     BeforeTransaction,
-    /// All rows are read and locked, and none is written.
+    /// The transaction has begun, and nothing is written.
     BeforeWrites,
     /// All rows are written, and `COMMIT` has not been sent.
     BeforeCommit,
     /// `COMMIT` has been sent. If the hook fails, the response is discarded.
     AfterCommit,
-    /// The response to a commit was lost, and its outcome is about to be queried.
+    /// The response to a commit was lost, and its outcome is about to be queried, or its claims to be resent.
     BeforeLookUp,
 }
 

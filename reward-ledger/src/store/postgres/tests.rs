@@ -147,7 +147,7 @@ async fn workers_that_claim_the_same_events_in_any_order_all_agree() {
 }
 
 /// Fails the given stage on its first `times` passes.
-fn failing(stage: PostgresStage, times: u32) -> impl Fn(PostgresStage) -> io::Result<()> {
+pub(super) fn failing(stage: PostgresStage, times: u32) -> impl Fn(PostgresStage) -> io::Result<()> {
     let left = AtomicU32::new(times);
     move |at| {
         let fails = at == stage
@@ -437,7 +437,7 @@ async fn claims_never_read_a_table_whole() {
                 .unwrap(),
         );
     }
-    assert!(ledger.audit().await.unwrap().is_clean());
+    assert_eq!(ledger.standing().await.unwrap().outbox_open, 40);
     ledger.close().await.unwrap();
     let admin = connect(&url).await.unwrap();
     let counted = "SELECT sum(n_tup_ins) FILTER (WHERE relname = 'reward_claim')::bigint, \

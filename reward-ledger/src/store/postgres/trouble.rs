@@ -4,7 +4,7 @@ use std::error::Error;
 
 use tokio_postgres::error::SqlState;
 
-use super::group::Answers;
+use super::decode::corrupt;
 use crate::error::{Cause, StorageFailure};
 
 /// Why one try did not answer.
@@ -12,17 +12,8 @@ use crate::error::{Cause, StorageFailure};
 pub(super) enum Trouble {
     /// Another session was faster, or both waited for each other. Nothing was applied; try again at once.
     Overtaken(StorageFailure),
-    /// The connection or the server is gone. Nothing was applied; try again over a new connection.
+    /// The connection or the server is gone; try again over a new connection.
     Lost(StorageFailure),
-    /// The connection was lost while the commit was under way: look whether it was made.
-    Unknown {
-        failure: StorageFailure,
-        /// What the answers are if it was.
-        answers: Answers,
-    },
-    /// A job of the group failed on a row that does not read back, or together they take too many runs; each is to be done for
-    /// itself. Nothing was applied.
-    OneByOne,
     /// Trying again does not help. Nothing was applied.
     Refused(StorageFailure),
 }
@@ -37,6 +28,23 @@ impl Trouble {
     /// Sorts an error of any statement but a commit.
     pub(super) fn of(action: &'static str, error: tokio_postgres::Error) -> Self {
         let code = error.code().cloned();
+        // What the ledger's own functions raise.
+        let raised = error
+            .as_db_error()
+            .map(|error| (error.code().code(), error.constraint()));
+        match raised {
+            Some(("55000", Some("import"))) => return StorageFailure::ImportUnfinished.into(),
+            Some(("55000", Some(name))) => {
+                let setting = if name == "fsync" {
+                    "fsync"
+                } else {
+                    "synchronous_commit"
+                };
+                return StorageFailure::UnsafeSetting { setting }.into();
+            }
+            Some(("XX001", _)) => return corrupt("ledger", "of this request", error).into(),
+            Some(_) | None => {}
+        }
         let failure = failed(action, error);
         match code {
             None => Self::Lost(failure),
@@ -66,17 +74,14 @@ impl Trouble {
         })
     }
 
+    pub(super) const fn failure(&self) -> &StorageFailure {
+        let (Self::Overtaken(failure) | Self::Lost(failure) | Self::Refused(failure)) = self;
+        failure
+    }
+
     pub(super) fn into_failure(self) -> StorageFailure {
-        match self {
-            Self::Overtaken(failure)
-            | Self::Lost(failure)
-            | Self::Refused(failure)
-            | Self::Unknown { failure, .. } => failure,
-            Self::OneByOne => StorageFailure::Database {
-                action: "run a request separately",
-                source: "the batch cannot be split further".into(),
-            },
-        }
+        let (Self::Overtaken(failure) | Self::Lost(failure) | Self::Refused(failure)) = self;
+        failure
     }
 }
 
@@ -104,7 +109,7 @@ pub(super) fn is_of_one_request(failure: &StorageFailure) -> bool {
         || (matches!(
             failure,
             StorageFailure::Database {
-                action: super::pruned::ACTION,
+                action: super::outbox::PRUNE,
                 ..
             }
         ) && sql_state(failure) == Some(&SqlState::INSUFFICIENT_PRIVILEGE))

@@ -1,9 +1,9 @@
 //! The decisions of one group.
 
+use super::job::{Job, Value};
 use super::rows::SledRows;
 use crate::core::Protections;
 use crate::error::StorageFailure;
-use crate::store::job::{Job, Value};
 use crate::store::rows::Writes;
 use crate::store::transaction::Transaction;
 

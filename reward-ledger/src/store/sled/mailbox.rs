@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::job::{Job, Reply, job};
 use super::past;
 use crate::error::{Certainty, StorageFailure, StoreError};
 use crate::limits::GROUP_REQUESTS_MAX;
 use crate::store::Health;
-use crate::store::job::{Job, Reply, job};
-use crate::store::row_store::Scope;
 use crate::store::transaction::Transaction;
 
 /// Requests that wait at the most: two full groups, one to fill while the other is written. Past that, callers wait.
@@ -40,10 +39,10 @@ impl WriterHandle {
     /// Has `work` done in a transaction; its answer is durable.
     pub(super) async fn ask<T: Send + 'static>(
         &self,
-        scope: Scope,
+        weight: usize,
         work: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
     ) -> Result<T, StoreError> {
-        self.send(|reply| Message::Job(job(&scope, work, reply))).await
+        self.send(|reply| Message::Job(job(weight, work, reply))).await
     }
 
     pub(super) async fn send<T>(&self, message: impl FnOnce(Reply<T>) -> Message) -> Result<T, StoreError> {

@@ -25,6 +25,7 @@ mod growth_tests;
 mod hold;
 mod id_set;
 mod index;
+mod job;
 #[cfg(test)]
 mod layout_tests;
 mod mailbox;
@@ -54,7 +55,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 pub use config::{SledConfig, SledConfigBuilder};
 pub use progress::Stage;
 
-use super::row_store::{RowStore, Scope};
+use super::row_store::RowStore;
 use super::transaction::Transaction;
 use super::{ArchivePage, ArchiveTable, Cursor, Health, Sealed, Snapshot, StoreFuture};
 use crate::error::{OpenError, StorageFailure};
@@ -125,10 +126,10 @@ impl Sealed for SledStore {}
 impl RowStore for SledStore {
     fn run<T: Send + 'static>(
         &self,
-        scope: Scope,
+        weight: usize,
         job: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
     ) -> StoreFuture<'_, T> {
-        Box::pin(self.writer.ask(scope, job))
+        Box::pin(self.writer.ask(weight, job))
     }
 
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {

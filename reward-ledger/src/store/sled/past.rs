@@ -10,11 +10,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Weak;
 
+use super::job::Reply;
 use super::rows::SledRows;
 use super::tree::Tree;
 use crate::error::{StorageFailure, StoreError};
 use crate::limits::PAGE_ROWS_MAX;
-use crate::store::job::Reply;
 use crate::store::rows::{Batch, Rows, Writes, merge};
 use crate::store::schema::{Key, Range, Row};
 use crate::store::transaction::archive;

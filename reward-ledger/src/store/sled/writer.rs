@@ -19,6 +19,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::directory::{Opened, panic_text};
 use super::hold::LogHold;
+use super::job::{Job, Reply};
 use super::mailbox::{MAILBOX_DEPTH, Message, WriterHandle};
 use super::past::{self, Exports};
 use super::progress::Progress;
@@ -29,7 +30,6 @@ use crate::error::{Certainty, OpenError, StorageFailure, StoreError};
 use crate::limits::GROUP_REQUESTS_MAX;
 use crate::store::Health;
 use crate::store::hook::Hook;
-use crate::store::job::{Job, Reply};
 
 struct Writer {
     database: Database,

@@ -12,7 +12,7 @@ use crate::store::schema::{Key, PlayerKey, Range, Row, Tables as _};
 use crate::store::{
     ArchivePage, ArchiveTable, Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Cursor,
 };
-use crate::types::{AttemptId, ClaimId, Receipt, UnixMillis};
+use crate::types::{AttemptId, ClaimId, Receipt};
 
 /// The next rows of a table, at most `rows_max`.
 ///
@@ -39,9 +39,7 @@ pub(crate) fn archive(
     let after = after.and_then(|cursor| cursor.key_in(&range));
     let found = rows.scan(&range, after.as_ref(), rows_max)?;
     let next = Cursor::after(&found, rows_max).or(then.map(|range| Cursor::from_bytes(range.prefix())));
-    // Every row is tried before the first error counts: what is missing may only not be fetched yet.
-    let exported: Vec<_> = found.iter().map(|row| export(rows, row)).collect();
-    let rows = exported.into_iter().filter_map(Result::transpose);
+    let rows = found.iter().filter_map(|row| export(rows, row).transpose());
     Ok(ArchivePage {
         rows: rows.collect::<Result<_, _>>()?,
         next,
@@ -52,7 +50,7 @@ pub(crate) fn archive(
 fn export(rows: &dyn Rows, row: &Row) -> Result<Option<Archived>, StorageFailure> {
     let check_outbox = |id, player: PlayerKey, event: &str| match rows.outbox(id)? {
         Some(outbox) if outbox.player == player && outbox.event == event => Ok(None),
-        Some(_) | None => Err(missing(&row.key(), id, "outbox row")),
+        Some(_) | None => Err(missing(row.key().table(), id, "outbox row")),
     };
     Ok(Some(match row {
         Row::Claim(.., receipt) => {
@@ -75,7 +73,7 @@ fn export(rows: &dyn Rows, row: &Row) -> Result<Option<Archived>, StorageFailure
         Row::Payment(id, _) => {
             let payment = listed_payment(rows, row)?;
             if !has_fence(rows, &payment.fence.resource)? {
-                return Err(missing(&row.key(), id, "fence"));
+                return Err(missing(row.key().table(), id, "fence"));
             }
             Archived::Payment(payment)
         }
@@ -97,13 +95,13 @@ fn export(rows: &dyn Rows, row: &Row) -> Result<Option<Archived>, StorageFailure
 fn claim(rows: &dyn Rows, id: ClaimId, row: &OutboxRow) -> Result<Option<Archived>, StorageFailure> {
     let receipt = rows.claim(row.player, row.event.clone())?;
     let receipt = receipt.filter(|receipt| receipt.claim_id() == row.claim_id(id));
-    let receipt = receipt.ok_or_else(|| missing(&Key::Outbox(id), id, "claim"))?;
-    let lacks = |what| missing(&Key::claim(receipt.player(), receipt.event()), id, what);
+    let receipt = receipt.ok_or_else(|| missing("outbox", id, "claim"))?;
+    let lacks = |what| missing("claim", id, what);
     let reversal = read_reversal(rows, &receipt)?;
     if row.subject != SubjectRow::Grant {
         return match reversal {
             Some(reversal) if reversal.id == id => Ok(None),
-            Some(_) | None => Err(missing(&Key::Outbox(id), id, "reversal")),
+            Some(_) | None => Err(missing("outbox", id, "reversal")),
         };
     }
     let has_fence = receipt
@@ -118,7 +116,7 @@ fn claim(rows: &dyn Rows, id: ClaimId, row: &OutboxRow) -> Result<Option<Archive
     let reversal = match reversal {
         Some(reversal) => {
             let row = rows.outbox(reversal.id)?;
-            let row = row.ok_or_else(|| missing(&Key::Reversal(id), reversal.id, "outbox row"))?;
+            let row = row.ok_or_else(|| missing("reversal", reversal.id, "outbox row"))?;
             Some((reversal, row.progress()))
         }
         None => None,
@@ -158,28 +156,20 @@ fn attempt(
     row: &AttemptRow,
 ) -> Result<ArchivedAttempt, StorageFailure> {
     let key = || Key::Attempt(id.clone(), token);
-    let bad = |source| key().corrupt(source);
-    let body = row.body().map_err(bad)?;
     let applied = rows.claim(row.player, row.event.clone())?;
     if row.outcome(token, applied.as_ref()).is_err() {
-        return Err(missing(&key(), id, "claim"));
+        return Err(missing("attempt", id, "claim"));
     }
-    Ok(ArchivedAttempt {
-        attempt: id.clone(),
-        token,
-        at: UnixMillis::new(row.at_ms),
-        answer: row.archived_answer().map_err(bad)?,
-        body,
-    })
+    row.archived(id, token).map_err(|source| key().corrupt(source))
 }
 
 /// Names the row by `id`, as an audit does.
-fn missing(key: &Key, id: impl ToString, what: &str) -> StorageFailure {
+pub(crate) fn missing(record: &'static str, id: impl ToString, what: &str) -> StorageFailure {
     let cause = format!(
         "its {what} is missing, so the export would be incomplete; run an audit and restore the rows that it reports"
     );
     StorageFailure::CorruptRow {
-        record: key.table(),
+        record,
         key: id.to_string(),
         source: cause.into(),
     }

@@ -8,8 +8,8 @@ use super::read::{
     read_void_against,
 };
 use crate::core::{
-    Attempt, BatchOutcome, ClaimOutcome, Decision, NextClaim, RefusedClaim, ReversalOutcome, View, decide,
-    delivery, reversal,
+    Attempt, BatchOutcome, ClaimOutcome, Decision, NextClaim, ReversalOutcome, View, decide, delivery,
+    reversal,
 };
 use crate::error::StorageFailure;
 use crate::store::outbox_records::{OutboxRow, ReversalRow};
@@ -35,11 +35,9 @@ impl Transaction<'_> {
         self.with_reversal(decision.outcome)
     }
 
-    /// Adds its reversal to a replay. A claim that is newer than this transaction had none when the request arrived.
+    /// Adds its reversal to a replay.
     fn with_reversal(&self, outcome: ClaimOutcome) -> Result<ClaimOutcome, StorageFailure> {
-        if let ClaimOutcome::Replayed(receipt) = &outcome
-            && receipt.claim_id() <= self.began_after
-        {
+        if let ClaimOutcome::Replayed(receipt) = &outcome {
             let reversal = read_reversal(&self.rows, receipt)?;
             return Ok(ClaimOutcome::Replayed(receipt.clone().reversed_by(reversal)));
         }
@@ -53,29 +51,23 @@ impl Transaction<'_> {
         outcome.map(|outcome| self.with_reversal(outcome)).transpose()
     }
 
+    /// Answers claims, each on top of those before it.
+    pub(crate) fn claim_each(&mut self, request: &BatchRequest) -> Result<Vec<ClaimOutcome>, StorageFailure> {
+        self.refuse_unfinished_import()?;
+        self.forget_refusals(request.forget_before)?;
+        let claims = request.claims.iter();
+        claims.map(|claim| self.claim(claim, request.at)).collect()
+    }
+
     /// Answers claims, all of which are granted or nothing is written.
     pub(crate) fn claim_all(&mut self, request: &BatchRequest) -> Result<BatchOutcome, StorageFailure> {
-        let answer = self.all_or_nothing(|inner| {
-            let mut outcomes = Vec::with_capacity(request.claims.len());
-            let mut refused = Vec::new();
-            for (index, claim) in request.claims.iter().enumerate() {
-                let outcome = inner.claim(claim, request.at)?;
-                if outcome.is_accepted() {
-                    outcomes.push(outcome);
-                } else {
-                    refused.push(RefusedClaim { index, outcome });
-                }
-            }
-            Ok(if refused.is_empty() {
-                Ok(outcomes)
-            } else {
-                Err(refused)
+        let (Ok(outcome) | Err(outcome)) = self.all_or_nothing(|inner| {
+            Ok(match BatchOutcome::of(inner.claim_each(request)?) {
+                accepted @ BatchOutcome::Accepted(_) => Ok(accepted),
+                refused @ BatchOutcome::Refused(_) => Err(refused),
             })
         })?;
-        Ok(match answer {
-            Ok(outcomes) => BatchOutcome::Accepted(outcomes),
-            Err(refused) => BatchOutcome::Refused(refused),
-        })
+        Ok(outcome)
     }
 
     /// Takes a grant back.
@@ -197,8 +189,7 @@ impl Transaction<'_> {
             .transpose()?
             .flatten()
             .filter(|it| it.source_key() == Some(source_key));
-        // On PostgreSQL, a provisional id can hide a grant that is newer than this transaction. Such a run is repeated.
-        if receipt.is_none() && id <= self.began_after && !self.rows.has_missed() {
+        if receipt.is_none() {
             return Err(Key::Source(source_key.to_owned()).corrupt(InvalidRow::ClaimMissing));
         }
         Ok(receipt)

@@ -20,22 +20,14 @@ impl Transaction<'_> {
 
     /// Begins the import of the export that was made at `exported_at`, or goes on with it.
     pub(crate) fn begin_import(&mut self, exported_at: UnixMillis) -> Result<ImportStart, StorageFailure> {
-        let exported_ms = exported_at.get();
-        match &self.import {
-            Some(import) if import.exported_ms == exported_ms => Ok(match import.is_finished {
-                true => ImportStart::IsInAlready,
-                false => ImportStart::GoOn,
-            }),
-            Some(import) if !import.is_finished => Ok(ImportStart::OtherUnfinished),
-            Some(_) | None if !self.is_empty()? => Ok(ImportStart::NotEmpty),
-            Some(_) | None => {
-                self.put_import(ImportRow {
-                    exported_ms,
-                    is_finished: false,
-                });
-                Ok(ImportStart::GoOn)
-            }
+        let start = ImportStart::of(self.import, exported_at, || self.is_empty())?;
+        if start == ImportStart::GoOn {
+            self.put_import(ImportRow {
+                exported_ms: exported_at.get(),
+                is_finished: false,
+            });
         }
+        Ok(start)
     }
 
     /// All of it is in; the ledger serves.

@@ -27,18 +27,6 @@ struct Batch<'a> {
     request: &'a LeaseRequest,
     care: Care,
     leased: LeasedRows,
-    /// Rows that are still to be read, and are counted as leased so that no more are read than will be needed. `None` once a
-    /// player has given fewer rows than it lists: counting on would then take a run for each such player.
-    expected: Option<usize>,
-}
-
-impl Batch<'_> {
-    fn len(&self) -> usize {
-        self.leased
-            .deliveries
-            .len()
-            .saturating_add(self.expected.unwrap_or(0))
-    }
 }
 
 impl Transaction<'_> {
@@ -57,7 +45,6 @@ impl Transaction<'_> {
             request,
             care,
             leased: LeasedRows::default(),
-            expected: Some(0),
         };
         let mut shares = Vec::with_capacity(request.shares.len());
         for share in &request.shares {
@@ -71,18 +58,17 @@ impl Transaction<'_> {
         for rows_max in [part, request.rows_max] {
             let mut with_more = Vec::with_capacity(shares.len());
             for share in shares {
-                let enough = request.rows_max.min(batch.len().saturating_add(rows_max));
+                let enough = request
+                    .rows_max
+                    .min(batch.leased.deliveries.len().saturating_add(rows_max));
                 if self.lease_share(share, enough, &mut batch)? {
                     with_more.push(share);
                 }
             }
-            // What is left is not known yet.
-            if self.rows.has_missed() {
-                break;
-            }
             shares = with_more;
         }
         batch.leased.deliveries.sort_by_key(|delivery| delivery.id);
+        batch.leased.unsent.sort_by_key(|delivery| delivery.id);
         Ok(batch.leased)
     }
 
@@ -111,7 +97,7 @@ impl Transaction<'_> {
         enough: usize,
         batch: &mut Batch<'_>,
     ) -> Result<bool, StorageFailure> {
-        let heads_max = match (enough.saturating_sub(batch.len()), batch.care) {
+        let heads_max = match (enough.saturating_sub(batch.leased.deliveries.len()), batch.care) {
             (0, _) => return Ok(true),
             (rows_max, Care::All) => rows_max,
             // Those that are passed over stay in front of the others.
@@ -124,7 +110,7 @@ impl Transaction<'_> {
             if due > batch.request.at {
                 return Ok(false);
             }
-            match enough.saturating_sub(batch.len()) {
+            match enough.saturating_sub(batch.leased.deliveries.len()) {
                 0 => break,
                 left => self.lease_player(player, left, batch)?,
             }
@@ -140,11 +126,6 @@ impl Transaction<'_> {
     ) -> Result<(), StorageFailure> {
         let rows_max = rows_max.min(LEASED_ROWS_OF_PLAYER_MAX);
         let open = self.rows.scan(&Range::Open(player), None, rows_max)?;
-        open.iter().for_each(|row| self.rows.prefetch(&row.key()));
-        if self.rows.has_missed() {
-            batch.expected = batch.expected.map(|rows| rows.saturating_add(open.len()));
-            return Ok(());
-        }
         let request = batch.request;
         let leased = match batch.care {
             Care::All => self.lease_rows(&open, request)?,
@@ -155,9 +136,6 @@ impl Transaction<'_> {
                     Vec::new()
                 }),
         };
-        if leased.iter().filter(|row| row.progress.state().is_open()).count() < open.len() {
-            batch.expected = None;
-        }
         for row in leased {
             match row.progress.state().is_open() {
                 true => batch.leased.deliveries.push(row),

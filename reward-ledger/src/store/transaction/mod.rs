@@ -12,6 +12,8 @@ mod read;
 mod restore;
 mod voids;
 
+#[cfg(feature = "postgres")]
+pub(crate) use archive::missing;
 pub(crate) use archive::{archive, has_answer};
 pub(crate) use payments::{listed_payment, read_payments};
 #[cfg(feature = "sled")]
@@ -20,6 +22,8 @@ pub(crate) use read::{
     find_receipt, join_delivery, join_record, listed_outbox_row, read_fence_state, read_receipt,
     read_redeemer, read_reversal, read_void_against,
 };
+#[cfg(feature = "postgres")]
+pub(crate) use voids::bundle_events;
 
 use super::records::{FenceRow, HeadRow, ImportRow, ResetRow};
 use super::rows::{Overlay, Rows, Writes};
@@ -34,8 +38,6 @@ use crate::types::{ClaimId, FenceState, UnixMillis};
 pub(crate) struct Transaction<'a> {
     rows: Overlay<'a>,
     head: HeadRow,
-    /// The last claim or reversal when the transaction began.
-    began_after: ClaimId,
     protections: Protections,
     /// Refusals from before this were looked for already.
     forgotten: Option<UnixMillis>,
@@ -48,7 +50,6 @@ impl<'a> Transaction<'a> {
         let head = rows.head()?.unwrap_or_default();
         Ok(Self {
             head,
-            began_after: ClaimId::new(head.last_claim),
             import: rows.import()?,
             rows: Overlay::new(rows),
             protections,
@@ -99,7 +100,6 @@ impl<'a> Transaction<'a> {
         let mut inner = Transaction {
             rows: Overlay::new(&self.rows),
             head: self.head,
-            began_after: self.began_after,
             protections: self.protections,
             forgotten: self.forgotten,
             import: self.import,

@@ -12,8 +12,8 @@ use crate::limits::QUERY_ROWS_MAX;
 use crate::store::outbox_records::{OutboxRow, StateRow, SubjectRow};
 use crate::store::rows::Rows;
 use crate::store::schema::{Index, Key, Range, Row, Tables as _};
-use crate::store::{AmendRequest, Amended, Amendment, PruneRequest, Pruned, SettleRequest};
-use crate::types::{ClaimId, DeliveryProgress, PlayerId, Settled, UnixMillis};
+use crate::store::{AmendRequest, Amended, PruneRequest, Pruned, SettleRequest};
+use crate::types::{ClaimId, Delivery, DeliveryProgress, PlayerId, Settled, UnixMillis};
 
 impl Transaction<'_> {
     /// Writes verdicts, each if its epoch is still that of the row.
@@ -24,15 +24,9 @@ impl Transaction<'_> {
                 answers.push(Settled::Missing);
                 continue;
             };
-            let progress = row.progress();
-            let next = delivery::settle(&progress, settlement.epoch, &settlement.verdict, request.at);
-            let Some(next) = next else {
+            let Some(next) = request.apply(settlement, &row.progress()) else {
                 answers.push(Settled::Superseded);
                 continue;
-            };
-            let next = match settlement.unauthorized {
-                true => delivery::uncounted(&progress, next),
-                false => next,
             };
             self.change_outbox(settlement.id, &row, &row.with(&next))?;
             answers.push(Settled::Done);
@@ -45,43 +39,26 @@ impl Transaction<'_> {
         let Some(row) = self.rows.outbox(request.id)? else {
             return Ok(Amended::NotFound);
         };
-        let progress = row.progress();
-        let front = self.first_due(row.player())?;
-        let next = match &request.amendment {
-            Amendment::Retry => delivery::retry(&progress, request.at, front, None),
-            Amendment::Resend(reason) => delivery::retry(&progress, request.at, front, Some(reason)),
-            Amendment::Discard(reason) => delivery::discard(&progress, reason, request.at),
+        let other = match row.subject {
+            SubjectRow::Grant => self.rows.reversal(request.id)?.map(|reversal| reversal.id),
+            SubjectRow::Reversal { claim_id } => self.rows.outbox(ClaimId::new(claim_id))?.map(|_| claim_id),
         };
-        let Some(next) = next else {
-            return Ok(Amended::Refused(join_delivery(&self.rows, request.id, &row)?));
-        };
-        let is_to_be_sent = !matches!(request.amendment, Amendment::Discard(_));
-        let reversal = match is_to_be_sent {
-            true => self.reversal_row(request.id, &row)?,
-            false => None,
-        };
-        // Granted after its reversal, the reward would stand.
-        if reversal
-            .as_ref()
-            .is_some_and(|(_, row)| delivery::may_be_done(&row.progress()))
-        {
-            return Ok(Amended::TakenBack(join_delivery(&self.rows, request.id, &row)?));
+        let other = other.map(|id| self.delivery(ClaimId::new(id))).transpose()?;
+        let (amended, changed) =
+            request.apply(self.delivery(request.id)?, other, self.first_due(row.player())?);
+        for Delivery { id, progress, .. } in changed {
+            let (_, row) = listed_outbox_row(&self.rows, &Key::Outbox(id))?;
+            self.change_outbox(id, &row, &row.with(&progress))?;
         }
-        if matches!(request.amendment, Amendment::Retry) && delivery::needs_reason(&progress) {
-            return Ok(Amended::Unexplained(join_delivery(&self.rows, request.id, &row)?));
-        }
-        if is_to_be_sent && matches!(self.gate(&row, &next, request.at)?, Gate::Close(_)) {
-            return Ok(Amended::Held(join_delivery(&self.rows, request.id, &row)?));
-        }
-        let next = row.with(&next);
-        self.change_outbox(request.id, &row, &next)?;
-        // A reversal that was held for this grant follows it.
-        if let Some((id, held)) = reversal
-            && let Some(requeued) = delivery::retry(&held.progress(), request.at, front, None)
-        {
-            self.change_outbox(id, &held, &held.with(&requeued))?;
-        }
-        Ok(Amended::Done(join_delivery(&self.rows, request.id, &next)?))
+        Ok(amended)
+    }
+
+    fn delivery(&self, id: ClaimId) -> Result<Delivery, StorageFailure> {
+        join_delivery(
+            &self.rows,
+            id,
+            &listed_outbox_row(&self.rows, &Key::Outbox(id))?.1,
+        )
     }
 
     /// Prunes the delivered grants among the next rows.
@@ -121,25 +98,9 @@ impl Transaction<'_> {
         let Some(id) = self.rows.first_open()? else {
             return Ok(None);
         };
-        let (_, row) = listed_outbox_row(&self.rows, &Key::Outbox(id))?;
-        let delivery = join_delivery(&self.rows, id, &row)?;
+        let delivery = self.delivery(id)?;
         let reversed_at = delivery.reversal.map(|reversal| reversal.recorded_at);
         Ok(Some(reversed_at.unwrap_or(delivery.receipt.recorded_at())))
-    }
-
-    /// The outbox row that reverses this row, if it is a grant and was reversed.
-    fn reversal_row(
-        &self,
-        id: ClaimId,
-        row: &OutboxRow,
-    ) -> Result<Option<(ClaimId, OutboxRow)>, StorageFailure> {
-        if row.subject != SubjectRow::Grant {
-            return Ok(None);
-        }
-        let reversal = self.rows.reversal(id)?;
-        reversal
-            .map(|reversal| listed_outbox_row(&self.rows, &Key::Outbox(ClaimId::new(reversal.id))))
-            .transpose()
     }
 
     /// Whether the row may be sent once it has this progress. A grant always may.
@@ -180,12 +141,7 @@ impl Transaction<'_> {
         let Some(first) = self.rows.scan(&Range::Open(player.key()), None, 1)?.pop() else {
             return Ok(None);
         };
-        let key = first.key();
-        self.rows.prefetch(&key);
-        if self.rows.has_missed() {
-            return Ok(None);
-        }
-        Ok(listed_outbox_row(&self.rows, &key)?.1.due())
+        Ok(listed_outbox_row(&self.rows, &first.key())?.1.due())
     }
 
     /// Writes a row and updates its indexes.

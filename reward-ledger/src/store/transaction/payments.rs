@@ -21,13 +21,8 @@ impl Transaction<'_> {
         at: UnixMillis,
     ) -> Result<PaymentOutcome, StorageFailure> {
         let attempts = read_payments(&self.rows, &start.order)?;
-        let view = PaymentView {
-            same: read_payment(&self.rows, &start.attempt)?,
-            seen: self.highest(&start.fence.resource)?,
-            attempts: attempts.len(),
-            contradicted: attempts.iter().find(|attempt| attempt.is_contradicted()).cloned(),
-            active: attempts.into_iter().find(PaymentAttempt::is_active),
-        };
+        let same = read_payment(&self.rows, &start.attempt)?;
+        let view = PaymentView::of(same, attempts, self.highest(&start.fence.resource)?);
         let decision = payment::start(&view, start, at);
         self.write_payment(&start.fence.resource, decision.raise, decision.write.as_ref())?;
         Ok(decision.outcome)

@@ -37,10 +37,7 @@ impl Transaction<'_> {
                     Archived::Payment(payment) => inner.restore_payment(payment)?,
                     Archived::Fence(resource, state) => inner.restore_fence(resource, state)?,
                 };
-                // What it rests on may only not be read yet. To stop at each such row would take a run for each.
-                if let Err(problem) = problem
-                    && !inner.rows.has_missed()
-                {
+                if let Err(problem) = problem {
                     return Ok(Err(Restored::Refused { index, problem }));
                 }
             }

@@ -1,16 +1,28 @@
 //! Cancels an event or a source key, whether or not it was granted.
-//!
-//! Each operation reads the void before anything else, so that PostgreSQL holds back claims from the start.
 
 use super::Transaction;
 use super::read::{read_any_spelling, read_receipt, read_reversal, read_source_void, read_void};
 use crate::core::{ReversalOutcome, SourceVoidOutcome, VoidOutcome, reversal};
 use crate::error::StorageFailure;
+use crate::event_id::RewardEventId;
 use crate::store::ReversalRequest;
-use crate::store::records::{SOURCE_VOID_PLAYER, VoidRow, source_void_key};
+use crate::store::records::VoidRow;
 use crate::store::rows::Rows as _;
 use crate::store::schema::{Key, Range, Row, Tables as _};
-use crate::types::{Bundle, Reason, Receipt, Reversal, SourceVoid, UnixMillis, Void};
+use crate::types::{Bundle, InvalidField, Reason, Receipt, Reversal, SourceVoid, UnixMillis, Void};
+
+/// An event, with the position and size of its bundle if it is in one.
+type BundleItem = (RewardEventId, Option<(u8, u8)>);
+
+/// All items of a claim's bundle, or the claim alone.
+pub(crate) fn bundle_events(receipt: &Receipt) -> Result<Vec<BundleItem>, InvalidField> {
+    let Some((_, size)) = receipt.bundle() else {
+        return Ok(vec![(receipt.event().clone(), None)]);
+    };
+    let bundle = Bundle::event_of(receipt.event(), receipt.extras());
+    let item = |position| Ok((Bundle::event_at(bundle, position)?, Some((position, size))));
+    (1..=size).map(item).collect()
+}
 
 impl Transaction<'_> {
     pub(crate) fn void(&mut self, void: &Void) -> Result<VoidOutcome, StorageFailure> {
@@ -55,19 +67,11 @@ impl Transaction<'_> {
 
     /// All items of a claim's bundle, or the claim alone.
     fn bundle(&self, receipt: &Receipt) -> Result<Vec<Receipt>, StorageFailure> {
-        let Some((_, size)) = receipt.bundle() else {
-            return Ok(vec![receipt.clone()]);
-        };
-        let (player, bundle) = (
-            receipt.player(),
-            Bundle::event_of(receipt.event(), receipt.extras()),
-        );
+        let corrupt = |source| Key::claim(receipt.player(), receipt.event()).corrupt(source);
         let mut items = Vec::new();
-        for position in 1..=size {
-            let event = Bundle::event_at(bundle, position)
-                .map_err(|source| Key::claim(player, receipt.event()).corrupt(source))?;
-            let item = read_receipt(&self.rows, player, &event)?;
-            items.extend(item.filter(|item| item.bundle() == Some((position, size))));
+        for (event, place) in bundle_events(receipt).map_err(corrupt)? {
+            let item = read_receipt(&self.rows, receipt.player(), &event)?;
+            items.extend(item.filter(|item| item.bundle() == place));
         }
         Ok(items)
     }
@@ -122,9 +126,8 @@ impl Transaction<'_> {
     /// Stores the void of an event, unless it has one.
     pub(super) fn put_void(&mut self, void: &Void) -> Result<(), StorageFailure> {
         if read_void(&self.rows, void.player, &void.event)?.is_none() {
-            let event = void.event.canonical().to_owned();
-            self.rows
-                .put(Row::Void(void.player.key(), event, VoidRow::of(void)));
+            let (player, key, row) = VoidRow::keyed(void);
+            self.rows.put(Row::Void(player, key, row));
         }
         Ok(())
     }
@@ -136,9 +139,8 @@ impl Transaction<'_> {
     ) -> Result<Option<SourceVoid>, StorageFailure> {
         let earlier = read_source_void(&self.rows, &void.source_key)?;
         if earlier.is_none() {
-            let key = source_void_key(&void.source_key);
-            self.rows
-                .put(Row::Void(SOURCE_VOID_PLAYER, key, VoidRow::of_source(void)));
+            let (player, key, row) = VoidRow::keyed_source(void);
+            self.rows.put(Row::Void(player, key, row));
         }
         Ok(earlier)
     }

@@ -1,13 +1,11 @@
-//! A piece of a transaction, and who waits for its answer. Stores that gather requests into groups run such jobs, again if
-//! need be.
+//! A piece of a transaction, and who waits for its answer. The writer runs the jobs of a group, again if need be.
 
 use std::any::Any;
 
 use tokio::sync::oneshot;
 
-use super::row_store::Scope;
-use super::transaction::Transaction;
 use crate::error::{StorageFailure, StoreError};
+use crate::store::transaction::Transaction;
 
 /// What a job answers, of the type that its caller waits for.
 pub(super) type Value = Box<dyn Any + Send>;
@@ -37,14 +35,10 @@ struct Asked<T, F> {
 
 /// `work` as a job, for whoever waits for `reply`.
 pub(super) fn job<T: Send + 'static>(
-    scope: &Scope,
+    weight: usize,
     work: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
     reply: Reply<T>,
 ) -> Box<dyn Job> {
-    let weight = match scope {
-        Scope::Claims { count, .. } => (*count).max(1),
-        Scope::Read | Scope::Rest => 1,
-    };
     Box::new(Asked { weight, work, reply })
 }
 
@@ -58,7 +52,7 @@ where
     }
 
     fn weight(&self) -> usize {
-        self.weight
+        self.weight.max(1)
     }
 
     fn is_gone(&self) -> bool {

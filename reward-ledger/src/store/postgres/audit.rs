@@ -1,0 +1,148 @@
+//! The rows that an audit checks, joined by the server in one snapshot.
+
+use super::decode::{Decoded, Fields, corrupt, part_of};
+use super::lookup::Found;
+use super::payments;
+use super::scan::{Pages, Scan, Source};
+use crate::event_id::RewardEventId;
+use crate::store::{
+    AttemptEntry, ClaimEntry, Cursor, Entry, Inspection, LedgerEntry, LedgerLine, Listing, OutboxEntry, Page,
+    PaymentEntry, ReversalEntry, StoreFuture, Table, TablePages,
+};
+use crate::types::{ClaimId, PlayerId};
+
+pub(super) fn inspect(mut scan: Scan) -> Inspection<'static> {
+    let payments = format!(
+        "SELECT {}, count(*) FILTER (WHERE status <> 'failed') OVER (PARTITION BY coalesce(order_key, order_id)), \
+           token, reset_from, reset_at_ms, reset_reason \
+         FROM payment_attempt p LEFT JOIN resource_fence USING (resource) ORDER BY attempt_id",
+        payments::COLUMNS
+    );
+    let sources: [Source<Entry>; 5] = [
+        (include_str!("sql/audit_claims.sql").into(), |row| {
+            Table::Claims.entry(claim(row))
+        }),
+        (include_str!("sql/audit_ledger.sql").into(), |row| {
+            Table::Ledger.entry(ledger(row))
+        }),
+        (Found::query(include_str!("sql/audit_outbox.sql")), |row| {
+            Table::Outbox.entry(outbox(row))
+        }),
+        (include_str!("sql/audit_answers.sql").into(), |row| {
+            Table::Attempts.entry(attempt(row))
+        }),
+        (payments, |row| Table::Payments.entry(payment(row))),
+    ];
+    Inspection {
+        upto: scan.last_id,
+        tables: sources.map(|source| Box::new(scan.pages(vec![source])) as Box<dyn TablePages>),
+    }
+}
+
+impl TablePages for Pages<Entry> {
+    fn page(&mut self, after: Option<Cursor>) -> StoreFuture<'_, Page> {
+        Box::pin(async move {
+            let (entries, next) = Self::page(self, after.as_ref()).await?;
+            Ok(Page {
+                entries,
+                derived: 0,
+                next,
+            })
+        })
+    }
+}
+
+fn claim(row: &mut Fields<'_>) -> Decoded<Entry> {
+    let (player, event): (i64, &str) = (row.get()?, row.get()?);
+    let (receipt, columns) = (row.receipt()?, (row.get()?, row.get()?));
+    // Repeated claims are compared with these columns.
+    let receipt = receipt.filter(|it| (it.item().as_str(), it.amount().get()) == columns);
+    let receipt =
+        receipt.ok_or_else(|| corrupt("claim", event, "its item or amount is not that of its receipt"))?;
+    let event = match receipt.event() {
+        own if own.as_str() == event => own.clone(),
+        _ => RewardEventId::stored(event).map_err(|error| corrupt("claim", receipt.claim_id(), error))?,
+    };
+    let ledger = line(row)?;
+    let outbox = row.get::<Option<i64>>()?.map(PlayerId::new).zip(row.get()?);
+    let fence = row.fence()?;
+    let (reversal, undone, about) = (row.reversal(Some(&receipt))?, line(row)?, row.number()?);
+    Ok(Entry::Claim(ClaimEntry {
+        player: PlayerId::new(player),
+        event,
+        receipt,
+        ledger,
+        outbox,
+        fence,
+        reversal: reversal.map(|reversal| ReversalEntry {
+            reversal,
+            ledger: undone,
+            outbox: about.map(ClaimId::new),
+        }),
+        has_answer: row.get()?,
+        redeemer: row.parsed(PlayerId::stored)?,
+        voided_at: row.time()?,
+    }))
+}
+
+fn line(row: &mut Fields<'_>) -> Decoded<Option<LedgerLine>> {
+    let Some(event) = row.skip_missing(3)? else {
+        return Ok(None);
+    };
+    let (item, amount) = (row.get()?, row.get()?);
+    Ok(Some(LedgerLine { event, item, amount }))
+}
+
+fn ledger(row: &mut Fields<'_>) -> Decoded<Entry> {
+    let (player, claim_id) = (PlayerId::new(row.get()?), row.id()?);
+    let (event, item, amount) = (row.get()?, row.get()?, row.get()?);
+    Ok(Entry::Ledger(LedgerEntry {
+        player,
+        claim_id,
+        line: LedgerLine { event, item, amount },
+        claim: row.receipt()?,
+        reversed_by: row.number()?.map(ClaimId::new),
+    }))
+}
+
+fn outbox(row: &mut Fields<'_>) -> Decoded<Entry> {
+    let found = Found::read(row)?;
+    let (id, (delivery, other)) = (found.id, found.deliveries());
+    let (player, event, about) = (PlayerId::new(row.get()?), row.get()?, row.id()?);
+    let is_in_partition = row
+        .get::<Option<i16>>()?
+        .is_none_or(|part| part == part_of(player));
+    Ok(Entry::Outbox(OutboxEntry {
+        id,
+        player,
+        event,
+        about,
+        grant: other.filter(|_| about != id).map(Box::new),
+        delivery,
+        listing: if is_in_partition && row.get()? {
+            Listing::Right
+        } else {
+            Listing::Wrong
+        },
+    }))
+}
+
+fn attempt(row: &mut Fields<'_>) -> Decoded<Entry> {
+    let (attempt, _, answer) = row.answer()?;
+    Ok(Entry::Attempt(AttemptEntry {
+        body: answer
+            .body()
+            .map_err(|error| corrupt("attempt", &attempt, error))?,
+        attempt,
+        standing: answer.standing(),
+        claim: row.receipt()?,
+    }))
+}
+
+fn payment(row: &mut Fields<'_>) -> Decoded<Entry> {
+    Ok(Entry::Payment(Box::new(PaymentEntry {
+        attempt: payments::read(row)?,
+        active: usize::try_from(row.count()?).unwrap_or(usize::MAX),
+        fence: row.fence()?,
+    })))
+}

@@ -1,0 +1,170 @@
+//! Gathers concurrent claims into groups, each of which is one transaction and one round trip.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio_postgres::error::SqlState;
+
+use super::claims::{self, Decided};
+use super::link::{BEGIN, Link};
+use super::pool::{LOCK_TIMEOUT, Pool, Tries};
+use super::stage::PostgresStage;
+use super::trouble::{Trouble, is_of_one_request, sql_state};
+use crate::core::ClaimOutcome;
+use crate::error::{Certainty, StoreError};
+use crate::limits::GROUP_REQUESTS_MAX;
+use crate::store::BatchRequest;
+use crate::types::Receipt;
+
+/// Jobs that wait for one batcher at the most: two full groups. Past that, callers wait.
+pub(super) const MAILBOX_DEPTH: usize = 2 * GROUP_REQUESTS_MAX;
+
+/// Whether the other claims of a batch are recorded if one is refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Batch {
+    Each,
+    AllOrNothing,
+}
+
+#[derive(Debug)]
+pub(super) struct Job {
+    pub(super) request: BatchRequest,
+    pub(super) batch: Batch,
+    pub(super) reply: oneshot::Sender<Result<Vec<ClaimOutcome>, StoreError>>,
+}
+
+/// Serves a mailbox until it is closed. If one job holds up its group, each is retried by itself over `spare`, so that the
+/// next group need not wait.
+pub(super) async fn run(mut mailbox: mpsc::Receiver<Job>, pool: Arc<Pool>, spare: Arc<Pool>) {
+    let mut alone = JoinSet::new();
+    while let Some(first) = mailbox.recv().await {
+        let (mut weight, mut group) = (first.request.claims.len(), vec![first]);
+        while weight < GROUP_REQUESTS_MAX
+            && let Ok(job) = mailbox.try_recv()
+        {
+            weight += job.request.claims.len().max(1);
+            group.push(job);
+        }
+        group.retain(|job| !job.reply.is_closed());
+        if group.is_empty() {
+            continue;
+        }
+        let mut tries = Tries::start(&pool.config);
+        for job in serve(&pool, group, &mut tries, is_held_up).await {
+            let (spare, mut tries) = (Arc::clone(&spare), tries.clone());
+            alone.spawn(async move { serve(&spare, vec![job], &mut tries, |_| false).await });
+        }
+        while alone.try_join_next().is_some() {}
+    }
+    alone.join_all().await;
+}
+
+fn is_held_up(trouble: &Trouble) -> bool {
+    is_of_one_request(trouble.failure())
+        || sql_state(trouble.failure()) == Some(&SqlState::LOCK_NOT_AVAILABLE)
+}
+
+/// Answers a group, or returns its jobs if it must be split.
+async fn serve(pool: &Pool, group: Vec<Job>, tries: &mut Tries, splits: fn(&Trouble) -> bool) -> Vec<Job> {
+    let result = loop {
+        let lent = match pool.take(tries).await {
+            Ok(lent) => lent,
+            Err(error) => break Err(error),
+        };
+        let result = Box::pin(send(pool, &lent.link, &group, tries)).await;
+        match pool.give_back(lent, result).await {
+            Ok(decided) if group.len() > 1 && is_refused(&group, &decided) => return group,
+            Ok(decided) => break Ok(decided),
+            Err(trouble) if splits(&trouble) => return group,
+            Err(trouble) => match tries.next(trouble).await {
+                Ok(()) => {}
+                Err(error) => break Err(error),
+            },
+        }
+    };
+    let (mut decided, mut granted) = (result.map(Vec::into_iter), BTreeSet::new());
+    for job in group {
+        let answer = decided
+            .as_mut()
+            .map_err(|error| error.clone())
+            .and_then(|decided| {
+                let outcomes = decided.next().unwrap_or(Ok(Vec::new()));
+                outcomes.map_err(|failure| StoreError::Unavailable {
+                    // The other claims of the batch were recorded.
+                    certainty: match (job.batch, job.request.claims.len()) {
+                        (Batch::Each, 2..) => Certainty::Unknown,
+                        _ => tries.certainty,
+                    },
+                    failure: Arc::new(failure),
+                })
+            });
+        let answer = answer.map(|outcomes| match tries.certainty {
+            Certainty::NotApplied => outcomes,
+            Certainty::Unknown => recognized(&job.request, outcomes, &mut granted),
+        });
+        // A caller that is gone asks again, or never.
+        let _gone = job.reply.send(answer);
+    }
+    Vec::new()
+}
+
+/// Runs a group's transaction. `COMMIT` is sent with the claims, unless their outcomes decide whether to commit.
+async fn send(pool: &Pool, link: &Link, group: &[Job], tries: &mut Tries) -> Result<Decided, Trouble> {
+    pool.at(PostgresStage::BeforeTransaction)?;
+    if tries.certainty == Certainty::Unknown {
+        pool.at(PostgresStage::BeforeLookUp)?;
+    }
+    link.prepare(claims::RECORD).await?;
+    let requests = Vec::from_iter(group.iter().map(|job| &job.request));
+    let begin = link.begin_with(BEGIN, LOCK_TIMEOUT);
+    let record = claims::record(link, &requests, &pool.config);
+    if pool.config.hook().is_set() || group.iter().any(|job| job.batch == Batch::AllOrNothing) {
+        // If BEGIN failed, the claims would commit by themselves.
+        begin.await?;
+        pool.at(PostgresStage::BeforeWrites)?;
+        let decided = record.await?;
+        match is_refused(group, &decided) {
+            true => link.roll_back().await?,
+            false => pool.commit(link, tries).await?,
+        }
+        return Ok(decided);
+    }
+    let before = tries.certainty;
+    let (begun, decided, committed) = tokio::join!(biased; begin, record, pool.commit(link, tries));
+    tries.certainty = match &decided {
+        Err(Trouble::Overtaken(_) | Trouble::Refused(_)) => before,
+        Ok(_) if begun.is_ok() => tries.certainty,
+        Ok(_) | Err(Trouble::Lost(_)) => Certainty::Unknown,
+    };
+    let decided = begun.and(decided)?;
+    committed.map(|()| decided)
+}
+
+/// Whether an all-or-nothing batch of the group has a claim that was not accepted.
+fn is_refused(group: &[Job], decided: &Decided) -> bool {
+    group.iter().zip(decided).any(|(job, outcomes)| {
+        let is_accepted = |all: &Vec<ClaimOutcome>| all.iter().all(ClaimOutcome::is_accepted);
+        job.batch == Batch::AllOrNothing && !outcomes.as_ref().is_ok_and(is_accepted)
+    })
+}
+
+/// Claims are resent after a commit with an unknown outcome. A replay of the very receipt that a claim would have been issued
+/// means that the commit granted it. Of identical claims in a group, only the first counts.
+fn recognized(
+    request: &BatchRequest,
+    outcomes: Vec<ClaimOutcome>,
+    granted: &mut BTreeSet<u64>,
+) -> Vec<ClaimOutcome> {
+    let recognize = |(claim, outcome): (_, ClaimOutcome)| match outcome.receipt() {
+        Some(receipt)
+            if *receipt == Receipt::issue(claim, receipt.claim_id(), request.at)
+                && granted.insert(receipt.claim_id().get()) =>
+        {
+            ClaimOutcome::Applied(receipt.clone())
+        }
+        Some(_) | None => outcome,
+    };
+    request.claims.iter().zip(outcomes).map(recognize).collect()
+}

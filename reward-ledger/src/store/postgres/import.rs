@@ -1,0 +1,213 @@
+//! Imports batches of exported rows. Each kind is inserted where it does not conflict, and then compared with what is stored.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::decode::{Fields, columns, millis, signed, token_column};
+use super::link::Link;
+use super::lookup::Found;
+use super::trouble::Trouble;
+use super::{READERS_LOCK, claims, export, outbox, payments, reversals};
+use crate::core::delivery;
+use crate::store::records::{AnswerRow, AttemptRow, ImportRow, ReceiptShown, VoidRow};
+use crate::store::{Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, ImportStart, Restored};
+use crate::types::{Delivery, PaymentAttempt, UnixMillis};
+
+const ACTION: &str = "import rows";
+const BEGIN: &str = "INSERT INTO reward_import (exported_ms, is_finished) VALUES ($1, false) \
+     ON CONFLICT (one) DO UPDATE SET exported_ms = excluded.exported_ms, is_finished = false";
+
+/// The position in the batch of a row that cannot be imported, and the reason.
+type Problem = Option<(usize, String)>;
+
+pub(super) async fn begin(link: &Link, exported_at: &UnixMillis) -> Result<ImportStart, Trouble> {
+    // Waits for the claims in flight. Later ones see the import.
+    link.run(ACTION, &format!("SELECT pg_advisory_xact_lock({READERS_LOCK})"))
+        .await?;
+    let read = |row: &mut Fields<'_>| {
+        let import = row.number()?.zip(row.get()?);
+        let import = import.map(|(exported_ms, is_finished)| ImportRow {
+            exported_ms,
+            is_finished,
+        });
+        ImportStart::of(import, *exported_at, || row.get())
+    };
+    let start = link
+        .select(include_str!("sql/import_state.sql"), &[], read)
+        .await?
+        .pop();
+    if start == Some(ImportStart::GoOn) {
+        link.rows(ACTION, BEGIN, &[&millis(*exported_at)]).await?;
+    }
+    Ok(start.unwrap_or(ImportStart::NotEmpty))
+}
+
+pub(super) async fn finish(link: &Link) -> Result<(), Trouble> {
+    link.run(ACTION, "UPDATE reward_import SET is_finished = true")
+        .await
+}
+
+pub(super) async fn restore(
+    link: &Link,
+    (rows, exported_at): &(Vec<Archived>, UnixMillis),
+) -> Result<Restored, Trouble> {
+    let (mut fences, mut grants, mut voids, mut attempts, mut charges) =
+        (vec![], vec![], vec![], vec![], vec![]);
+    for (index, row) in rows.iter().enumerate() {
+        match row {
+            Archived::Fence(resource, state) => {
+                fences.push((resource, state.seen, state.last_reset.as_ref()))
+            }
+            Archived::Claim(ArchivedClaim::Granted(grant)) => grants.push((index, grant)),
+            Archived::Claim(ArchivedClaim::Voided(void)) => voids.push(VoidRow::keyed(void)),
+            Archived::Claim(ArchivedClaim::SourceVoided(void)) => voids.push(VoidRow::keyed_source(void)),
+            Archived::Attempt(attempt) => attempts.push((index, attempt)),
+            Archived::Payment(payment) => charges.push((index, payment)),
+        }
+    }
+    link.run(ACTION, "SAVEPOINT batch").await?;
+    let fences = columns!(fences, |it| [
+        it.0.as_bytes(),
+        token_column(it.1),
+        it.2.map(|reset| token_column(reset.from)),
+        it.2.map(|reset| millis(reset.at)),
+        it.2.map(|reset| &*reset.reason),
+    ]);
+    link.rows(ACTION, include_str!("sql/import_fences.sql"), &fences)
+        .await?;
+    reversals::put_voids(link, &voids).await?;
+    let problems = [
+        restore_grants(link, &grants, *exported_at).await?,
+        restore_attempts(link, &attempts).await?,
+        restore_payments(link, &charges).await?,
+    ];
+    if let Some((index, problem)) = problems.into_iter().flatten().min() {
+        link.run(ACTION, "ROLLBACK TO batch").await?;
+        return Ok(Restored::Refused { index, problem });
+    }
+    link.run(ACTION, include_str!("sql/advance_sequence.sql")).await?;
+    Ok(Restored::Done)
+}
+
+async fn restore_grants(
+    link: &Link,
+    grants: &[(usize, &ArchivedGrant)],
+    exported_at: UnixMillis,
+) -> Result<Problem, Trouble> {
+    let receipts = Vec::from_iter(grants.iter().map(|(_, grant)| grant.receipt.clone()));
+    let insert = include_str!("sql/import_claims.sql").replace("{requests}", claims::REQUESTS);
+    claims::query(link, ACTION, &insert, &receipts, &[]).await?;
+    let events = Vec::from_iter(receipts.iter().map(|it| (it.player(), it.event().clone())));
+    let (mut new, mut indexes) = (Vec::new(), Vec::new());
+    for (&(index, grant), stored) in grants.iter().zip(Found::by_event(link, &events).await?) {
+        let (receipt, id) = (&grant.receipt, grant.receipt.claim_id());
+        let mut add = |id, reversal, progress| {
+            new.push(Delivery::new(
+                id,
+                receipt.clone(),
+                reversal,
+                delivery::restored(progress, exported_at),
+            ));
+            indexes.push(index);
+        };
+        match stored.receipt.filter(|there| there.event() == receipt.event()) {
+            None => return Ok(Some((index, format!("claim id {id} is already in use")))),
+            Some(there) if there != *receipt => {
+                return Ok(Some((
+                    index,
+                    format!("the event already has a different claim: {there}"),
+                )));
+            }
+            Some(_) if stored.progress.is_none() => add(id, None, &grant.progress),
+            Some(_) => {}
+        }
+        match (&grant.reversal, stored.reversal) {
+            (Some((reversal, _)), Some(there)) if there != *reversal => {
+                return Ok(Some((
+                    index,
+                    format!("claim {id} already has a different reversal, {}", there.id),
+                )));
+            }
+            (Some((reversal, progress)), None) => add(reversal.id, Some(reversal.clone()), progress),
+            (Some(_) | None, _) => {}
+        }
+    }
+    let taken = reversals::put_ledger(link, &new).await?;
+    if let Some((row, index)) = taken.and_then(|at| new.get(at).zip(indexes.get(at))) {
+        let kind = row.reversal.as_ref().map_or("claim", |_| "reversal");
+        return Ok(Some((*index, format!("{kind} id {} is already in use", row.id))));
+    }
+    let pruned_by = |row: &Delivery| delivery::pruned_by(&row.progress).filter(|_| row.reversal.is_none());
+    let pruned = Vec::from_iter(new.iter().filter_map(|row| Some((row.id, pruned_by(row)?))));
+    new.retain(|row| pruned_by(row).is_none());
+    outbox::put_pruned(link, &pruned).await?;
+    outbox::put(link, &new).await.map(|()| None)
+}
+
+async fn restore_attempts(link: &Link, attempts: &[(usize, &ArchivedAttempt)]) -> Result<Problem, Trouble> {
+    let rows = Vec::from_iter(attempts.iter().map(|(_, it)| AttemptRow::of_archived(it)));
+    let answers = Vec::from_iter(rows.iter().map(|row| match row.answer {
+        AnswerRow::Accepted => (None, None, None),
+        AnswerRow::Stale { seen, receipt } => (Some(signed(seen)), Some(receipt == ReceiptShown::Yes), None),
+        AnswerRow::EventConflict { fields } => (None, None, Some(i16::from(fields))),
+    }));
+    let keys = columns!(attempts, |(_, it)| [it.attempt.as_str(), token_column(it.token)]);
+    let bodies = columns!(rows, |it| [
+        &it.resource,
+        it.player,
+        &it.event,
+        &it.item,
+        it.amount,
+        signed(it.at_ms)
+    ]);
+    let answers = columns!(answers, |it| [it.0, it.1, it.2]);
+    let params = [keys.as_slice(), &bodies, &answers].concat();
+    link.rows(ACTION, include_str!("sql/import_answers.sql"), &params)
+        .await?;
+    let stored = link
+        .select(include_str!("sql/imported_answers.sql"), &keys, |row| {
+            Ok(export::attempt(row))
+        })
+        .await?;
+    Ok(attempts.iter().zip(stored).find_map(|(&(index, given), stored)| {
+        let problem = match stored {
+            Ok(Archived::Attempt(stored)) if stored == *given => return None,
+            Ok(_) => "already has a different response",
+            Err(_) => "refers to a claim that is not in the export",
+        };
+        Some((index, format!("attempt {} {problem}", given.attempt)))
+    }))
+}
+
+async fn restore_payments(link: &Link, given: &[(usize, &PaymentAttempt)]) -> Result<Problem, Trouble> {
+    let rivals = "attempt_id = ANY ($1::text[] || ARRAY(SELECT attempt_id FROM payment_attempt WHERE order_id = ANY ($2)))";
+    let params = columns!(given, |(_, it)| [it.attempt.as_str(), it.order.as_str()]);
+    let stored = payments::select(link, rivals, &params).await?;
+    let mut active = BTreeSet::from_iter(
+        stored
+            .iter()
+            .filter(|it| it.is_active())
+            .map(|it| it.order.as_str()),
+    );
+    let (stored, mut new) = (
+        BTreeMap::from_iter(stored.iter().map(|it| (&it.attempt, it))),
+        Vec::new(),
+    );
+    for &(index, payment) in given {
+        let problem = match stored.get(&payment.attempt) {
+            Some(there) if *there == payment => continue,
+            Some(_) => format!(
+                "payment attempt {} already exists with different values",
+                payment.attempt
+            ),
+            None if payment.is_active() && !active.insert(payment.order.as_str()) => {
+                format!("order {} already has an active attempt", payment.order)
+            }
+            None => {
+                new.push(payment.clone());
+                continue;
+            }
+        };
+        return Ok(Some((index, problem)));
+    }
+    payments::put(link, &new).await.map(|()| None)
+}

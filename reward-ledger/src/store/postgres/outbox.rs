@@ -1,0 +1,241 @@
+//! The outbox. Whoever changes a player's open rows locks that player's head first, or excludes all other writers.
+
+use std::collections::BTreeMap;
+
+use super::decode::{Decoded, Fields, column, columns, id_column, millis, part_of, signed};
+use super::fences;
+use super::link::{Link, Params};
+use super::lookup::Found;
+use super::trouble::{Trouble, failed};
+use crate::core::delivery;
+use crate::core::reversal::{self, Gate};
+use crate::limits::{LEASED_ROWS_OF_PLAYER_MAX, QUERY_ROWS_MAX};
+use crate::store::{
+    AmendRequest, Amended, Deliveries, LeaseRequest, LeasedRows, OutboxQuery, PruneRequest, Pruned,
+    SettleRequest,
+};
+use crate::types::{ClaimId, Delivery, DeliveryState, Doubt, Settled, UnixMillis};
+
+/// Only pruning needs the DELETE privilege, so its lack is no fault of the store.
+pub(super) const PRUNE: &str = "prune the outbox";
+
+const OPEN: &str = include_str!("sql/open_rows.sql");
+const LOCK_HEADS: &str = "SELECT FROM reward_outbox_head \
+     WHERE player_id = ANY (ARRAY(SELECT player_id FROM reward_outbox WHERE claim_id = ANY ($1))) \
+     ORDER BY player_id FOR UPDATE";
+const FRONT: &str = "SELECT due_ms FROM reward_outbox_head WHERE player_id = $1";
+const ALL: &str = "(SELECT claim_id FROM reward_claim WHERE claim_id > $1 ORDER BY 1 LIMIT $2) UNION ALL \
+     (SELECT reversal_id FROM reward_reversal WHERE reversal_id > $1 ORDER BY 1 LIMIT $2) ORDER BY 1 LIMIT $2";
+const DEAD: &str =
+    "SELECT claim_id FROM reward_outbox WHERE state = 'dead' AND claim_id > $1 ORDER BY 1 LIMIT $2";
+const UNPRUNED: &str = "SELECT claim_id FROM reward_outbox WHERE claim_id > $1 ORDER BY 1 LIMIT $2";
+
+/// Leases to each partition its part of the batch, then what is left to whoever has more.
+pub(super) async fn lease(link: &Link, request: &LeaseRequest) -> Result<LeasedRows, Trouble> {
+    let (mut leased, mut parts) = (LeasedRows::default(), Vec::new());
+    let guards = Vec::from_iter(request.shares.iter().map(|share| share.guard.as_ref()));
+    for (share, is_current) in request
+        .shares
+        .iter()
+        .zip(fences::pass_guards(link, &guards).await?)
+    {
+        match is_current {
+            true => parts.push(share.partition.get().cast_signed()),
+            false => leased.lost.push(share.partition),
+        }
+    }
+    let (mut passed, mut quota) = (Vec::<i64>::new(), request.rows_max.div_ceil(parts.len().max(1)));
+    while let left @ 1.. = request.rows_max.saturating_sub(leased.deliveries.len()) {
+        let (at, of_player) = (millis(request.at), signed(LEASED_ROWS_OF_PLAYER_MAX.min(quota)));
+        let params: Params<'_> = &[&parts, &at, &of_player, &signed(quota), &signed(left), &passed];
+        let read = |row: &mut Fields<'_>| Ok((row.get::<i64>()?, row.get::<i64>()?));
+        let due = link
+            .select(include_str!("sql/lock_due_heads.sql"), params, read)
+            .await?;
+        if due.is_empty() {
+            break;
+        }
+        // A statement of its own, so that it sees all that was committed before the heads were locked.
+        let [players, counts] = columns!(due, |it| [it.0, it.1]);
+        let rows = link
+            .rows("read the outbox", &Found::query(OPEN), &[players, counts, &0_i64])
+            .await?;
+        let mut queues: BTreeMap<i64, Vec<_>> = BTreeMap::new();
+        for row in &rows {
+            let found = Found::read(&mut Fields::of(row)).and_then(Found::listed);
+            queues.entry(column(row, row.len() - 1)?).or_default().push(found);
+        }
+        for queue in queues.into_values() {
+            match queue.into_iter().collect::<Decoded<Vec<_>>>() {
+                Ok(queue) => lease_queue(queue, request, &mut leased),
+                Err(failure) => leased.unreadable.push(failure.to_string()),
+            }
+        }
+        passed.extend(due.iter().map(|(player, _)| *player));
+        quota = request.rows_max;
+    }
+    leased.deliveries.sort_by_key(|row| row.id);
+    leased.unsent.sort_by_key(|row| row.id);
+    put(link, &[leased.deliveries.as_slice(), &leased.unsent].concat()).await?;
+    Ok(leased)
+}
+
+/// Leases a player's rows up to the first that is not due. A reversal is leased only once its grant is delivered; if that
+/// will not happen, it is closed instead.
+fn lease_queue(queue: Vec<(Delivery, Option<Delivery>)>, request: &LeaseRequest, leased: &mut LeasedRows) {
+    for (row, grant) in queue {
+        let Some(progress) = delivery::lease(&row.progress, &request.owner, request.at, request.until) else {
+            return;
+        };
+        let gate = match row.reversal {
+            Some(_) => reversal::gate(grant.as_ref().map(|grant| &grant.progress), &progress, request.at),
+            None => Gate::Send,
+        };
+        match gate {
+            Gate::Send => leased.deliveries.push(Delivery { progress, ..row }),
+            Gate::Wait => return,
+            Gate::Close(progress) => leased.unsent.push(Delivery { progress, ..row }),
+        }
+    }
+}
+
+pub(super) async fn settle(link: &Link, request: &SettleRequest) -> Result<Vec<Settled>, Trouble> {
+    let ids = columns!(request.settlements, |it| [id_column(it.id)]);
+    link.rows("lock the outbox heads", LOCK_HEADS, &ids).await?;
+    let found = Found::all(link, "SELECT unnest($1::bigint[])", &ids).await?;
+    let (mut answers, mut changed) = (Vec::new(), BTreeMap::new());
+    for (settlement, found) in request.settlements.iter().zip(found) {
+        let row = changed
+            .get(&settlement.id)
+            .cloned()
+            .or_else(|| found.deliveries().0);
+        answers.push(
+            match row.map(|row| (request.apply(settlement, &row.progress), row)) {
+                None => Settled::Missing,
+                Some((None, _)) => Settled::Superseded,
+                Some((Some(progress), row)) => {
+                    changed.insert(row.id, Delivery { progress, ..row });
+                    Settled::Done
+                }
+            },
+        );
+    }
+    put(link, &Vec::from_iter(changed.into_values())).await?;
+    Ok(answers)
+}
+
+pub(super) async fn amend(link: &Link, request: &AmendRequest) -> Result<Amended, Trouble> {
+    let found = Found::all(link, "SELECT $1::bigint", &[&id_column(request.id)])
+        .await?
+        .pop();
+    let is_reversed = found.as_ref().is_some_and(|found| found.reversal.is_some());
+    let Some((Some(row), other)) = found.map(Found::deliveries) else {
+        return Ok(Amended::NotFound);
+    };
+    if is_reversed && row.reversal.is_none() && other.is_none() {
+        return Err(super::decode::corrupt("reversal", row.id, "its outbox row is missing").into());
+    }
+    let front = link
+        .select(FRONT, &[&row.receipt.player().key()], |row| row.time())
+        .await?;
+    let (amended, changed) = request.apply(row, other, front.into_iter().flatten().next());
+    put(link, &changed).await?;
+    Ok(amended)
+}
+
+/// Prunes the delivered grants among the next rows. One that is corrupt or disagrees with its claim stays, for the audit.
+pub(super) async fn prune(link: &Link, request: &PruneRequest) -> Result<Pruned, Trouble> {
+    let params: Params<'_> = &[&id_column(request.after), &signed(QUERY_ROWS_MAX)];
+    let rows = link.rows(PRUNE, &Found::query(UNPRUNED), params).await?;
+    let old = Vec::from_iter(rows.iter().filter_map(|row| {
+        let row = Found::read(&mut Fields::of(row)).ok()?.deliveries().0?;
+        let at = delivery::prunable(&row.progress, request.before)?;
+        row.reversal.is_none().then_some((row.id, at))
+    }));
+    if let Some(latest) = old.iter().map(|(_, at)| *at).max() {
+        let delete = "DELETE FROM reward_outbox WHERE claim_id = ANY ($1) RETURNING true";
+        let ids = columns!(old, |it| [id_column(it.0)]);
+        if link.rows(PRUNE, delete, &ids).await?.len() != old.len() {
+            let problem = "not every row was deleted; check the table's row-level security policies";
+            return Err(failed(PRUNE, problem).into());
+        }
+        put_pruned(link, &Vec::from_iter(old.iter().map(|(id, _)| (*id, latest)))).await?;
+    }
+    let last = rows.last().filter(|_| rows.len() == QUERY_ROWS_MAX);
+    let next = last.map(|row| column::<i64>(row, row.len() - 1)).transpose()?;
+    Ok(Pruned {
+        rows: old.len(),
+        next: next.map(|id| ClaimId::new(id.cast_unsigned())),
+    })
+}
+
+pub(super) async fn list(
+    link: &Link,
+    (query, after, rows_max): &(OutboxQuery, Option<ClaimId>, usize),
+) -> Result<Deliveries, Trouble> {
+    let (after, limit) = (id_column(*after), signed(*rows_max));
+    let (ids, params): (_, Params<'_>) = match query {
+        OutboxQuery::All => (ALL, &[&after, &limit]),
+        OutboxQuery::Dead => (DEAD, &[&after, &limit]),
+        OutboxQuery::OpenOf(player) => (OPEN, &[&vec![player.key()], &vec![limit], &after]),
+    };
+    let found = Found::all(link, ids, params).await?;
+    let next = found
+        .last()
+        .filter(|_| found.len() == *rows_max)
+        .map(|last| last.id);
+    let mut deliveries = Vec::new();
+    for found in found {
+        deliveries.extend(match query {
+            OutboxQuery::All => found.deliveries().0,
+            OutboxQuery::Dead => Some(found.listed()?.0),
+            OutboxQuery::OpenOf(player) => {
+                Some(found.listed()?.0).filter(|it| it.receipt.player().is(*player))
+            }
+        });
+    }
+    Ok(Deliveries { deliveries, next })
+}
+
+/// Inserts or updates outbox rows.
+pub(super) async fn put(link: &Link, rows: &[Delivery]) -> Result<(), Trouble> {
+    if rows.is_empty() {
+        return Ok(());
+    }
+    let rows = Vec::from_iter(rows.iter().map(|row| match row.progress.state() {
+        DeliveryState::Pending { .. } => (row, None, None),
+        DeliveryState::Leased { owner, since, .. } => (row, Some((owner.as_str(), *since)), None),
+        DeliveryState::Delivered { at } | DeliveryState::Dead { at } | DeliveryState::Discarded { at } => {
+            (row, None, Some(*at))
+        }
+    }));
+    let params = columns!(rows, |it| [
+        id_column(it.0.id),
+        it.0.receipt.player().key(),
+        it.0.receipt.event().as_str(),
+        id_column(it.0.receipt.claim_id()),
+        part_of(it.0.receipt.player()),
+        it.0.progress.state().name(),
+        delivery::due(&it.0.progress).map(millis),
+        it.1.map(|(owner, _)| owner),
+        it.1.map(|(_, since)| millis(since)),
+        it.2.map(millis),
+        signed(it.0.progress.epoch),
+        signed(it.0.progress.tries),
+        it.0.progress.first_sent.map(millis),
+        it.0.progress.doubt == Doubt::Unknown,
+        it.0.progress.note.as_str(),
+        it.0.progress.resend_reason.as_ref().map(|it| it.as_str()),
+    ]);
+    link.rows("write the outbox", include_str!("sql/put_outbox.sql"), &params)
+        .await
+        .map(drop)
+}
+
+/// Records rows as pruned, each with the time by which it was delivered.
+pub(super) async fn put_pruned(link: &Link, rows: &[(ClaimId, UnixMillis)]) -> Result<(), Trouble> {
+    let params = columns!(rows, |it| [id_column(it.0), millis(it.1)]);
+    link.rows(PRUNE, include_str!("sql/put_pruned.sql"), &params)
+        .await
+        .map(drop)
+}

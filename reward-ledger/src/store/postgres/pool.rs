@@ -1,0 +1,304 @@
+//! A few connections, and the transactions that run over them: retried while the caller's patience lasts, and with the
+//! outcome of an unanswered commit looked up.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::decode::column;
+use super::health::{Monitor, Source};
+use super::link::{BEGIN, BEGIN_READING, Link, PLANNING};
+use super::stage::PostgresStage;
+use super::trouble::{Trouble, describe, failed, is_of_one_request};
+use super::{PostgresConfig, WRITERS_LOCK};
+use crate::clock::monotonic_now;
+use crate::error::{Certainty, StorageFailure, StoreError};
+use crate::types::AttemptId;
+
+/// Before the second try; doubled for each further one, up to [`BACKOFF_MAX`].
+const BACKOFF_MIN: Duration = Duration::from_millis(2);
+/// A server that comes back is noticed this soon.
+const BACKOFF_MAX: Duration = Duration::from_millis(250);
+/// A writer that waits, perhaps for an application's paused transaction, soon releases its connection and its locks. This is
+/// below the default `deadlock_timeout`, so in a deadlock the service yields and the application does not.
+pub(super) const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '250ms'";
+
+/// Records the transaction under its connection's name, if it has written anything. With a synchronous standby it always
+/// does: a replay may rest on a commit that is visible but not replicated, and only a commit of its own waits for that.
+const NOTE_COMMIT: &str = "INSERT INTO reward_lane (lane, committed) SELECT $1::text::uuid, txid_current() \
+     WHERE txid_current_if_assigned() IS NOT NULL OR current_setting('synchronous_standby_names') <> '' \
+     ON CONFLICT (lane) DO UPDATE SET committed = excluded.committed, seen_at = now() RETURNING committed";
+/// Waits for a transaction of that connection that is still in flight.
+const LAST_COMMIT: &str = "INSERT INTO reward_lane (lane, committed) VALUES ($1::text::uuid, 0) \
+     ON CONFLICT (lane) DO UPDATE SET seen_at = now() RETURNING committed";
+const FORGET_COMMITS: &str =
+    "DELETE FROM reward_lane WHERE lane = $1::text::uuid OR seen_at < now() - interval '30 days'";
+
+/// The statements of a transaction for a request. They may be run again.
+pub(super) type Work<R, T> =
+    for<'a> fn(&'a Link, &'a R) -> Pin<Box<dyn Future<Output = Result<T, Trouble>> + Send + 'a>>;
+
+/// The kind of a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    Read,
+    /// A read that is also allowed during an import.
+    Inspect,
+    /// A write that locks the rows that it depends on.
+    Write,
+    /// A correction, which excludes all other writes but claims.
+    Exclusive,
+    /// Like `Exclusive`, during an import.
+    Import,
+}
+
+#[derive(Debug)]
+pub(super) struct Pool {
+    pub(super) config: Arc<PostgresConfig>,
+    monitor: Arc<Monitor>,
+    source: Source,
+    size: u32,
+    turns: Semaphore,
+    /// Each with its name in `reward_lane`.
+    idle: Mutex<Vec<(Link, AttemptId)>>,
+}
+
+/// A connection that is in use. Dropping it closes it.
+pub(super) struct Lent<'a> {
+    pub(super) link: Link,
+    name: AttemptId,
+    _turn: SemaphorePermit<'a>,
+}
+
+impl Pool {
+    /// Connections are opened when they are first needed.
+    pub(super) fn new(
+        config: &Arc<PostgresConfig>,
+        monitor: &Arc<Monitor>,
+        source: Source,
+        size: usize,
+    ) -> Self {
+        Self {
+            config: Arc::clone(config),
+            monitor: Arc::clone(monitor),
+            source,
+            size: u32::try_from(size).unwrap_or(u32::MAX),
+            turns: Semaphore::new(size),
+            idle: Mutex::default(),
+        }
+    }
+
+    /// Runs `work` in a transaction, which is applied at most once.
+    pub(super) async fn run<R, T>(&self, mode: Mode, request: &R, work: Work<R, T>) -> Result<T, StoreError> {
+        let mut tries = Tries::start(&self.config);
+        loop {
+            let (lent, mut unconfirmed) = (self.take(&mut tries).await?, None);
+            let result = match self.transact(&lent, mode, work(&lent.link, request)).await {
+                Ok((answer, Some(transaction))) => match self.commit(&lent.link, &mut tries).await {
+                    Ok(()) => Ok(answer),
+                    Err(trouble) => {
+                        unconfirmed = Some((answer, lent.name.clone(), transaction));
+                        Err(trouble)
+                    }
+                },
+                result => result.map(|(answer, _)| answer),
+            };
+            match self.give_back(lent, result).await {
+                Ok(answer) => return Ok(answer),
+                Err(trouble) => tries.next(trouble).await?,
+            }
+            if let (Certainty::Unknown, Some((answer, name, transaction))) = (tries.certainty, unconfirmed) {
+                if self.last_commit(&name, &mut tries).await? == Some(transaction) {
+                    return Ok(answer);
+                }
+                tries.certainty = Certainty::NotApplied;
+            }
+        }
+    }
+
+    /// Returns the answer, and the transaction's id if it remains to be committed.
+    async fn transact<T>(
+        &self,
+        Lent { link, name, .. }: &Lent<'_>,
+        mode: Mode,
+        work: impl Future<Output = Result<T, Trouble>>,
+    ) -> Result<(T, Option<i64>), Trouble> {
+        self.at(PostgresStage::BeforeTransaction)?;
+        let check = match mode {
+            Mode::Read | Mode::Write | Mode::Exclusive => "SELECT reward_check_import()",
+            Mode::Inspect | Mode::Import => "",
+        };
+        if matches!(mode, Mode::Read | Mode::Inspect) {
+            let first = format!("{PLANNING}; {check}");
+            let (begun, answer) = tokio::join!(biased; link.begin_with(BEGIN_READING, &first), work);
+            let answer = begun.and(answer)?;
+            return link.roll_back().await.map(|()| (answer, None));
+        }
+        let shared = if mode == Mode::Write { "_shared" } else { "" };
+        let first = format!(
+            "{PLANNING}; {LOCK_TIMEOUT}; SELECT pg_advisory_xact_lock{shared}({WRITERS_LOCK}), reward_begin({}); {check}",
+            self.config.allows_fsync_off()
+        );
+        link.begin_with(BEGIN, &first).await?;
+        self.at(PostgresStage::BeforeWrites)?;
+        let answer = work.await?;
+        match link
+            .rows("record the commit", NOTE_COMMIT, &[&name.as_str()])
+            .await?
+            .first()
+        {
+            Some(row) => Ok((answer, Some(column(row, 0)?))),
+            None => link.roll_back().await.map(|()| (answer, None)),
+        }
+    }
+
+    /// Commits, and notes in `tries` if the outcome is unknown.
+    pub(super) async fn commit(&self, link: &Link, tries: &mut Tries) -> Result<(), Trouble> {
+        self.at(PostgresStage::BeforeCommit)?;
+        let committed = link.commit().await.and(self.at(PostgresStage::AfterCommit));
+        if matches!(committed, Err(Trouble::Lost(_))) {
+            tries.certainty = Certainty::Unknown;
+        }
+        committed
+    }
+
+    async fn last_commit(&self, name: &AttemptId, tries: &mut Tries) -> Result<Option<i64>, StoreError> {
+        loop {
+            let lent = self.take(tries).await?;
+            let found = async {
+                self.at(PostgresStage::BeforeLookUp)?;
+                let rows = lent
+                    .link
+                    .transact("look up a commit", LAST_COMMIT, &[&name.as_str()])
+                    .await?;
+                Ok(rows.first().map(|row| column(row, 0)).transpose()?)
+            };
+            let found = found.await;
+            match self.give_back(lent, found).await {
+                Ok(transaction) => return Ok(transaction),
+                Err(trouble) => tries.next(trouble).await?,
+            }
+        }
+    }
+
+    /// Waits for a connection.
+    pub(super) async fn take(&self, tries: &mut Tries) -> Result<Lent<'_>, StoreError> {
+        loop {
+            let _turn = match tokio::time::timeout_at(tries.until.into(), self.turns.acquire()).await {
+                Ok(Ok(turn)) => turn,
+                Ok(Err(_)) if tries.certainty == Certainty::NotApplied => return Err(StoreError::Closed),
+                Ok(Err(_)) | Err(_) => return Err(tries.give_up(Trouble::timed_out("get a connection"))),
+            };
+            let idle = self.idle().pop().filter(|(link, _)| !link.is_closed());
+            let opened = match (idle, AttemptId::fresh()) {
+                (Some(idle), _) => Ok(idle),
+                (None, Some(name)) => Link::open(&self.config).await.map(|link| (link, name)),
+                (None, None) => Err(failed("name a connection", "the system has no random bytes").into()),
+            };
+            match opened {
+                Ok((link, name)) => return Ok(Lent { link, name, _turn }),
+                Err(trouble) => {
+                    drop(_turn);
+                    self.report(&trouble);
+                    tries.next(trouble).await?;
+                }
+            }
+        }
+    }
+
+    /// Keeps the connection unless it was lost, with no transaction open.
+    pub(super) async fn give_back<T>(
+        &self,
+        lent: Lent<'_>,
+        result: Result<T, Trouble>,
+    ) -> Result<T, Trouble> {
+        match &result {
+            Ok(_) => self.monitor.succeeded(self.source),
+            Err(trouble) => self.report(trouble),
+        }
+        let is_lost = matches!(result, Err(Trouble::Lost(_)));
+        if result.is_ok() || (!is_lost && lent.link.roll_back().await.is_ok()) {
+            self.idle().push((lent.link, lent.name));
+        }
+        result
+    }
+
+    fn report(&self, trouble: &Trouble) {
+        match trouble {
+            Trouble::Overtaken(_) | Trouble::Refused(StorageFailure::ImportUnfinished) => {}
+            Trouble::Refused(failure) if is_of_one_request(failure) => {
+                tracing::warn!(cause = describe(failure), "the database refused a request");
+            }
+            Trouble::Lost(failure) | Trouble::Refused(failure) => self.monitor.failed(self.source, failure),
+        }
+    }
+
+    /// A test's hook that fails stands for a connection that is cut.
+    pub(super) fn at(&self, stage: PostgresStage) -> Result<(), Trouble> {
+        let passed = self.config.hook().at(stage);
+        passed.map_err(|error| Trouble::Lost(failed("pass a stage", error)))
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<(Link, AttemptId)>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for the transactions in flight, and closes the connections.
+    pub(super) async fn close(&self) {
+        let _all = self.turns.acquire_many(self.size).await;
+        self.turns.close();
+        let idle = std::mem::take(&mut *self.idle());
+        for (link, name) in idle.into_iter().filter(|_| self.source == Source::Writes) {
+            if let Err(trouble) = link
+                .transact("close a connection", FORGET_COMMITS, &[&name.as_str()])
+                .await
+            {
+                tracing::debug!(?trouble, "could not delete the connection's row from reward_lane");
+            }
+        }
+    }
+}
+
+/// How long a request is tried for.
+#[derive(Clone)]
+pub(super) struct Tries {
+    until: Instant,
+    backoff: Duration,
+    /// Whether an earlier try may have been committed.
+    pub(super) certainty: Certainty,
+}
+
+impl Tries {
+    pub(super) fn start(config: &PostgresConfig) -> Self {
+        Self {
+            until: monotonic_now() + config.patience(),
+            backoff: BACKOFF_MIN,
+            certainty: Certainty::NotApplied,
+        }
+    }
+
+    /// Waits before another try, or gives up.
+    pub(super) async fn next(&mut self, trouble: Trouble) -> Result<(), StoreError> {
+        self.backoff = (2 * self.backoff).min(BACKOFF_MAX);
+        if matches!(trouble, Trouble::Refused(_)) || monotonic_now() + self.backoff > self.until {
+            return Err(self.give_up(trouble));
+        }
+        // Jitter, so that those who met do not meet again.
+        let share = getrandom::u32().map_or(1.0, |bits| f64::from(bits) / f64::from(u32::MAX));
+        tokio::time::sleep(self.backoff.mul_f64(share)).await;
+        Ok(())
+    }
+
+    fn give_up(&self, trouble: Trouble) -> StoreError {
+        if let Trouble::Overtaken(failure) | Trouble::Lost(failure) = &trouble {
+            tracing::warn!(cause = describe(failure), outcome = %self.certainty, "gave up retrying a transaction");
+        }
+        StoreError::Unavailable {
+            certainty: self.certainty,
+            failure: Arc::new(trouble.into_failure()),
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! Reversals and voids. Their transactions exclude each other.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::decode::{Decoded, Fields, columns, corrupt, id_column, millis, signed};
+use super::link::Link;
+use super::lookup::Found;
+use super::outbox;
+use super::trouble::Trouble;
+use crate::core::{NextClaim, ReversalOutcome, SourceVoidOutcome, VoidOutcome, delivery, reversal};
+use crate::event_id::RewardEventId;
+use crate::store::records::{SOURCE_VOID_PLAYER, SOURCE_VOID_PREFIX, VoidRow, source_void_key};
+use crate::store::transaction::bundle_events;
+use crate::store::{ArchivedClaim, ReversalRequest};
+use crate::types::{ClaimId, Delivery, PlayerId, Reason, Receipt, Reversal, SourceVoid, UnixMillis, Void};
+
+pub(super) const VOIDS: &str =
+    "SELECT event_key, player_text, reward_event_id, at_ms, reason FROM reward_void";
+const INSERT_VOIDS: &str = "INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason) \
+     SELECT * FROM unnest($1::bigint[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[]) ON CONFLICT DO NOTHING";
+const DRAW: &str = "SELECT nextval('reward_claim_number') FROM generate_series(1, $1::bigint)";
+const REDEEMER: &str =
+    "SELECT coalesce(player_text, player_id::text) FROM reward_claim WHERE redeemed_source = $1";
+/// Only the first grant with a source key is indexed, so the others are found among its player's later claims.
+const OF_SOURCE: &str = "SELECT l.id FROM reward_claim first, LATERAL (SELECT id FROM reward_ledger \
+       WHERE (player_id, id) >= (first.player_id, first.claim_id) AND player_id <= first.player_id AND amount > 0 \
+       ORDER BY player_id, id OFFSET 0) l WHERE first.redeemed_source = $1";
+
+pub(super) async fn reverse_each(
+    link: &Link,
+    requests: &[ReversalRequest],
+) -> Result<Vec<ReversalOutcome>, Trouble> {
+    let events = Vec::from_iter(requests.iter().map(|it| (it.player, it.event.clone())));
+    let found = Found::by_event(link, &events).await?.into_iter().zip(requests);
+    let wanted = Vec::from_iter(found.map(|(found, it)| {
+        (
+            Some(found).filter(|found| found.is_of(it.player)),
+            &it.reason,
+            it.at,
+        )
+    }));
+    reverse(link, wanted).await
+}
+
+async fn reverse(
+    link: &Link,
+    wanted: Vec<(Option<Found>, &Reason, UnixMillis)>,
+) -> Result<Vec<ReversalOutcome>, Trouble> {
+    let claims = wanted.iter().filter_map(|it| it.0.as_ref());
+    let count = BTreeSet::from_iter(claims.filter(|it| it.reversal.is_none()).map(|it| it.id)).len();
+    let ids = link.select(DRAW, &[&signed(count)], |row| row.id()).await?;
+    let (mut outcomes, mut made) = (Vec::new(), BTreeMap::<_, Delivery>::new());
+    for (found, reason, at) in wanted {
+        let (claim, earlier) = found.map_or((None, None), |it| {
+            (
+                it.receipt,
+                it.reversal.or_else(|| made.get(&it.id)?.reversal.clone()),
+            )
+        });
+        let claim_id = ids.get(made.len()).copied().unwrap_or(ClaimId::new(0));
+        let outcome = reversal::reverse(claim.as_ref(), earlier, reason, NextClaim { claim_id, at });
+        if let (ReversalOutcome::Reversed(it), Some(claim)) = (&outcome, claim) {
+            made.insert(
+                it.claim_id,
+                Delivery::new(it.id, claim, Some(it.clone()), delivery::begin(at)),
+            );
+        }
+        outcomes.push(outcome);
+    }
+    let made = Vec::from_iter(made.into_values());
+    if let Some(taken) = put_ledger(link, &made).await?.and_then(|at| made.get(at)) {
+        return Err(corrupt(
+            "claim",
+            taken.receipt.claim_id(),
+            "its reversal conflicts with a ledger row",
+        )
+        .into());
+    }
+    outbox::put(link, &made).await?;
+    Ok(outcomes)
+}
+
+/// Inserts the ledger rows and reversals that these outbox rows announce. Returns the position of one that conflicts.
+pub(super) async fn put_ledger(link: &Link, rows: &[Delivery]) -> Result<Option<usize>, Trouble> {
+    let params = columns!(rows, |it| [
+        id_column(it.id),
+        id_column(it.receipt.claim_id()),
+        it.receipt.player().key(),
+        it.receipt.event().as_str(),
+        it.receipt.item().as_str(),
+        it.receipt.amount().get(),
+        millis(
+            it.reversal
+                .as_ref()
+                .map_or(it.receipt.recorded_at(), |it| it.recorded_at)
+        ),
+        it.reversal.as_ref().map(|it| it.reason.as_str()),
+    ]);
+    let inserted = link
+        .select(include_str!("sql/put_ledger.sql"), &params, |row| row.id())
+        .await?;
+    let mut inserted = BTreeSet::from_iter(inserted);
+    Ok(rows.iter().position(|row| !inserted.remove(&row.id)))
+}
+
+async fn reverse_all(
+    link: &Link,
+    grants: Vec<Found>,
+    reason: &Reason,
+    at: UnixMillis,
+) -> Result<Vec<Reversal>, Trouble> {
+    let wanted = Vec::from_iter(grants.into_iter().map(|found| (Some(found), reason, at)));
+    let outcomes = reverse(link, wanted).await?;
+    Ok(Vec::from_iter(outcomes.into_iter().filter_map(
+        |outcome| match outcome {
+            ReversalOutcome::Reversed(reversal) | ReversalOutcome::Replayed(reversal) => Some(reversal),
+            ReversalOutcome::NotFound => None,
+        },
+    )))
+}
+
+pub(super) async fn void(link: &Link, void: &Void) -> Result<VoidOutcome, Trouble> {
+    let key = void.player.key();
+    let earlier = match lock_void(link, &key.to_string(), key, void.event.canonical()).await? {
+        Some(ArchivedClaim::Voided(earlier)) => Some(earlier),
+        Some(_) | None => None,
+    };
+    let found = Found::by_event(link, &[(void.player, void.event.clone())])
+        .await?
+        .pop();
+    let granted = found.and_then(|found| found.receipt);
+    if let Some(refusal) = reversal::check_void(void, granted.as_ref(), earlier.as_ref()) {
+        return Ok(VoidOutcome::Refused(refusal));
+    }
+    Ok(match (granted, earlier) {
+        (Some(receipt), _) => {
+            let items = bundle(link, &receipt).await?;
+            VoidOutcome::Reversed(reverse_all(link, items, &void.reason, void.recorded_at).await?)
+        }
+        (None, Some(earlier)) => VoidOutcome::Replayed(earlier),
+        (None, None) => {
+            put_voids(link, &[VoidRow::keyed(void)]).await?;
+            VoidOutcome::Voided(void.clone())
+        }
+    })
+}
+
+pub(super) async fn void_source(link: &Link, void: &SourceVoid) -> Result<SourceVoidOutcome, Trouble> {
+    let key = &void.source_key;
+    let earlier = match lock_void(link, key, SOURCE_VOID_PLAYER, &source_void_key(key)).await? {
+        Some(ArchivedClaim::SourceVoided(earlier)) => Some(earlier),
+        Some(_) | None => None,
+    };
+    put_voids(link, &[VoidRow::keyed_source(void)]).await?;
+    let mut grants = Found::all(link, OF_SOURCE, &[key]).await?;
+    grants.retain(|found| found.receipt.as_ref().and_then(Receipt::source_key) == Some(key.as_str()));
+    Ok(SourceVoidOutcome {
+        reversals: reverse_all(link, grants, &void.reason, void.recorded_at).await?,
+        was_voided: earlier.is_some(),
+        void: earlier.unwrap_or_else(|| void.clone()),
+    })
+}
+
+/// Waits for the claims in flight of a player or source key, holds back new ones, and reads the void with this key.
+async fn lock_void(
+    link: &Link,
+    subject: &str,
+    player: i64,
+    key: &str,
+) -> Result<Option<ArchivedClaim>, Trouble> {
+    let lock = "SELECT FROM pg_advisory_xact_lock(reward_void_lock($1))";
+    link.rows("wait for claims", lock, &[&subject]).await?;
+    let select = format!("{VOIDS} WHERE player_id = $1 AND event_key = $2");
+    Ok(link.select(&select, &[&player, &key], read_void).await?.pop())
+}
+
+/// A row of [`VOIDS`].
+pub(super) fn read_void(row: &mut Fields<'_>) -> Decoded<ArchivedClaim> {
+    let (key, player, event): (&str, &str, &str) = (row.get()?, row.get()?, row.get()?);
+    let (recorded_at, reason) = row
+        .reason()?
+        .ok_or_else(|| corrupt("void", key, "it has no reason"))?;
+    if let Some(source_key) = key.strip_prefix(SOURCE_VOID_PREFIX).map(str::to_owned) {
+        return Ok(ArchivedClaim::SourceVoided(SourceVoid {
+            source_key,
+            recorded_at,
+            reason,
+        }));
+    }
+    let player = PlayerId::stored(player).map_err(|error| corrupt("void", key, error))?;
+    let event = RewardEventId::stored(event).map_err(|error| corrupt("void", key, error))?;
+    Ok(ArchivedClaim::Voided(Void::new(
+        player,
+        &event,
+        recorded_at,
+        reason,
+    )))
+}
+
+/// Stores the voids that are not stored yet.
+pub(super) async fn put_voids(link: &Link, rows: &[(i64, String, VoidRow)]) -> Result<(), Trouble> {
+    let params = columns!(rows, |it| [
+        it.0,
+        &it.1,
+        &it.2.player,
+        &it.2.event,
+        millis(UnixMillis::new(it.2.at_ms)),
+        &it.2.reason
+    ]);
+    link.rows("write a void", INSERT_VOIDS, &params).await.map(drop)
+}
+
+/// All items of a claim's bundle, or the claim alone.
+async fn bundle(link: &Link, receipt: &Receipt) -> Result<Vec<Found>, Trouble> {
+    let events = bundle_events(receipt).map_err(|error| corrupt("claim", receipt.claim_id(), error))?;
+    let wanted = Vec::from_iter(events.iter().map(|(event, _)| (receipt.player(), event.clone())));
+    let found = Found::by_event(link, &wanted).await?.into_iter().zip(events);
+    Ok(Vec::from_iter(found.filter_map(|(found, (event, place))| {
+        let item = found.receipt.as_ref()?;
+        (*item.event() == event && item.bundle() == place).then_some(found)
+    })))
+}
+
+pub(super) async fn rest_of_bundles(link: &Link, receipts: &[Receipt]) -> Result<Vec<Vec<Receipt>>, Trouble> {
+    let mut rests = Vec::new();
+    for receipt in receipts {
+        let items = match receipt.bundle() {
+            Some(_) => bundle(link, receipt).await?,
+            None => Vec::new(),
+        };
+        let kept = items.into_iter().filter(|item| item.reversal.is_none());
+        rests.push(Vec::from_iter(
+            kept.filter_map(|item| item.receipt.filter(|item| item != receipt)),
+        ));
+    }
+    Ok(rests)
+}
+
+pub(super) async fn redeemer(link: &Link, source_key: &str) -> Result<Option<PlayerId>, Trouble> {
+    let players = link
+        .select(REDEEMER, &[&source_key], |row| row.parsed(PlayerId::stored))
+        .await?;
+    Ok(players.into_iter().flatten().next())
+}

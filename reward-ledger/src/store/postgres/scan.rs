@@ -1,0 +1,145 @@
+//! Reads whole tables in one snapshot, over a connection of its own.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::PostgresConfig;
+use super::decode::{Decoded, Fields};
+use super::link::{BEGIN_READING, Link};
+use super::trouble::{Trouble, describe, failed};
+use crate::error::StoreError;
+use crate::limits::DATABASE_PAGE_ROWS_MAX;
+use crate::store::Cursor;
+use crate::types::ClaimId;
+
+/// Pages that are read while earlier ones are processed.
+const PAGES_AHEAD: usize = 4;
+/// The first page of a large table waits for a join or a sort. A snapshot blocks vacuum, so it ends when its reader has been
+/// idle for long. No lookup repeats, so caching them, which PostgreSQL does from version 14, only costs time.
+const SETTINGS: &str = "SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = '300s'; \
+     SET LOCAL cursor_tuple_fraction = 1; SET LOCAL work_mem = '32MB'; SET LOCAL jit = off; \
+     SELECT set_config(name, 'off', true) FROM pg_settings WHERE name = 'enable_memoize'";
+/// A sequence is read at its current value, so this is at least the highest id in the snapshot.
+pub(super) const LAST_ID: &str = "SELECT last_value - (NOT is_called)::int FROM reward_claim_number";
+
+/// A query, and how its rows are read.
+pub(super) type Source<T> = (String, fn(&mut Fields<'_>) -> Decoded<T>);
+
+/// `None` follows the last page.
+type Fetched<T> = Result<Option<Vec<T>>, Trouble>;
+
+#[derive(Debug)]
+pub(super) struct Scan {
+    link: Arc<Link>,
+    runtime: Handle,
+    cursors: usize,
+    pub(super) last_id: ClaimId,
+}
+
+/// The rows of some queries. A task reads ahead.
+#[derive(Debug)]
+pub(super) struct Pages<T> {
+    pages: mpsc::Receiver<Fetched<T>>,
+    taken: u64,
+    _reader: JoinSet<()>,
+}
+
+impl Scan {
+    pub(super) async fn begin(config: Arc<PostgresConfig>) -> Result<Self, StoreError> {
+        let mut link = Link::open(&config).await.map_err(logged)?;
+        link.begin_with(BEGIN_READING, SETTINGS).await.map_err(logged)?;
+        let last_id = link
+            .select(LAST_ID, &[], |row| row.id())
+            .await
+            .map_err(logged)?
+            .pop();
+        link.set_patience(Duration::MAX);
+        Ok(Self {
+            link: Arc::new(link),
+            runtime: Handle::current(),
+            cursors: 0,
+            last_id: last_id.unwrap_or(ClaimId::new(0)),
+        })
+    }
+
+    pub(super) fn pages<T: Send + 'static>(&mut self, sources: Vec<Source<T>>) -> Pages<T> {
+        self.cursors += 1;
+        let (link, name) = (Arc::clone(&self.link), format!("pages_{}", self.cursors));
+        let (sender, pages) = mpsc::channel(PAGES_AHEAD);
+        let mut _reader = JoinSet::new();
+        let reader = async move {
+            let end = read_all(&link, &name, sources, &sender).await;
+            let _gone = sender.send(end.map(|()| None)).await;
+        };
+        _reader.spawn_on(reader, &self.runtime);
+        Pages {
+            pages,
+            taken: 0,
+            _reader,
+        }
+    }
+}
+
+async fn read_all<T>(
+    link: &Link,
+    cursor: &str,
+    sources: Vec<Source<T>>,
+    pages: &mpsc::Sender<Fetched<T>>,
+) -> Result<(), Trouble> {
+    let (action, fetch) = (
+        "read the ledger",
+        format!("FETCH {DATABASE_PAGE_ROWS_MAX} FROM {cursor}"),
+    );
+    for (query, read) in sources {
+        link.run(action, &format!("DECLARE {cursor} NO SCROLL CURSOR FOR {query}"))
+            .await?;
+        let mut is_full = true;
+        while is_full {
+            let page = link.select(&fetch, &[], read).await?;
+            is_full = page.len() == DATABASE_PAGE_ROWS_MAX;
+            let _gone = pages.send(Ok(Some(page))).await;
+        }
+        link.run(action, &format!("CLOSE {cursor}")).await?;
+    }
+    Ok(())
+}
+
+impl<T> Pages<T> {
+    /// Whether the page after `after` is still to come. A cursor counts pages.
+    pub(super) fn reaches(&self, after: Option<&Cursor>) -> bool {
+        self.taken <= position(after)
+    }
+
+    /// The page after `after`, and the cursor of the next one. Cancel-safe.
+    pub(super) async fn page(
+        &mut self,
+        after: Option<&Cursor>,
+    ) -> Result<(Vec<T>, Option<Cursor>), StoreError> {
+        loop {
+            let died = || Err(failed("read the ledger", "the reading task ended").into());
+            let page = self.pages.recv().await.unwrap_or_else(died);
+            self.taken += 1;
+            match page.map_err(logged)? {
+                None => return Ok((Vec::new(), None)),
+                Some(rows) if self.taken > position(after) => {
+                    return Ok((rows, Some(Cursor::from_bytes(self.taken.to_be_bytes()))));
+                }
+                Some(_) => {}
+            }
+        }
+    }
+}
+
+fn position(after: Option<&Cursor>) -> u64 {
+    let bytes = after.and_then(|after| after.as_bytes().try_into().ok());
+    bytes.map_or(0, u64::from_be_bytes)
+}
+
+fn logged(trouble: Trouble) -> StoreError {
+    tracing::warn!(cause = describe(trouble.failure()), "an audit or export failed");
+    StoreError::of_one_request(trouble.into_failure())
+}

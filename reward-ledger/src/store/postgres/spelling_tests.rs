@@ -1,0 +1,88 @@
+//! `ledger_claim` validates and normalizes ids in SQL, and must agree with the library.
+
+use super::differential_tests::{Dice, UUID};
+use super::tests::ledger;
+use crate::event_id::RewardEventId;
+use crate::testing::server::{PostgresServer, connect};
+use crate::types::{Claim, PlayerId};
+
+/// A player id and an event id made of pieces that the rules treat specially.
+fn spelling(dice: &mut Dice) -> (String, String) {
+    let players = format!(
+        "7 0 -7 007 +7 -0 7.5 1e+5 1e5 +inf NULL - a/b abc G:aB3 auth0|x 76561198000000001 9223372036854775808 \
+         -9223372036854775808 -9223372036854775809 0123456789012345 018446744073709551615 5A3F0C19B7E2468 \
+         05a3f0c19b7e2468 0aaaaaaaaaaaaaaa abcdef123456 {UUID} {{{UUID}}} URN:uuid:{UUID} {{abc}} {} {} 0{}",
+        UUID.to_uppercase().replace('-', ""),
+        "0".repeat(32),
+        "1".repeat(32),
+    );
+    let players = Vec::from_iter(players.split(' '));
+    let player = dice.pick(&players);
+    let named = match dice.below(8) {
+        0 | 1 => dice.pick(&players).to_owned(),
+        2 => player.to_uppercase(),
+        3 => player.trim_start_matches('0').replace('-', ""),
+        _ => player.to_owned(),
+    };
+    let mut event = [
+        dice.pick(&["s", "s", "S", ":s", "a/b", ""]),
+        dice.pick(&[
+            ":player-",
+            ":player-",
+            ":player-",
+            "::Player-",
+            ":playerx",
+            "-",
+            "a",
+        ]),
+        &named,
+    ]
+    .concat();
+    for _ in 0..dice.below(4) {
+        let parts =
+            ":x :x :Gold : :v1 :v2 :V02 :v0 :v4294967295 :a/b a :d5a3f0c19b7e2468 :abcdefghij0123456789";
+        event.push_str(dice.pick(&Vec::from_iter(parts.split(' '))));
+    }
+    (player.to_owned(), event)
+}
+
+#[tokio::test]
+async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
+    let url = PostgresServer::shared().await.database().await;
+    let (_ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
+    let select = "SELECT player, reward_event_parse($2, player, $3) FROM reward_player_parse($1) player \
+         WHERE player IS NOT NULL";
+    let select = session.prepare(select).await.unwrap();
+    let (mut dice, mut accepted) = (Dice(31), 0);
+    for _ in 0..6_000 {
+        let ((player, event), allow_random_look) = (spelling(&mut dice), dice.below(2) == 0);
+        let expected = PlayerId::parse(&player).ok().and_then(|player| {
+            let event = match allow_random_look {
+                true => RewardEventId::parse_allowing_random_look(&event),
+                false => RewardEventId::parse_for(player, &event),
+            };
+            let claim = Claim::unfenced_builder(player, event.ok()?, 1).build().ok()?;
+            Some((
+                player.canonical().to_string(),
+                claim.event().canonical().to_owned(),
+            ))
+        });
+        let actual = match session
+            .query_opt(&select, &[&player, &event, &allow_random_look])
+            .await
+        {
+            Ok(row) => row.map(|row| (row.get(0), row.get(1))),
+            Err(error) => {
+                assert_eq!(
+                    error.code().unwrap().code(),
+                    "23514",
+                    "{player} {event}: {error:?}"
+                );
+                None
+            }
+        };
+        assert_eq!(actual, expected, "{player} {event} {allow_random_look}");
+        accepted += u32::from(actual.is_some());
+    }
+    assert!((2_000..5_000).contains(&accepted), "{accepted}");
+}
