@@ -2,16 +2,20 @@ package leasestore.spring;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertSame;
 
 import java.net.InetAddress;
 import java.net.ServerSocket;
+import java.net.URL;
+import java.net.URLClassLoader;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Arrays;
 import java.util.List;
 import leasestore.client.FenceClient;
 import leasestore.client.TestStore;
+import leasestore.junit.LeaseStoreExtension;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.springframework.boot.actuate.health.HealthIndicator;
@@ -39,6 +43,16 @@ class AutoConfigurationTest {
     void theClientBringsNoRedisDriverThatSpringCouldDetect() {
         assertFalse(ClassUtils.isPresent("redis.clients.jedis.Jedis", null));
         assertFalse(ClassUtils.isPresent("redis.clients.jedis.Protocol", null));
+    }
+
+    @Test
+    void everyJarHasTheLicenses() throws Exception {
+        for (Class<?> type : List.of(FenceClient.class, LeaseStoreExtension.class, WithLease.class)) {
+            try (var jar = new URLClassLoader(new URL[] {type.getProtectionDomain().getCodeSource().getLocation()})) {
+                assertNotNull(jar.findResource("META-INF/LICENSE-MIT"), type.getName());
+                assertNotNull(jar.findResource("META-INF/LICENSE-APACHE"), type.getName());
+            }
+        }
     }
 
     @Test
