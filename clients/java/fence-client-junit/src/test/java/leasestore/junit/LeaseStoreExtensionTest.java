@@ -24,7 +24,8 @@ class LeaseStoreExtensionTest {
 
     @AfterAll
     static void onlyTheStaticNodeIsStillRunning() {
-        List<ProcessHandle> nodes = ProcessHandle.current().children().toList();
+        List<ProcessHandle> nodes = ProcessHandle.current().children()
+            .filter(child -> child.info().commandLine().orElse("").contains("--memory")).toList();
         assertEquals(1, nodes.size(), nodes::toString);
     }
 }

@@ -20,14 +20,19 @@ public final class TestStore implements AutoCloseable {
     private static final int START_SECONDS = 60;
 
     private final Process process;
-    private final Thread shutdownHook;
     private final StringBuffer output = new StringBuffer();
     private final String address;
 
-    private TestStore(Process process) {
+    private TestStore(Process process) throws IOException {
         this.process = process;
-        shutdownHook = new Thread(process::destroyForcibly);
-        Runtime.getRuntime().addShutdownHook(shutdownHook);
+        try {
+            // A killed JVM runs no shutdown hook, but it closes this shell's input.
+            Process guard = new ProcessBuilder("/bin/sh", "-c", "read line; kill -KILL " + process.pid()).start();
+            process.onExit().thenRun(guard::destroyForcibly);
+        } catch (IOException error) {
+            close();
+            throw error;
+        }
         var ready = new CompletableFuture<String>();
         Threads.POOL.execute(() -> readOutput(ready));
         address = ready.completeOnTimeout(null, START_SECONDS, TimeUnit.SECONDS).join();
@@ -38,7 +43,7 @@ public final class TestStore implements AutoCloseable {
     }
 
     /**
-     * Starts a node and waits until it is ready. It is stopped by {@link #close()}, or when the JVM exits.
+     * Starts a node and waits until it is ready. It is stopped by {@link #close()}, or when the JVM exits or is killed.
      *
      * @param options further command-line options of {@code lease-store}
      * @throws IllegalStateException if the program is not installed or does not start
@@ -67,11 +72,6 @@ public final class TestStore implements AutoCloseable {
     @Override
     public void close() {
         process.destroyForcibly().onExit().join();
-        try {
-            Runtime.getRuntime().removeShutdownHook(shutdownHook);
-        } catch (IllegalStateException ignored) {
-            // The JVM is already exiting.
-        }
     }
 
     static String program() {
