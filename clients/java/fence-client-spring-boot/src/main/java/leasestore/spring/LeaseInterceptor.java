@@ -3,6 +3,7 @@ package leasestore.spring;
 import java.lang.reflect.Method;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -45,6 +46,17 @@ final class LeaseInterceptor implements MethodInterceptor {
             });
             return true;
         }
+
+        static void checkBeforeCommit(Lease lease) {
+            if (TransactionSynchronizationManager.isSynchronizationActive() && TransactionSynchronizationManager.isActualTransactionActive()) {
+                TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                    @Override
+                    public void beforeCommit(boolean readOnly) {
+                        lease.check();
+                    }
+                });
+            }
+        }
     }
 
     private final Supplier<FenceClient> client;
@@ -83,18 +95,37 @@ final class LeaseInterceptor implements MethodInterceptor {
         }
     }
 
+    /** The advice inside the method's transaction. It makes the commit fail if the lease is lost by then. */
+    static Object guardCommit(MethodInvocation call) throws Throwable {
+        if (HAS_TRANSACTIONS) {
+            Transactions.checkBeforeCommit(Leases.current());
+        }
+        return call.proceed();
+    }
+
     private static Object proceed(MethodInvocation call, Held held) throws Throwable {
         Lease outer = Leases.CURRENT.get();
         Leases.CURRENT.set(held.lease);
         try {
             Object result = call.proceed();
-            if (result instanceof CompletionStage<?> stage) {
-                held.users.incrementAndGet();
-                stage.whenComplete((value, error) -> held.leave());
-            }
-            return result;
+            return result instanceof CompletionStage<?> work ? holdDuring(work, call.getMethod().getReturnType(), held) : result;
         } finally {
             Leases.CURRENT.set(outer);
         }
+    }
+
+    /** The caller gets a copy, which completes after the release. Its cancellation or timeout leaves the lease to the work. */
+    private static Object holdDuring(CompletionStage<?> work, Class<?> returnType, Held held) {
+        var copy = new CompletableFuture<Object>();
+        held.users.incrementAndGet();
+        work.whenComplete((value, error) -> {
+            held.leave();
+            if (error == null) {
+                copy.complete(value);
+            } else {
+                copy.completeExceptionally(error);
+            }
+        });
+        return returnType != Object.class && returnType.isInstance(copy) ? copy : work;
     }
 }

@@ -5,6 +5,7 @@ import java.util.Optional;
 import leasestore.client.FenceClient;
 import leasestore.client.FenceClientBuilder;
 import leasestore.client.LeaseException;
+import org.aopalliance.intercept.MethodInterceptor;
 import org.springframework.aop.Advisor;
 import org.springframework.aop.config.AopConfigUtils;
 import org.springframework.aop.support.DefaultPointcutAdvisor;
@@ -30,7 +31,9 @@ import org.springframework.core.type.AnnotationMetadata;
 import org.springframework.util.function.SingletonSupplier;
 
 /** Provides a {@link FenceClient}, {@link WithLease} and the health indicator {@code leaseStore}. It defines no Redis beans. */
-@AutoConfiguration
+@AutoConfiguration(afterName = {
+    "org.springframework.boot.autoconfigure.transaction.TransactionAutoConfiguration",
+    "org.springframework.boot.transaction.autoconfigure.TransactionAutoConfiguration"})
 @EnableConfigurationProperties(LeaseStoreProperties.class)
 @Import(LeaseStoreAutoConfiguration.Proxies.class)
 public class LeaseStoreAutoConfiguration {
@@ -58,6 +61,14 @@ public class LeaseStoreAutoConfiguration {
         // Outside the transaction, also if the application has moved that from the lowest precedence.
         advisor.setOrder(Ordered.HIGHEST_PRECEDENCE + 100);
         return advisor;
+    }
+
+    /** Inside the transaction: both advisors have the lowest precedence by default, and this one is registered later. */
+    @Bean
+    @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+    static Advisor withLeaseCommitAdvisor() {
+        MethodInterceptor advice = LeaseInterceptor::guardCommit;
+        return new DefaultPointcutAdvisor(new AnnotationMatchingPointcut(null, WithLease.class, true), advice);
     }
 
     /** Without this, the annotation would be ignored silently under {@code spring.aop.auto=false}. */

@@ -16,8 +16,12 @@ import java.lang.annotation.Target;
  * </pre>
  *
  * <p>The lease is acquired before the method's transaction begins, and released after it has ended. If the caller
- * already has a transaction, the lease is kept until that one ends. If the method returns a {@code CompletionStage}, the
- * lease is kept until it completes. Reactive return types are refused.
+ * already has a transaction, the lease is kept until that one ends. If the lease is lost before the commit, the
+ * transaction rolls back with a {@link leasestore.client.LeaseLostException}. A process can pause after this check, so
+ * writes still need the token.
+ *
+ * <p>If the method returns a {@code CompletionStage}, the lease is kept until it completes. Any other {@code Future} does
+ * not keep the lease. Reactive return types are refused.
  *
  * <p>A thread that holds a name through this annotation reuses that lease in further annotated calls. If the lease cannot
  * be acquired, the method does not run and the caller gets a {@link leasestore.client.LeaseException}. As with

@@ -11,14 +11,17 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
+import leasestore.client.FenceClient;
 import leasestore.client.Lease;
 import leasestore.client.LeaseHeldException;
+import leasestore.client.LeaseLostException;
 import leasestore.junit.LeaseStoreExtension;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -45,6 +48,11 @@ class WithLeaseTest {
     @Import({Service.class, Transactions.class})
     static class Application {}
 
+    /** Leaves the transaction advice at its default order. */
+    @EnableAutoConfiguration
+    @Import({Service.class, Transactions.class})
+    static class DefaultApplication {}
+
     static class Service {
         @WithLease(name = "${prefix}player-#{#player}", ttl = "${ttl}")
         @Transactional
@@ -55,6 +63,11 @@ class WithLeaseTest {
         @WithLease(name = "lock:player-#{#p0}")
         public <T> T plain(Object player, Supplier<T> work) {
             return work.get();
+        }
+
+        @WithLease(name = NAME)
+        public CompletableFuture<String> later(CompletableFuture<String> work) {
+            return work;
         }
 
         @WithLease(name = "lock:player-#player")
@@ -98,10 +111,14 @@ class WithLeaseTest {
 
     @BeforeAll
     static void start() {
-        context = new SpringApplicationBuilder(Application.class)
+        context = run(Application.class);
+        service = context.getBean(Service.class);
+    }
+
+    private static ConfigurableApplicationContext run(Class<?> application) {
+        return new SpringApplicationBuilder(application)
             .properties("lease-store.addresses=" + STORE.address(), "lease-store.default-ttl=2h", "prefix=lock:", "ttl=1h", "spring.main.banner-mode=off")
             .run();
-        service = context.getBean(Service.class);
     }
 
     @AfterAll
@@ -137,6 +154,24 @@ class WithLeaseTest {
     }
 
     @Test
+    void aLostLeaseRollsBackTheMethodsTransaction() {
+        try (var closing = run(DefaultApplication.class)) {
+            assertThrows(LeaseLostException.class, () -> closing.getBean(Service.class).inTransaction(42, () -> {
+                closing.getBean(FenceClient.class).close();
+                return null;
+            }));
+        }
+        assertEquals(List.of("begin held", "rollback free"), EVENTS);
+    }
+
+    @Test
+    void aLeaseThatEndsAfterTheMethodRollsBackTheCallersTransaction() {
+        var caller = new TransactionTemplate(context.getBean(Transactions.class));
+        assertThrows(LeaseLostException.class, () -> caller.executeWithoutResult(status -> service.plain(42, Leases::current).release()));
+        assertEquals(List.of("begin free", "rollback free"), EVENTS);
+    }
+
+    @Test
     void aHeldLeaseStartsNoTransaction() {
         try (Lease held = STORE.client().lease(NAME).acquire()) {
             assertThrows(LeaseHeldException.class, () -> service.inTransaction(42, held::token));
@@ -161,6 +196,25 @@ class WithLeaseTest {
         CompletableFuture<String> result = service.plain(42, CompletableFuture::new);
         assertEquals("held", state());
         result.complete("done");
+    }
+
+    @Test
+    void theCallerSeesAResultOnlyAfterTheRelease() {
+        var work = new CompletableFuture<String>();
+        CompletableFuture<String> seen = service.later(work).thenApply(value -> value + " " + state());
+        work.complete("done");
+        assertEquals("done free", seen.join());
+
+        var failure = new ArithmeticException();
+        assertSame(failure, service.later(CompletableFuture.failedFuture(failure)).handle((value, error) -> error).join());
+    }
+
+    @Test
+    void aCallerThatGivesUpDoesNotEndTheLeaseOfRunningWork() {
+        var work = new CompletableFuture<String>();
+        service.later(work).cancel(true);
+        assertEquals("held", state());
+        work.complete("done");
     }
 
     @Test

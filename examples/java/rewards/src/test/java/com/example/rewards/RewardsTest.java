@@ -7,7 +7,10 @@ import java.sql.SQLException;
 import javax.sql.DataSource;
 import leasestore.client.FenceClient;
 import leasestore.client.Lease;
+import leasestore.client.LeaseLostException;
 import leasestore.junit.LeaseStoreExtension;
+import leasestore.spring.Leases;
+import leasestore.spring.WithLease;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -15,15 +18,27 @@ import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.boot.health.contributor.Status;
 import org.springframework.boot.test.context.SpringBootTest;
+import org.springframework.context.annotation.Import;
 import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.test.context.DynamicPropertyRegistry;
 import org.springframework.test.context.DynamicPropertySource;
+import org.springframework.transaction.annotation.Transactional;
 
 /** Needs an empty ledger at the JDBC URL in DATABASE_URL. */
 @EnabledIfEnvironmentVariable(named = "DATABASE_URL", matches = ".+")
 @SpringBootTest
+@Import(RewardsTest.Unfenced.class)
 class RewardsTest {
+    static class Unfenced {
+        @WithLease(name = "lock:unfenced")
+        @Transactional
+        public void writeAndEndTheLease(JdbcClient jdbc) {
+            jdbc.sql("CREATE TABLE unfenced ()").update();
+            Leases.current().close();
+        }
+    }
+
     @RegisterExtension
     static final LeaseStoreExtension STORE = new LeaseStoreExtension();
 
@@ -46,6 +61,12 @@ class RewardsTest {
         var late = jdbc.sql("SELECT outcome FROM ledger_claim(?, ?, 43, 's34:player-43:quest-9', 'gold', 500, 'late')")
             .params(ended.name(), ended.token()).query(String.class);
         assertEquals("FN001", ((SQLException) assertThrows(DataAccessException.class, late::single).getCause()).getSQLState());
+    }
+
+    @Test
+    void aTransactionWhoseLeaseHasEndedRollsBack(@Autowired Unfenced unfenced, @Autowired JdbcClient jdbc) {
+        assertThrows(LeaseLostException.class, () -> unfenced.writeAndEndTheLease(jdbc));
+        assertEquals(0, jdbc.sql("SELECT count(*) FROM pg_tables WHERE tablename = 'unfenced'").query(Integer.class).single());
     }
 
     @Test
