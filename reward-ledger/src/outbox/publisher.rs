@@ -122,6 +122,7 @@ impl Publisher {
             under_way: JoinSet::new(),
             rows_of: HashMap::new(),
             rows_in_flight: 0,
+            unrecorded: Vec::new(),
             unreadable: Vec::new(),
             pace: Pace::new(&policy),
             rounds: 0,
@@ -183,6 +184,8 @@ struct Task {
     /// How many rows each task has: one that panics settles none, and they are no longer in flight all the same.
     rows_of: HashMap<task::Id, (usize, Run)>,
     rows_in_flight: usize,
+    /// Verdicts of players that another transaction has locked. They are offered to the store again in every round.
+    unrecorded: Vec<Keyed>,
     /// What was last passed over, in words.
     unreadable: Vec<String>,
     pace: Pace,
@@ -202,6 +205,12 @@ enum Found {
     Nothing,
 }
 
+/// What to do about a player that another transaction has locked.
+enum IfLocked {
+    Skip,
+    Wait,
+}
+
 impl Task {
     async fn run(mut self, mut stopping: watch::Receiver<Stop>) {
         let mut pause = Duration::ZERO;
@@ -211,11 +220,11 @@ impl Task {
                 // A handle that is gone stops it as well.
                 () = told_to_stop(&mut stopping) => break,
                 Some(done) = self.under_way.join_next_with_id(), if !self.under_way.is_empty() => {
-                    let mut settlements = self.on_done(done);
+                    self.on_done(done);
                     while let Some(done) = self.under_way.try_join_next_with_id() {
-                        settlements.extend(self.on_done(done));
+                        self.on_done(done);
                     }
-                    if self.settle(settlements).await.is_break() {
+                    if self.settle(IfLocked::Skip).await.is_break() {
                         return;
                     }
                     if self.has_room() {
@@ -229,6 +238,9 @@ impl Task {
                         Err(error) if has_ended(&error) => return,
                         Err(_) => STORE_PAUSE,
                     };
+                    if self.settle(IfLocked::Skip).await.is_break() {
+                        return;
+                    }
                 }
             }
         }
@@ -238,15 +250,16 @@ impl Task {
     /// Settles what is under way; every delivery ends within its time.
     async fn finish(&mut self) {
         while let Some(done) = self.under_way.join_next_with_id().await {
-            let settlements = self.on_done(done);
-            if self.settle(settlements).await.is_break() {
+            self.on_done(done);
+            if self.settle(IfLocked::Skip).await.is_break() {
                 return;
             }
         }
+        let _stops_anyway = self.settle(IfLocked::Wait).await;
     }
 
-    /// The verdicts of a player's rows; none where their task panicked, and their lease ends by time.
-    fn on_done(&mut self, done: Result<(task::Id, Vec<Keyed>), JoinError>) -> Vec<Keyed> {
+    /// Collects the verdicts of a player's rows; none where their task panicked, and their lease ends by time.
+    fn on_done(&mut self, done: Result<(task::Id, Vec<Keyed>), JoinError>) {
         let (id, settlements) = match done {
             Ok((id, settlements)) => (id, settlements),
             Err(error) => {
@@ -257,17 +270,16 @@ impl Task {
                 (error.id(), Vec::new())
             }
         };
-        let Some((rows, run)) = self.rows_of.remove(&id) else {
-            return settlements;
-        };
-        if let Some((_, last)) = settlements
-            .iter()
-            .rfind(|(_, it)| it.verdict != Verdict::Released)
-        {
-            self.pace.ended(run, last, self.courier.ledger.now());
+        if let Some((rows, run)) = self.rows_of.remove(&id) {
+            if let Some((_, last)) = settlements
+                .iter()
+                .rfind(|(_, it)| it.verdict != Verdict::Released)
+            {
+                self.pace.ended(run, last, self.courier.ledger.now());
+            }
+            self.rows_in_flight = self.rows_in_flight.saturating_sub(rows);
         }
-        self.rows_in_flight = self.rows_in_flight.saturating_sub(rows);
-        settlements
+        self.unrecorded.extend(settlements);
     }
 
     /// A lease is worth its commit when it can be for a good part of what may be in flight.
@@ -334,7 +346,16 @@ impl Task {
     }
 
     /// Starts one task for each player.
-    fn start(&mut self, leased: Vec<Delivery>) {
+    fn start(&mut self, mut leased: Vec<Delivery>) {
+        // A lease can expire while its player is locked. What was delivered under it is settled under the new one.
+        for (_, kept) in &mut self.unrecorded {
+            let is_renewed = |row: &Delivery| row.id == kept.id && row.progress.epoch == kept.epoch + 1;
+            if kept.verdict == Verdict::Delivered
+                && let Some(at) = leased.iter().position(is_renewed)
+            {
+                kept.epoch = leased.remove(at).progress.epoch;
+            }
+        }
         self.rows_in_flight = self.rows_in_flight.saturating_add(leased.len());
         let now = self.courier.ledger.now();
         self.courier.is_paced = self.pace.is_recovering(now);
@@ -362,7 +383,8 @@ impl Task {
     }
 
     /// Writes verdicts. If that fails the rows stay leased until their time is over, and are tried again by somebody.
-    async fn settle(&mut self, settlements: Vec<Keyed>) -> ControlFlow<()> {
+    async fn settle(&mut self, if_locked: IfLocked) -> ControlFlow<()> {
+        let settlements = std::mem::take(&mut self.unrecorded);
         if settlements.is_empty() {
             return ControlFlow::Continue(());
         }
@@ -373,18 +395,28 @@ impl Task {
                 .collect(),
             at: self.courier.ledger.now(),
         };
-        match self.courier.ledger.store().settle_outbox(request).await {
+        let store = self.courier.ledger.store();
+        let answers = match if_locked {
+            IfLocked::Skip => store.try_settle_outbox(request).await,
+            IfLocked::Wait => {
+                let answers = store.settle_outbox(request).await;
+                answers.map(|answers| answers.into_iter().map(Some).collect())
+            }
+        };
+        match answers {
             Ok(answers) => {
-                for ((key, settlement), settled) in settlements.iter().zip(&answers) {
-                    if *settled == Settled::Done {
-                        self.observe(key, settlement);
+                let mut published = *self.tell.borrow();
+                for ((key, settlement), settled) in settlements.into_iter().zip(answers) {
+                    let Some(settled) = settled else {
+                        self.unrecorded.push((key, settlement));
+                        continue;
+                    };
+                    if settled == Settled::Done {
+                        self.observe(&key, &settlement);
                     }
+                    published.note(&settlement.verdict, settled);
                 }
-                self.count(|published| {
-                    for ((_, settlement), settled) in settlements.iter().zip(answers) {
-                        published.note(&settlement.verdict, settled);
-                    }
-                });
+                self.tell.send_replace(published);
                 ControlFlow::Continue(())
             }
             Err(error) if has_ended(&error) => ControlFlow::Break(()),

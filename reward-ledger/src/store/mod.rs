@@ -144,6 +144,12 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
     /// Records each delivery result whose epoch is still current, and returns one outcome for each.
     fn settle_outbox(&self, request: SettleRequest) -> StoreFuture<'_, Vec<Settled>>;
 
+    /// Like `settle_outbox`, but skips the rows of players that another transaction has locked, and returns `None` for them.
+    #[doc(hidden)]
+    fn try_settle_outbox(&self, request: SettleRequest) -> StoreFuture<'_, Vec<Option<Settled>>> {
+        Box::pin(async { Ok(self.settle_outbox(request).await?.into_iter().map(Some).collect()) })
+    }
+
     /// Retries or discards a dead letter.
     fn amend_outbox(&self, request: AmendRequest) -> StoreFuture<'_, Amended>;
 

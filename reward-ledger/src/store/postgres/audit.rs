@@ -1,21 +1,47 @@
 //! The rows that an audit checks, joined by the server in one snapshot.
 
-use super::decode::{Decoded, Fields, corrupt, part_of};
+use std::sync::Arc;
+
+use super::decode::{Decoded, Fields, columns, corrupt, part_of};
 use super::lookup::Found;
-use super::payments;
-use super::scan::{Pages, Scan, Source};
+use super::scan::{Pages, Scan, Source, logged};
+use super::{PostgresConfig, payments};
+use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::store::{
     AttemptEntry, ClaimEntry, Cursor, Entry, Inspection, LedgerEntry, LedgerLine, Listing, OutboxEntry, Page,
     PaymentEntry, ReversalEntry, StoreFuture, Table, TablePages,
 };
-use crate::types::{ClaimId, PlayerId};
+use crate::types::{ClaimId, OrderId, PlayerId};
+
+const UNKEYED: &str = "SELECT DISTINCT order_id FROM payment_attempt WHERE order_key IS NULL";
+const SET_KEYS: &str = "SELECT set_config('reward.order_ids', $1::text[]::text, true), \
+     set_config('reward.order_keys', $2::text[]::text, true)";
+
+/// Opens the snapshot. Payments of 0.1.0 have no order key, SQL cannot compute it, and an audit cannot write it, so it is
+/// passed in settings of the transaction.
+pub(super) async fn begin(config: Arc<PostgresConfig>) -> Result<Scan, StoreError> {
+    let scan = Scan::begin(config).await?;
+    let orders = scan
+        .link
+        .select(UNKEYED, &[], |row| row.get::<String>())
+        .await
+        .map_err(logged)?;
+    let params = columns!(orders, |it| [it.as_str(), OrderId::canonical_of(it)]);
+    scan.link
+        .rows("index order ids", SET_KEYS, &params)
+        .await
+        .map_err(logged)?;
+    Ok(scan)
+}
 
 pub(super) fn inspect(mut scan: Scan) -> Inspection<'static> {
     let payments = format!(
-        "SELECT {}, count(*) FILTER (WHERE status <> 'failed') OVER (PARTITION BY coalesce(order_key, order_id)), \
+        "SELECT {}, count(*) FILTER (WHERE status <> 'failed') OVER (PARTITION BY coalesce(order_key, computed)), \
            token, reset_from, reset_at_ms, reset_reason \
-         FROM payment_attempt p LEFT JOIN resource_fence USING (resource) ORDER BY attempt_id",
+         FROM payment_attempt p LEFT JOIN resource_fence USING (resource) \
+         LEFT JOIN unnest(current_setting('reward.order_ids')::text[], current_setting('reward.order_keys')::text[]) \
+           AS unkeyed (id, computed) ON unkeyed.id = order_id ORDER BY attempt_id",
         payments::COLUMNS
     );
     let sources: [Source<Entry>; 5] = [
@@ -63,6 +89,11 @@ fn claim(row: &mut Fields<'_>) -> Decoded<Entry> {
         own if own.as_str() == event => own.clone(),
         _ => RewardEventId::stored(event).map_err(|error| corrupt("claim", receipt.claim_id(), error))?,
     };
+    // The answer and the fence were joined by these columns.
+    let (attempt, resource): (&str, Option<&[u8]>) = (row.get()?, row.get()?);
+    let is_own_answer = row.token()? == receipt.token()
+        && attempt == receipt.attempt().as_str()
+        && resource == receipt.fence().map(|fence| fence.resource.as_bytes());
     let ledger = line(row)?;
     let outbox = row.get::<Option<i64>>()?.map(PlayerId::new).zip(row.get()?);
     let fence = row.fence()?;
@@ -79,7 +110,7 @@ fn claim(row: &mut Fields<'_>) -> Decoded<Entry> {
             ledger: undone,
             outbox: about.map(ClaimId::new),
         }),
-        has_answer: row.get()?,
+        has_answer: row.get::<bool>()? && is_own_answer,
         redeemer: row.parsed(PlayerId::stored)?,
         voided_at: row.time()?,
     }))

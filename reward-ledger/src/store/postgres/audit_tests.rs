@@ -36,6 +36,17 @@ const NO_KEYS: &str = "ALTER TABLE reward_claim DROP CONSTRAINT reward_claim_onc
      DROP INDEX reward_ledger_once, reward_ledger_reversed_once, reward_claim_spelled_once; \
      ALTER TABLE payment_attempt DROP CONSTRAINT payment_attempt_one_active";
 
+async fn checks_after(spoil: &str) -> Vec<&'static str> {
+    let url = PostgresServer::shared().await.database().await;
+    let ledger = sound(&url).await;
+    assert!(ledger.audit().await.unwrap().is_clean());
+    let admin = connect(&url).await.unwrap();
+    admin.batch_execute(NO_CHECKS).await.unwrap();
+    admin.batch_execute(NO_KEYS).await.unwrap();
+    admin.batch_execute(spoil).await.unwrap();
+    checks_of(&ledger.audit().await.unwrap())
+}
+
 #[tokio::test]
 async fn whatever_is_spoiled_by_hand_is_found_by_its_check() {
     for (spoil, expected) in [
@@ -93,19 +104,45 @@ async fn whatever_is_spoiled_by_hand_is_found_by_its_check() {
             &["read"],
         ),
     ] {
-        let url = PostgresServer::shared().await.database().await;
-        let ledger = sound(&url).await;
-        assert!(ledger.audit().await.unwrap().is_clean());
-        let admin = connect(&url).await.unwrap();
-        admin.batch_execute(NO_CHECKS).await.unwrap();
-        admin.batch_execute(NO_KEYS).await.unwrap();
-        admin.batch_execute(spoil).await.unwrap();
-        let checks = checks_of(&ledger.audit().await.unwrap());
+        let checks = checks_after(spoil).await;
         if expected == ["read"] {
             assert!(checks.contains(&"read"), "{spoil}: {checks:?}");
         } else {
             assert_eq!(checks, expected, "{spoil}");
         }
+    }
+}
+
+#[tokio::test]
+async fn the_audit_does_not_trust_derived_columns() {
+    for (spoil, expected) in [
+        // Columns that agree with each other, but not with the receipt.
+        (
+            "INSERT INTO claim_attempt SELECT 'other', resource, player_id, reward_event_id, item, amount \
+               FROM claim_attempt WHERE attempt_id = '2-week-1'; \
+             UPDATE claim_answer SET attempt_id = 'other' WHERE attempt_id = '2-week-1'; \
+             UPDATE reward_claim SET attempt_id = 'other' WHERE claim_id = 3",
+            &["C3"],
+        ),
+        (
+            "UPDATE claim_attempt SET resource = 'lock:reward:1' WHERE attempt_id = '2-week-1'; \
+             UPDATE reward_claim SET resource = 'lock:reward:1' WHERE claim_id = 3",
+            &["C3"],
+        ),
+        (
+            "UPDATE claim_answer SET fence_token = 6 WHERE attempt_id = '2-week-1'; \
+             UPDATE reward_claim SET fence_token = 6 WHERE claim_id = 3",
+            &["C3"],
+        ),
+        // Two spellings of one order, of which 0.1.0 wrote the second.
+        (
+            "INSERT INTO payment_attempt (attempt_id, order_id, order_key, status, resource, fencing_token, currency, \
+               amount, started_at_ms, active_key) SELECT *, 'READY', 'lock:reward:1'::bytea, 1, 'EUR', 1, 0, 'active' \
+               FROM (VALUES ('a', 'order-1', 'order-1'), ('b', 'Order-1', NULL)) AS spellings",
+            &["payment"],
+        ),
+    ] {
+        assert_eq!(checks_after(spoil).await, expected, "{spoil}");
     }
 }
 

@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio_postgres::error::SqlState;
 
 use super::claims::{self, Decided};
-use super::link::{BEGIN, Link};
-use super::pool::{LOCK_TIMEOUT, Pool, Tries};
+use super::link::BEGIN;
+use super::pool::{Lent, Pool, Tries};
 use super::stage::PostgresStage;
-use super::trouble::{Trouble, is_of_one_request, sql_state};
+use super::trouble::{Trouble, is_lock_timeout, is_of_one_request};
 use crate::core::ClaimOutcome;
 use crate::error::{Certainty, StoreError};
 use crate::limits::GROUP_REQUESTS_MAX;
@@ -35,9 +34,9 @@ pub(super) struct Job {
     pub(super) reply: oneshot::Sender<Result<Vec<ClaimOutcome>, StoreError>>,
 }
 
-/// Serves a mailbox until it is closed. If one job holds up its group, each is retried by itself over `spare`, so that the
-/// next group need not wait.
-pub(super) async fn run(mut mailbox: mpsc::Receiver<Job>, pool: Arc<Pool>, spare: Arc<Pool>) {
+/// Serves a mailbox until it is closed. If one job holds up its group, each is retried by itself, while the next group goes
+/// ahead.
+pub(super) async fn run(mut mailbox: mpsc::Receiver<Job>, pool: Arc<Pool>) {
     let mut alone = JoinSet::new();
     while let Some(first) = mailbox.recv().await {
         let (mut weight, mut group) = (first.request.claims.len(), vec![first]);
@@ -53,8 +52,8 @@ pub(super) async fn run(mut mailbox: mpsc::Receiver<Job>, pool: Arc<Pool>, spare
         }
         let mut tries = Tries::start(&pool.config);
         for job in serve(&pool, group, &mut tries, is_held_up).await {
-            let (spare, mut tries) = (Arc::clone(&spare), tries.clone());
-            alone.spawn(async move { serve(&spare, vec![job], &mut tries, |_| false).await });
+            let (pool, mut tries) = (Arc::clone(&pool), tries.clone());
+            alone.spawn(async move { serve(&pool, vec![job], &mut tries, |_| false).await });
         }
         while alone.try_join_next().is_some() {}
     }
@@ -62,8 +61,7 @@ pub(super) async fn run(mut mailbox: mpsc::Receiver<Job>, pool: Arc<Pool>, spare
 }
 
 fn is_held_up(trouble: &Trouble) -> bool {
-    is_of_one_request(trouble.failure())
-        || sql_state(trouble.failure()) == Some(&SqlState::LOCK_NOT_AVAILABLE)
+    is_of_one_request(trouble.failure()) || is_lock_timeout(trouble)
 }
 
 /// Answers a group, or returns its jobs if it must be split.
@@ -73,7 +71,7 @@ async fn serve(pool: &Pool, group: Vec<Job>, tries: &mut Tries, splits: fn(&Trou
             Ok(lent) => lent,
             Err(error) => break Err(error),
         };
-        let result = Box::pin(send(pool, &lent.link, &group, tries)).await;
+        let result = Box::pin(send(pool, &lent, &group, tries)).await;
         match pool.give_back(lent, result).await {
             Ok(decided) if group.len() > 1 && is_refused(&group, &decided) => return group,
             Ok(decided) => break Ok(decided),
@@ -111,14 +109,15 @@ async fn serve(pool: &Pool, group: Vec<Job>, tries: &mut Tries, splits: fn(&Trou
 }
 
 /// Runs a group's transaction. `COMMIT` is sent with the claims, unless their outcomes decide whether to commit.
-async fn send(pool: &Pool, link: &Link, group: &[Job], tries: &mut Tries) -> Result<Decided, Trouble> {
+async fn send(pool: &Pool, lent: &Lent<'_>, group: &[Job], tries: &mut Tries) -> Result<Decided, Trouble> {
+    let link = &lent.link;
     pool.at(PostgresStage::BeforeTransaction)?;
     if tries.certainty == Certainty::Unknown {
         pool.at(PostgresStage::BeforeLookUp)?;
     }
     link.prepare(claims::RECORD).await?;
     let requests = Vec::from_iter(group.iter().map(|job| &job.request));
-    let begin = link.begin_with(BEGIN, LOCK_TIMEOUT);
+    let begin = link.begin_with(BEGIN, lent.lock_timeout);
     let record = claims::record(link, &requests, &pool.config);
     if pool.config.hook().is_set() || group.iter().any(|job| job.batch == Batch::AllOrNothing) {
         // If BEGIN failed, the claims would commit by themselves.

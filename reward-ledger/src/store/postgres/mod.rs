@@ -45,6 +45,8 @@ mod migrations;
 mod open_error;
 mod operations;
 mod outbox;
+#[cfg(test)]
+mod pause_tests;
 mod payments;
 mod pool;
 mod pooler;
@@ -155,7 +157,7 @@ impl PostgresStore {
         for _ in 0..config.writers() {
             let (sender, mailbox) = mpsc::channel(MAILBOX_DEPTH);
             mailboxes.push(sender);
-            batchers.spawn(batcher::run(mailbox, Arc::clone(&claims), Arc::clone(&writes)));
+            batchers.spawn(batcher::run(mailbox, Arc::clone(&claims)));
         }
         let ((close, closed), mut tasks) = (watch::channel(false), JoinSet::new());
         let (pools, probe) = (

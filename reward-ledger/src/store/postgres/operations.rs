@@ -130,6 +130,10 @@ impl Store for PostgresStore {
         self.run(Write, request, |link, it| Box::pin(outbox::settle(link, it)))
     }
 
+    fn try_settle_outbox(&self, request: SettleRequest) -> StoreFuture<'_, Vec<Option<Settled>>> {
+        self.run(Write, request, |link, it| Box::pin(outbox::try_settle(link, it)))
+    }
+
     fn amend_outbox(&self, request: AmendRequest) -> StoreFuture<'_, Amended> {
         self.run(Exclusive, request, |link, it| Box::pin(outbox::amend(link, it)))
     }
@@ -186,7 +190,7 @@ impl Store for PostgresStore {
 
     fn inspect(&self) -> StoreFuture<'_, Inspection<'_>> {
         Box::pin(async {
-            let scan = self.spawn(Scan::begin(Arc::clone(&self.reads.config))).await?;
+            let scan = self.spawn(audit::begin(Arc::clone(&self.reads.config))).await?;
             Ok(audit::inspect(scan))
         })
     }

@@ -102,6 +102,32 @@ fn lease_queue(queue: Vec<(Delivery, Option<Delivery>)>, request: &LeaseRequest,
 pub(super) async fn settle(link: &Link, request: &SettleRequest) -> Result<Vec<Settled>, Trouble> {
     let ids = columns!(request.settlements, |it| [id_column(it.id)]);
     link.rows("lock the outbox heads", LOCK_HEADS, &ids).await?;
+    record(link, request).await
+}
+
+/// Settles the rows of the players whose heads can be locked at once.
+pub(super) async fn try_settle(
+    link: &Link,
+    request: &SettleRequest,
+) -> Result<Vec<Option<Settled>>, Trouble> {
+    let ids = columns!(request.settlements, |it| [id_column(it.id)]);
+    let skipped = link
+        .select(include_str!("sql/lock_free_heads.sql"), &ids, |row| row.id())
+        .await?;
+    let mut locked = request.clone();
+    locked.settlements.retain(|it| !skipped.contains(&it.id));
+    let mut answers = record(link, &locked).await?.into_iter();
+    Ok(Vec::from_iter(request.settlements.iter().map(
+        |it| match skipped.contains(&it.id) {
+            true => None,
+            false => answers.next(),
+        },
+    )))
+}
+
+/// Requires the locks of the rows' heads.
+async fn record(link: &Link, request: &SettleRequest) -> Result<Vec<Settled>, Trouble> {
+    let ids = columns!(request.settlements, |it| [id_column(it.id)]);
     let found = Found::all(link, "SELECT unnest($1::bigint[])", &ids).await?;
     let (mut answers, mut changed) = (Vec::new(), BTreeMap::new());
     for (settlement, found) in request.settlements.iter().zip(found) {

@@ -1,5 +1,8 @@
 //! A few connections, and the transactions that run over them: retried while the caller's patience lasts, and with the
 //! outcome of an unanswered commit looked up.
+//!
+//! An application's paused transaction can block any number of requests. So that they do not starve the others, a request
+//! that has timed out on a lock is retried over one additional connection, and the pool shortens its lock timeout.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -12,7 +15,7 @@ use super::decode::column;
 use super::health::{Monitor, Source};
 use super::link::{BEGIN, BEGIN_READING, Link, PLANNING};
 use super::stage::PostgresStage;
-use super::trouble::{Trouble, describe, failed, is_of_one_request};
+use super::trouble::{Trouble, describe, failed, is_lock_timeout, is_of_one_request};
 use super::{PostgresConfig, WRITERS_LOCK};
 use crate::clock::monotonic_now;
 use crate::error::{Certainty, StorageFailure, StoreError};
@@ -24,7 +27,11 @@ const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(250);
 /// A writer that waits, perhaps for an application's paused transaction, soon releases its connection and its locks. This is
 /// below the default `deadlock_timeout`, so in a deadlock the service yields and the application does not.
-pub(super) const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '250ms'";
+const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '250ms'";
+/// Replaces [`LOCK_TIMEOUT`] for [`SHORT_FOR`] after that has expired.
+const SHORT_LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '5ms'";
+/// Below the default patience, so that a request also gets a full wait for a lock that is merely busy.
+const SHORT_FOR: Duration = Duration::from_secs(5);
 
 /// Records the transaction under its connection's name, if it has written anything. With a synchronous standby it always
 /// does: a replay may rest on a commit that is visible but not replicated, and only a commit of its own waits for that.
@@ -62,6 +69,10 @@ pub(super) struct Pool {
     source: Source,
     size: u32,
     turns: Semaphore,
+    /// The one turn of the requests that have timed out on a lock.
+    blocked_turn: Semaphore,
+    /// Until when [`SHORT_LOCK_TIMEOUT`] applies.
+    short_until: Mutex<Instant>,
     /// Each with its name in `reward_lane`.
     idle: Mutex<Vec<(Link, AttemptId)>>,
 }
@@ -69,6 +80,8 @@ pub(super) struct Pool {
 /// A connection that is in use. Dropping it closes it.
 pub(super) struct Lent<'a> {
     pub(super) link: Link,
+    /// The statement that sets the lock timeout for this try.
+    pub(super) lock_timeout: &'static str,
     name: AttemptId,
     _turn: SemaphorePermit<'a>,
 }
@@ -87,6 +100,8 @@ impl Pool {
             source,
             size: u32::try_from(size).unwrap_or(u32::MAX),
             turns: Semaphore::new(size),
+            blocked_turn: Semaphore::new(1),
+            short_until: Mutex::new(monotonic_now()),
             idle: Mutex::default(),
         }
     }
@@ -122,7 +137,12 @@ impl Pool {
     /// Returns the answer, and the transaction's id if it remains to be committed.
     async fn transact<T>(
         &self,
-        Lent { link, name, .. }: &Lent<'_>,
+        Lent {
+            link,
+            name,
+            lock_timeout,
+            ..
+        }: &Lent<'_>,
         mode: Mode,
         work: impl Future<Output = Result<T, Trouble>>,
     ) -> Result<(T, Option<i64>), Trouble> {
@@ -138,8 +158,10 @@ impl Pool {
             return link.roll_back().await.map(|()| (answer, None));
         }
         let shared = if mode == Mode::Write { "_shared" } else { "" };
+        // Applications never hold WRITERS_LOCK, so it gets the full wait.
         let first = format!(
-            "{PLANNING}; {LOCK_TIMEOUT}; SELECT pg_advisory_xact_lock{shared}({WRITERS_LOCK}), reward_begin({}); {check}",
+            "{PLANNING}; {LOCK_TIMEOUT}; SELECT pg_advisory_xact_lock{shared}({WRITERS_LOCK}), reward_begin({}); \
+             {lock_timeout}; {check}",
             self.config.allows_fsync_off()
         );
         link.begin_with(BEGIN, &first).await?;
@@ -187,7 +209,11 @@ impl Pool {
     /// Waits for a connection.
     pub(super) async fn take(&self, tries: &mut Tries) -> Result<Lent<'_>, StoreError> {
         loop {
-            let _turn = match tokio::time::timeout_at(tries.until.into(), self.turns.acquire()).await {
+            let turns = match tries.is_blocked {
+                true => &self.blocked_turn,
+                false => &self.turns,
+            };
+            let _turn = match tokio::time::timeout_at(tries.until.into(), turns.acquire()).await {
                 Ok(Ok(turn)) => turn,
                 Ok(Err(_)) if tries.certainty == Certainty::NotApplied => return Err(StoreError::Closed),
                 Ok(Err(_)) | Err(_) => return Err(tries.give_up(Trouble::timed_out("get a connection"))),
@@ -198,8 +224,19 @@ impl Pool {
                 (None, Some(name)) => Link::open(&self.config).await.map(|link| (link, name)),
                 (None, None) => Err(failed("name a connection", "the system has no random bytes").into()),
             };
+            let lock_timeout = match monotonic_now() < *self.short_until() {
+                true => SHORT_LOCK_TIMEOUT,
+                false => LOCK_TIMEOUT,
+            };
             match opened {
-                Ok((link, name)) => return Ok(Lent { link, name, _turn }),
+                Ok((link, name)) => {
+                    return Ok(Lent {
+                        link,
+                        lock_timeout,
+                        name,
+                        _turn,
+                    });
+                }
                 Err(trouble) => {
                     drop(_turn);
                     self.report(&trouble);
@@ -218,6 +255,9 @@ impl Pool {
         match &result {
             Ok(_) => self.monitor.succeeded(self.source),
             Err(trouble) => self.report(trouble),
+        }
+        if lent.lock_timeout == LOCK_TIMEOUT && result.as_ref().is_err_and(is_lock_timeout) {
+            *self.short_until() = monotonic_now() + SHORT_FOR;
         }
         let is_lost = matches!(result, Err(Trouble::Lost(_)));
         if result.is_ok() || (!is_lost && lent.link.roll_back().await.is_ok()) {
@@ -242,6 +282,10 @@ impl Pool {
         passed.map_err(|error| Trouble::Lost(failed("pass a stage", error)))
     }
 
+    fn short_until(&self) -> MutexGuard<'_, Instant> {
+        self.short_until.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn idle(&self) -> MutexGuard<'_, Vec<(Link, AttemptId)>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -249,7 +293,9 @@ impl Pool {
     /// Waits for the transactions in flight, and closes the connections.
     pub(super) async fn close(&self) {
         let _all = self.turns.acquire_many(self.size).await;
+        let _blocked = self.blocked_turn.acquire().await;
         self.turns.close();
+        self.blocked_turn.close();
         let idle = std::mem::take(&mut *self.idle());
         for (link, name) in idle.into_iter().filter(|_| self.source == Source::Writes) {
             if let Err(trouble) = link
@@ -267,6 +313,8 @@ impl Pool {
 pub(super) struct Tries {
     until: Instant,
     backoff: Duration,
+    /// Whether the last try timed out on a lock.
+    is_blocked: bool,
     /// Whether an earlier try may have been committed.
     pub(super) certainty: Certainty,
 }
@@ -276,12 +324,14 @@ impl Tries {
         Self {
             until: monotonic_now() + config.patience(),
             backoff: BACKOFF_MIN,
+            is_blocked: false,
             certainty: Certainty::NotApplied,
         }
     }
 
     /// Waits before another try, or gives up.
     pub(super) async fn next(&mut self, trouble: Trouble) -> Result<(), StoreError> {
+        self.is_blocked = is_lock_timeout(&trouble);
         self.backoff = (2 * self.backoff).min(BACKOFF_MAX);
         if matches!(trouble, Trouble::Refused(_)) || monotonic_now() + self.backoff > self.until {
             return Err(self.give_up(trouble));

@@ -34,7 +34,7 @@ type Fetched<T> = Result<Option<Vec<T>>, Trouble>;
 
 #[derive(Debug)]
 pub(super) struct Scan {
-    link: Arc<Link>,
+    pub(super) link: Arc<Link>,
     runtime: Handle,
     cursors: usize,
     pub(super) last_id: ClaimId,
@@ -139,7 +139,7 @@ fn position(after: Option<&Cursor>) -> u64 {
     bytes.map_or(0, u64::from_be_bytes)
 }
 
-fn logged(trouble: Trouble) -> StoreError {
+pub(super) fn logged(trouble: Trouble) -> StoreError {
     tracing::warn!(cause = describe(trouble.failure()), "an audit or export failed");
     StoreError::of_one_request(trouble.into_failure())
 }

@@ -102,8 +102,12 @@ pub(super) fn sql_state(failure: &StorageFailure) -> Option<&SqlState> {
     failure.source()?.downcast_ref::<tokio_postgres::Error>()?.code()
 }
 
-/// Whether one request's data is at fault rather than the database: a corrupt row, or a value that the server cannot
-/// store (classes 22 and 54).
+pub(super) fn is_lock_timeout(trouble: &Trouble) -> bool {
+    sql_state(trouble.failure()) == Some(&SqlState::LOCK_NOT_AVAILABLE)
+}
+
+/// Whether one request's data is at fault rather than the database: a corrupt row, a value that the server cannot store
+/// (classes 22 and 54), or one that a user's constraint or trigger refuses (classes 23 and P0).
 pub(super) fn is_of_one_request(failure: &StorageFailure) -> bool {
     failure.is_of_one_request()
         || (matches!(
@@ -114,8 +118,8 @@ pub(super) fn is_of_one_request(failure: &StorageFailure) -> bool {
             }
         ) && sql_state(failure) == Some(&SqlState::INSUFFICIENT_PRIVILEGE))
         || sql_state(failure)
-            .filter(|code| **code != SqlState::SEQUENCE_GENERATOR_LIMIT_EXCEEDED)
-            .is_some_and(|code| matches!(code.code().get(..2), Some("22" | "54")))
+            .filter(|code| **code != SqlState::SEQUENCE_GENERATOR_LIMIT_EXCEEDED && !is_conflict(code))
+            .is_some_and(|code| matches!(code.code().get(..2), Some("22" | "23" | "54" | "P0")))
 }
 
 /// Two sessions in each other's way; a row of the same key is one, too: it is read at the next try.

@@ -1,5 +1,5 @@
 -- Every claim with the rows that it should have, by player.
-SELECT c.player_id, c.reward_event_id, c.receipt, c.item, c.amount,
+SELECT c.player_id, c.reward_event_id, c.receipt, c.item, c.amount, c.attempt_id, c.resource, c.fence_token,
     l.reward_event_id, l.item, l.amount,
     coalesce(o.player_id, pruned.player_id), coalesce(o.reward_event_id, pruned.reward_event_id),
     f.token, f.reset_from, f.reset_at_ms, f.reset_reason,
