@@ -62,7 +62,11 @@ impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {
         let sense = |error| nonsense(from, kind, &error);
         match kind {
             Kind::Append => {
-                let request = decode_append::<R, A::Outcome>(from, body).map_err(sense)?;
+                let mut request = decode_append::<R, A::Outcome>(from, body).map_err(sense)?;
+                // A deposed leader can send its own entries with a successor's commit (openraft #2245). Only a commit
+                // of the sender's own entry proves that the entries before it in the sender's log are committed.
+                let sender = request.vote.leader_id;
+                request.leader_commit.take_if(|commit| commit.leader_id != sender);
                 told(encode_append_answer, raft.append_entries(request).await)
             }
             Kind::Vote => {
