@@ -97,6 +97,7 @@ tests:
       - {series: 'lease_quota_used{prefix="a"}', values: 80x4 81x30}
       - {series: 'lease_quota_max{prefix="a"}', values: 100x30}
       - {series: 'lease_scripts_refused_total', values: 0x4 1x30}
+      - {series: 'lease_requests_rate_limited_total', values: 0x4 1x30}
     promql_expr_test:
       - *healthy
       - expr: *firing
@@ -109,6 +110,7 @@ tests:
           - {labels: '{alertname="LeaseStoreNearlyFull", limit="max-request-ids"}', value: 1}
           - {labels: '{alertname="LeaseStoreQuotaNearlyFull"}', value: 1}
           - {labels: '{alertname="LeaseStoreScriptsRefused"}', value: 1}
+          - {labels: '{alertname="LeaseStoreRequestsRateLimited"}', value: 1}
           - {labels: '{alertname="LeaseStoreConnectionsNearlyFull"}', value: 1}
           - {labels: '{alertname="RewardLedgerConnectionsNearlyFull"}', value: 1}
 

@@ -68,6 +68,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses scripts, so locks may expire under their holders. Its log has the cause."
+      - alert: LeaseStoreRequestsRateLimited
+        expr: increase(lease_requests_rate_limited_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests over a quota. A library that reads before it renews may lose its lock."
       - alert: LeaseStoreConnectionsNearlyFull
         expr: lease_connections / lease_connections_max > 0.8
         for: 1m

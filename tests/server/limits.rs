@@ -170,4 +170,6 @@ fn holders_renew_and_release_while_every_total_and_quota_is_exceeded() {
         let said = client.hear();
         assert!(said.starts_with(reply), "{command:?}: {said}");
     }
+    let refused = http::metric(node.admin(), "lease_requests_rate_limited_total");
+    assert_eq!(refused, Some(28.0), "two contenders before each command");
 }

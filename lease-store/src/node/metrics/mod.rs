@@ -23,6 +23,7 @@ pub struct Metrics {
     connections: AtomicU64,
     connections_refused: AtomicU64,
     scripts_refused: AtomicU64,
+    rate_limited: AtomicU64,
     commits: Histogram,
     /// Set at startup if peers use TLS, for the expiry gauge.
     pub(crate) peer_tls: OnceLock<lease_tls::Node>,
@@ -76,6 +77,10 @@ impl Metrics {
             .saturating_add(1)
     }
 
+    pub(crate) fn request_rate_limited(&self) {
+        self.rate_limited.fetch_add(1, Ordering::Relaxed);
+    }
+
     pub(crate) fn connection_accepted(&self) {
         self.connections.fetch_add(1, Ordering::Relaxed);
     }
@@ -123,6 +128,8 @@ impl Metrics {
         counter("lease_connections_refused_total", help, &self.connections_refused);
         let help = "Scripts refused as unsupported or over a limit.";
         counter("lease_scripts_refused_total", help, &self.scripts_refused);
+        let help = "Requests refused by a quota on the request rate.";
+        counter("lease_requests_rate_limited_total", help, &self.rate_limited);
         let help = "Commit latency, from arrival at this node to the result.";
         self.commits.expose(&mut out, "lease_commit_seconds", help);
         gauges.expose(&mut out);

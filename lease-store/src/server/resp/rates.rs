@@ -80,7 +80,10 @@ impl Connection {
         let passes = self
             .store
             .glance(|machine| self.keeps_or_ends(machine, verb, request));
-        (!passes).then_some(refused)
+        (!passes).then(|| {
+            self.store.metrics().request_rate_limited();
+            refused
+        })
     }
 
     /// Whether a request changes the expiry of a key or deletes it, or presents the value or member that holds it.
