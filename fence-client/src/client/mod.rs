@@ -136,10 +136,17 @@ impl FenceClient {
         cursor: Option<ListCursor>,
         count: Option<u64>,
     ) -> Result<ListReply, RequestError> {
-        Ok(self.list_holders(prefix, cursor, count).await?.page)
+        let prefix = SharedBytes::from(prefix.as_ref());
+        let command = LeaseCommand::List(ListCommand {
+            prefix,
+            cursor,
+            count,
+        });
+        self.ask(&command, Repeat::Safely, ListReply::from_reply).await
     }
 
-    /// Like [`FenceClient::list`], with the mode and fencing token of each co-holder.
+    /// Like [`FenceClient::list`], with the mode and fencing token of each co-holder. These are missing if the server
+    /// lacks `LEASE.HOLDERS` or the user may not run it.
     ///
     /// # Errors
     /// [`RequestError`]. The call is read-only.
@@ -153,12 +160,19 @@ impl FenceClient {
         count: Option<u64>,
     ) -> Result<HoldersReply, RequestError> {
         let prefix = SharedBytes::from(prefix.as_ref());
-        let command = LeaseCommand::List(ListCommand {
+        let options = ListCommand {
             prefix,
             cursor,
             count,
-        });
-        self.ask(&command, Repeat::Safely, HoldersReply::from_reply).await
+        };
+        let command = Command::Holders(options.clone());
+        match self.ask(&command, Repeat::Safely, HoldersReply::from_reply).await {
+            Err(RequestError::Refused { .. }) => {
+                let command = LeaseCommand::List(options);
+                self.ask(&command, Repeat::Safely, HoldersReply::from_reply).await
+            }
+            result => result,
+        }
     }
 
     /// Returns the recent events for a name that the responding node retains, newest first.

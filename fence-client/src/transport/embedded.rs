@@ -43,6 +43,10 @@ impl Transport for Embedded {
                         let reply = self.store.lock(self.database, command).await;
                         reply.map_or_else(|error| error.to_reply(), |reply| reply.to_reply())
                     }
+                    Command::Holders(command) => {
+                        let page = self.store.list_holders(self.database, command).await;
+                        page.map_or_else(|error| error.to_reply(), |page| page.to_reply())
+                    }
                     Command::Reserved(name) => match self.store.reserved(self.database, name).await {
                         Ok(found) => Reservation::to_reply(found.as_ref()),
                         Err(error) => error.to_reply(),

@@ -16,7 +16,9 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use lease_core::LeaseName;
-use lease_core::wire::{LeaseCommand, LeaseVerb, LockCommand, Reply, Reservation, encode_request};
+use lease_core::wire::{
+    LeaseCommand, LeaseVerb, ListCommand, LockCommand, Reply, Reservation, encode_request,
+};
 
 use crate::runtime::clock::Moment;
 use crate::transport::error::CallError;
@@ -37,6 +39,7 @@ pub(crate) enum Lane {
 pub(crate) enum Command {
     Lease(LeaseCommand),
     Lock(LockCommand),
+    Holders(ListCommand),
     Reserved(LeaseName),
 }
 
@@ -45,6 +48,7 @@ impl Command {
         match self {
             Self::Lease(command) => command.verb(),
             Self::Lock(_) => LeaseVerb::Acquire,
+            Self::Holders(_) => LeaseVerb::List,
             Self::Reserved(_) => LeaseVerb::Get,
         }
     }
@@ -53,6 +57,7 @@ impl Command {
         match self {
             Self::Lease(command) => command.encode(out),
             Self::Lock(command) => command.encode(out),
+            Self::Holders(command) => command.encode_holders(out),
             Self::Reserved(name) => encode_request(&[Reservation::COMMAND.as_bytes(), name.as_bytes()], out),
         }
     }

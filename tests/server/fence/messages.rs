@@ -68,6 +68,14 @@ fn a_shared_name_is_shown_with_its_mode_fencing_token_and_expiry() {
     ] {
         node.client().call(command);
     }
+    // Released programs unpack five fields.
+    for (command, end) in [
+        ("LEASE.LIST", ", :0]]"),
+        ("LEASE.HOLDERS", ", :0, :105, :2, :8]]"),
+    ] {
+        let page = node.client().say(&format!("{command} PREFIX permits"));
+        assert!(page.ends_with(end), "{page}");
+    }
     for (name, shown, words) in [
         (
             "alone",

@@ -1,9 +1,11 @@
 use std::borrow::Cow;
 
+use bytes::BytesMut;
+
 use super::arguments::{Arguments, decimal, set_once};
 use crate::limits::{LIST_COUNT_MAX, NAME_BYTES_MAX};
 use crate::types::{InvalidValue, SharedBytes};
-use crate::wire::{CommandError, ListCursor};
+use crate::wire::{CommandError, HoldersReply, ListCursor, encode_request};
 
 /// `LEASE.LIST [PREFIX p] [CURSOR c] [COUNT n]`
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,6 +19,13 @@ pub struct ListCommand {
 }
 
 impl ListCommand {
+    /// Appends a `LEASE.HOLDERS` request with these options to `out`.
+    pub fn encode_holders(&self, out: &mut BytesMut) {
+        let mut words = vec![HoldersReply::COMMAND.as_bytes().into()];
+        self.write(&mut words);
+        encode_request(&words, out);
+    }
+
     pub(super) fn read(arguments: &mut Arguments<'_>) -> Result<Self, CommandError> {
         let (mut prefix, mut cursor, mut count) = (None, None, None);
         while let Some(option) = arguments.option(&["PREFIX", "CURSOR", "COUNT"])? {

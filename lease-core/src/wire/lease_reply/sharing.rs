@@ -8,7 +8,7 @@ use crate::wire::{LeaseVerb, Reply};
 /// The fields of a listed lease before those of a co-holder.
 const ENTRY_FIELDS: usize = 5;
 
-/// A page of `LEASE.LIST`, with the fields that are appended for co-holders.
+/// The reply to `LEASE.HOLDERS`: a page of `LEASE.LIST`, with more fields for co-holders.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HoldersReply {
     /// The page.
@@ -18,6 +18,9 @@ pub struct HoldersReply {
 }
 
 impl HoldersReply {
+    /// The name of the command.
+    pub const COMMAND: &str = "LEASE.HOLDERS";
+
     /// Converts this value into a RESP reply.
     #[must_use]
     pub fn to_reply(&self) -> Reply {

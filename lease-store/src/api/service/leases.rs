@@ -54,10 +54,7 @@ impl<R: Rt> Store<R> {
                 .await
                 .map(|reply| reply.to_reply()),
             LeaseCommand::Get { name } => self.get(database, name).await.map(|reply| reply.to_reply()),
-            LeaseCommand::List(command) => self
-                .list_holders(database, command)
-                .await
-                .map(|reply| reply.to_reply()),
+            LeaseCommand::List(command) => self.list(database, command).await.map(|reply| reply.to_reply()),
             LeaseCommand::Token { name, owner } => self
                 .token(database, name, &owner)
                 .await
@@ -291,7 +288,14 @@ impl<R: Rt> Store<R> {
         Ok(self.list_holders(database, command).await?.page)
     }
 
-    async fn list_holders(
+    /// Like [`Self::list`], with the mode and fencing token of each co-holder.
+    ///
+    /// # Errors
+    /// [`CallError`]; nothing was applied.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: the call is read-only.
+    pub async fn list_holders(
         &self,
         database: Database,
         command: ListCommand,

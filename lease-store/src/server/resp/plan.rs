@@ -143,6 +143,7 @@ impl Connection {
             }
             Verb::Lease(verb) => self.plan_lease(verb, request),
             Verb::Lock => self.plan_lock(request),
+            Verb::Holders => self.plan_holders(request),
             Verb::Reserved => self.plan_reserved(request),
             Verb::Key(spec) => match self.parse(spec, request) {
                 Ok(parsed) => pipeline.plan(self, parsed),
@@ -212,6 +213,18 @@ impl Connection {
         } else {
             Plan::Change(call)
         }
+    }
+
+    fn plan_holders(&self, request: &Request) -> Plan {
+        let Ok(LeaseCommand::List(command)) = LeaseCommand::parse(LeaseVerb::List, request) else {
+            return self.plan_lease(LeaseVerb::List, request);
+        };
+        let (store, database) = (self.store.clone(), self.session.database);
+        Plan::Read(Box::pin(async move {
+            let page = store.list_holders(database, command).await;
+            page.map_or_else(|error| error.to_reply(), |page| page.to_reply())
+                .into()
+        }))
     }
 
     fn plan_reserved(&self, request: &Request) -> Plan {

@@ -80,7 +80,7 @@ impl Connection {
                 }),
                 Parsed::Call(call) => call.names().find(|name| !reach.has_name(name)).map(key),
             },
-            Verb::Lease(LeaseVerb::List) => {
+            Verb::Lease(LeaseVerb::List) | Verb::Holders => {
                 let LeaseCommand::List(list) = LeaseCommand::parse(LeaseVerb::List, request).ok()? else {
                     return None;
                 };

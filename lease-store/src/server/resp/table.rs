@@ -40,7 +40,7 @@ const fn row(name: &'static str, verb: Verb, arity: Arity, group: Option<Group>,
 }
 
 #[rustfmt::skip]
-const TABLE: [Spec; 41] = [
+const TABLE: [Spec; 42] = [
     row("auth", Verb::Ask(Q::Auth), Arity::at_least(1), None, NO_AUTH),
     row("client", Verb::Ask(Q::Client), Arity::at_least(1), None, QUEUED),
     row("cluster", Verb::Ask(Q::Cluster), Arity::at_least(1), None, QUEUED),
@@ -61,6 +61,7 @@ const TABLE: [Spec; 41] = [
     row("info", Verb::Ask(Q::Info), Arity::at_least(0), None, QUEUED),
     row("keys", Verb::Keys, Arity::exactly(1), Some(Group::Read), 0),
     row("latency", Verb::Ask(Q::Latency), Arity::at_least(1), None, QUEUED),
+    row("lease.holders", Verb::Holders, Arity::at_least(0), Some(Group::Read), 0),
     row("lease.lock", Verb::Lock, Arity::at_least(0), Some(Group::Hold), 0),
     row("lease.reserved", Verb::Reserved, Arity::exactly(1), Some(Group::Read), 0),
     row("multi", Verb::Multi, Arity::exactly(0), None, UNQUEUED),

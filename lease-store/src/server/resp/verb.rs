@@ -22,6 +22,7 @@ pub(super) enum Verb {
     Exec,
     Flushall,
     Flushdb,
+    Holders,
     Keys,
     Lock,
     Multi,
