@@ -186,5 +186,9 @@ function messageOf(error: unknown): string {
     // A host with several addresses fails with one error for each.
     if (error instanceof AggregateError) return error.errors.map(messageOf).join(", ");
     if (!(error instanceof Error)) return String(error);
-    return error.message.startsWith("Protocol error") ? "this is not a client port of lease-store" : error.message;
+    // The driver reports the first byte that it cannot parse, and an HTTP response begins with "H".
+    if (error.message.startsWith('Unknown RESP type 72 "H"')) {
+        return "the server answered with HTTP; use the client port of lease-store, not its admin port";
+    }
+    return /^(Protocol error|Unknown RESP type)/.test(error.message) ? "this is not a client port of lease-store" : error.message;
 }

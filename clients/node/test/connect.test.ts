@@ -75,7 +75,10 @@ test("connect skips nodes that are down or silent, and otherwise names each with
     });
     await using client = await FenceClient.connect([...addresses, store.address], PATIENT);
     assert.ok((await client.acquire("a")).isValid);
-    await assert.rejects(FenceClient.connect(new URL(store.adminUrl).host, PATIENT), { name: "StoreUnavailableError" });
+    await assert.rejects(FenceClient.connect(new URL(store.adminUrl).host, PATIENT), {
+        name: "StoreUnavailableError",
+        message: /: the server answered with HTTP; use the client port of lease-store, not its admin port$/,
+    });
 });
 
 test("a password is required, never shown, and read again for each connection", async (t) => {

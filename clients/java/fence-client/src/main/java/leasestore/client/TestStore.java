@@ -57,9 +57,10 @@ public final class TestStore implements AutoCloseable {
         try {
             return new TestStore(builder.start());
         } catch (IOException error) {
+            // No cause is chained: Spring reports only the root cause, which would hide this advice.
             throw new IllegalStateException(error.getMessage() + ". Install lease-store from a release archive or Debian package, or with"
                 + " `cargo install --locked --path lease-store` in a clone. Then put it on the PATH, or set the system property"
-                + " or environment variable " + SETTING + " to its path.", error);
+                + " or environment variable " + SETTING + " to its path.");
         }
     }
 

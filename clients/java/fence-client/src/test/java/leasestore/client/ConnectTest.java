@@ -2,6 +2,7 @@ package leasestore.client;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertThrowsExactly;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -88,7 +89,9 @@ class ConnectTest extends StoreFixture {
         String program = TestStore.program();
         System.setProperty("LEASE_STORE_BIN", dir.resolve("missing").toString());
         try {
-            assertMentions(assertThrows(IllegalStateException.class, TestStore::start), "missing", "Install", "LEASE_STORE_BIN");
+            var error = assertThrows(IllegalStateException.class, TestStore::start);
+            assertMentions(error, "missing", "Install", "LEASE_STORE_BIN");
+            assertNull(error.getCause(), "Spring reports only the root cause");
         } finally {
             System.setProperty("LEASE_STORE_BIN", program);
         }
