@@ -7,12 +7,12 @@ import javax.sql.DataSource;
 import leasestore.client.FenceClient;
 import leasestore.client.Lease;
 
-/** The same as {@link Rewards}, without Spring. */
+/** The claim of {@link Rewards}, without Spring. */
 public record PlainRewards(FenceClient client, DataSource database) {
     public String grant(long player, String event) throws SQLException {
         try (Lease lease = client.lease("lock:player-" + player).waitUpTo(Duration.ofSeconds(10)).acquire();
              var connection = database.getConnection();
-             var claim = connection.prepareStatement("SELECT outcome FROM ledger_claim(?, ?, ?, ?, 'gold', 500, ?)")) {
+             var claim = connection.prepareStatement("SELECT outcome FROM ledger.ledger_claim(?, ?, ?, ?, 'gold', 500, ?)")) {
             claim.setString(1, lease.name());
             claim.setLong(2, lease.token());
             claim.setLong(3, player);

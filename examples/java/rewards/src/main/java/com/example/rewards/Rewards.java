@@ -20,8 +20,13 @@ public class Rewards {
     @Transactional
     public String grant(long player, String event) {
         Lease lease = Leases.current();
-        return jdbc.sql("SELECT outcome FROM ledger_claim(?, ?, ?, ?, 'gold', 500, ?)")
+        String outcome = jdbc.sql("SELECT outcome FROM ledger.ledger_claim(?, ?, ?, ?, 'gold', 500, ?)")
             .params(lease.name(), lease.token(), player, event, UUID.randomUUID())
             .query(String.class).single();
+        if (outcome.equals("applied")) {
+            jdbc.sql("INSERT INTO wallet VALUES (?, 500) ON CONFLICT (player) DO UPDATE SET gold = wallet.gold + 500")
+                .param(player).update();
+        }
+        return outcome;
     }
 }

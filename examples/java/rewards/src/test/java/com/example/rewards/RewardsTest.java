@@ -19,13 +19,13 @@ import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.boot.health.contributor.Status;
 import org.springframework.boot.test.context.SpringBootTest;
 import org.springframework.context.annotation.Import;
-import org.springframework.dao.DataAccessException;
+import org.springframework.jdbc.UncategorizedSQLException;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.test.context.DynamicPropertyRegistry;
 import org.springframework.test.context.DynamicPropertySource;
 import org.springframework.transaction.annotation.Transactional;
 
-/** Needs an empty ledger at the JDBC URL in DATABASE_URL. */
+/** Needs an empty ledger in the schema ledger, and the wallet table, at the JDBC URL in DATABASE_URL. */
 @EnabledIfEnvironmentVariable(named = "DATABASE_URL", matches = ".+")
 @SpringBootTest
 @Import(RewardsTest.Unfenced.class)
@@ -48,9 +48,11 @@ class RewardsTest {
     }
 
     @Test
-    void aRewardIsPaidOnce(@Autowired Rewards rewards) {
+    @Transactional // rolls back, so that the test can run again
+    void aRewardIsPaidOnce(@Autowired Rewards rewards, @Autowired JdbcClient jdbc) {
         assertEquals("applied", rewards.grant(42, "s34:player-42:rank-3"));
         assertEquals("replayed", rewards.grant(42, "s34:player-42:rank-3"));
+        assertEquals(500, jdbc.sql("SELECT gold FROM wallet WHERE player = 42").query(Long.class).single());
     }
 
     @Test
@@ -58,9 +60,9 @@ class RewardsTest {
         Lease ended = STORE.client().lease("lock:player-43").acquire();
         ended.release();
         rewards.grant(43, "s34:player-43:rank-3");
-        var late = jdbc.sql("SELECT outcome FROM ledger_claim(?, ?, 43, 's34:player-43:quest-9', 'gold', 500, 'late')")
+        var late = jdbc.sql("SELECT outcome FROM ledger.ledger_claim(?, ?, 43, 's34:player-43:quest-9', 'gold', 500, 'late')")
             .params(ended.name(), ended.token()).query(String.class);
-        assertEquals("FN001", ((SQLException) assertThrows(DataAccessException.class, late::single).getCause()).getSQLState());
+        assertEquals("FN001", assertThrows(UncategorizedSQLException.class, late::single).getSQLException().getSQLState());
     }
 
     @Test
