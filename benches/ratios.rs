@@ -221,18 +221,25 @@ impl Run {
         println!("PostgreSQL's data on {}\n", database.file_system());
         if options.wants("postgres") {
             self.postgres(&database, findings)?;
+            self.postgres_at_a_distance(&database, findings)?;
         }
         if options.wants("publisher") {
             self.publisher(&database, findings)?;
         }
         if options.wants("scale-postgres") {
             let scale = self.scale(options, "in PostgreSQL", &database.create()?)?;
+            let filling = Duration::from_secs_f64(f64::from(CLAIMS.0) / scale.claims_per_second);
             self.note_at_full_size(
                 findings,
                 [
                     (Figure::MemoryOfPostgres, mebibytes(scale.reading_bytes)),
                     (Figure::AuditOfPostgres, scale.audit.as_secs_f64()),
                     (Figure::ExportOfPostgres, scale.export.as_secs_f64()),
+                    (Figure::AuditRateOfPostgres, filling.div_duration_f64(scale.audit)),
+                    (
+                        Figure::ExportRateOfPostgres,
+                        filling.div_duration_f64(scale.export),
+                    ),
                 ],
             );
         }
@@ -273,6 +280,24 @@ impl Run {
             Figure::OneClaimInPostgres,
             ratio_line("the ledger, one caller", &one, &alone),
         );
+        println!();
+        claims.close()
+    }
+
+    fn postgres_at_a_distance(&self, database: &Database, findings: &mut Findings) -> Result<(), Error> {
+        let (rounds, time) = self.rounds();
+        let mut by_hand = HandWritten::open(&database.create_at_a_distance()?, Style::Statements, 1)?;
+        let claims = Claims::on_postgres(&database.create_at_a_distance()?)?;
+        let (mut hand, mut one) = (vec![], vec![]);
+        for _ in 0..rounds {
+            hand.push(by_hand.rate(time)?);
+            one.push(claims.rate(1, time)?);
+        }
+        println!("## Ledger in PostgreSQL, 0.5 ms each way: claims per second\n");
+        println!("| | per second | median ratio to the hand-written transaction |\n|---|---|---|");
+        ratio_line("hand-written transaction, one connection", &hand, &hand);
+        let ratio = ratio_line("the ledger, one caller", &one, &hand);
+        findings.note(Figure::DistantClaimInPostgres, ratio);
         println!();
         claims.close()
     }

@@ -39,6 +39,8 @@ pub enum Figure {
     DeliveriesOfPostgres,
     /// One caller in PostgreSQL beside the hand-written transaction.
     OneClaimInPostgres,
+    /// The same, with a delay of 0.5 ms each way.
+    DistantClaimInPostgres,
     /// Claims per second through batch HTTP on sled.
     BatchRate,
     /// CPU time per claim at a million beside that at 100,000.
@@ -57,6 +59,10 @@ pub enum Figure {
     AuditOfPostgres,
     /// An export of a ledger in PostgreSQL.
     ExportOfPostgres,
+    /// The rate of that audit beside the rate of batch claims.
+    AuditRateOfPostgres,
+    /// The same for the export.
+    ExportRateOfPostgres,
 }
 
 /// Which side of a number is good.
@@ -85,7 +91,7 @@ pub struct Budget {
 
 /// Bytes and times are for two cores of the kind that `docs/operate/performance.md` describes, with the server's allocator; ratios
 /// hold anywhere.
-pub const BUDGETS: [Budget; 26] = [
+pub const BUDGETS: [Budget; 29] = [
     Budget {
         figure: Figure::ApplyAcquire,
         what: "state machine: apply one acquire, 1,000,000 live leases, mixed TTLs, median",
@@ -206,6 +212,13 @@ pub const BUDGETS: [Budget; 26] = [
         source: "a service with little traffic must not pay much for batching",
     },
     Budget {
+        figure: Figure::DistantClaimInPostgres,
+        what: "ledger in PostgreSQL: one caller / hand-written transaction, 0.5 ms each way",
+        bound: Bound::AtLeast(1.5),
+        unit: "times",
+        source: "a claim takes one round trip instead of six",
+    },
+    Budget {
         figure: Figure::BatchRate,
         what: "ledger on sled: 1,000,000 claims through batch HTTP",
         bound: Bound::AtLeast(10_000.0),
@@ -267,6 +280,20 @@ pub const BUDGETS: [Budget; 26] = [
         bound: Bound::AtMost(30.0),
         unit: "s",
         source: "as on sled",
+    },
+    Budget {
+        figure: Figure::AuditRateOfPostgres,
+        what: "PostgreSQL: claims audited per second / claims written per second in batches",
+        bound: Bound::AtLeast(3.0),
+        unit: "times",
+        source: "checking a ledger must take much less time than filling it",
+    },
+    Budget {
+        figure: Figure::ExportRateOfPostgres,
+        what: "PostgreSQL: claims exported per second / claims written per second in batches",
+        bound: Bound::AtLeast(3.0),
+        unit: "times",
+        source: "as for the audit",
     },
 ];
 

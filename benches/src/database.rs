@@ -1,10 +1,15 @@
 //! A PostgreSQL server of the run's own, with its data on a disk.
 
+use std::time::Duration;
+
 use reward_ledger::testing::server::PostgresServer;
 
-use crate::Error;
 use crate::embedded::Flavour;
 use crate::scratch::on_a_disk;
+use crate::{Error, distance};
+
+/// Each way, as between two availability zones.
+const DELAY: Duration = Duration::from_micros(500);
 
 /// The server, and the file system that it keeps its data on. It ends with this.
 #[derive(Debug)]
@@ -38,6 +43,19 @@ impl Database {
             .rsplit_once("dbname=")
             .ok_or("the database has no name")?;
         Ok(self.server.uri("postgres", name))
+    }
+
+    /// Like [`Database::create`], reached with a delay of 0.5 ms each way.
+    ///
+    /// # Errors
+    /// The relay cannot listen.
+    pub fn create_at_a_distance(&self) -> Result<String, Error> {
+        let url = self.create()?;
+        let (_, name) = url.rsplit_once('/').ok_or("the database has no name")?;
+        let near = self.server.socket_dir().join(name);
+        std::fs::create_dir(&near)?;
+        distance::relay(&near, self.server.socket_dir(), DELAY)?;
+        Ok(format!("host={} user=postgres dbname={name}", near.display()))
     }
 
     /// The name of the file system, such as `ext4`.

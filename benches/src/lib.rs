@@ -11,6 +11,7 @@ pub mod comparison;
 pub mod database;
 pub mod decoding;
 pub mod deliveries;
+mod distance;
 pub mod embedded;
 pub mod hand_written;
 pub mod host;
