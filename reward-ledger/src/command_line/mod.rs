@@ -271,7 +271,7 @@ mod tests {
             visit(inner, &words, seen);
             if inner.get_subcommands().next().is_none() {
                 let named = |name: &str| inner.get_arguments().any(|argument| argument.get_id() == name);
-                if !words.contains(" help") {
+                if !words.contains(" help") && !words.ends_with(" completions") {
                     assert!(
                         named("store") && named("json"),
                         "{words} takes no --store or no --json"
