@@ -319,3 +319,13 @@ async fn an_older_process_cannot_grant_a_voided_event() {
     assert_eq!(refused.code().unwrap().code(), "40001");
     assert_eq!(session.execute(insert, &[&"s:player-42:b"]).await.unwrap(), 1);
 }
+
+#[tokio::test]
+async fn a_claim_that_reuses_an_attempt_id_raises_no_new_fence() {
+    let (_, ledger, session) = opened().await;
+    assert_eq!(outcome(&session, &call(1, 1, "first", "used")).await, "applied");
+    let reused = gold(9, 2, "second").attempt("used");
+    assert!(!ledger.claim(reused.build().unwrap()).await.unwrap().is_accepted());
+    assert_eq!(outcome(&session, &call(1, 2, "second", "new")).await, "applied");
+    is_sound(&ledger).await;
+}
