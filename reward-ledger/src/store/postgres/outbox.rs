@@ -1,4 +1,4 @@
-//! The outbox. Whoever changes a player's open rows locks that player's head first, or excludes all other writers.
+//! The outbox. A transaction that changes a player's open rows locks that player's head first, or excludes all other writers.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ const DEAD: &str =
     "SELECT claim_id FROM reward_outbox WHERE state = 'dead' AND claim_id > $1 ORDER BY 1 LIMIT $2";
 const UNPRUNED: &str = "SELECT claim_id FROM reward_outbox WHERE claim_id > $1 ORDER BY 1 LIMIT $2";
 
-/// Leases to each partition its part of the batch, then what is left to whoever has more.
+/// Leases an equal share of the batch to each partition, then the remainder to partitions that have more rows.
 pub(super) async fn lease(link: &Link, request: &LeaseRequest) -> Result<LeasedRows, Trouble> {
     let (mut leased, mut parts) = (LeasedRows::default(), Vec::new());
     let guards = Vec::from_iter(request.shares.iter().map(|share| share.guard.as_ref()));
