@@ -1,7 +1,7 @@
 //! Publishers that are killed at named points, in real processes, on sled and on PostgreSQL: the outside does everything once,
 //! and everything.
 //!
-//! The child is this very test binary, asked to run [`child`] alone. The outside server is a file that outlives it: a line
+//! Each test runs itself again as the publisher, in [`child_main`]. The outside server is a file that outlives it: a line
 //! for each effect. It remembers its keys, as one must that is told more than once; the negative control shows what happens
 //! with one that does not, and tells no status.
 
@@ -98,12 +98,8 @@ impl Target for FileTarget {
     }
 }
 
-/// Not a test of its own: what the children run. Without their environment it does nothing.
-#[test]
-fn child() {
-    let Ok(dir) = std::env::var(DIR) else {
-        return;
-    };
+fn child_main() {
+    let dir = std::env::var(DIR).unwrap();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
@@ -204,7 +200,7 @@ impl Scene {
 
     /// Runs a child to its end; whether it was killed.
     fn run(&self, outside: &str, crash: Option<&str>) -> bool {
-        let mut command = crash::child("outbox::crash_tests::child", crash);
+        let mut command = crash::child(crash);
         command
             .env(DIR, self.dir.path())
             .env(OUTSIDE, outside)
@@ -236,6 +232,7 @@ impl Scene {
 /// S8, S9, L10, L11, L13, L30: whatever was claimed is done outside once, in order per player, wherever publishers die.
 #[tokio::test]
 async fn l30_wherever_a_publisher_is_killed_everything_is_done_once_and_in_order() {
+    crash::run_if_child(child_main);
     for point in POINTS {
         for scene in Scene::on_each_store().await {
             let place = scene.url.as_deref().unwrap_or("sled");
@@ -276,6 +273,7 @@ async fn l30_wherever_a_publisher_is_killed_everything_is_done_once_and_in_order
 /// between the send and its mark, at either end, and the audit against its books says so.
 #[tokio::test]
 async fn killed_after_the_send_towards_a_forgetful_server_it_is_done_twice_and_the_audit_says_so() {
+    crash::run_if_child(child_main);
     for point in ["after-send:0", "before-mark-of-sent:0"] {
         for scene in Scene::on_each_store().await {
             assert!(scene.run("forgetful", Some(point)), "{point} was never met");

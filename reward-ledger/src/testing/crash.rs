@@ -11,12 +11,28 @@ use crate::ledger::Ledger;
 
 /// `point:times`: where the child dies, and how often it passes there before.
 const CRASH: &str = "REWARD_LEDGER_CRASH";
+/// Set in a child process.
+const IS_CHILD: &str = "REWARD_LEDGER_IS_CHILD";
 
-/// This test binary, asked to run `test` alone, to be read line by line. It dies at `crash`, if there is one.
-pub(crate) fn child(test: &str, crash: Option<&str>) -> Command {
+/// In a child process, runs `main` and exits. Otherwise it does nothing. A test that uses [`child`] calls this first.
+pub(crate) fn run_if_child(main: fn()) {
+    if std::env::var_os(IS_CHILD).is_some() {
+        // A new thread is outside the test's runtime, so `main` can start its own.
+        let panicked = std::thread::spawn(main).join().is_err();
+        std::process::exit(i32::from(panicked));
+    }
+}
+
+/// Runs the calling test again in a child process, with its output piped. The child dies at `crash`, if given.
+pub(crate) fn child(crash: Option<&str>) -> Command {
+    assert!(std::env::var_os(IS_CHILD).is_none(), "call run_if_child first");
+    // The test harness names each test's thread after the test.
+    let thread = std::thread::current();
+    let test = thread.name().unwrap();
     let mut command = Command::new(std::env::current_exe().unwrap());
     command
         .args(["--exact", test, "--nocapture", "--test-threads=1"])
+        .env(IS_CHILD, "yes")
         .envs(crash.map(|crash| (CRASH, crash)))
         .stdin(Stdio::null())
         .stdout(Stdio::piped())

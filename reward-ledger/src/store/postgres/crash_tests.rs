@@ -1,7 +1,7 @@
 //! Workers that are killed, at named points and at any moment, and others that go on: whatever was acknowledged is
 //! there, once, and all were told the same.
 //!
-//! The child is this very test binary, asked to run [`child`] alone; it writes what was acknowledged to its output.
+//! Each test runs itself again as the worker, in [`child_main`], which writes what was acknowledged to its output.
 
 use std::io::{BufRead, BufReader};
 use std::process::Child;
@@ -18,12 +18,8 @@ const URL: &str = "REWARD_LEDGER_CHILD_URL";
 const WORKER: &str = "REWARD_LEDGER_CHILD_WORKER";
 const PLAYERS: i64 = 8;
 
-/// Not a test of its own: what the children run. Without their environment it does nothing.
-#[test]
-fn child() {
-    let (Ok(url), Ok(worker)) = (std::env::var(URL), std::env::var(WORKER)) else {
-        return;
-    };
+fn child_main() {
+    let (url, worker) = (std::env::var(URL).unwrap(), std::env::var(WORKER).unwrap());
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -76,7 +72,7 @@ async fn claim_for_ever(url: &str, worker: u64) {
 }
 
 fn spawn_child(url: &str, worker: u64, crash: Option<&str>) -> Child {
-    let mut command = crash::child("store::postgres::crash_tests::child", crash);
+    let mut command = crash::child(crash);
     command
         .env(URL, url)
         .env(WORKER, worker.to_string())
@@ -115,6 +111,7 @@ async fn verify(told: &Acknowledged, url: &str, context: &str) {
 
 #[tokio::test]
 async fn whatever_was_acknowledged_survives_a_worker_that_dies_at_each_named_point() {
+    crash::run_if_child(child_main);
     for stage in [
         PostgresStage::BeforeTransaction,
         PostgresStage::BeforeWrites,
@@ -134,6 +131,7 @@ async fn whatever_was_acknowledged_survives_a_worker_that_dies_at_each_named_poi
 
 #[tokio::test]
 async fn whatever_was_acknowledged_survives_workers_that_are_killed_beside_each_other() {
+    crash::run_if_child(child_main);
     let url = PostgresServer::shared().await.database().await;
     let mut told = Acknowledged::default();
     for round in 0..4_usize {

@@ -1,6 +1,6 @@
 //! Real processes that are killed, crash at named points, or run out of disk: whatever they acknowledged is there.
 //!
-//! The child is this very test binary, asked to run [`child`] alone; it writes what was acknowledged to its output.
+//! Each test runs itself again as the child, in [`child_main`], which writes what was acknowledged to its output.
 #![expect(clippy::disallowed_methods, reason = "tests run on a runtime of their own")]
 
 use std::io::{BufRead, BufReader};
@@ -51,12 +51,8 @@ fn claim(token: u64, player: u64, event: &str, attempt: &str) -> Claim {
     .unwrap()
 }
 
-/// Not a test of its own: what the children run. Without their environment it does nothing.
-#[test]
-fn child() {
-    let (Ok(dir), Ok(round)) = (std::env::var(DIR), std::env::var(ROUND)) else {
-        return;
-    };
+fn child_main() {
+    let (dir, round) = (std::env::var(DIR).unwrap(), std::env::var(ROUND).unwrap());
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .build()
@@ -117,7 +113,7 @@ async fn claim_as(ledger: &Ledger, player: u64, round: &str) -> String {
 }
 
 fn child_command(dir: &Path, round: u64, crash: Option<&str>) -> Command {
-    let mut command = crash::child("store::sled::crash_tests::child", crash);
+    let mut command = crash::child(crash);
     command.env(DIR, dir).env(ROUND, round.to_string());
     command
 }
@@ -181,6 +177,7 @@ impl Told {
 
 #[tokio::test]
 async fn whatever_was_acknowledged_survives_kill_9_at_any_moment() {
+    crash::run_if_child(child_main);
     const SEED: u64 = 20_261_130;
     let dir = tempfile::tempdir().unwrap();
     let mut told = Told::default();
@@ -209,6 +206,7 @@ async fn whatever_was_acknowledged_survives_kill_9_at_any_moment() {
 
 #[tokio::test]
 async fn whatever_was_acknowledged_survives_a_crash_at_each_named_point() {
+    crash::run_if_child(child_main);
     for stage in STAGES {
         let dir = tempfile::tempdir().unwrap();
         let mut told = Told::default();
@@ -228,6 +226,7 @@ async fn whatever_was_acknowledged_survives_a_crash_at_each_named_point() {
 #[cfg(unix)]
 #[tokio::test]
 async fn a_full_disk_stops_the_ledger_and_loses_nothing_acknowledged() {
+    crash::run_if_child(child_main);
     for blocks in [4_200, 8_300, 12_288, 16_500] {
         let dir = tempfile::tempdir().unwrap();
         let child = child_command(dir.path(), 0, None);

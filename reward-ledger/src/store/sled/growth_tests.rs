@@ -14,7 +14,6 @@ use crate::ledger::Ledger;
 use crate::limits::{BATCH_CLAIMS_MAX, GROUP_REQUESTS_MAX};
 use crate::testing::crash;
 
-const CHILD: &str = "REWARD_LEDGER_GROWS";
 const BATCHES: usize = 80;
 const MIB: u64 = 1_024 * 1_024;
 
@@ -24,12 +23,8 @@ fn resident_mib_at_most() -> u64 {
     words.nth(1).unwrap().parse::<u64>().unwrap() / 1_024
 }
 
-/// Not a test of its own: what the child runs. Without its environment it does nothing.
-#[tokio::test]
-async fn child() {
-    if std::env::var_os(CHILD).is_none() {
-        return;
-    }
+#[tokio::main(flavor = "current_thread")]
+async fn child_main() {
     let dir = tempfile::tempdir().unwrap();
     let commits = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&commits);
@@ -64,8 +59,8 @@ async fn child() {
 
 #[test]
 fn a_flood_of_batches_leaves_no_garbage_in_memory_or_on_disk() {
-    let mut child = crash::child("store::sled::growth_tests::child", None);
-    let ended = child.env(CHILD, "yes").output().unwrap();
+    crash::run_if_child(child_main);
+    let ended = crash::child(None).output().unwrap();
     let said = String::from_utf8_lossy(&ended.stdout);
     println!("{said}");
     assert!(ended.status.success() && said.contains("MiB of memory"));

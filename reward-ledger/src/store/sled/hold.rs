@@ -202,9 +202,7 @@ mod tests {
     fn while_it_is_held_nothing_counts_as_stable_and_nothing_is_freed_that_recovery_begins_with() {
         // Epochs are those of the whole process: while the writer of another test is inside, nothing is freed, held or not.
         if std::env::var_os(ALONE).is_none() {
-            let this = "store::sled::hold::tests::\
-                while_it_is_held_nothing_counts_as_stable_and_nothing_is_freed_that_recovery_begins_with";
-            let mut child = crate::testing::crash::child(this, None);
+            let mut child = crate::testing::crash::child(None);
             child.env(ALONE, "yes").stderr(std::process::Stdio::piped());
             let ended = child.output().unwrap();
             assert!(
