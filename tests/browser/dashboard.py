@@ -1,8 +1,8 @@
 """Uses the dashboard of a node as a person does, at several widths, in light and dark, by keyboard and with a password.
 
-Usage: dashboard.py SERVER DIRECTORY
+Usage: dashboard.py DIRECTORY
 
-Starts SERVER (the binary lease-store) in memory. Somebody holds leases and somebody waits; the page shows them, names as text,
+Starts $LEASE_TEST_PROGRAMS/lease-store in memory. Somebody holds leases and somebody waits; the page shows them, names as text,
 and ends one by force, with a reason. Others ask for a password, and three are a cluster. Screenshots go to DIRECTORY.
 """
 
@@ -11,11 +11,23 @@ import pathlib
 import sys
 import tempfile
 
+from client import WITHIN_S, Client
 from driver import SCHEMES, WIDTHS, browser
-from store import Client, free_addresses, nodes, wait_for
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "clients"))
+from cluster import cluster, wait_until
 
 # A name that would run as a script, if it were put in as markup.
 BAD_NAME = "<img/src=x/onerror=alert(1)>"
+
+
+def wait_for(what, condition):
+    return wait_until(what, condition, WITHIN_S)
+
+
+def addresses(node):
+    """Where a node serves RESP, and the URL of its dashboard."""
+    return str(node.client), f"http://{node.admin}"
 
 
 def text_of(opened, selector):
@@ -91,13 +103,13 @@ def use_the_keyboard(opened, admin):
     print("by keyboard: ok")
 
 
-def show_a_password(opened, server, directory):
+def show_a_password(opened, directory):
     """Whoever may only read is told so when it forces."""
     with tempfile.TemporaryDirectory() as home:
-        password, users = pathlib.Path(home, "password"), pathlib.Path(home, "users")
-        password.write_text("s3cret\n")
+        users = pathlib.Path(home, "users")
         users.write_text(f"user looker on #{hashlib.sha256(b'looks').hexdigest()} ~* &* +@read\n")
-        with nodes(server, ["--memory", "--password-file", password, "--users-file", users]) as [(resp, admin)]:
+        with cluster(1, password="s3cret\n", flags=["--users-file", users]) as [node]:
+            resp, admin = addresses(node)
             holder = Client(resp)
             holder.call("AUTH", "s3cret")
             holder.call("LEASE.ACQUIRE", "job", "worker", "600000")
@@ -123,36 +135,32 @@ def show_a_password(opened, server, directory):
     print("with a password: ok")
 
 
-def look_at_a_cluster(opened, server, directory):
+def look_at_a_cluster(opened, directory):
     """Each of three nodes shows all of them, and who leads."""
-    peers = free_addresses(3)
-    members = ",".join(f"{node}={peer}" for node, peer in enumerate(peers, 1))
-    with tempfile.TemporaryDirectory() as home:
-        arguments = [["--node-id", str(node), "--data-dir", f"{home}/{node}", "--cluster", members, "--peer-listen", peer]
-                     for node, peer in enumerate(peers, 1)]
-        with nodes(server, *arguments) as started:
-            leaders = set()
-            for _, admin in started:
-                opened.open(admin)
-                wait_for("three nodes", lambda: opened.evaluate("document.querySelectorAll('#nodes > div').length") == 3)
-                leaders.add(wait_for("one leads", lambda: text_of(opened, "#nodes .leads dd")))
-            opened.shoot(directory / "dashboard-cluster.png")
+    with cluster() as nodes:
+        leaders = set()
+        for _, admin in map(addresses, nodes):
+            opened.open(admin)
+            wait_for("three nodes", lambda: opened.evaluate("document.querySelectorAll('#nodes > div').length") == 3)
+            leaders.add(wait_for("one leads", lambda: text_of(opened, "#nodes .leads dd")))
+        opened.shoot(directory / "dashboard-cluster.png")
     if len(leaders) != 1:
         raise SystemExit(f"error: the nodes name several leaders: {leaders}")
     print("a cluster: ok")
 
 
 def main():
-    if len(sys.argv) != 3:
+    if len(sys.argv) != 2:
         raise SystemExit(__doc__)
-    server, directory = sys.argv[1], pathlib.Path(sys.argv[2])
+    directory = pathlib.Path(sys.argv[1])
     directory.mkdir(parents=True, exist_ok=True)
     with browser() as opened:
-        with nodes(server, ["--memory"]) as [(resp, admin)]:
+        with cluster(1) as [node]:
+            resp, admin = addresses(node)
             wrong = look_at_leases(opened, resp, admin, directory)
             use_the_keyboard(opened, admin)
-        show_a_password(opened, server, directory)
-        look_at_a_cluster(opened, server, directory)
+        show_a_password(opened, directory)
+        look_at_a_cluster(opened, directory)
     return 1 if wrong else 0
 
 

@@ -7,10 +7,10 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { createRequire } from 'node:module'
-import { setTimeout as pause } from 'node:timers/promises'
+
+import { waitUntil as poll } from './node/wait.mjs'
 
 const require = createRequire(import.meta.url)
-const SOON_MS = 30_000
 
 const nodes = process.env.LEASE_NODES.trim().split('\n').map((line) => {
   const [resp, admin, pid] = line.split(' ')
@@ -18,20 +18,8 @@ const nodes = process.env.LEASE_NODES.trim().split('\n').map((line) => {
   return { host, port: Number(port), admin, pid: Number(pid) }
 })
 
-async function waitUntil(what, condition) {
-  const end = Date.now() + SOON_MS
-  let last
-  while (Date.now() < end) {
-    try {
-      const found = await condition()
-      if (found) return found
-    } catch (error) {
-      last = error
-    }
-    await pause(20)
-  }
-  throw new Error(`not within ${SOON_MS} ms: ${what} (${last})`)
-}
+// Requests fail while the cluster has no leader.
+const waitUntil = (what, condition) => poll(what, condition, { retryErrors: true })
 
 async function leaderAndFollower() {
   if (nodes.length === 1) return [nodes[0], nodes[0]]

@@ -5,16 +5,18 @@ goes through a follower, and the leader is killed on the way.
 """
 
 import asyncio
+import contextlib
 import json
 import os
 import signal
-import time
 import urllib.request
 import uuid
 
 import redis
 import redis.asyncio
 from redis.exceptions import LockError, LockNotOwnedError
+
+import cluster
 
 # Within this a cluster has a leader again, and a condition that is waited for must hold.
 SOON_S = 30
@@ -31,16 +33,11 @@ NODES = list(nodes())
 
 
 def wait_until(what, condition):
-    end = time.monotonic() + SOON_S
-    while time.monotonic() < end:
-        try:
-            found = condition()
-        except (OSError, redis.RedisError):
-            found = None
-        if found:
-            return found
-        time.sleep(0.02)
-    raise AssertionError(f"not within {SOON_S} s: {what}")
+    def holds():
+        with contextlib.suppress(OSError, redis.RedisError):
+            return condition()
+
+    return cluster.wait_until(what, holds, SOON_S)
 
 
 def leader_and_follower():

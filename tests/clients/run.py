@@ -147,7 +147,7 @@ LANGUAGES = {
         prepare_python,
         locks=[PYTHON, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "-p", "no:asyncio", "python"],
         probes={"redis-py": [PYTHON, HERE / "python/probe.py"]},
-        suites={"redis-py": partial(on_own_nodes, PYTHON, "locks.py")},
+        suites={"redis-py": partial(on_own_nodes, PYTHON, "-B", "locks.py")},
         timed_suites={"redis-py's own lock tests": redis_py_suite},
     ),
     "node": Language(

@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { createRequire } from "node:module";
 import { after, describe, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
+
+import { waitUntil } from "./wait.mjs";
 
 // Unlike import, require searches NODE_PATH.
 const require = createRequire(import.meta.url);
@@ -23,14 +24,6 @@ const KINDS = {
   Semaphore: { limits: [3], holders: 3 },
   MultiSemaphore: { limits: [5, 2], holders: 2 },
 };
-
-async function waitUntil(what, condition) {
-  const deadline = performance.now() + 30_000;
-  while (!(await condition())) {
-    assert.ok(performance.now() < deadline, `not within 30 s: ${what}`);
-    await sleep(20);
-  }
-}
 
 function suite(kind, redlock) {
   const { limits, holders } = KINDS[kind];
