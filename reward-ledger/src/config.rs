@@ -11,16 +11,9 @@ use crate::store::Store;
 /// How long the answers of refused attempts are kept, unless said: far beyond any retry.
 const REFUSALS_KEPT: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// Whether claims without a fence are taken.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum UnfencedPolicy {
-    Refuse,
-    Allow,
-}
-
 #[derive(Debug)]
 pub(crate) struct LedgerConfig {
-    pub(crate) unfenced: UnfencedPolicy,
+    pub(crate) allows_unfenced: bool,
     pub(crate) refusals_kept: Duration,
     pub(crate) clock: Box<dyn Clock>,
     pub(crate) expectations: Expectations,
@@ -39,7 +32,7 @@ impl LedgerBuilder {
         Self {
             store: Arc::new(store),
             config: LedgerConfig {
-                unfenced: UnfencedPolicy::Refuse,
+                allows_unfenced: false,
                 refusals_kept: REFUSALS_KEPT,
                 clock: Box::new(SystemClock),
                 expectations: Expectations::default(),
@@ -50,7 +43,7 @@ impl LedgerBuilder {
     /// Accepts claims without a fence. Only the unique event key protects them. They are marked in their receipts,
     /// counted by the audit, and never advance a fence.
     pub fn allow_unfenced(mut self) -> Self {
-        self.config.unfenced = UnfencedPolicy::Allow;
+        self.config.allows_unfenced = true;
         self
     }
 

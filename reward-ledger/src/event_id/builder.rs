@@ -1,5 +1,3 @@
-use std::fmt::Write;
-
 use super::parts::{FIRST_VERSION, PLAYER_PREFIX, is_part_character, reads_as_version};
 use super::{InvalidEventId, RewardEventId};
 use crate::limits::EVENT_PART_BYTES_MAX;
@@ -14,14 +12,7 @@ pub struct EventIdBuilder {
     achievement: String,
     kind: Option<String>,
     version: u32,
-    random_look: RandomLookPolicy,
-}
-
-/// What becomes of a part that looks random.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum RandomLookPolicy {
-    Refuse,
-    Allow,
+    allows_random_look: bool,
 }
 
 impl EventIdBuilder {
@@ -32,7 +23,7 @@ impl EventIdBuilder {
             achievement,
             kind: None,
             version: FIRST_VERSION,
-            random_look: RandomLookPolicy::Refuse,
+            allows_random_look: false,
         }
     }
 
@@ -50,7 +41,7 @@ impl EventIdBuilder {
 
     /// Accepts parts that look random, such as a content UUID. Every retry of a reward must use the same parts.
     pub fn allowing_random_look(mut self) -> Self {
-        self.random_look = RandomLookPolicy::Allow;
+        self.allows_random_look = true;
         self
     }
 
@@ -76,15 +67,12 @@ impl EventIdBuilder {
         match self.version {
             0 => return Err(InvalidEventId::VersionZero),
             FIRST_VERSION => {}
-            version => {
-                let written = write!(text, ":v{version}");
-                debug_assert!(written.is_ok(), "writing to a string cannot fail");
-            }
+            version => text.push_str(&format!(":v{version}")),
         }
         let id = RewardEventId::stored(&text)?;
-        match self.random_look {
-            RandomLookPolicy::Refuse => id.not_random_for(self.player),
-            RandomLookPolicy::Allow => Ok(id.of(self.player)),
+        match self.allows_random_look {
+            false => id.not_random_for(self.player),
+            true => Ok(id.of(self.player)),
         }
     }
 }

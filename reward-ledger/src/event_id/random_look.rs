@@ -6,8 +6,8 @@ use std::fmt;
 const HEX_RUN_MIN: usize = 16;
 /// Shortest run of base-62 characters, with digits and letters mixed, that looks random, in characters.
 const BASE62_RUN_MIN: usize = 20;
-/// Lengths of the five groups of a UUID as text.
-const UUID_GROUPS: [usize; 5] = [8, 4, 4, 4, 12];
+/// A UUID as text, with `x` for each hex digit.
+const UUID_PATTERN: &[u8] = b"xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
 
 /// Why an id looks random.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +34,7 @@ impl fmt::Display for RandomLook {
 /// What in `text` looks random, if anything does.
 pub(super) fn find(text: &str) -> Option<RandomLook> {
     let bytes = text.as_bytes();
-    if (0..bytes.len()).any(|at| bytes.get(at..).is_some_and(starts_with_uuid)) {
+    if bytes.windows(UUID_PATTERN.len()).any(starts_with_uuid) {
         Some(RandomLook::Uuid)
     } else if has_mixed_run(bytes, HEX_RUN_MIN, u8::is_ascii_hexdigit) {
         Some(RandomLook::Hex)
@@ -45,20 +45,12 @@ pub(super) fn find(text: &str) -> Option<RandomLook> {
     }
 }
 
-pub(crate) fn starts_with_uuid(mut rest: &[u8]) -> bool {
-    for (group, &len) in UUID_GROUPS.iter().enumerate() {
-        if group > 0 {
-            match rest.split_first() {
-                Some((b'-', tail)) => rest = tail,
-                Some(_) | None => return false,
-            }
-        }
-        match rest.split_at_checked(len) {
-            Some((digits, tail)) if digits.iter().all(u8::is_ascii_hexdigit) => rest = tail,
-            Some(_) | None => return false,
-        }
-    }
-    true
+pub(crate) fn starts_with_uuid(text: &[u8]) -> bool {
+    let fits = |(byte, pattern): (&u8, &u8)| match pattern {
+        b'x' => byte.is_ascii_hexdigit(),
+        _ => byte == pattern,
+    };
+    text.len() >= UUID_PATTERN.len() && text.iter().zip(UUID_PATTERN).all(fits)
 }
 
 /// Whether some unbroken run of at least `run_min` bytes of the alphabet has both a digit and a letter. It is enough

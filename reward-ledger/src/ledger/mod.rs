@@ -13,7 +13,7 @@ use lease_core::{FenceToken, LeaseName};
 pub use self::reversals::{CountedReversals, Reversals, Selected};
 pub use self::search::{ClaimFilter, ItemTotal};
 use crate::audit::{Against, AuditReport, Expectations, OutsideRecords, Violation, audit};
-use crate::config::{LedgerBuilder, LedgerConfig, UnfencedPolicy};
+use crate::config::{LedgerBuilder, LedgerConfig};
 use crate::core::{BatchOutcome, ClaimOutcome, ReversalOutcome, SourceVoidOutcome, VoidOutcome};
 use crate::error::{ClaimError, ResetError, StoreError};
 use crate::event_id::RewardEventId;
@@ -184,7 +184,7 @@ impl Ledger {
     }
 
     fn check_authority(&self, claim: &Claim) -> Result<(), ClaimError> {
-        if *claim.authority() == Authority::Unfenced && self.config.unfenced == UnfencedPolicy::Refuse {
+        if *claim.authority() == Authority::Unfenced && !self.config.allows_unfenced {
             return Err(ClaimError::UnfencedNotAllowed);
         }
         Ok(())

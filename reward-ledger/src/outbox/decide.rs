@@ -97,13 +97,7 @@ pub(super) fn plan(row: &DeliveryProgress, at: UnixMillis, policy: &PublishPolic
 
 /// Whether a request that begins at `at` has ended before others may take the row.
 pub(super) fn lease_lasts(row: &DeliveryProgress, at: UnixMillis, policy: &PublishPolicy) -> bool {
-    match row.state() {
-        DeliveryState::Leased { until, .. } => at.after(policy.request_timeout) <= *until,
-        DeliveryState::Pending { .. }
-        | DeliveryState::Delivered { .. }
-        | DeliveryState::Dead { .. }
-        | DeliveryState::Discarded { .. } => false,
-    }
+    matches!(row.state(), DeliveryState::Leased { until, .. } if at.after(policy.request_timeout) <= *until)
 }
 
 /// Why a row is given up rather than tried again, if it is.
@@ -186,10 +180,7 @@ pub(super) fn judge_answer(
                 note: note.clone(),
                 ..row.clone()
             };
-            match due(&next, moment, policy) {
-                Ok(due) => Verdict::Unheard { due, note },
-                Err(given_up) => given_up,
-            }
+            retry(&next, moment, policy, |due| Verdict::Unheard { due, note })
         }
     }
 }
@@ -250,19 +241,21 @@ fn again(
         note: note.clone(),
         ..row.clone()
     };
-    match due(&next, moment, policy) {
-        Ok(due) => Verdict::Again { due, doubt, note },
-        Err(given_up) => given_up,
-    }
+    retry(&next, moment, policy, |due| Verdict::Again { due, doubt, note })
 }
 
-/// When a row that has failed once more is due, or that it is given up.
-fn due(next: &DeliveryProgress, moment: Moment, policy: &PublishPolicy) -> Result<UnixMillis, Verdict> {
-    if let Some(note) = why_give_up(next, moment.now, policy) {
-        let doubt = next.doubt();
-        return Err(Verdict::Dead { doubt, note });
+/// The verdict on a row that has failed once more: `at` its next due time, unless it is given up.
+fn retry(
+    next: &DeliveryProgress,
+    moment: Moment,
+    policy: &PublishPolicy,
+    at: impl FnOnce(UnixMillis) -> Verdict,
+) -> Verdict {
+    let doubt = next.doubt();
+    match why_give_up(next, moment.now, policy) {
+        Some(note) => Verdict::Dead { doubt, note },
+        None => at(moment.now.after(delay(next.tries(), moment.random, policy))),
     }
-    Ok(moment.now.after(delay(next.tries(), moment.random, policy)))
 }
 
 /// The wait after `failures` failures: anywhere between zero and its longest, as `random` has it.

@@ -53,16 +53,21 @@ impl LeaseGuard {
     #[must_use]
     pub fn start(client: FenceClient, name: &str) -> Self {
         let held = Arc::new(Held::default());
-        let (stop, stopping) = watch::channel(());
+        let (stop, mut stopping) = watch::channel(());
         let seeker = Seeker {
             client,
             prefix: format!("reward-ledger:{name}:"),
             id: format!("{:016x}", super::run::random()),
             held: Arc::clone(&held),
             had_too_many: false,
-            store: StoreIs::Here,
         };
-        super::publisher::spawn(seeker.run(stopping));
+        super::publisher::spawn(async move {
+            tokio::select! {
+                biased;
+                _ = stopping.changed() => {}
+                () = seeker.run() => {}
+            }
+        });
         Self { held, stop }
     }
 
@@ -118,72 +123,45 @@ struct Seeker {
     held: Arc<Held>,
     /// At the last look: whoever has just left may be counted once more, and nothing is given back for that.
     had_too_many: bool,
-    /// As the last look found it, so that a change is said once.
-    store: StoreIs,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum StoreIs {
-    Here,
-    Away,
-}
-
-/// What the store shows of this ledger's publishers.
-struct Seen {
-    publishers: usize,
-    taken: BTreeSet<String>,
 }
 
 impl Seeker {
-    async fn run(mut self, mut stopping: watch::Receiver<()>) {
+    /// Rebalances regularly, and logs when lease-store becomes unreachable or reachable.
+    async fn run(mut self) {
+        let mut is_reachable = true;
         loop {
-            tokio::select! {
-                biased;
-                _ = stopping.changed() => return,
-                () = self.look() => {}
+            let result = self.rebalance().await;
+            match &result {
+                Ok(()) if !is_reachable => tracing::info!("lease-store is reachable again"),
+                Err(error) if is_reachable => tracing::warn!(
+                    error = &**error as &dyn std::error::Error,
+                    "cannot reach lease-store; deliveries stop when the partition leases expire"
+                ),
+                Ok(()) | Err(_) => {}
             }
-            tokio::select! {
-                biased;
-                _ = stopping.changed() => return,
-                () = tokio::time::sleep(LOOK_EVERY) => {}
-            }
+            is_reachable = result.is_ok();
+            tokio::time::sleep(LOOK_EVERY).await;
         }
     }
 
     /// Forgets what is lost, gives back what is too much, and takes what is free.
-    async fn look(&mut self) {
+    async fn rebalance(&mut self) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         lock(&self.held).partitions.retain(|_, lease| lease.is_valid());
-        let looked = self.share_out().await;
-        match &looked {
-            Ok(()) if self.store == StoreIs::Away => tracing::info!("lease-store is reachable again"),
-            Err(error) if self.store == StoreIs::Here => tracing::warn!(
-                error = &**error as &dyn std::error::Error,
-                "cannot reach lease-store; deliveries stop when the partition leases expire"
-            ),
-            Ok(()) | Err(_) => {}
-        }
-        self.store = if looked.is_ok() {
-            StoreIs::Here
-        } else {
-            StoreIs::Away
-        };
-    }
-
-    async fn share_out(&mut self) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let is_present = lock(&self.held).presence.as_ref().is_some_and(Lease::is_valid);
         if !is_present {
             let presence = self.take(format!("{}publisher:{}", self.prefix, self.id)).await?;
             lock(&self.held).presence = presence;
         }
-        let seen = self.seen().await?;
-        let share = usize::from(PARTITIONS).div_ceil(seen.publishers.max(1));
+        let (taken, publisher) = (self.taken().await?, format!("{}publisher:", self.prefix));
+        let publishers = taken.iter().filter(|name| name.starts_with(&publisher)).count();
+        let share = usize::from(PARTITIONS).div_ceil(publishers.max(1));
         self.give_back(share);
         for partition in Partition::all() {
             let name = format!("{}outbox:{partition}", self.prefix);
             if lock(&self.held).partitions.len() >= share {
                 break;
             }
-            if seen.taken.contains(&name) {
+            if taken.contains(&name) {
                 continue;
             }
             if let Some(lease) = self.take(name).await? {
@@ -214,26 +192,17 @@ impl Seeker {
         self.had_too_many = has_too_many;
     }
 
-    async fn seen(&self) -> Result<Seen, RequestError> {
-        let publisher = format!("{}publisher:", self.prefix);
-        let mut seen = Seen {
-            publishers: 0,
-            taken: BTreeSet::new(),
-        };
-        let mut cursor = None;
+    /// The names of the leases that this ledger's publishers hold.
+    async fn taken(&self) -> Result<BTreeSet<String>, RequestError> {
+        let (mut names, mut cursor) = (BTreeSet::new(), None);
         loop {
             let page = self.client.list(&self.prefix, cursor, None).await?;
             for entry in &page.leases {
-                let name = String::from_utf8_lossy(entry.name.as_bytes());
-                if name.starts_with(&publisher) {
-                    seen.publishers += 1;
-                } else {
-                    seen.taken.insert(name.into_owned());
-                }
+                names.insert(String::from_utf8_lossy(entry.name.as_bytes()).into_owned());
             }
             cursor = page.next;
             if cursor.is_none() {
-                return Ok(seen);
+                return Ok(names);
             }
         }
     }

@@ -1,6 +1,6 @@
 //! An outside server in this process, for tests and for trying things out.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::future::ready;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -11,7 +11,7 @@ use crate::types::Delivery;
 /// An in-memory target for tests. It applies each key once and can simulate faults.
 #[derive(Debug, Default)]
 pub struct MemoryTarget {
-    books: Mutex<Books>,
+    state: Mutex<State>,
 }
 
 /// How a [`MemoryTarget`] handles requests.
@@ -33,30 +33,16 @@ pub enum Mood {
 }
 
 #[derive(Debug, Default)]
-struct Books {
+#[expect(clippy::struct_excessive_bools, reason = "they are independent faults")]
+struct State {
     mood: Mood,
-    /// How often each key was done, in the order of the first time.
-    done: BTreeMap<String, u32>,
-    /// What it tells of when it is asked.
+    /// Each key, once for every time that it was applied.
+    applied: Vec<String>,
+    /// The keys that it deduplicates and reports as applied.
     remembered: BTreeSet<String>,
-    order: Vec<String>,
     requests: u64,
-    forgets_keys: Keys,
-    tells_status: Tells,
-}
-
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-enum Keys {
-    #[default]
-    Remembered,
-    Forgotten,
-}
-
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-enum Tells {
-    #[default]
-    Status,
-    Nothing,
+    forgets_keys: bool,
+    hides_status: bool,
 }
 
 impl MemoryTarget {
@@ -68,80 +54,77 @@ impl MemoryTarget {
 
     /// Sets how it handles later requests.
     pub fn be(&self, mood: Mood) {
-        self.books().mood = mood;
+        self.state().mood = mood;
     }
 
     /// Stops deduplicating, as if the keys had expired. Status queries still work.
     pub fn forget_keys(&self) {
-        self.books().forgets_keys = Keys::Forgotten;
+        self.state().forgets_keys = true;
     }
 
     /// Makes status queries return [`Status::Unknown`].
     pub fn tell_no_status(&self) {
-        self.books().tells_status = Tells::Nothing;
+        self.state().hides_status = true;
     }
 
     /// Stops deduplicating, and reports earlier deliveries as not applied. [`MemoryTarget::done`] still lists them.
     pub fn forget_everything(&self) {
-        let mut books = self.books();
-        books.forgets_keys = Keys::Forgotten;
-        books.remembered.clear();
+        let mut state = self.state();
+        state.forgets_keys = true;
+        state.remembered.clear();
     }
 
     /// Enables status queries again.
     pub fn tell_status(&self) {
-        self.books().tells_status = Tells::Status;
+        self.state().hides_status = false;
     }
 
     /// The number of requests received, excluding status queries.
     #[must_use]
     pub fn requests(&self) -> u64 {
-        self.books().requests
+        self.state().requests
     }
 
     /// The applied keys, in order.
     #[must_use]
     pub fn done(&self) -> Vec<String> {
-        self.books().order.clone()
+        self.state().applied.clone()
     }
 
     /// The keys that were applied more than once.
     #[must_use]
     pub fn done_twice(&self) -> Vec<String> {
-        let books = self.books();
-        let twice = books.done.iter().filter(|(_, times)| **times > 1);
-        twice.map(|(key, _)| key.clone()).collect()
+        let state = self.state();
+        let mut seen = BTreeSet::new();
+        let repeated = BTreeSet::from_iter(state.applied.iter().filter(|key| !seen.insert(*key)));
+        repeated.into_iter().cloned().collect()
     }
 
-    fn books(&self) -> MutexGuard<'_, Books> {
-        self.books.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Books {
-    fn work(&mut self, key: String) {
-        let times = self.done.entry(key.clone()).or_insert(0);
-        if *times > 0 && self.forgets_keys == Keys::Remembered {
-            return;
+impl State {
+    fn apply(&mut self, key: String) {
+        if self.remembered.insert(key.clone()) || self.forgets_keys {
+            self.applied.push(key);
         }
-        *times = times.saturating_add(1);
-        self.remembered.insert(key.clone());
-        self.order.push(key);
     }
 }
 
 impl Target for MemoryTarget {
     fn deliver<'a>(&'a self, delivery: &'a Delivery) -> TargetFuture<'a, Answer> {
-        let mut books = self.books();
-        books.requests = books.requests.saturating_add(1);
+        let mut state = self.state();
+        state.requests = state.requests.saturating_add(1);
         let key = delivery.idempotency_key();
-        let answer = match books.mood {
+        let answer = match state.mood {
             Mood::Well => {
-                books.work(key);
+                state.apply(key);
                 Answer::Done
             }
             Mood::LosesAnswers => {
-                books.work(key);
+                state.apply(key);
                 return Box::pin(std::future::pending());
             }
             Mood::Silent => return Box::pin(std::future::pending()),
@@ -153,10 +136,10 @@ impl Target for MemoryTarget {
     }
 
     fn status<'a>(&'a self, delivery: &'a Delivery) -> TargetFuture<'a, Status> {
-        let books = self.books();
-        let status = if books.tells_status == Tells::Nothing || books.mood == Mood::Unreachable {
+        let state = self.state();
+        let status = if state.hides_status || state.mood == Mood::Unreachable {
             Status::Unknown("no status".into())
-        } else if books.remembered.contains(&delivery.idempotency_key()) {
+        } else if state.remembered.contains(&delivery.idempotency_key()) {
             Status::Done
         } else {
             Status::NotDone

@@ -94,14 +94,9 @@ pub struct Published {
 #[derive(Debug)]
 pub struct Publisher {
     id: PublisherId,
-    stop: watch::Sender<Stop>,
+    /// The task stops when this is dropped.
+    stop: watch::Sender<()>,
     published: watch::Receiver<Published>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stop {
-    No,
-    Yes,
 }
 
 impl Publisher {
@@ -112,7 +107,7 @@ impl Publisher {
     #[must_use = "dropping it stops it"]
     pub fn start(ledger: Ledger, target: impl Target, policy: PublishPolicy, territory: Territory) -> Self {
         let id = PublisherId::new(format!("publisher-{:016x}", random()));
-        let (stop, stopping) = watch::channel(Stop::No);
+        let (stop, stopping) = watch::channel(());
         let (tell, published) = watch::channel(Published::default());
         let span = tracing::info_span!("publisher", %id);
         let task = Task {
@@ -159,11 +154,11 @@ impl Publisher {
     /// # Cancel safety
     /// Cancel safe: the publisher still stops.
     pub async fn stop(self) -> Published {
-        self.stop.send_replace(Stop::Yes);
-        let mut published = self.published.clone();
+        drop(self.stop);
+        let mut published = self.published;
         // Ends when the task drops its side.
         while published.changed().await.is_ok() {}
-        self.published()
+        *published.borrow()
     }
 }
 
@@ -199,12 +194,6 @@ struct Task {
 /// A settlement with the idempotency key of its row, for the log.
 type Keyed = (String, Settlement);
 
-/// Whether there was anything to lease.
-enum Found {
-    Rows,
-    Nothing,
-}
-
 /// What to do about a player that another transaction has locked.
 enum IfLocked {
     Skip,
@@ -212,13 +201,12 @@ enum IfLocked {
 }
 
 impl Task {
-    async fn run(mut self, mut stopping: watch::Receiver<Stop>) {
+    async fn run(mut self, mut stopping: watch::Receiver<()>) {
         let mut pause = Duration::ZERO;
         loop {
             tokio::select! {
                 biased;
-                // A handle that is gone stops it as well.
-                () = told_to_stop(&mut stopping) => break,
+                _ = stopping.changed() => break,
                 Some(done) = self.under_way.join_next_with_id(), if !self.under_way.is_empty() => {
                     self.on_done(done);
                     while let Some(done) = self.under_way.try_join_next_with_id() {
@@ -233,8 +221,7 @@ impl Task {
                 }
                 () = tokio::time::sleep(pause), if self.has_room() => {
                     pause = match self.lease().await {
-                        Ok(Found::Rows) => Duration::ZERO,
-                        Ok(Found::Nothing) => self.courier.policy.poll_every,
+                        Ok(pause) => pause,
                         Err(error) if has_ended(&error) => return,
                         Err(_) => STORE_PAUSE,
                     };
@@ -291,16 +278,17 @@ impl Task {
         self.rows_of.values().map(|(_, run)| *run)
     }
 
-    async fn lease(&mut self) -> Result<Found, StoreError> {
-        let (policy, at) = (&self.courier.policy, self.courier.ledger.now());
+    /// Leases due rows and starts their delivery. Returns the pause before the next lease.
+    async fn lease(&mut self) -> Result<Duration, StoreError> {
+        let (policy, at) = (self.courier.policy, self.courier.ledger.now());
         let room = self.pace.room(self.runs(), at);
         if room == 0 {
-            return Ok(Found::Nothing);
+            return Ok(policy.poll_every);
         }
         let mut shares = self.territory.shares();
         if shares.is_empty() {
-            self.count(|published| published.idle_rounds += 1);
-            return Ok(Found::Nothing);
+            self.tell.send_modify(|published| published.idle_rounds += 1);
+            return Ok(policy.poll_every);
         }
         self.rounds = self.rounds.wrapping_add(1);
         let first = self.rounds % shares.len();
@@ -312,16 +300,13 @@ impl Task {
             at,
             until: at.after(policy.lease_for),
         };
-        let leased = match self.courier.ledger.store().lease_outbox(request).await {
-            Ok(leased) => leased,
-            Err(error) => {
-                tracing::warn!(
-                    error = &error as &dyn std::error::Error,
-                    "cannot lease outbox rows; retrying"
-                );
-                return Err(error);
-            }
-        };
+        let leased = self.courier.ledger.store().lease_outbox(request).await;
+        let leased = leased.inspect_err(|error| {
+            tracing::warn!(
+                error = error as &dyn std::error::Error,
+                "cannot lease outbox rows; retrying"
+            );
+        })?;
         self.territory.lose(&leased.lost);
         if leased.unreadable != self.unreadable {
             // Once, and not at each look for work.
@@ -332,17 +317,17 @@ impl Task {
             let (id, key, note) = (reversal.id, reversal.idempotency_key(), reversal.progress.note());
             if matches!(reversal.progress.state(), DeliveryState::Dead { .. }) {
                 tracing::error!(%id, key, outcome = reversal.progress.outcome(), %note, "{DEAD_LETTER}");
-                self.count(|published| published.dead += 1);
+                self.tell.send_modify(|published| published.dead += 1);
             } else {
                 tracing::warn!(%id, key, %note, "reversal discarded");
             }
         }
         if leased.deliveries.is_empty() && leased.unsent.is_empty() {
-            self.count(|published| published.idle_rounds += 1);
-            return Ok(Found::Nothing);
+            self.tell.send_modify(|published| published.idle_rounds += 1);
+            return Ok(policy.poll_every);
         }
         self.start(leased.deliveries);
-        Ok(Found::Rows)
+        Ok(Duration::ZERO)
     }
 
     /// Starts one task for each player.
@@ -455,10 +440,6 @@ impl Task {
             Verdict::Delivered | Verdict::Released => {}
         }
     }
-
-    fn count(&self, change: impl FnOnce(&mut Published)) {
-        self.tell.send_modify(change);
-    }
 }
 
 impl Published {
@@ -471,10 +452,6 @@ impl Published {
             (Settled::Done, Verdict::Released) => {}
         }
     }
-}
-
-async fn told_to_stop(stopping: &mut watch::Receiver<Stop>) {
-    let _told = stopping.wait_for(|stop| *stop == Stop::Yes).await;
 }
 
 const fn has_ended(error: &StoreError) -> bool {

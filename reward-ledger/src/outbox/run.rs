@@ -88,13 +88,7 @@ impl<R: Runtime> Courier<R> {
             } else {
                 self.deliver(delivery).await
             };
-            held_up = match settlement.verdict {
-                Verdict::Again { .. }
-                | Verdict::Unheard { .. }
-                | Verdict::Released
-                | Verdict::Dead { .. } => true,
-                Verdict::Delivered => false,
-            };
+            held_up = settlement.verdict != Verdict::Delivered;
             settlements.push(settlement);
         }
         settlements

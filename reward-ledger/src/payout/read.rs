@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
-use std::fmt;
 
 use unicode_normalization::UnicodeNormalization as _;
 
@@ -19,7 +18,8 @@ use crate::types::{InvalidClaim, Item, spelling};
 const PROBLEMS_SHOWN_MAX: usize = 20;
 
 /// A payout file that cannot be used. Nothing was paid.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.lines().join("\n"))]
 #[non_exhaustive]
 pub struct InvalidPayout {
     /// The first 20 problems, each with its row and value.
@@ -55,14 +55,6 @@ impl InvalidPayout {
         self.problems.iter().cloned().chain(more).collect()
     }
 }
-
-impl fmt::Display for InvalidPayout {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.lines().join("\n"))
-    }
-}
-
-impl std::error::Error for InvalidPayout {}
 
 impl Payout {
     /// Reads and checks a file as a spreadsheet saves it. `docs/ledger/payouts.md` lists what is accepted.
