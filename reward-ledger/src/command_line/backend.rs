@@ -188,7 +188,8 @@ impl Backend {
 
     /// A [`json::Totals`].
     pub(super) async fn totals(&self, player: PlayerId) -> Result<Value, Failure> {
-        let remote = remote!(self, ledger => json!(json::Totals::new(player, &ledger.totals(player).await?)));
+        let remote =
+            remote!(self, ledger => json!(json::Totals::from((player, ledger.totals(player).await?))));
         let request = remote.get(&["players", &player.to_string(), "totals"], &Value::Null);
         Ok(remote.ask(request).await?.into_value())
     }
@@ -221,11 +222,8 @@ impl Backend {
         let remote =
             remote!(self, ledger => ledger.reset_fence(&LeaseName::new(resource)?, to, reason).await?);
         let body = json!({ "fence_token": to.map(json::Token), "reason": reason });
-        Ok(FenceState::read(
-            &mut remote
-                .ask(remote.post(&["fences", resource, "reset"], &body))
-                .await?,
-        )?)
+        let request = remote.post(&["fences", resource, "reset"], &body);
+        Ok(FenceState::read(&mut remote.ask(request).await?)?)
     }
 
     pub(super) async fn deliveries(

@@ -53,7 +53,7 @@ pub(super) async fn fence(command: FenceCommand) -> Result<Ended, Failure> {
             let words = "no token has been seen for this resource";
             return common.end(Ended::Refused, words, Value::Null);
         };
-        let fence = json::Fence::new(&resource, &state);
+        let fence = json::Fence::from((&resource, &state));
         common.end(Ended::Done, &in_words(&state), fence)
     })
     .await

@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 
 use axum::body::Body;
-use axum::extract::{FromRequest as _, Request};
 use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
 use serde::Deserialize;
@@ -14,7 +13,7 @@ use serde_json::{Value, json};
 use utoipa::ToSchema;
 
 use super::problem::Problem;
-use super::request::{self, Json, read_body};
+use super::request::{self, parse_json, read_body};
 use super::whole::JSON_LINES;
 use super::{Reply, State};
 use crate::audit::{Period, Violation};
@@ -54,21 +53,16 @@ struct AuditRequest {
 #[utoipa::path(post, path = "/v1/audit", operation_id = "auditAgainst", request_body = AuditRequest, responses(
     (status = 200, description = REPORT, content((json::AuditReport = "application/json"), ("application/jsonl"))),
 ))]
-pub(super) async fn audit_against(state: State, headers: HeaderMap, request: Request) -> Reply {
-    let (parts, body) = request.into_parts();
-    let body = read_body(body, BOOKS_BYTES_MAX).await?;
-    let Json(mut fields) = Json::from_request(Request::from_parts(parts, body.into()), &state).await?;
+pub(super) async fn audit_against(state: State, headers: HeaderMap, body: Body) -> Reply {
+    let mut fields = parse_json(&headers, &read_body(body, BOOKS_BYTES_MAX).await?)?;
     let mut books = Books::default();
     let request: AuditRequest = fields.part()?;
-    let (lines, [from, to]) = (
-        request.books,
-        [request.from_ms, request.to_ms].map(|at| Some(at?.0.get())),
-    );
+    let [from, to] = [request.from_ms, request.to_ms].map(|at| Some(at?.0.get()));
     let period = Period::of(from, to).map_err(|why| BadField::new("from_ms", why))?;
-    if lines.is_empty() {
+    if request.books.is_empty() {
         books.unusable("books is empty; use GET /v1/audit to check the ledger alone".to_owned());
     }
-    for (index, Raw(book)) in lines.into_iter().enumerate() {
+    for (index, Raw(book)) in request.books.into_iter().enumerate() {
         let place = format!("books[{index}]");
         let taken = Fields::of(book).and_then(|fields| books.take(fields, &place));
         taken.map_err(|bad| bad.within(&place))?;

@@ -162,24 +162,17 @@ pub(super) async fn bundle(state: State, Json(mut body): Json) -> Reply {
         receipts.push(outcome.receipt().ok_or_else(|| refusal(outcome))?.into());
         code = code.max(status(outcome));
     }
-    let outcome = if code == StatusCode::OK {
-        "replayed"
-    } else {
-        "applied"
-    };
-    let reversals = outcomes
-        .iter()
-        .filter_map(ClaimOutcome::reversal)
-        .map(Into::into)
-        .collect();
-    answer(
-        code,
-        BundleReceipts {
-            outcome,
-            receipts,
-            reversals,
+    let reversals = outcomes.iter().filter_map(ClaimOutcome::reversal);
+    let granted = BundleReceipts {
+        outcome: if code == StatusCode::OK {
+            "replayed"
+        } else {
+            "applied"
         },
-    )
+        receipts,
+        reversals: reversals.map(Into::into).collect(),
+    };
+    answer(code, granted)
 }
 
 #[derive(Deserialize, ToSchema)]

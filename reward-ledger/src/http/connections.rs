@@ -21,9 +21,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::REQUEST_TIMEOUT;
-use super::metrics::Metrics;
 use super::stalls::Moving;
+use super::{REQUEST_TIMEOUT, State};
 
 /// How long accepting pauses after it failed: descriptors may be short.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
@@ -62,21 +61,14 @@ impl Patience {
     };
 }
 
-/// Where peers come in.
-pub(super) struct Door {
-    pub(super) socket: TcpListener,
-    /// What they are shown; `None` is plain text.
-    pub(super) tls: Option<Server>,
-}
-
 /// Serves connections until `stop` is closed or set, then ends what has begun.
 pub(super) async fn serve(
-    Door { socket, tls }: Door,
-    routes: Router,
-    metrics: Arc<Metrics>,
+    socket: TcpListener,
+    state: State,
     patience: Patience,
     mut stop: watch::Receiver<()>,
 ) {
+    let (routes, State { metrics, tls, .. }) = (super::routes(state.clone()), state);
     let max = descriptors::for_clients(patience.connections_max, RESERVED_DESCRIPTORS);
     metrics.connections_max.store(max, Ordering::Relaxed);
     let mut slots = Slots::new(max);

@@ -16,7 +16,7 @@ use crate::json;
 pub(super) async fn get(state: State, Path(mut path): Path) -> Reply {
     let json::Resource(resource) = path.get("resource")?;
     match state.ledger.fence(&resource).await? {
-        Some(fence) => ok(json::Fence::new(&resource, &fence)),
+        Some(fence) => ok(json::Fence::from((&resource, &fence))),
         None => Err(Problem::not_found("resource")),
     }
 }
@@ -39,5 +39,5 @@ pub(super) async fn reset(state: State, Path(mut path): Path, Json(body): Json) 
     let ResetRequest { fence_token, reason } = body.read()?;
     let to = fence_token.map(|token| token.0);
     let fence = state.ledger.reset_fence(&resource, to, reason.0.as_str()).await?;
-    ok(json::Fence::new(&resource, &fence))
+    ok(json::Fence::from((&resource, &fence)))
 }

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 
 use super::State;
 use crate::core::ClaimOutcome;
-use crate::store::{Health, Standing};
+use crate::store::Health;
 
 /// How long the store is asked how far it has come: scrapers wait some seconds.
 const STANDING_WITHIN: Duration = Duration::from_secs(1);
@@ -106,19 +106,19 @@ pub(super) async fn count(state: State, request: Request, next: Next) -> Respons
     (status = 503, description = "The store is unavailable", body = String),
 ))]
 pub(super) async fn healthz(state: State) -> Response {
-    let (status, text) = match state.ledger.health() {
-        Health::Serving => (StatusCode::OK, "ok\n".to_owned()),
-        Health::Stalled => match tokio::time::timeout(STANDING_WITHIN, recovery(&state)).await.ok() {
-            Some(()) => (StatusCode::OK, "ok\n".to_owned()),
-            None => (
-                StatusCode::SERVICE_UNAVAILABLE,
-                "the store is not responding\n".to_owned(),
-            ),
-        },
-        Health::Closed => (StatusCode::SERVICE_UNAVAILABLE, "closed\n".to_owned()),
-        Health::Stopped(failure) => (StatusCode::SERVICE_UNAVAILABLE, format!("{failure}\n")),
+    let problem = match state.ledger.health() {
+        Health::Serving => None,
+        Health::Stalled => {
+            let recovered = tokio::time::timeout(STANDING_WITHIN, recovery(&state)).await;
+            recovered.err().map(|_| "the store is not responding".to_owned())
+        }
+        Health::Closed => Some("closed".to_owned()),
+        Health::Stopped(failure) => Some(failure.to_string()),
     };
-    (status, text).into_response()
+    match problem {
+        None => "ok\n".into_response(),
+        Some(problem) => (StatusCode::SERVICE_UNAVAILABLE, problem + "\n").into_response(),
+    }
 }
 
 /// Waits until the store reports itself healthy. A successful read would not show that writes work.
@@ -128,12 +128,6 @@ async fn recovery(state: &State) {
     }
 }
 
-/// How far the store has come, if it says so soon.
-async fn standing(state: &State) -> Option<Standing> {
-    let asked = tokio::time::timeout(STANDING_WITHIN, state.ledger.standing()).await;
-    asked.ok().and_then(Result::ok)
-}
-
 /// Metrics in the Prometheus text format
 ///
 /// The store's own metrics are omitted while it cannot be read.
@@ -141,7 +135,8 @@ async fn standing(state: &State) -> Option<Standing> {
     (status = 200, description = "Metrics in the Prometheus text format", body = String),
 ))]
 pub(super) async fn metrics(state: State) -> Response {
-    let standing = standing(&state).await;
+    let standing = tokio::time::timeout(STANDING_WITHIN, state.ledger.standing()).await;
+    let standing = standing.ok().and_then(Result::ok);
     let mut out = Exposition::default();
     state.metrics.expose(&mut out);
     let is_serving = matches!(state.ledger.health(), Health::Serving) && standing.is_some();

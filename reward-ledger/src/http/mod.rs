@@ -45,7 +45,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::{DefaultBodyLimit, FromRequestParts};
+use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::middleware::{from_fn, from_fn_with_state, map_request};
 use thiserror::Error;
@@ -55,7 +55,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 pub use self::access::{Access, BearerTokens};
-use self::connections::{Door, Patience};
+use self::connections::Patience;
 use self::metrics::Metrics;
 pub(crate) use self::roles::OPERATOR_HEADER;
 use crate::ledger::Ledger;
@@ -166,13 +166,8 @@ impl Service {
     /// A dropped call closes connections; their requests may or may not have been applied.
     pub async fn run(self, stop: impl Future<Output = ()> + Send) {
         let ledger = self.state.ledger.clone();
-        let metrics = Arc::clone(&self.state.metrics);
         let (going, stopped) = watch::channel(());
-        let door = Door {
-            socket: self.socket,
-            tls: self.state.tls.clone(),
-        };
-        let served = connections::serve(door, routes(self.state), metrics, self.patience, stopped);
+        let served = connections::serve(self.socket, self.state, self.patience, stopped);
         let told = async move {
             tokio::select! {
                 () = stop => {}
@@ -226,7 +221,6 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .routes(routes!(audits::audit, audits::audit_against))
         .routes(routes!(payouts::pay))
         .routes(routes!(whole::export))
-        .layer(DefaultBodyLimit::max(audits::BOOKS_BYTES_MAX))
         .split_for_parts();
     let operator = quick
         .merge(slow)
@@ -256,7 +250,6 @@ fn routes(state: State) -> Router {
         .merge(guarded)
         .fallback(request::no_such_route)
         .method_not_allowed_fallback(request::no_such_method)
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(from_fn_with_state(state.clone(), metrics::count))
         .with_state(state)
 }

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::json;
 use utoipa::openapi::ObjectBuilder;
 use utoipa::{IntoParams, ToSchema};
 
 use super::claims::ReasonRequest;
 use super::problem::Problem;
-use super::request::{Json, MaybeJson, Params, Path, ok};
+use super::request::{Json, OptionalJson, Params, Path, ok};
 use super::{Reply, State};
 use crate::json::{self, BadField};
 use crate::store::{Amended, OutboxQuery};
@@ -32,16 +32,9 @@ fn states() -> ObjectBuilder {
     json::one_of(["dead", "all", "open"]).description(Some("Default: dead, or open if player_id is given"))
 }
 
-#[derive(Serialize, ToSchema)]
-struct DeliveryPage {
-    deliveries: Vec<json::Delivery>,
-    #[schema(required)]
-    next: Option<json::Id>,
-}
-
 /// List dead letters or other outbox rows
 #[utoipa::path(get, path = "/v1/outbox", operation_id = "listOutbox", params(OutboxParams), responses(
-    (status = 200, description = "A page of rows; pass next as after for the next page", body = DeliveryPage),
+    (status = 200, description = "A page of rows; pass next as after for the next page", body = json::DeliveryPage),
 ))]
 pub(super) async fn list(state: State, Params(params): Params) -> Reply {
     let params: OutboxParams = params.read()?;
@@ -57,9 +50,7 @@ pub(super) async fn list(state: State, Params(params): Params) -> Reply {
     };
     let (after, rows_max) = (params.after.map(|id| id.0), params.limit.unwrap_or_default().0);
     let found = state.ledger.deliveries(query, after, rows_max).await?;
-    let deliveries = found.deliveries.iter().map(Into::into).collect();
-    let next = found.next.map(json::Id);
-    ok(DeliveryPage { deliveries, next })
+    ok(json::DeliveryPage::from(found))
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -80,7 +71,7 @@ struct RetryRequest {
             undelivered grant (delivery-held)"),
     ),
 )]
-pub(super) async fn retry(state: State, Path(mut path): Path, MaybeJson(body): MaybeJson) -> Reply {
+pub(super) async fn retry(state: State, Path(mut path): Path, OptionalJson(body): OptionalJson) -> Reply {
     let json::Id(id) = path.get("delivery_id")?;
     let RetryRequest { reason } = body.read()?;
     amendment(&match reason {
@@ -110,24 +101,16 @@ struct PruneRequest {
     after: Option<json::Id>,
 }
 
-#[derive(Serialize, ToSchema)]
-struct PruneResult {
-    pruned: json::Count,
-    #[schema(required)]
-    next: Option<json::Id>,
-}
-
 /// Prune the delivered grants among the next 500 outbox rows
 #[utoipa::path(
     post, path = "/v1/outbox/prune", operation_id = "pruneOutbox", request_body = PruneRequest,
-    responses((status = 200, description = "The number of rows pruned; repeat with next as after", body = PruneResult)),
+    responses((status = 200, description = "The number of rows pruned; repeat with next as after", body = json::PruneResult)),
 )]
 pub(super) async fn prune(state: State, Json(body): Json) -> Reply {
     let PruneRequest { older_than_ms, after } = body.read()?;
     let age = Duration::from_millis(older_than_ms.0);
     let step = state.ledger.prune_outbox(age, after.map(|id| id.0)).await?;
-    let (pruned, next) = (json::Count(step.rows as u64), step.next.map(json::Id));
-    ok(PruneResult { pruned, next })
+    ok(json::PruneResult::from(step))
 }
 
 fn amendment(amended: &Amended) -> Reply {

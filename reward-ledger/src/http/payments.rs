@@ -95,8 +95,7 @@ struct PaymentAttempts {
 )]
 pub(super) async fn list(state: State, Path(mut path): Path) -> Reply {
     let json::Order(order) = path.get("order_id")?;
-    let attempts = state.ledger.payments(&order).await?;
-    let attempts = attempts.iter().map(Into::into).collect();
+    let attempts = json::all(&state.ledger.payments(&order).await?);
     ok(PaymentAttempts { attempts })
 }
 
@@ -112,16 +111,9 @@ struct PaymentParams {
     limit: Option<json::Limit>,
 }
 
-#[derive(Serialize, ToSchema)]
-struct PaymentPage {
-    attempts: Vec<json::PaymentAttempt>,
-    #[schema(required)]
-    next: Option<json::Attempt>,
-}
-
 /// List payment attempts by status
 #[utoipa::path(get, path = "/v1/payments", operation_id = "findPayments", params(PaymentParams), responses(
-    (status = 200, description = "A page of attempts, possibly empty; pass next as after until it is null", body = PaymentPage),
+    (status = 200, description = "A page of attempts, possibly empty; pass next as after until it is null", body = json::PaymentPage),
 ))]
 pub(super) async fn find(state: State, Params(params): Params) -> Reply {
     let params: PaymentParams = params.read()?;
@@ -131,9 +123,7 @@ pub(super) async fn find(state: State, Params(params): Params) -> Reply {
     }
     let (after, rows_max) = (params.after.map(|id| id.0), params.limit.unwrap_or_default().0);
     let found = state.ledger.find_payments(query, after, rows_max).await?;
-    let attempts = found.attempts.iter().map(Into::into).collect();
-    let next = found.next.map(json::Attempt);
-    ok(PaymentPage { attempts, next })
+    ok(json::PaymentPage::from(found))
 }
 
 #[derive(Deserialize, IntoParams)]

@@ -76,48 +76,39 @@ pub(super) struct Json(pub(super) Fields);
 impl<S: Send + Sync> FromRequest<S> for Json {
     type Rejection = Problem;
 
-    async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
-        if !is_json(request.headers()) {
-            return Err(Problem::new(
-                StatusCode::UNSUPPORTED_MEDIA_TYPE,
-                "media-type",
-                "Content-Type must be application/json",
-            )
-            .with(json!({ "field": "content-type" })));
-        }
-        let body = Bytes::from_request(request, state).await;
-        let body = body.map_err(|error| BadField::new("body", error.body_text()))?;
-        let text =
-            lease_core::text::decode(&body).map_err(|error| BadField::new("body", error.to_string()))?;
-        Ok(Self(Fields::parse(text.as_bytes())?))
+    async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
+        let (parts, body) = request.into_parts();
+        parse_json(&parts.headers, &read_body(body, BODY_BYTES_MAX).await?).map(Self)
     }
 }
 
-/// As [`Json`], where there may be no body at all: then there are no fields.
-pub(super) struct MaybeJson(pub(super) Fields);
+/// Like [`Json`], but an empty body is an object without fields.
+pub(super) struct OptionalJson(pub(super) Fields);
 
-impl<S: Send + Sync> FromRequest<S> for MaybeJson {
+impl<S: Send + Sync> FromRequest<S> for OptionalJson {
     type Rejection = Problem;
 
-    async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
+    async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
-        let bytes = to_bytes(body, BODY_BYTES_MAX).await;
-        let bytes = bytes.map_err(|error| BadField::new("body", error.to_string()))?;
-        if bytes.is_empty() {
-            return Ok(Self(Fields::of(json!({}))?));
+        match &*read_body(body, BODY_BYTES_MAX).await? {
+            [] => Ok(Self(Fields::default())),
+            body => parse_json(&parts.headers, body).map(Self),
         }
-        let request = Request::from_parts(parts, Body::from(bytes));
-        let Json(fields) = Json::from_request(request, state).await?;
-        Ok(Self(fields))
     }
 }
 
-fn is_json(headers: &HeaderMap) -> bool {
+pub(super) fn parse_json(headers: &HeaderMap, body: &[u8]) -> Result<Fields, Problem> {
     let media = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    media.is_some_and(|media| {
-        let media = media.split(';').next().unwrap_or_default().trim();
-        media.eq_ignore_ascii_case("application/json")
-    })
+    let media = media
+        .and_then(|media| media.split(';').next())
+        .unwrap_or_default();
+    if !media.trim().eq_ignore_ascii_case("application/json") {
+        let detail = "Content-Type must be application/json";
+        let problem = Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "media-type", detail);
+        return Err(problem.with(json!({ "field": "content-type" })));
+    }
+    let text = lease_core::text::decode(body).map_err(|error| BadField::new("body", error.to_string()))?;
+    Ok(Fields::parse(text.as_bytes())?)
 }
 
 pub(super) async fn no_such_route() -> Problem {

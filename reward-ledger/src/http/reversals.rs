@@ -52,7 +52,7 @@ pub(super) async fn reverse_one(state: State, Path(path): Path<true>, Json(body)
     let (claim, reversal) = found.ok_or_else(|| Problem::not_found("claim"))?;
     let result = ReversalResult {
         reversal: reversal.into(),
-        left_in_bundle: claim.left_in_bundle.iter().map(Into::into).collect(),
+        left_in_bundle: json::all(&claim.left_in_bundle),
     };
     let status = match claim.was_reversed {
         true => StatusCode::OK,

@@ -1,7 +1,7 @@
 //! Searches and totals.
 
-use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
+use serde::Deserialize;
+use utoipa::IntoParams;
 
 use super::request::{Params, Path, ok};
 use super::{Reply, State};
@@ -18,27 +18,15 @@ struct Paging {
     limit: Option<json::Limit>,
 }
 
-#[derive(Serialize, ToSchema)]
-struct ClaimPage {
-    claims: Vec<json::ClaimRecord>,
-    #[schema(required, value_type = Option<String>)]
-    next: Option<json::Cursor>,
-}
-
 /// Search claims by any combination of filters
 #[utoipa::path(get, path = "/v1/claims", operation_id = "findClaims", params(json::ClaimFilter, Paging), responses(
-    (status = 200, description = "A page of claims, possibly empty; pass next as after until it is null", body = ClaimPage),
+    (status = 200, description = "A page of claims, possibly empty; pass next as after until it is null", body = json::ClaimPage),
 ))]
 pub(super) async fn find(state: State, Params(mut params): Params) -> Reply {
     let (filter, paging): (json::ClaimFilter, Paging) = (params.part()?, params.read()?);
-    let (after, rows_max) = (
-        paging.after.map(|after| after.0),
-        paging.limit.unwrap_or_default().0,
-    );
+    let (after, rows_max) = (paging.after.map(|it| it.0), paging.limit.unwrap_or_default().0);
     let found = state.ledger.search(&filter.checked()?, after, rows_max).await?;
-    let claims = found.records.iter().map(Into::into).collect();
-    let next = found.next.map(json::Cursor);
-    ok(ClaimPage { claims, next })
+    ok(json::ClaimPage::from(found))
 }
 
 /// Get a player's totals by item, net of reversals
@@ -48,6 +36,5 @@ pub(super) async fn find(state: State, Params(mut params): Params) -> Reply {
 )]
 pub(super) async fn totals(state: State, Path(mut path): Path) -> Reply {
     let json::Player(player) = path.get("player_id")?;
-    let totals = state.ledger.totals(player).await?;
-    ok(json::Totals::new(player, &totals))
+    ok(json::Totals::from((player, state.ledger.totals(player).await?)))
 }

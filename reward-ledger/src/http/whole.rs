@@ -2,9 +2,10 @@
 
 use std::error::Error;
 
-use axum::body::{Body, Bytes};
+use axum::body::Body;
 use axum::http::header;
 use axum::response::IntoResponse;
+use futures_util::{StreamExt as _, stream};
 
 use super::problem::Problem;
 use super::{Reply, State};
@@ -29,29 +30,20 @@ pub(super) async fn export(state: State) -> Reply {
     for _ in 0..PAGES_AHEAD {
         first.extend(exporter.next().await.map_err(problem)?);
     }
-    let pages =
-        futures_util::stream::try_unfold((Some(first), exporter), |(read, mut exporter)| async move {
-            let text = match read {
-                Some(text) => Some(text),
-                None => exporter.next().await.inspect_err(log)?,
-            };
-            Ok::<_, StoreError>(text.map(|text| (Bytes::from(text), (None, exporter))))
-        });
+    let rest = stream::try_unfold(exporter, |mut exporter| async move {
+        let text = exporter.next().await.inspect_err(log)?;
+        Ok::<_, StoreError>(text.map(|text| (text, exporter)))
+    });
+    let pages = stream::iter([Ok(first)]).chain(rest);
     let kind = [(header::CONTENT_TYPE, JSON_LINES)];
     Ok((kind, Body::from_stream(pages)).into_response())
 }
 
 fn problem(error: StoreError) -> Problem {
     log(&error);
-    let cause = error
-        .own_trouble()
-        .and_then(Error::source)
-        .map(ToString::to_string);
-    let problem = Problem::from(error);
-    match cause {
-        Some(cause) => problem.with(serde_json::json!({ "cause": cause })),
-        None => problem,
-    }
+    let cause = error.own_trouble().and_then(Error::source);
+    let cause = cause.map(|cause| serde_json::json!({ "cause": cause.to_string() }));
+    Problem::from(error).with(cause.unwrap_or_default())
 }
 
 fn log(error: &StoreError) {

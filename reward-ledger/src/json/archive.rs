@@ -74,7 +74,9 @@ pub(crate) fn write_archived(row: &Archived) -> Value {
             answer: Raw(write_answer(&attempt.answer)),
         }),
         Archived::Payment(attempt) => json!({ "row": "payment", "payment": PaymentAttempt::from(attempt) }),
-        Archived::Fence(resource, state) => json!({ "row": "fence", "fence": Fence::new(resource, state) }),
+        Archived::Fence(resource, state) => {
+            json!({ "row": "fence", "fence": Fence::from((resource, state)) })
+        }
     }
 }
 
@@ -236,16 +238,14 @@ pub(super) fn payment(row: PaymentAttempt) -> Result<types::PaymentAttempt, BadF
         ("failed", Some(finding)) => PaymentStatus::Failed(finding),
         _ => return Err(contradicts("status", "finding")),
     };
-    let contradiction = row.contradiction.map(|row| match (&status, row.result) {
-        (PaymentStatus::Approved(_), FinalResult::Failed)
-        | (
-            PaymentStatus::Ready | PaymentStatus::Unknown(_) | PaymentStatus::Failed(_),
-            FinalResult::Approved,
-        ) => Ok(Box::new(Contradiction {
+    let contradiction = row.contradiction.map(|row| {
+        if row.result != FinalResult::contradicting(&status) {
+            return Err(contradicts("result", "status"));
+        }
+        Ok(Box::new(Contradiction {
             report: finding(row.finding)?,
             settled: row.settled.map(|settled| (settled.at_ms.0, settled.reason.0)),
-        })),
-        _ => Err(contradicts("result", "status")),
+        }))
     });
     Ok(types::PaymentAttempt {
         order: row.order_id.0,

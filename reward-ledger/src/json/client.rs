@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::archive::{fence, payment, progress, reversal};
 use super::fields::REQUIRED;
-use super::{BadField, Fields, Id, Raw, Receipt, Reversal, StoredEvent, Token, Void, resource};
+use super::{BadField, Fields, Id, Raw, Receipt, Reversal, StoredEvent, Token, Void, resource, resource_hex};
 use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::ledger::Selected;
 use crate::store::ClaimRecord;
@@ -12,10 +12,9 @@ use crate::types::{self, Claim, ClaimField, Delivery, FenceState, PaymentAttempt
 
 /// The request for a claim whose event id has been checked.
 pub(crate) fn claim_request(claim: &Claim) -> Value {
-    let (resource, resource_hex) = claim.resource().map_or((None, None), resource);
     without_nulls(json!({
-        "resource": resource,
-        "resource_hex": resource_hex,
+        "resource": claim.resource().and_then(resource),
+        "resource_hex": claim.resource().and_then(resource_hex),
         "fence_token": claim.token().map(Token),
         "unfenced": claim.token().is_none(),
         "player_id": claim.player().to_string(),

@@ -1,14 +1,16 @@
-//! The objects for searches, totals, voids and bulk reversals. Their doc comments are published in the OpenAPI description.
+//! The objects for pages, totals, voids and bulk reversals. Their doc comments are published in the OpenAPI description.
 
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use super::objects::{all, objects};
 use super::{
-    BadField, Cursor, Event, Item, Millis, Player, Reason, Receipt, Resource, ResourceHex, Reversal,
-    SourceKey, StoredEvent, Token, lease_name, one_of, resource,
+    Attempt, BadField, ClaimRecord, Count, Cursor, Delivery, Event, Id, Item, Millis, PaymentAttempt, Player,
+    Reason, Receipt, Resource, ResourceHex, Reversal, SourceKey, StoredEvent, Token, lease_name, one_of,
+    resource, resource_hex,
 };
 use crate::core::{SourceVoidOutcome, VoidOutcome, VoidRefusal};
-use crate::{ledger, types};
+use crate::{ledger, store, types};
 
 /// Selects the claims that match every field
 #[derive(Serialize, Deserialize, IntoParams, ToSchema)]
@@ -59,7 +61,6 @@ impl ClaimFilter {
     }
 
     pub(crate) fn of(filter: ledger::ClaimFilter) -> Result<Self, types::InvalidField> {
-        let (resource, resource_hex) = filter.resource.as_ref().map_or((None, None), resource);
         let prefix = filter.event_prefix.as_deref().map(crate::RewardEventId::stored);
         Ok(Self {
             player_id: filter.player.map(Player),
@@ -67,8 +68,8 @@ impl ClaimFilter {
             reward_event_prefix: prefix.transpose()?.map(Event),
             item: filter.item.map(Item),
             source_key: filter.source_key.map(SourceKey),
-            resource,
-            resource_hex,
+            resource: filter.resource.as_ref().and_then(resource),
+            resource_hex: filter.resource.as_ref().and_then(resource_hex),
             fence_token: filter.token.map(Token),
             from_ms: filter.from.map(Millis),
             to_ms: filter.to.map(Millis),
@@ -76,23 +77,89 @@ impl ClaimFilter {
     }
 }
 
-/// An event that was cancelled before it was granted
-#[derive(Serialize, Deserialize, ToSchema)]
-pub(crate) struct Void {
-    player_id: Player,
-    reward_event_id: StoredEvent,
-    recorded_at_ms: Millis,
-    reason: Reason,
-}
+objects! {
+    /// An event that was cancelled before it was granted
+    #[derive(Deserialize)]
+    struct Void from void: &types::Void {
+        player_id: Player = Player(void.player),
+        reward_event_id: StoredEvent = StoredEvent(void.event.clone()),
+        recorded_at_ms: Millis = Millis(void.recorded_at),
+        reason: Reason = Reason(void.reason.clone()),
+    }
 
-impl From<&types::Void> for Void {
-    fn from(void: &types::Void) -> Self {
-        Self {
-            player_id: Player(void.player),
-            reward_event_id: StoredEvent(void.event.clone()),
-            recorded_at_ms: Millis(void.recorded_at),
-            reason: Reason(void.reason.clone()),
-        }
+    /// A source key that was cancelled
+    #[derive(Deserialize)]
+    struct SourceVoid from void: &types::SourceVoid {
+        source_key: SourceKey = SourceKey(void.source_key.clone()),
+        recorded_at_ms: Millis = Millis(void.recorded_at),
+        reason: Reason = Reason(void.reason.clone()),
+    }
+
+    struct SourceVoidResult from result: SourceVoidOutcome {
+        #[schema(schema_with = void_outcomes)]
+        outcome: &'static str = match (result.reversals.is_empty(), result.was_voided) {
+            (false, _) => "reversed",
+            (true, true) => "already-voided",
+            (true, false) => "voided",
+        },
+        void: SourceVoid = (&result.void).into(),
+        /// One for each claim that had been granted with the key
+        reversals: Vec<Reversal> = all(&result.reversals),
+    }
+
+    /// Sums are decimal strings, and may exceed 64 bits
+    struct Totals from (player, totals): (types::PlayerId, Vec<ledger::ItemTotal>) {
+        player_id: Player = Player(player),
+        totals: Vec<ItemTotal> = all(&totals),
+    }
+
+    struct ItemTotal from total: &ledger::ItemTotal {
+        item: Item = Item(total.item.clone()),
+        granted: String = total.granted.to_string(),
+        reversed: String = total.reversed.to_string(),
+        /// Granted and not reversed
+        net: String = total.net().to_string(),
+    }
+
+    struct ReversalPage from page: ledger::Reversals {
+        claims: Vec<Selected> = all(&page.claims),
+        #[schema(required, value_type = Option<String>)]
+        next: Option<Cursor> = page.next.map(Cursor),
+    }
+
+    struct Selected from claim: &ledger::Selected {
+        #[schema(schema_with = reversal_outcomes)]
+        outcome: &'static str = claim.outcome(),
+        receipt: Receipt = (&claim.receipt).into(),
+        #[schema(required)]
+        reversal: Option<Reversal> = claim.reversal.as_ref().map(Into::into),
+        /// The other items of the claim's bundle that the player keeps; omitted if there are none
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        left_in_bundle: Vec<Receipt> = all(&claim.left_in_bundle),
+    }
+
+    struct ClaimPage from page: store::Records {
+        claims: Vec<ClaimRecord> = all(&page.records),
+        #[schema(required, value_type = Option<String>)]
+        next: Option<Cursor> = page.next.map(Cursor),
+    }
+
+    struct DeliveryPage from page: store::Deliveries {
+        deliveries: Vec<Delivery> = all(&page.deliveries),
+        #[schema(required)]
+        next: Option<Id> = page.next.map(Id),
+    }
+
+    struct PaymentPage from page: store::Payments {
+        attempts: Vec<PaymentAttempt> = all(&page.attempts),
+        #[schema(required)]
+        next: Option<Attempt> = page.next.map(Attempt),
+    }
+
+    struct PruneResult from step: store::Pruned {
+        pruned: Count = Count(step.rows as u64),
+        #[schema(required)]
+        next: Option<Id> = step.next.map(Id),
     }
 }
 
@@ -130,33 +197,13 @@ impl TryFrom<VoidOutcome> for VoidResult {
             VoidOutcome::Refused(refusal) => return Err(refusal.clone()),
             VoidOutcome::Voided(void) => ("voided", Some(void.into()), Vec::new()),
             VoidOutcome::Replayed(void) => ("already-voided", Some(void.into()), Vec::new()),
-            VoidOutcome::Reversed(reversals) => {
-                ("reversed", None, reversals.iter().map(Into::into).collect())
-            }
+            VoidOutcome::Reversed(reversals) => ("reversed", None, all(reversals)),
         };
         Ok(Self {
             outcome,
             void,
             reversals,
         })
-    }
-}
-
-/// A source key that was cancelled
-#[derive(Serialize, Deserialize, ToSchema)]
-pub(crate) struct SourceVoid {
-    source_key: SourceKey,
-    recorded_at_ms: Millis,
-    reason: Reason,
-}
-
-impl From<&types::SourceVoid> for SourceVoid {
-    fn from(void: &types::SourceVoid) -> Self {
-        Self {
-            source_key: SourceKey(void.source_key.clone()),
-            recorded_at_ms: Millis(void.recorded_at),
-            reason: Reason(void.reason.clone()),
-        }
     }
 }
 
@@ -170,99 +217,6 @@ impl From<SourceVoid> for types::SourceVoid {
     }
 }
 
-#[derive(Serialize, ToSchema)]
-pub(crate) struct SourceVoidResult {
-    #[schema(schema_with = void_outcomes)]
-    outcome: &'static str,
-    void: SourceVoid,
-    /// One for each claim that had been granted with the key
-    reversals: Vec<Reversal>,
-}
-
-impl From<SourceVoidOutcome> for SourceVoidResult {
-    fn from(result: SourceVoidOutcome) -> Self {
-        Self {
-            outcome: match (result.reversals.is_empty(), result.was_voided) {
-                (false, _) => "reversed",
-                (true, true) => "already-voided",
-                (true, false) => "voided",
-            },
-            void: (&result.void).into(),
-            reversals: result.reversals.iter().map(Into::into).collect(),
-        }
-    }
-}
-
-/// Sums are decimal strings, and may exceed 64 bits
-#[derive(Serialize, ToSchema)]
-pub(crate) struct Totals {
-    player_id: Player,
-    totals: Vec<ItemTotal>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct ItemTotal {
-    item: Item,
-    granted: String,
-    reversed: String,
-    /// Granted and not reversed
-    net: String,
-}
-
-impl Totals {
-    pub(crate) fn new(player: types::PlayerId, totals: &[ledger::ItemTotal]) -> Self {
-        let total = |total: &ledger::ItemTotal| ItemTotal {
-            item: Item(total.item.clone()),
-            granted: total.granted.to_string(),
-            reversed: total.reversed.to_string(),
-            net: total.net().to_string(),
-        };
-        Self {
-            player_id: Player(player),
-            totals: totals.iter().map(total).collect(),
-        }
-    }
-}
-
-#[derive(Serialize, ToSchema)]
-pub(crate) struct ReversalPage {
-    claims: Vec<Selected>,
-    #[schema(required, value_type = Option<String>)]
-    next: Option<Cursor>,
-}
-
-#[derive(Serialize, ToSchema)]
-pub(crate) struct Selected {
-    #[schema(schema_with = reversal_outcomes)]
-    outcome: &'static str,
-    receipt: Receipt,
-    #[schema(required)]
-    reversal: Option<Reversal>,
-    /// The other items of the claim's bundle that the player keeps; omitted if there are none
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    left_in_bundle: Vec<Receipt>,
-}
-
 fn reversal_outcomes() -> utoipa::openapi::ObjectBuilder {
     one_of(["reversed", "already-reversed", "would-reverse"])
-}
-
-impl From<&ledger::Selected> for Selected {
-    fn from(claim: &ledger::Selected) -> Self {
-        Self {
-            outcome: claim.outcome(),
-            receipt: (&claim.receipt).into(),
-            reversal: claim.reversal.as_ref().map(Into::into),
-            left_in_bundle: claim.left_in_bundle.iter().map(Into::into).collect(),
-        }
-    }
-}
-
-impl From<ledger::Reversals> for ReversalPage {
-    fn from(page: ledger::Reversals) -> Self {
-        Self {
-            claims: page.claims.iter().map(Into::into).collect(),
-            next: page.next.map(Cursor),
-        }
-    }
 }

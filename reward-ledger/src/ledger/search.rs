@@ -9,7 +9,7 @@ use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::{Cursor, Query, Records};
-use crate::types::{Authority, Item, PlayerId, Receipt, UnixMillis, check_source_key};
+use crate::types::{Item, PlayerId, Receipt, UnixMillis, check_source_key};
 
 /// Pages without a match after which a search returns an empty page, which bounds the time of one call.
 pub(super) const EMPTY_PAGES_MAX: usize = 32;
@@ -65,16 +65,12 @@ impl ClaimFilter {
 
     /// Whether a claim matches the fields other than player and event, which the lookup has applied.
     pub(super) fn matches(&self, receipt: &Receipt) -> bool {
-        let resource = match receipt.authority() {
-            Authority::Fenced(fence) => Some(&fence.resource),
-            Authority::Unfenced => None,
-        };
         self.event_prefix
             .as_ref()
             .is_none_or(|prefix| receipt.event().as_str().starts_with(prefix))
             && self.item.as_ref().is_none_or(|item| item == receipt.item())
             && (self.source_key.is_none() || self.source_key.as_deref() == receipt.source_key())
-            && (self.resource.is_none() || self.resource.as_ref() == resource)
+            && (self.resource.is_none() || self.resource.as_ref() == receipt.claim().resource())
             && (self.token.is_none() || self.token == receipt.token())
             && self.from.is_none_or(|from| from <= receipt.recorded_at())
             && self.to.is_none_or(|to| receipt.recorded_at() <= to)

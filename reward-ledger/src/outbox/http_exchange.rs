@@ -17,7 +17,7 @@ use super::run::random;
 use super::status_route::{DeliveredKeys, Probes, never_sent, verify};
 use super::target::{Target, TargetFuture};
 use crate::clock::{Clock as _, SystemClock};
-use crate::types::{Authority, Delivery, DeliveryState, Note, UnixMillis};
+use crate::types::{Delivery, DeliveryState, Note, UnixMillis};
 
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 const FENCE_TOKEN: HeaderName = HeaderName::from_static("fence-token");
@@ -278,47 +278,30 @@ fn retry_after(headers: &HeaderMap, now: UnixMillis) -> Option<Duration> {
 }
 
 /// The delivery as JSON; numbers of 64 bits as text.
+#[expect(clippy::indexing_slicing, reason = "indexing a JSON object inserts the key")]
 fn body(delivery: &Delivery) -> String {
     let receipt = &delivery.receipt;
-    let kind = if delivery.reversal.is_some() {
-        "reverse"
-    } else {
-        "grant"
-    };
-    let resource = match receipt.authority() {
-        Authority::Fenced(fence) => Some(String::from_utf8_lossy(fence.resource.as_bytes()).into_owned()),
-        Authority::Unfenced => None,
-    };
     let mut body = json!({
-        "kind": kind,
+        "kind": delivery.kind(),
         "delivery_id": delivery.id.to_string(),
         "claim_id": receipt.claim_id().to_string(),
         "player_id": receipt.player().to_string(),
         "reward_event_id": receipt.event().as_str(),
         "item": receipt.item().as_str(),
         "amount": receipt.amount().to_string(),
-        "resource": resource,
+        "resource": receipt.claim().resource().map(|name| String::from_utf8_lossy(name.as_bytes())),
         "fence_token": receipt.token().map(|token| token.get().to_string()),
-        "reason": delivery.reversal.as_ref().map(|reversal| reversal.reason.as_str().to_owned()),
+        "reason": delivery.reversal.as_ref().map(|reversal| reversal.reason.as_str()),
     });
-    let optional = [
-        ("source_key", receipt.source_key().map(|key| json!(key))),
-        (
-            "metadata",
-            (!receipt.metadata().is_empty()).then(|| json!(receipt.metadata())),
-        ),
-        (
-            "bundle_position",
-            receipt.bundle().map(|(position, _)| json!(position)),
-        ),
-        ("bundle_size", receipt.bundle().map(|(_, size)| json!(size))),
-    ];
-    if let Some(fields) = body.as_object_mut() {
-        fields.extend(
-            optional
-                .into_iter()
-                .filter_map(|(name, value)| Some((name.to_owned(), value?))),
-        );
+    if let Some(key) = receipt.source_key() {
+        body["source_key"] = key.into();
+    }
+    if !receipt.metadata().is_empty() {
+        body["metadata"] = json!(receipt.metadata());
+    }
+    if let Some((position, size)) = receipt.bundle() {
+        body["bundle_position"] = position.into();
+        body["bundle_size"] = size.into();
     }
     body.to_string()
 }

@@ -7,8 +7,8 @@ use proptest::sample::subsequence;
 use crate::event_id::RewardEventId;
 use crate::store::{Archived, ArchivedAnswer, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Shown};
 use crate::types::{
-    Amount, AttemptId, Authority, ClaimBody, ClaimField, ClaimId, DeliveryProgress, DeliveryState, Doubt,
-    FenceReset, FenceState, Finding, FoundBy, Grant, Item, Note, OrderId, PaymentAttempt, PaymentStatus,
+    Amount, AttemptId, Authority, Claim, ClaimBody, ClaimField, ClaimId, DeliveryProgress, DeliveryState,
+    Doubt, FenceReset, FenceState, Finding, FoundBy, Item, Note, OrderId, PaymentAttempt, PaymentStatus,
     PlayerId, PublisherId, Reason, Receipt, Reversal, UnixMillis,
 };
 
@@ -82,9 +82,7 @@ fn receipt() -> impl Strategy<Value = Receipt> {
     let fence = prop::option::of(fence());
     let parts = (body(), fence, any::<u64>(), time(), attempt_id());
     parts.prop_map(|(body, fence, claim_id, recorded_at, attempt)| {
-        Receipt::seal(Grant {
-            claim_id: ClaimId::new(claim_id),
-            recorded_at,
+        let claim = Claim {
             authority: fence.map_or(Authority::Unfenced, Authority::Fenced),
             player: body.player,
             event: body.event,
@@ -92,7 +90,8 @@ fn receipt() -> impl Strategy<Value = Receipt> {
             amount: body.amount,
             attempt,
             extras: Default::default(),
-        })
+        };
+        Receipt::issue(&claim, ClaimId::new(claim_id), recorded_at)
     })
 }
 

@@ -38,12 +38,7 @@ impl Claim {
         event: RewardEventId,
         amount: impl TryInto<Amount, Error: Into<InvalidField>>,
     ) -> ClaimBuilder {
-        ClaimBuilder::new(
-            Authority::Fenced(fence),
-            player.into(),
-            event,
-            amount.try_into().map_err(Into::into),
-        )
+        ClaimBuilder::new(Authority::Fenced(fence), player.into(), event, amount)
     }
 
     /// Starts building a claim without a lease, protected only by its event key. The ledger must be opened with
@@ -53,12 +48,7 @@ impl Claim {
         event: RewardEventId,
         amount: impl TryInto<Amount, Error: Into<InvalidField>>,
     ) -> ClaimBuilder {
-        ClaimBuilder::new(
-            Authority::Unfenced,
-            player.into(),
-            event,
-            amount.try_into().map_err(Into::into),
-        )
+        ClaimBuilder::new(Authority::Unfenced, player.into(), event, amount)
     }
 
     /// Returns whether and how the claim is fenced.

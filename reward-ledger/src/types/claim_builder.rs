@@ -23,13 +23,13 @@ impl ClaimBuilder {
         authority: Authority,
         player: PlayerId,
         event: RewardEventId,
-        amount: Result<Amount, InvalidField>,
+        amount: impl TryInto<Amount, Error: Into<InvalidField>>,
     ) -> Self {
         Self {
             authority,
             player,
             event,
-            amount,
+            amount: amount.try_into().map_err(Into::into),
             item: Ok(Item::none()),
             attempt: None,
             extras: Extras::default(),

@@ -1,9 +1,6 @@
-use std::fmt;
-use std::sync::Arc;
-
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
-use super::{ClaimId, Note, Reason, Receipt, Reversal, UnixMillis};
+use super::{ClaimId, Note, PublisherId, Reason, Receipt, Reversal, UnixMillis};
 
 /// Encoded in the key of a non-ASCII event id, in addition to the non-ASCII bytes.
 const ENCODED: &AsciiSet = &CONTROLS.add(b'%');
@@ -37,16 +34,18 @@ impl Delivery {
         }
     }
 
+    pub(crate) const fn kind(&self) -> &'static str {
+        match self.reversal {
+            Some(_) => "reverse",
+            None => "grant",
+        }
+    }
+
     /// The key by which the target deduplicates: `grant/PLAYER/EVENT` or `reverse/PLAYER/EVENT`. It is always ASCII; a
     /// non-ASCII event id is percent-encoded, under `grant-utf8` or `reverse-utf8`.
     #[must_use]
     pub fn idempotency_key(&self) -> String {
-        let kind = if self.reversal.is_some() {
-            "reverse"
-        } else {
-            "grant"
-        };
-        let (player, event) = (self.receipt.player(), self.receipt.event().as_str());
+        let (kind, player, event) = (self.kind(), self.receipt.player(), self.receipt.event().as_str());
         match event.is_ascii() {
             true => format!("{kind}/{player}/{event}"),
             false => format!("{kind}-utf8/{player}/{}", utf8_percent_encode(event, ENCODED)),
@@ -194,30 +193,6 @@ impl Doubt {
             Self::NotDone => "not-done",
             Self::Unknown => "unknown",
         }
-    }
-}
-
-/// Identifies one run of a publisher.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct PublisherId(Arc<str>);
-
-impl PublisherId {
-    /// Creates an id, truncating a long name.
-    #[must_use]
-    pub fn new(name: impl AsRef<str>) -> Self {
-        Self(Arc::from(Note::new(name).as_str()))
-    }
-
-    /// The name.
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Display for PublisherId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }
 

@@ -1,7 +1,6 @@
 //! The vocabulary of claims: checked values, the claim itself, and the receipt.
 
 mod amount;
-mod attempt_id;
 mod bundle;
 mod claim;
 mod claim_builder;
@@ -10,8 +9,6 @@ mod delivery;
 mod extras;
 mod fence_state;
 mod invalid;
-mod item;
-mod note;
 mod order_id;
 mod partition;
 mod payment;
@@ -22,35 +19,30 @@ mod reversal;
 pub(crate) mod spelling;
 #[cfg(test)]
 mod tests;
+mod text;
 mod unix_millis;
 mod void;
 
 pub use amount::Amount;
-pub use attempt_id::AttemptId;
 pub use bundle::Bundle;
 pub(crate) use claim::ClaimBody;
 pub use claim::{Authority, Claim, ClaimField};
 pub use claim_builder::ClaimBuilder;
 pub use claim_id::ClaimId;
-pub use delivery::{
-    Delivery, DeliveryProgress, DeliveryState, Doubt, PublisherId, Settled, Settlement, Verdict,
-};
+pub use delivery::{Delivery, DeliveryProgress, DeliveryState, Doubt, Settled, Settlement, Verdict};
 pub(crate) use extras::{Extras, check_source_key};
 pub use fence_state::{FenceReset, FenceState};
 pub use invalid::{InvalidClaim, InvalidField};
 pub(crate) use invalid::{check_length, check_text};
-pub use item::Item;
-pub use note::{Note, Reason};
-pub use order_id::OrderId;
 pub use partition::Partition;
 pub use payment::{
     Contradiction, Finding, FoundBy, PaymentAttempt, PaymentResult, PaymentStart, PaymentStatus,
 };
 pub use player_id::PlayerId;
 pub(crate) use player_id::is_hex_id;
-pub(crate) use receipt::Grant;
 pub use receipt::Receipt;
 pub use receipt_bytes::InvalidReceipt;
 pub use reversal::Reversal;
+pub use text::{AttemptId, Item, Note, OrderId, PublisherId, Reason};
 pub use unix_millis::UnixMillis;
 pub use void::{SourceVoid, Void};

@@ -1,42 +1,17 @@
-use std::fmt;
-use std::sync::Arc;
+//! The canonical form of an order id.
 
-use super::{InvalidField, check_text, spelling};
+use super::{OrderId, spelling};
 use crate::event_id::starts_with_uuid;
-use crate::limits::ORDER_ID_BYTES_MAX;
 
 const UUID_BYTES: usize = 36;
 
-/// Identifies something that is paid for once, such as an order, an invoice or one month of a subscription.
-///
-/// An id keeps its spelling, and `==` compares spellings. The ledger compares [canonical forms](Self::canonical).
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct OrderId(Arc<str>);
-
 impl OrderId {
-    /// Creates an order id.
-    ///
-    /// # Errors
-    /// [`InvalidField::Length`] outside 1 to [`ORDER_ID_BYTES_MAX`] bytes, [`InvalidField::Character`] for control
-    /// characters.
-    pub fn new(text: impl AsRef<str>) -> Result<Self, InvalidField> {
-        let text = text.as_ref();
-        check_text("order id", 1, ORDER_ID_BYTES_MAX, text)?;
-        Ok(Self(Arc::from(text)))
-    }
-
-    /// Returns the id as it was written.
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-
     /// Returns the form in which ids are compared: Unicode NFKC with look-alike characters replaced, no invisible
     /// characters, single spaces between words, and a leading word or trailing UUID in lower case. Other letters keep their
     /// case, because `ord_aB3` and `ord_Ab3` can be different orders.
     #[must_use]
     pub fn canonical(&self) -> String {
-        Self::canonical_of(&self.0)
+        Self::canonical_of(self.as_str())
     }
 
     /// The result is stored in indexes, so a change requires a migration.
@@ -59,11 +34,5 @@ impl OrderId {
             }
             Some(_) | None => id,
         }
-    }
-}
-
-impl fmt::Display for OrderId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }

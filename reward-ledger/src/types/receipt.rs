@@ -27,42 +27,35 @@ struct Sealed {
 
 /// What a receipt says.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Grant {
-    pub(crate) claim_id: ClaimId,
-    pub(crate) recorded_at: UnixMillis,
-    pub(crate) authority: Authority,
-    pub(crate) player: PlayerId,
-    pub(crate) event: RewardEventId,
-    pub(crate) item: Item,
-    pub(crate) amount: Amount,
-    pub(crate) attempt: AttemptId,
-    pub(crate) extras: Extras,
+pub(super) struct Grant {
+    pub(super) claim_id: ClaimId,
+    pub(super) recorded_at: UnixMillis,
+    pub(super) claim: Claim,
 }
 
 impl Receipt {
     /// The receipt of a claim that becomes number `claim_id` at `recorded_at`.
     pub(crate) fn issue(claim: &Claim, claim_id: ClaimId, recorded_at: UnixMillis) -> Self {
-        Self::seal(Grant {
+        let mut grant = Grant {
             claim_id,
             recorded_at,
-            authority: claim.authority().clone(),
-            player: claim.player(),
-            event: claim.event().clone(),
-            item: claim.item().clone(),
-            amount: claim.amount(),
-            attempt: claim.attempt().clone(),
-            extras: claim.extras.clone(),
-        })
+            claim: claim.clone(),
+        };
+        grant.claim.event = claim.event.of(claim.player);
+        Self::seal(receipt_bytes::encode(&grant).into(), grant)
     }
 
-    pub(crate) fn seal(mut grant: Grant) -> Self {
-        grant.event = grant.event.of(grant.player);
-        let bytes = receipt_bytes::encode(&grant).into_boxed_slice();
+    fn seal(bytes: Box<[u8]>, grant: Grant) -> Self {
         Self(Arc::new(Sealed {
             grant,
             bytes,
             reversal: None,
         }))
+    }
+
+    /// The claim that was granted.
+    pub(crate) fn claim(&self) -> &Claim {
+        &self.0.grant.claim
     }
 
     /// Attaches the reversal that [`ClaimOutcome::reversal`](crate::ClaimOutcome::reversal) returns.
@@ -84,11 +77,7 @@ impl Receipt {
     pub fn from_bytes(bytes: impl AsRef<[u8]>) -> Result<Self, InvalidReceipt> {
         let bytes = bytes.as_ref();
         let grant = receipt_bytes::decode(bytes)?;
-        Ok(Self(Arc::new(Sealed {
-            grant,
-            bytes: Box::from(bytes),
-            reversal: None,
-        })))
+        Ok(Self::seal(bytes.into(), grant))
     }
 
     /// Returns the original encoding, which is identical in every response for the same event.
@@ -112,7 +101,7 @@ impl Receipt {
     /// Whether and how the claim was fenced.
     #[must_use]
     pub fn authority(&self) -> &Authority {
-        &self.0.grant.authority
+        &self.claim().authority
     }
 
     /// The token it was granted with; `None` marks an unfenced claim.
@@ -131,31 +120,31 @@ impl Receipt {
     /// The player who received the reward.
     #[must_use]
     pub fn player(&self) -> PlayerId {
-        self.0.grant.player
+        self.claim().player
     }
 
     /// The reward event id.
     #[must_use]
     pub fn event(&self) -> &RewardEventId {
-        &self.0.grant.event
+        &self.claim().event
     }
 
     /// The item.
     #[must_use]
     pub fn item(&self) -> &Item {
-        &self.0.grant.item
+        &self.claim().item
     }
 
     /// The amount.
     #[must_use]
     pub fn amount(&self) -> Amount {
-        self.0.grant.amount
+        self.claim().amount
     }
 
     /// The id of the attempt that was granted.
     #[must_use]
     pub fn attempt(&self) -> &AttemptId {
-        &self.0.grant.attempt
+        &self.claim().attempt
     }
 
     /// The [source key](crate::ClaimBuilder::source_key), if any.
@@ -183,7 +172,7 @@ impl Receipt {
     }
 
     pub(crate) fn extras(&self) -> &Extras {
-        &self.0.grant.extras
+        &self.claim().extras
     }
 }
 

@@ -10,7 +10,8 @@
 use lease_core::{Fence, FenceToken, LeaseName};
 use thiserror::Error;
 
-use super::{Amount, AttemptId, Authority, ClaimId, Extras, Grant, InvalidField, Item, PlayerId, UnixMillis};
+use super::receipt::Grant;
+use super::{Amount, AttemptId, Authority, Claim, ClaimId, Extras, InvalidField, Item, PlayerId, UnixMillis};
 use crate::event_id::RewardEventId;
 use crate::limits::RECORD_BYTES_MAX;
 
@@ -70,12 +71,13 @@ pub enum InvalidReceipt {
 }
 
 pub(super) fn encode(grant: &Grant) -> Vec<u8> {
-    let (resource, token): (&[u8], u64) = match &grant.authority {
+    let claim = &grant.claim;
+    let (resource, token): (&[u8], u64) = match &claim.authority {
         Authority::Fenced(fence) => (fence.resource.as_bytes(), fence.token.get()),
         Authority::Unfenced => (&[], NO_TOKEN),
     };
     let mut out = Vec::with_capacity(256);
-    let tagged = tagged(grant);
+    let tagged = tagged(claim);
     out.push(if tagged.is_empty() {
         VERSION
     } else {
@@ -83,14 +85,14 @@ pub(super) fn encode(grant: &Grant) -> Vec<u8> {
     });
     out.extend_from_slice(&grant.claim_id.get().to_be_bytes());
     out.extend_from_slice(&grant.recorded_at.get().to_be_bytes());
-    out.extend_from_slice(&grant.player.key().to_be_bytes());
-    out.extend_from_slice(&grant.amount.get().to_be_bytes());
+    out.extend_from_slice(&claim.player.key().to_be_bytes());
+    out.extend_from_slice(&claim.amount.get().to_be_bytes());
     out.extend_from_slice(&token.to_be_bytes());
     for text in [
         resource,
-        grant.event.as_str().as_bytes(),
-        grant.item.as_str().as_bytes(),
-        grant.attempt.as_str().as_bytes(),
+        claim.event.as_str().as_bytes(),
+        claim.item.as_str().as_bytes(),
+        claim.attempt.as_str().as_bytes(),
     ] {
         put_counted(&mut out, text);
     }
@@ -98,25 +100,25 @@ pub(super) fn encode(grant: &Grant) -> Vec<u8> {
     out
 }
 
-fn tagged(grant: &Grant) -> Vec<u8> {
+fn tagged(claim: &Claim) -> Vec<u8> {
     let mut out = Vec::new();
     let mut put = |tag, values: &[&[u8]]| {
         out.push(tag);
         values.iter().for_each(|value| put_counted(&mut out, value));
     };
-    if let Some(text) = grant.player.text() {
+    if let Some(text) = claim.player.text() {
         put(PLAYER, &[text.as_bytes()]);
     }
-    if let Some(key) = &grant.extras.source_key {
+    if let Some(key) = &claim.extras.source_key {
         put(SOURCE_KEY, &[key.as_bytes()]);
     }
-    if let Some((position, size)) = grant.extras.bundle {
+    if let Some((position, size)) = claim.extras.bundle {
         put(BUNDLE, &[&[position, size]]);
     }
-    for (key, value) in &grant.extras.metadata {
+    for (key, value) in &claim.extras.metadata {
         put(METADATA, &[key.as_bytes(), value.as_bytes()]);
     }
-    if grant.extras.source_once {
+    if claim.extras.source_once {
         put(SOURCE_ONCE, &[]);
     }
     out
@@ -158,17 +160,20 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Grant, InvalidReceipt> {
         VERSION => Extras::default(),
         _ => rest.tagged(&mut player)?,
     };
+    let claim = Claim {
+        authority,
+        player,
+        event: event.of(player),
+        item,
+        amount,
+        attempt,
+        extras,
+    };
     match rest.0.len() {
         0 => Ok(Grant {
             claim_id,
             recorded_at,
-            authority,
-            player,
-            event: event.of(player),
-            item,
-            amount,
-            attempt,
-            extras,
+            claim,
         }),
         bytes => Err(InvalidReceipt::Trailing { bytes }),
     }
@@ -195,12 +200,7 @@ impl<'a> Rest<'a> {
 
     fn counted(&mut self) -> Result<&'a [u8], InvalidReceipt> {
         let len = u16::from_be_bytes(self.array()?);
-        let (head, tail) = self
-            .0
-            .split_at_checked(usize::from(len))
-            .ok_or(InvalidReceipt::Short)?;
-        self.0 = tail;
-        Ok(head)
+        self.0.split_off(..usize::from(len)).ok_or(InvalidReceipt::Short)
     }
 
     fn has_tag(&mut self, tag: u8) -> bool {
