@@ -6,60 +6,43 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use lease_core::error_chain;
 use serde_json::{Value, json};
 
 use super::backend::Backend;
 use super::output::{progress_every, say_progress};
 use super::remote::Remote;
-use super::{Common, Ended, Failure, Intent, of_file, with_ledger};
-use crate::archive::{Exporter, Reader, import_from};
+use super::{Common, Ended, Failure, Intent, of_file};
+use crate::archive::{Exporter, ImportError, Reader, import_from};
 
 /// Rows between two lines of progress.
 const PROGRESS_ROWS: u64 = 25_600;
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct ExportArgs {
-    #[command(flatten)]
-    common: Common,
     /// Output file, which must not exist; removed if the export fails [default: standard output]
     #[arg(long, value_name = "FILE")]
     to: Option<PathBuf>,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct ImportArgs {
-    #[command(flatten)]
-    common: Common,
     /// Input file [default: standard input]
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
 }
 
-/// An error with what was being done.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot {action}")]
-struct Failed {
-    action: String,
-    source: Failure,
-}
-
-fn failed(action: String, source: impl Into<Failure>) -> Failure {
-    let source = source.into();
-    Failed { action, source }.into()
-}
-
-pub(super) async fn export(args: ExportArgs) -> Result<Ended, Failure> {
-    with_ledger(&args.common, Intent::Read, async |ledger| {
-        let rows = match &args.to {
-            Some(path) => export_to_file(ledger, path).await,
-            None => write_export(ledger, io::stdout()).await,
-        };
-        let target = args.to.as_deref().unwrap_or(Path::new("standard output"));
-        let rows = rows.map_err(|error| failed(format!("export to {}", target.display()), error))?;
-        say_progress(&format!("{rows} rows exported"));
-        Ok(Ended::Done)
-    })
-    .await
+pub(super) async fn export(args: ExportArgs, common: &Common) -> Result<Ended, Failure> {
+    let ledger = common.open(Intent::Read).await?;
+    let rows = match &args.to {
+        Some(path) => export_to_file(ledger, path).await,
+        None => write_export(ledger, io::stdout()).await,
+    };
+    let target = args.to.as_deref().unwrap_or(Path::new("standard output"));
+    let rows =
+        rows.map_err(|error| format!("cannot export to {}: {}", target.display(), error_chain(&*error)))?;
+    say_progress(&format!("{rows} rows exported"));
+    Ok(Ended::Done)
 }
 
 async fn export_to_file(ledger: &Backend, path: &Path) -> Result<u64, Failure> {
@@ -110,16 +93,17 @@ async fn download(remote: &Remote, mut out: impl Write) -> Result<u64, Failure> 
     Ok(lines.saturating_sub(2))
 }
 
-pub(super) async fn import(args: ImportArgs) -> Result<Ended, Failure> {
+pub(super) async fn import(args: ImportArgs, common: &Common) -> Result<Ended, Failure> {
     let input: Box<dyn BufRead> = match &args.from {
         Some(path) => Box::new(BufReader::new(File::open(path).map_err(of_file(path))?)),
         None => Box::new(BufReader::new(io::stdin())),
     };
     let name = args.from.as_deref().unwrap_or(Path::new("standard input"));
-    let cannot_import = |error| failed(format!("import {}", name.display()), error);
+    let cannot_import =
+        |error: ImportError| format!("cannot import {}: {}", name.display(), error_chain(&error));
     // Before the ledger is created: an empty one that knows of no import would serve claims and pass audits.
     let reader = Reader::begin(input).map_err(cannot_import)?;
-    let ledger = args.common.store.open().await?.open();
+    let ledger = common.store.open().await?.open();
     let rows = import_from(&ledger, reader, progress_every(PROGRESS_ROWS)).await;
     let closed = ledger.close().await;
     let rows = rows.map_err(cannot_import)?;
@@ -128,6 +112,5 @@ pub(super) async fn import(args: ImportArgs) -> Result<Ended, Failure> {
         0 => "0 rows imported: the export is empty or was already imported".to_owned(),
         rows => format!("{rows} rows imported"),
     };
-    args.common
-        .end(Ended::Done, &words, json!({ "rows": rows.to_string() }))
+    common.end(Ended::Done, &words, json!({ "rows": rows.to_string() }))
 }

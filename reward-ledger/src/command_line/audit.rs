@@ -12,16 +12,14 @@ use super::backend::Backend;
 use super::output::{list, printable, progress_every, say_progress, say_warning, text};
 use super::remote::{Problem, Remote};
 use super::sheet::SheetArgs;
-use super::{BadArguments, Common, Ended, Failure, Intent, of_file, with_ledger};
+use super::{BadArguments, Common, Ended, Failure, Intent, of_file};
 use crate::audit::{AuditReport, Period, Violation};
 use crate::json::{self, BookKind, Books, Fields};
 use crate::ledger::Ledger;
 use crate::payout::{Payout, PayoutOptions, PayoutRow};
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct AuditArgs {
-    #[command(flatten)]
-    common: Common,
     /// Expected rewards: a payout's CSV file, or JSON lines such as {"kind": .., "amount": ..} or {"reward_event_id": ..,
     /// "amount": ..}. Each line must match a claim
     #[arg(long, value_name = "FILE")]
@@ -48,7 +46,7 @@ const PROGRESS_ROWS: u64 = 100_000;
 /// Receipts that are in memory at once.
 const RECEIPTS: usize = 4_096;
 
-pub(super) async fn audit(args: AuditArgs) -> Result<Ended, Failure> {
+pub(super) async fn audit(args: AuditArgs, common: &Common) -> Result<Ended, Failure> {
     let period = Period::of(args.from_ms, args.to_ms).map_err(BadArguments)?;
     if args.expected.is_none() && args.sheet != SheetArgs::default() {
         return Err(BadArguments("the options for a CSV file require --expected").into());
@@ -66,23 +64,21 @@ pub(super) async fn audit(args: AuditArgs) -> Result<Ended, Failure> {
         .into_iter()
         .filter_map(|(file, kind)| Some(Input::open(file.as_deref()?, kind, &options)));
     let inputs: Vec<_> = inputs.collect::<Result<_, _>>()?;
-    with_ledger(&args.common, Intent::Read, async |backend| {
-        let mut findings = Findings {
-            is_json: args.common.json,
-            said: 0,
-            written: Ok(()),
-        };
-        let report = match backend {
-            Backend::Local(ledger) => audit_here(ledger, inputs, period, &mut findings).await?,
-            Backend::Remote(remote) => audit_there(remote, inputs, period, &mut findings).await?,
-        };
-        findings.end(&report)?;
-        Ok(match text(&report, "violations_found") {
-            "0" => Ended::Done,
-            _ => Ended::Violated,
-        })
+    let backend = common.open(Intent::Read).await?;
+    let mut findings = Findings {
+        is_json: common.json,
+        said: 0,
+        written: Ok(()),
+    };
+    let report = match backend {
+        Backend::Local(ledger) => audit_here(ledger, inputs, period, &mut findings).await?,
+        Backend::Remote(remote) => audit_there(remote, inputs, period, &mut findings).await?,
+    };
+    findings.end(&report)?;
+    Ok(match text(&report, "violations_found") {
+        "0" => Ended::Done,
+        _ => Ended::Violated,
     })
-    .await
 }
 
 /// Returns the report's counts.
@@ -142,14 +138,11 @@ async fn audit_there(
     let mut progress = progress_every(PROGRESS_ROWS);
     let take = |line: &[u8]| {
         let line: Value = serde_json::from_slice(line)?;
-        line.get("violation")
-            .into_iter()
-            .for_each(|violation| findings.say(violation));
-        progress(
-            line.get("progress")
-                .and_then(|it| text(it, "rows").parse().ok())
-                .unwrap_or(0),
-        );
+        if let Some(violation) = line.get("violation") {
+            findings.say(violation);
+        }
+        let rows = line.get("progress").and_then(|it| text(it, "rows").parse().ok());
+        progress(rows.unwrap_or(0));
         Ok(())
     };
     let mut last = Fields::of(remote.lines(request, take).await?)?;
@@ -245,11 +238,7 @@ impl<'a> Input<'a> {
             payout.warnings().iter().for_each(|warning| say_warning(warning));
             Source::Payout(payout.into_rows().into_iter())
         } else if kind == BookKind::Expected
-            && options
-                .expect_rows
-                .map(u128::from)
-                .or(options.expect_total)
-                .is_some()
+            && (options.expect_rows.is_some() || options.expect_total.is_some())
         {
             return Err(BadArguments("--expect-rows and --expect-total apply only to a CSV file").into());
         } else {

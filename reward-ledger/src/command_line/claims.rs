@@ -4,7 +4,7 @@ use clap::Args;
 use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
-use super::{Common, Ended, Failure, Intent, with_ledger};
+use super::{Common, Ended, Failure, Intent};
 use crate::core::ClaimOutcome;
 use crate::event_id::RewardEventId;
 use crate::json;
@@ -12,11 +12,9 @@ use crate::payout::Payer as _;
 use crate::store::ClaimRecord;
 use crate::types::{Amount, Claim, Item, PlayerId};
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
 pub(super) struct ClaimArgs {
-    #[command(flatten)]
-    common: Common,
     /// Name of the lease that fences the claim
     #[arg(long, env = "LEASE_NAME")]
     resource: String,
@@ -65,10 +63,8 @@ fn bundled(text: &str) -> Result<(Item, Amount), Failure> {
     Ok((Item::new(item)?, Amount::new(amount.parse()?)?))
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct GetArgs {
-    #[command(flatten)]
-    common: Common,
     /// Player id
     #[arg(allow_negative_numbers = true, value_parser = super::player)]
     player: PlayerId,
@@ -76,8 +72,7 @@ pub(super) struct GetArgs {
     event: String,
 }
 
-pub(super) async fn claim(args: ClaimArgs) -> Result<Ended, Failure> {
-    let common = &args.common;
+pub(super) async fn claim(args: ClaimArgs, common: &Common) -> Result<Ended, Failure> {
     let event = if args.allow_random_event_id {
         RewardEventId::parse_allowing_random_look(&args.event)?
     } else {
@@ -100,25 +95,23 @@ pub(super) async fn claim(args: ClaimArgs) -> Result<Ended, Failure> {
         claim = claim.metadata(key, value);
     }
     let bundle = claim.build_bundle(args.also)?;
-    with_ledger(common, Intent::Create, async |ledger| {
-        let outcomes = match bundle.claims() {
-            [claim] => ledger.claim_each(vec![claim.clone()]).await?,
-            _ => ledger.claim_bundle(&bundle).await?,
-        };
-        for outcome in &outcomes {
-            let (answer, reversal) = (
-                json::refused_outcome(outcome),
-                outcome.reversal().map(json::Reversal::from),
-            );
-            let line = json!({ "outcome": outcome.name(), "answer": answer, "reversal": reversal });
-            common.say(&in_words(outcome), json::without_nulls(line))?;
-        }
-        Ok(match outcomes.iter().all(ClaimOutcome::is_accepted) {
-            true => Ended::Done,
-            false => Ended::Refused,
-        })
+    let ledger = common.open(Intent::Create).await?;
+    let outcomes = match bundle.claims() {
+        [claim] => ledger.claim_each(vec![claim.clone()]).await?,
+        _ => ledger.claim_bundle(&bundle).await?,
+    };
+    for outcome in &outcomes {
+        let (answer, reversal) = (
+            json::refused_outcome(outcome),
+            outcome.reversal().map(json::Reversal::from),
+        );
+        let line = json!({ "outcome": outcome.name(), "answer": answer, "reversal": reversal });
+        common.say(&in_words(outcome), json::without_nulls(line))?;
+    }
+    Ok(match outcomes.iter().all(ClaimOutcome::is_accepted) {
+        true => Ended::Done,
+        false => Ended::Refused,
     })
-    .await
 }
 
 fn in_words(outcome: &ClaimOutcome) -> String {
@@ -151,15 +144,12 @@ pub(super) fn say_record(common: &Common, record: &ClaimRecord) -> std::io::Resu
     common.say(&words, json::ClaimRecord::from(record))
 }
 
-pub(super) async fn get(args: GetArgs) -> Result<Ended, Failure> {
-    let common = &args.common;
+pub(super) async fn get(args: GetArgs, common: &Common) -> Result<Ended, Failure> {
     let event = RewardEventId::parse_allowing_random_look(&args.event)?;
-    with_ledger(common, Intent::Read, async |ledger| {
-        let Some(record) = ledger.record(args.player, &event).await? else {
-            return common.end(Ended::Refused, "no such claim", Value::Null);
-        };
-        say_record(common, &record)?;
-        Ok(Ended::Done)
-    })
-    .await
+    let ledger = common.open(Intent::Read).await?;
+    let Some(record) = ledger.record(args.player, &event).await? else {
+        return common.end(Ended::Refused, "no such claim", Value::Null);
+    };
+    say_record(common, &record)?;
+    Ok(Ended::Done)
 }

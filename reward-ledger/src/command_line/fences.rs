@@ -4,30 +4,26 @@ use clap::{Args, Subcommand};
 use lease_core::{FenceToken, LeaseName};
 use serde_json::Value;
 
-use super::{Common, Ended, Failure, Intent, with_ledger};
+use super::{Common, Ended, Failure, Intent, Invocation};
 use crate::json;
 use crate::types::FenceState;
 
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 pub(super) enum FenceCommand {
     /// Show the highest token seen for a resource
-    Get(GetArgs),
+    Get(Invocation<GetArgs>),
     /// Reset the highest token after the token issuer has lost its counter
-    Reset(ResetArgs),
+    Reset(Invocation<ResetArgs>),
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct GetArgs {
-    #[command(flatten)]
-    common: Common,
     /// The resource
     resource: String,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct ResetArgs {
-    #[command(flatten)]
-    common: Common,
     /// The resource
     resource: String,
     /// New highest token; all tokens from it upwards are accepted, even superseded ones [default: none]
@@ -39,32 +35,36 @@ pub(super) struct ResetArgs {
 }
 
 pub(super) async fn fence(command: FenceCommand) -> Result<Ended, Failure> {
-    let (common, name, intent, to) = match &command {
-        FenceCommand::Get(args) => (&args.common, &args.resource, Intent::Read, None),
-        FenceCommand::Reset(args) => (&args.common, &args.resource, Intent::Write, args.to),
-    };
-    let (resource, to) = (LeaseName::new(name)?, to.map(FenceToken::new).transpose()?);
-    with_ledger(common, intent, async |ledger| {
-        let state = match &command {
-            FenceCommand::Get(_) => ledger.fence(name).await?,
-            FenceCommand::Reset(args) => Some(ledger.reset_fence(name, to, &args.reason).await?),
-        };
-        let Some(state) = state else {
-            let words = "no token has been seen for this resource";
-            return common.end(Ended::Refused, words, Value::Null);
-        };
-        let fence = json::Fence::from((&resource, &state));
-        common.end(Ended::Done, &in_words(&state), fence)
-    })
-    .await
+    match command {
+        FenceCommand::Get(it) => it.run(get).await,
+        FenceCommand::Reset(it) => it.run(reset).await,
+    }
 }
 
-fn in_words(state: &FenceState) -> String {
-    let seen = state
-        .seen
-        .map_or_else(|| "none".to_owned(), |token| token.get().to_string());
-    match &state.last_reset {
-        Some(reset) => format!("{seen}; reset at {}: {}", reset.at, reset.reason),
-        None => seen,
+async fn get(args: GetArgs, common: &Common) -> Result<Ended, Failure> {
+    let resource = LeaseName::new(&args.resource)?;
+    match common.open(Intent::Read).await?.fence(&args.resource).await? {
+        Some(state) => show(common, &resource, &state),
+        None => common.end(
+            Ended::Refused,
+            "no token has been seen for this resource",
+            Value::Null,
+        ),
     }
+}
+
+async fn reset(args: ResetArgs, common: &Common) -> Result<Ended, Failure> {
+    let resource = LeaseName::new(&args.resource)?;
+    let to = args.to.map(FenceToken::new).transpose()?;
+    let ledger = common.open(Intent::Write).await?;
+    let state = ledger.reset_fence(&args.resource, to, &args.reason).await?;
+    show(common, &resource, &state)
+}
+
+fn show(common: &Common, resource: &LeaseName, state: &FenceState) -> Result<Ended, Failure> {
+    let mut words = state.seen.map_or("none".into(), |token| token.get().to_string());
+    if let Some(reset) = &state.last_reset {
+        words.push_str(&format!("; reset at {}: {}", reset.at, reset.reason));
+    }
+    common.end(Ended::Done, &words, json::Fence::from((resource, state)))
 }

@@ -21,6 +21,7 @@ mod sheet;
 mod support;
 mod watched;
 
+use std::cell::OnceCell;
 use std::error::Error;
 use std::io::IsTerminal as _;
 use std::path::Path;
@@ -50,24 +51,58 @@ Exit codes:
 REWARD_LEDGER_LOG sets the filter for logs on standard error, such as warn or reward_ledger=debug.";
 
 /// A ledger of rewards that refuses stale fencing tokens.
-#[derive(Debug, Parser)]
+#[derive(Parser)]
 #[command(name = "reward-ledger", version, after_help = AFTER_HELP)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
 }
 
+// A command's own arguments, after those that all commands have. A doc comment would become part of the help.
+#[derive(Args)]
+struct Invocation<T: Args> {
+    #[command(flatten)]
+    common: Common,
+    #[command(flatten)]
+    args: T,
+}
+
+impl<T: Args> Invocation<T> {
+    /// Runs the command, and closes the ledger that it has opened.
+    async fn run(
+        self,
+        command: impl AsyncFnOnce(T, &Common) -> Result<Ended, Failure>,
+    ) -> Result<Ended, Failure> {
+        let ended = command(self.args, &self.common).await;
+        match self.common.opened.into_inner() {
+            Some(Backend::Local(ledger)) => {
+                let closed = ledger.close().await;
+                ended.and_then(|ended| Ok(closed.map(|()| ended)?))
+            }
+            Some(Backend::Remote(_)) | None => ended,
+        }
+    }
+}
+
 /// Where the ledger is, and how answers are written.
-#[derive(Debug, Args)]
+#[derive(Args)]
 struct Common {
     #[command(flatten)]
     store: StoreArgs,
     /// Print JSON instead of text
     #[arg(long, env = "REWARD_LEDGER_JSON", value_parser = BoolishValueParser::new())]
     json: bool,
+    #[arg(skip)]
+    opened: OnceCell<Backend>,
 }
 
 impl Common {
+    /// Opens the ledger until the command ends.
+    async fn open(&self, intent: Intent) -> Result<&Backend, Failure> {
+        let backend = self.store.backend(intent).await?;
+        Ok(self.opened.get_or_init(|| backend))
+    }
+
     /// Writes one answer.
     fn say(&self, words: &str, json: impl Serialize) -> std::io::Result<()> {
         lease_process::output::print(match self.json {
@@ -83,35 +118,35 @@ impl Common {
     }
 }
 
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 enum Command {
     /// Serve the ledger over HTTP until SIGINT or SIGTERM
-    Serve(Box<serve::ServeArgs>),
+    Serve(Box<Invocation<serve::ServeArgs>>),
     /// Grant a reward at most once
-    Claim(claims::ClaimArgs),
+    Claim(Invocation<claims::ClaimArgs>),
     /// Show a player's claim with its delivery and reversal
-    Get(claims::GetArgs),
+    Get(Invocation<claims::GetArgs>),
     /// List the claims that match all filters
-    Find(support::FindArgs),
+    Find(Invocation<support::Filter>),
     /// Show a player's totals by item, net of reversals
-    Totals(support::TotalsArgs),
+    Totals(Invocation<support::TotalsArgs>),
     /// Reverse one claim, or all that match the filters
-    Reverse(reversals::ReverseArgs),
+    Reverse(Invocation<reversals::ReverseArgs>),
     /// Cancel an event or a source key: reverse it if it was granted, and otherwise refuse its claim in future
-    Void(reversals::VoidArgs),
+    Void(Invocation<reversals::VoidArgs>),
     /// Pay the rows of a CSV file, each at most once
-    Payout(payout::PayoutArgs),
+    Payout(Invocation<payout::PayoutArgs>),
     /// List payment attempts
-    Payments(support::PaymentsArgs),
+    Payments(Invocation<support::PaymentsArgs>),
     /// Check the whole ledger against its invariants
-    Audit(audit::AuditArgs),
+    Audit(Invocation<audit::AuditArgs>),
     /// Resolve dead letters and prune delivered rows
     #[command(subcommand)]
     Outbox(outbox::OutboxCommand),
     /// Export the ledger as JSON lines
-    Export(archive::ExportArgs),
+    Export(Invocation<archive::ExportArgs>),
     /// Import an export into an empty ledger on any store
-    Import(archive::ImportArgs),
+    Import(Invocation<archive::ImportArgs>),
     /// Show and reset fences
     #[command(subcommand)]
     Fence(fences::FenceCommand),
@@ -124,12 +159,12 @@ enum Command {
     },
 }
 
-/// How a command ended that could be carried out.
+/// The exit code of a command that had no error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Ended {
-    Done,
-    Refused,
-    Violated,
+    Done = 0,
+    Refused = 3,
+    Violated = 4,
 }
 
 /// Arguments that the parser of arguments could not judge.
@@ -166,9 +201,7 @@ pub fn run() -> ExitCode {
         Err(error) => Err(error.into()),
     };
     match ended {
-        Ok(Ended::Done) => ExitCode::SUCCESS,
-        Ok(Ended::Refused) => ExitCode::from(3),
-        Ok(Ended::Violated) => ExitCode::from(4),
+        Ok(ended) => ExitCode::from(ended as u8),
         Err(error) => {
             say_error(&*error);
             match error.is::<BadArguments>() {
@@ -181,19 +214,19 @@ pub fn run() -> ExitCode {
 
 async fn carry_out(command: Command) -> Result<Ended, Failure> {
     match command {
-        Command::Serve(args) => serve::serve(*args).await,
-        Command::Claim(args) => claims::claim(args).await,
-        Command::Get(args) => claims::get(args).await,
-        Command::Find(args) => support::find(args).await,
-        Command::Totals(args) => support::totals(args).await,
-        Command::Reverse(args) => reversals::reverse(args).await,
-        Command::Void(args) => reversals::void(args).await,
-        Command::Payout(args) => payout::payout(args).await,
-        Command::Payments(args) => support::payments(args).await,
-        Command::Audit(args) => audit::audit(args).await,
+        Command::Serve(it) => it.run(serve::serve).await,
+        Command::Claim(it) => it.run(claims::claim).await,
+        Command::Get(it) => it.run(claims::get).await,
+        Command::Find(it) => it.run(support::find).await,
+        Command::Totals(it) => it.run(support::totals).await,
+        Command::Reverse(it) => it.run(reversals::reverse).await,
+        Command::Void(it) => it.run(reversals::void).await,
+        Command::Payout(it) => it.run(payout::payout).await,
+        Command::Payments(it) => it.run(support::payments).await,
+        Command::Audit(it) => it.run(audit::audit).await,
         Command::Outbox(command) => outbox::outbox(command).await,
-        Command::Export(args) => archive::export(args).await,
-        Command::Import(args) => archive::import(args).await,
+        Command::Export(it) => it.run(archive::export).await,
+        Command::Import(it) => it.run(archive::import).await,
         Command::Fence(command) => fences::fence(command).await,
         Command::Migrate(common) => {
             common.store.open().await?.open().close().await?;
@@ -222,23 +255,6 @@ fn player(text: &str) -> Result<PlayerId, InvalidField> {
 /// An error of the system, with the file that it is about.
 fn of_file(path: &Path) -> impl Fn(std::io::Error) -> Failure {
     move |error| format!("{}: {error}", path.display()).into()
-}
-
-/// Opens the ledger, does the work, and closes it.
-async fn with_ledger(
-    common: &Common,
-    intent: Intent,
-    work: impl AsyncFnOnce(&Backend) -> Result<Ended, Failure>,
-) -> Result<Ended, Failure> {
-    let backend = common.store.backend(intent).await?;
-    let ended = work(&backend).await;
-    let closed = match backend {
-        Backend::Local(ledger) => ledger.close().await,
-        Backend::Remote(_) => Ok(()),
-    };
-    let ended = ended?;
-    closed?;
-    Ok(ended)
 }
 
 /// Calls `page` with each cursor that it returns, until it returns none.

@@ -1,9 +1,6 @@
 //! Where a ledger is kept, as it is written on the command line.
 
-use std::convert::Infallible;
-use std::fmt;
 use std::path::PathBuf;
-use std::str::FromStr;
 
 use clap::Args;
 
@@ -20,7 +17,7 @@ use crate::store::SledStore;
 use crate::store::{PostgresConfig, PostgresStore};
 
 /// The arguments that select a ledger.
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct StoreArgs {
     /// Ledger storage: sled:DIR, postgres://USER@HOST/DATABASE, memory: (not persistent), or the http(s):// URL of a running service
     #[arg(
@@ -77,7 +74,7 @@ fn is_missing(error: &Failure) -> bool {
 }
 
 /// Where a ledger is kept.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 enum StoreAddress {
     /// In a directory of this process.
     Sled(PathBuf),
@@ -91,12 +88,10 @@ enum StoreAddress {
     Unreadable,
 }
 
-impl FromStr for StoreAddress {
-    type Err = Infallible;
-
+impl From<&str> for StoreAddress {
     /// Takes every text, and says what is wrong with it when it is opened: the parser of arguments would show the text.
-    fn from_str(text: &str) -> Result<Self, Infallible> {
-        Ok(match text.split_once(':') {
+    fn from(text: &str) -> Self {
+        match text.split_once(':') {
             Some(("sled", dir)) if !dir.is_empty() => Self::Sled(dir.into()),
             Some(("postgres" | "postgresql", rest)) if rest.starts_with("//") => {
                 Self::Postgres(text.to_owned())
@@ -104,19 +99,6 @@ impl FromStr for StoreAddress {
             Some(("http" | "https", rest)) if rest.starts_with("//") => Self::Service(text.to_owned()),
             Some(("memory", "")) => Self::Memory,
             _ => Self::Unreadable,
-        })
-    }
-}
-
-/// Without the password.
-impl fmt::Debug for StoreAddress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Sled(dir) => f.debug_tuple("Sled").field(dir).finish(),
-            Self::Postgres(_) => f.debug_tuple("Postgres").finish_non_exhaustive(),
-            Self::Service(_) => f.debug_tuple("Service").finish_non_exhaustive(),
-            Self::Memory => f.write_str("Memory"),
-            Self::Unreadable => f.write_str("Unreadable"),
         }
     }
 }
@@ -175,7 +157,7 @@ impl StoreArgs {
                 }
             }
             #[cfg(not(feature = "sled"))]
-            StoreAddress::Sled(_) => Err("this build has no sled store".into()),
+            StoreAddress::Sled(_dir) => Err("this build has no sled store".into()),
             #[cfg(feature = "postgres")]
             StoreAddress::Postgres(url) => {
                 let mut config = match intent {
@@ -192,7 +174,7 @@ impl StoreArgs {
                 Ok(Ledger::builder(PostgresStore::open_with(config.build()?).await?))
             }
             #[cfg(not(feature = "postgres"))]
-            StoreAddress::Postgres(_) => Err("this build has no PostgreSQL store".into()),
+            StoreAddress::Postgres(_url) => Err("this build has no PostgreSQL store".into()),
             StoreAddress::Memory => {
                 tracing::warn!("the ledger is in memory; all claims are lost on exit");
                 Ok(Ledger::builder(MemoryStore::new()))

@@ -7,36 +7,32 @@ use serde_json::{Value, json};
 
 use super::backend::Backend;
 use super::output::say_progress;
-use super::{Common, Ended, Failure, Intent, each_page, with_ledger};
+use super::{Common, Ended, Failure, Intent, Invocation, each_page};
 use crate::json;
 use crate::store::{Amended, OutboxQuery};
 use crate::types::{ClaimId, Delivery, PlayerId, Reason};
 
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 pub(super) enum OutboxCommand {
     /// List dead letters, or all rows
-    List(ListArgs),
+    List(Invocation<ListArgs>),
     /// Requeue a dead letter ahead of the player's pending deliveries and reset its tries
-    Retry(RetryArgs),
+    Retry(Invocation<RetryArgs>),
     /// Close a dead letter or a pending row without delivering it; the row and the reason are kept
-    Discard(DiscardArgs),
+    Discard(Invocation<DiscardArgs>),
     /// Remove the delivery details of old delivered grants; claims are kept
-    Prune(PruneArgs),
+    Prune(Invocation<PruneArgs>),
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct PruneArgs {
-    #[command(flatten)]
-    common: Common,
     /// Prune grants that were delivered longer ago than this, such as 30d or 12h
     #[arg(long, value_name = "AGE", value_parser = humantime::parse_duration)]
     older_than: Duration,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct ListArgs {
-    #[command(flatten)]
-    common: Common,
     /// List all rows, not only dead letters
     #[arg(long)]
     all: bool,
@@ -44,10 +40,8 @@ pub(super) struct ListArgs {
     filter: Filter,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct RetryArgs {
-    #[command(flatten)]
-    common: Common,
     /// Delivery id, as shown by `outbox list`
     #[arg(required_unless_present = "all", conflicts_with_all = ["all", "Filter"])]
     delivery: Option<u64>,
@@ -62,7 +56,7 @@ pub(super) struct RetryArgs {
     reason: Option<String>,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 struct Filter {
     /// Only rows of this player
     #[arg(long, allow_negative_numbers = true, value_parser = super::player)]
@@ -85,19 +79,13 @@ impl Filter {
     fn matches(&self, row: &Delivery) -> bool {
         let (event, note) = (row.receipt.event().as_str(), row.progress.note().as_str());
         self.player.is_none_or(|player| player.is(row.receipt.player()))
-            && self
-                .event_prefix
-                .as_ref()
-                .is_none_or(|prefix| event.starts_with(prefix))
-            && self
-                .kind
-                .as_ref()
-                .is_none_or(|kind| (kind == "reverse") == row.reversal.is_some())
+            && event.starts_with(self.event_prefix.as_deref().unwrap_or_default())
+            && self.kind.as_ref().is_none_or(|kind| kind == row.kind())
             && self
                 .outcome
                 .as_ref()
-                .is_none_or(|outcome| outcome == row.progress.outcome())
-            && self.note.as_ref().is_none_or(|text| note.contains(text))
+                .is_none_or(|it| it == row.progress.outcome())
+            && note.contains(self.note.as_deref().unwrap_or_default())
     }
 
     /// Calls `visit` for each matching row, in the order of their ids.
@@ -118,10 +106,8 @@ impl Filter {
     }
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct DiscardArgs {
-    #[command(flatten)]
-    common: Common,
     /// Delivery id, as shown by `outbox list`
     delivery: u64,
     /// Why the delivery is discarded; stored with the row
@@ -131,74 +117,52 @@ pub(super) struct DiscardArgs {
 
 pub(super) async fn outbox(command: OutboxCommand) -> Result<Ended, Failure> {
     match command {
-        OutboxCommand::List(args) => list(args).await,
-        OutboxCommand::Retry(args) => {
-            let common = &args.common;
-            let reason = args.reason.as_ref().map(Reason::new).transpose()?;
-            with_ledger(common, Intent::Write, async |ledger| match args.delivery {
-                Some(id) => answer(common, &ledger.retry(ClaimId::new(id), reason).await?),
-                None => retry_all(ledger, &args.filter, reason, common).await,
-            })
-            .await
-        }
-        OutboxCommand::Prune(PruneArgs { common, older_than }) => {
-            with_ledger(&common, Intent::Write, async |ledger| {
-                let rows = ledger.prune(older_than).await?;
-                common.end(
-                    Ended::Done,
-                    &format!("{rows} rows pruned"),
-                    json!({ "pruned": json::Count(rows) }),
-                )
-            })
-            .await
-        }
-        OutboxCommand::Discard(args) => {
-            let common = &args.common;
-            let reason = Reason::new(&args.reason)?;
-            with_ledger(common, Intent::Write, async |ledger| {
-                let id = ClaimId::new(args.delivery);
-                answer(common, &ledger.discard(id, reason).await?)
-            })
-            .await
-        }
+        OutboxCommand::List(it) => it.run(list).await,
+        OutboxCommand::Retry(it) => it.run(retry).await,
+        OutboxCommand::Discard(it) => it.run(discard).await,
+        OutboxCommand::Prune(it) => it.run(prune).await,
     }
 }
 
-async fn list(args: ListArgs) -> Result<Ended, Failure> {
-    let common = &args.common;
-    let query = if args.all {
-        OutboxQuery::All
-    } else {
-        OutboxQuery::Dead
+async fn list(args: ListArgs, common: &Common) -> Result<Ended, Failure> {
+    let query = match args.all {
+        true => OutboxQuery::All,
+        false => OutboxQuery::Dead,
     };
-    with_ledger(common, Intent::Read, async |ledger| {
-        let say = async |row: Delivery| Ok(common.say(&in_words(&row), json::Delivery::from(&row))?);
-        args.filter.for_each(ledger, query, say).await
-    })
-    .await
+    let ledger = common.open(Intent::Read).await?;
+    let say = async |row: Delivery| Ok(common.say(&in_words(&row), json::Delivery::from(&row))?);
+    args.filter.for_each(ledger, query, say).await
 }
 
-async fn retry_all(
-    ledger: &Backend,
-    filter: &Filter,
-    reason: Option<Reason>,
-    common: &Common,
-) -> Result<Ended, Failure> {
+async fn discard(args: DiscardArgs, common: &Common) -> Result<Ended, Failure> {
+    let (id, reason) = (ClaimId::new(args.delivery), Reason::new(&args.reason)?);
+    let ledger = common.open(Intent::Write).await?;
+    answer(common, &ledger.discard(id, reason).await?)
+}
+
+async fn prune(args: PruneArgs, common: &Common) -> Result<Ended, Failure> {
+    let rows = common.open(Intent::Write).await?.prune(args.older_than).await?;
+    let words = format!("{rows} rows pruned");
+    common.end(Ended::Done, &words, json!({ "pruned": json::Count(rows) }))
+}
+
+async fn retry(args: RetryArgs, common: &Common) -> Result<Ended, Failure> {
+    let (filter, reason) = (args.filter, args.reason.map(Reason::new).transpose()?);
+    let ledger = common.open(Intent::Write).await?;
+    if let Some(id) = args.delivery {
+        return answer(common, &ledger.retry(ClaimId::new(id), reason).await?);
+    }
     let (mut requeued, mut rejected) = (0_u64, 0_u64);
     let visit = async |row: Delivery| {
         // For a reversal, a reason asserts that the player got the reward. That must not happen as a side effect.
         let reason = reason
             .clone()
             .filter(|_| row.reversal.is_none() || filter.kind.is_some());
-        let amended = match ledger.retry(row.id, reason).await? {
-            // Requeued since it was listed, as a held reversal is with its grant.
-            Amended::Refused(row) => Amended::Done(row),
-            other @ (Amended::Done(_)
-            | Amended::TakenBack(_)
-            | Amended::Unexplained(_)
-            | Amended::Held(_)
-            | Amended::NotFound) => other,
-        };
+        let mut amended = ledger.retry(row.id, reason).await?;
+        // Requeued since it was listed, as a held reversal is with its grant.
+        if let Amended::Refused(row) = amended {
+            amended = Amended::Done(row);
+        }
         match answer(common, &amended)? == Ended::Done {
             true => requeued += 1,
             false => rejected += 1,

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::backend::Backend;
 use super::output::{list, printable, progress_every, say_progress, say_warning, text};
 use super::sheet::SheetArgs;
-use super::{BadArguments, Common, Ended, Failure, Intent, of_file, with_ledger};
+use super::{BadArguments, Common, Ended, Failure, Intent, of_file};
 use crate::json::PayoutSummary;
 use crate::payout::{Payout, PayoutOptions};
 
@@ -22,11 +22,9 @@ const PROGRESS_ROWS: u64 = 25_600;
 /// Refused rows that are printed. The results file has all.
 const REFUSED_SHOWN_MAX: usize = 20;
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
 pub(super) struct PayoutArgs {
-    #[command(flatten)]
-    common: Common,
     /// CSV file with the columns player_id, reward_event_id, item and amount
     file: PathBuf,
     /// Name of the lease that fences the payout
@@ -48,7 +46,7 @@ pub(super) struct PayoutArgs {
     sheet: SheetArgs,
 }
 
-pub(super) async fn payout(args: PayoutArgs) -> Result<Ended, Failure> {
+pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, Failure> {
     let fence = match args.resource.as_ref().zip(args.fence_token) {
         Some((resource, token)) => Some(Fence::new(LeaseName::new(resource)?, FenceToken::new(token)?)),
         None => None,
@@ -64,7 +62,7 @@ pub(super) async fn payout(args: PayoutArgs) -> Result<Ended, Failure> {
             args.file.display()
         )
     })?;
-    let new_directory = args.common.store.new_directory().filter(|_| !args.dry_run);
+    let new_directory = common.store.new_directory().filter(|_| !args.dry_run);
     let path = args
         .results
         .clone()
@@ -74,36 +72,34 @@ pub(super) async fn payout(args: PayoutArgs) -> Result<Ended, Failure> {
     } else {
         Intent::Create
     };
-    with_ledger(&args.common, intent, async |backend| {
-        if let Some(dir) = new_directory {
-            payout.warn(format!(
-                "created a new ledger in {}; it knows no earlier payout, so check --store if there was one",
-                dir.display()
-            ));
-        }
-        payout.warnings().iter().for_each(|warning| say_warning(warning));
-        let said = payout.warnings().len();
-        // Created before anything is paid, and written only if every outcome is known.
-        let results = path.as_deref().map(|path| create(path, &args.file)).transpose()?;
-        payout
-            .check_with(backend, fence.as_ref(), progress("checking", &payout))
-            .await?;
-        payout
-            .warnings()
-            .iter()
-            .skip(said)
-            .for_each(|warning| say_warning(warning));
-        if let Some(fence) = fence.as_ref().filter(|_| !args.dry_run) {
-            pay(&mut payout, backend, fence).await?;
-        }
-        let ended = report(&payout, &args)?;
-        if let Some((path, file)) = path.as_deref().zip(results) {
-            payout.write_results(file).map_err(of_file(path))?;
-            say_progress(&format!("results are in {}", path.display()));
-        }
-        Ok(ended)
-    })
-    .await
+    let backend = common.open(intent).await?;
+    if let Some(dir) = new_directory {
+        payout.warn(format!(
+            "created a new ledger in {}; it knows no earlier payout, so check --store if there was one",
+            dir.display()
+        ));
+    }
+    payout.warnings().iter().for_each(|warning| say_warning(warning));
+    let said = payout.warnings().len();
+    // Created before anything is paid, and written only if every outcome is known.
+    let results = path.as_deref().map(|path| create(path, &args.file)).transpose()?;
+    payout
+        .check_with(backend, fence.as_ref(), progress("checking", &payout))
+        .await?;
+    payout
+        .warnings()
+        .iter()
+        .skip(said)
+        .for_each(|warning| say_warning(warning));
+    if let Some(fence) = fence.as_ref().filter(|_| !args.dry_run) {
+        pay(&mut payout, backend, fence).await?;
+    }
+    let ended = report(&payout, &args, common)?;
+    if let Some((path, file)) = path.as_deref().zip(results) {
+        payout.write_results(file).map_err(of_file(path))?;
+        say_progress(&format!("results are in {}", path.display()));
+    }
+    Ok(ended)
 }
 
 async fn pay(payout: &mut Payout, backend: &Backend, fence: &Fence) -> Result<(), Failure> {
@@ -145,7 +141,7 @@ fn progress(action: &'static str, payout: &Payout) -> impl FnMut(u64) + use<> {
     }
 }
 
-fn report(payout: &Payout, args: &PayoutArgs) -> Result<Ended, Failure> {
+fn report(payout: &Payout, args: &PayoutArgs, common: &Common) -> Result<Ended, Failure> {
     for row in payout.refused().take(REFUSED_SHOWN_MAX) {
         say_progress(&format!(
             "row {}: {} of player {}: {}",
@@ -168,6 +164,6 @@ fn report(payout: &Payout, args: &PayoutArgs) -> Result<Ended, Failure> {
         text(&summary, "players"),
         String::from_iter(list(&summary, "totals").map(line)),
     );
-    args.common.say(&words, summary)?;
+    common.say(&words, summary)?;
     Ok(payout.refused().next().map_or(Ended::Done, |_| Ended::Refused))
 }

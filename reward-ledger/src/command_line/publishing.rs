@@ -16,7 +16,7 @@ use crate::outbox::{HttpTarget, HttpTargetBuilder, PublishPolicy, Publisher, Ter
 #[cfg(feature = "lease-guard")]
 const GIVE_BACK_WITHIN: Duration = Duration::from_secs(2);
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct PublishArgs {
     /// Deliver outbox rows to the downstream service at this URL; HTTP_PROXY, HTTPS_PROXY and NO_PROXY apply
     #[arg(
@@ -26,86 +26,8 @@ pub(super) struct PublishArgs {
         value_name = "URL"
     )]
     target: Option<String>,
-    /// File with the bearer token for the target; reloaded when it changes
-    #[arg(
-        long,
-        env = "REWARD_LEDGER_TARGET_TOKEN_FILE",
-        value_name = "FILE",
-        requires = "target"
-    )]
-    target_token_file: Option<PathBuf>,
-    /// File with extra headers for the target, as `Name: value` lines; reloaded when it changes
-    #[arg(
-        long,
-        env = "REWARD_LEDGER_TARGET_HEADER_FILE",
-        value_name = "FILE",
-        requires = "target"
-    )]
-    target_header_file: Option<PathBuf>,
-    /// Query a delivery's status with GET URL?NAME=KEY instead of GET URL/KEY
-    #[arg(
-        long,
-        env = "REWARD_LEDGER_TARGET_STATUS_QUERY",
-        value_name = "NAME",
-        requires = "target"
-    )]
-    target_status_query: Option<String>,
-    /// The target has no status route; a delivery still unknown at the give-up time becomes a dead letter
-    #[arg(long, env = "REWARD_LEDGER_TARGET_NO_STATUS", requires = "target", value_parser = BoolishValueParser::new())]
-    target_no_status: bool,
-    /// CA bundle (PEM) for the target, in addition to the system's; reloaded when it changes
-    #[arg(
-        long,
-        env = "REWARD_LEDGER_TARGET_CA",
-        value_name = "FILE",
-        requires = "target"
-    )]
-    target_ca: Option<PathBuf>,
-    /// Request timeout; a crashed service's in-flight deliveries are taken over after six times this
-    #[arg(
-        long,
-        env = "REWARD_LEDGER_TARGET_TIMEOUT",
-        value_name = "SECONDS",
-        default_value_t = 5,
-        requires = "target"
-    )]
-    target_timeout: u64,
-    /// Deliveries that this service sends at once, up to 1024 [default: as many as keep the target busy, up to 256]
-    #[arg(
-        long,
-        env = "REWARD_LEDGER_TARGET_CONCURRENCY",
-        value_name = "N",
-        requires = "target"
-    )]
-    target_concurrency: Option<usize>,
-    /// How long the target retains an idempotency key; too high a value can cause duplicates
-    #[arg(
-        long,
-        env = "REWARD_LEDGER_TARGET_REMEMBERS",
-        value_name = "SECONDS",
-        default_value_t = 86_400,
-        requires = "target"
-    )]
-    target_remembers: u64,
-    /// How long the target's status route reports an applied key [default: --target-remembers]
-    #[arg(
-        long,
-        env = "REWARD_LEDGER_TARGET_TELLS",
-        value_name = "SECONDS",
-        requires = "target"
-    )]
-    target_tells: Option<u64>,
-    /// How long a delivery is resent after the target may first have received it [default: half of --target-remembers]
-    #[arg(
-        long,
-        env = "REWARD_LEDGER_TARGET_GIVE_UP",
-        value_name = "SECONDS",
-        requires = "target"
-    )]
-    target_give_up: Option<u64>,
-    /// Maximum tries per delivery [default: unlimited]
-    #[arg(long, env = "REWARD_LEDGER_TARGET_TRIES", requires = "target")]
-    target_tries: Option<u32>,
+    #[command(flatten)]
+    options: TargetArgs,
     /// Share deliveries with other ledger services through these lease-store servers: comma-separated HOST:PORT, or
     /// redis:// or rediss:// URLs
     #[arg(
@@ -116,29 +38,73 @@ pub(super) struct PublishArgs {
         requires = "target"
     )]
     publish_guard: Option<String>,
-    /// File with the password for --publish-guard
+    #[command(flatten)]
+    guard: GuardArgs,
+}
+
+#[derive(Args)]
+#[group(requires = "target")]
+struct TargetArgs {
+    /// File with the bearer token for the target; reloaded when it changes
+    #[arg(long, env = "REWARD_LEDGER_TARGET_TOKEN_FILE", value_name = "FILE")]
+    target_token_file: Option<PathBuf>,
+    /// File with extra headers for the target, as `Name: value` lines; reloaded when it changes
+    #[arg(long, env = "REWARD_LEDGER_TARGET_HEADER_FILE", value_name = "FILE")]
+    target_header_file: Option<PathBuf>,
+    /// Query a delivery's status with GET URL?NAME=KEY instead of GET URL/KEY
+    #[arg(long, env = "REWARD_LEDGER_TARGET_STATUS_QUERY", value_name = "NAME")]
+    target_status_query: Option<String>,
+    /// The target has no status route; a delivery still unknown at the give-up time becomes a dead letter
+    #[arg(long, env = "REWARD_LEDGER_TARGET_NO_STATUS", value_parser = BoolishValueParser::new())]
+    target_no_status: bool,
+    /// CA bundle (PEM) for the target, in addition to the system's; reloaded when it changes
+    #[arg(long, env = "REWARD_LEDGER_TARGET_CA", value_name = "FILE")]
+    target_ca: Option<PathBuf>,
+    /// Request timeout; a crashed service's in-flight deliveries are taken over after six times this
     #[arg(
         long,
-        env = "REWARD_LEDGER_PUBLISH_GUARD_PASSWORD_FILE",
-        value_name = "FILE",
-        requires = "publish_guard"
+        env = "REWARD_LEDGER_TARGET_TIMEOUT",
+        value_name = "SECONDS",
+        default_value_t = 5
     )]
+    target_timeout: u64,
+    /// Deliveries that this service sends at once, up to 1024 [default: as many as keep the target busy, up to 256]
+    #[arg(long, env = "REWARD_LEDGER_TARGET_CONCURRENCY", value_name = "N")]
+    target_concurrency: Option<usize>,
+    /// How long the target retains an idempotency key; too high a value can cause duplicates
+    #[arg(
+        long,
+        env = "REWARD_LEDGER_TARGET_REMEMBERS",
+        value_name = "SECONDS",
+        default_value_t = 86_400
+    )]
+    target_remembers: u64,
+    /// How long the target's status route reports an applied key [default: --target-remembers]
+    #[arg(long, env = "REWARD_LEDGER_TARGET_TELLS", value_name = "SECONDS")]
+    target_tells: Option<u64>,
+    /// How long a delivery is resent after the target may first have received it [default: half of --target-remembers]
+    #[arg(long, env = "REWARD_LEDGER_TARGET_GIVE_UP", value_name = "SECONDS")]
+    target_give_up: Option<u64>,
+    /// Maximum tries per delivery [default: unlimited]
+    #[arg(long, env = "REWARD_LEDGER_TARGET_TRIES")]
+    target_tries: Option<u32>,
+}
+
+#[derive(Args)]
+#[group(requires = "publish_guard")]
+struct GuardArgs {
+    /// File with the password for --publish-guard
+    #[arg(long, env = "REWARD_LEDGER_PUBLISH_GUARD_PASSWORD_FILE", value_name = "FILE")]
     publish_guard_password_file: Option<PathBuf>,
     /// CA bundle (PEM) for --publish-guard; enables TLS
-    #[arg(
-        long,
-        env = "REWARD_LEDGER_PUBLISH_GUARD_CA",
-        value_name = "FILE",
-        requires = "publish_guard"
-    )]
+    #[arg(long, env = "REWARD_LEDGER_PUBLISH_GUARD_CA", value_name = "FILE")]
     publish_guard_ca: Option<PathBuf>,
     /// Name of this ledger in lease-store; the same for all its services, and different for each ledger
     #[arg(
         long,
         env = "REWARD_LEDGER_PUBLISH_GUARD_NAME",
         value_name = "NAME",
-        default_value = "rewards",
-        requires = "publish_guard"
+        default_value = "rewards"
     )]
     publish_guard_name: String,
 }
@@ -203,14 +169,15 @@ impl PublishArgs {
         let Some(url) = &self.target else {
             return Ok(None);
         };
+        let options = &self.options;
         let settings = TargetSettings {
             url: url.clone(),
-            status_query: self.target_status_query.clone(),
-            token: Watched::open(self.target_token_file.as_deref(), watched::token_forms)?,
-            headers: Watched::open(self.target_header_file.as_deref(), watched::headers)?,
-            ca: Watched::open(self.target_ca.as_deref(), watched::ca_bundle)?,
+            status_query: options.target_status_query.clone(),
+            token: Watched::open(options.target_token_file.as_deref(), watched::token_forms)?,
+            headers: Watched::open(options.target_header_file.as_deref(), watched::headers)?,
+            ca: Watched::open(options.target_ca.as_deref(), watched::ca_bundle)?,
         };
-        let (target, policy) = (settings.builder().build()?, self.policy()?);
+        let (target, policy) = (settings.builder().build()?, options.policy()?);
         let reloader = TargetReloader(target.clone(), settings);
         let start = |territory| Publisher::start(ledger.clone(), target, policy, territory);
         #[cfg(feature = "lease-guard")]
@@ -220,7 +187,7 @@ impl PublishArgs {
                 None => Territory::everything(),
                 Some(client) => Territory::Guarded(crate::outbox::LeaseGuard::start(
                     client.clone(),
-                    &self.publish_guard_name,
+                    &self.guard.publish_guard_name,
                 )),
             };
             let publisher = start(territory);
@@ -236,6 +203,24 @@ impl PublishArgs {
         }
     }
 
+    /// A client of the store that guards the partitions. That may be away: then nothing is published until it is back.
+    #[cfg(feature = "lease-guard")]
+    fn guard(&self) -> Result<Option<fence_client::FenceClient>, Failure> {
+        let Some(addresses) = &self.publish_guard else {
+            return Ok(None);
+        };
+        let mut client = fence_client::FenceClient::builder();
+        if let Some(file) = &self.guard.publish_guard_password_file {
+            client = client.password_file(file)?;
+        }
+        if let Some(file) = &self.guard.publish_guard_ca {
+            client = client.tls(fence_client::Roots::File(file.clone()));
+        }
+        Ok(Some(client.connect_lazily(addresses)?))
+    }
+}
+
+impl TargetArgs {
     fn policy(&self) -> Result<PublishPolicy, Failure> {
         let timeout = Duration::from_secs(self.target_timeout);
         let mut policy = PublishPolicy::builder(Duration::from_secs(self.target_remembers))
@@ -264,22 +249,6 @@ impl PublishArgs {
             policy = policy.without_status();
         }
         Ok(policy.build()?)
-    }
-
-    /// A client of the store that guards the partitions. That may be away: then nothing is published until it is back.
-    #[cfg(feature = "lease-guard")]
-    fn guard(&self) -> Result<Option<fence_client::FenceClient>, Failure> {
-        let Some(addresses) = &self.publish_guard else {
-            return Ok(None);
-        };
-        let mut client = fence_client::FenceClient::builder();
-        if let Some(file) = &self.publish_guard_password_file {
-            client = client.password_file(file)?;
-        }
-        if let Some(file) = &self.publish_guard_ca {
-            client = client.tls(fence_client::Roots::File(file.clone()));
-        }
-        Ok(Some(client.connect_lazily(addresses)?))
     }
 }
 

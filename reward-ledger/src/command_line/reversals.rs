@@ -7,17 +7,15 @@ use serde_json::json;
 
 use super::output::{list, say_progress, text};
 use super::support::Filter;
-use super::{BadArguments, Common, Ended, Failure, Intent, each_page, with_ledger};
+use super::{BadArguments, Common, Ended, Failure, Intent, each_page};
 use crate::clock::{Clock as _, SystemClock};
 use crate::event_id::RewardEventId;
 use crate::json;
 use crate::ledger::{ClaimFilter, CountedReversals, Selected};
 use crate::types::{ClaimId, Item, PlayerId, Reason};
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct ReverseArgs {
-    #[command(flatten)]
-    common: Common,
     #[command(flatten)]
     filter: Filter,
     /// Why the claims are reversed; stored and delivered with each reversal
@@ -31,8 +29,8 @@ pub(super) struct ReverseArgs {
     expect: Option<u64>,
 }
 
-pub(super) async fn reverse(args: ReverseArgs) -> Result<Ended, Failure> {
-    let (filter, common) = (args.filter.checked()?, &args.common);
+pub(super) async fn reverse(args: ReverseArgs, common: &Common) -> Result<Ended, Failure> {
+    let filter = args.filter.checked()?;
     if filter.without_open_ends() == ClaimFilter::default() {
         return Err(
             BadArguments("select the claims, as with --player and --event, or --event-prefix").into(),
@@ -48,29 +46,27 @@ pub(super) async fn reverse(args: ReverseArgs) -> Result<Ended, Failure> {
         .transpose()?
         .filter(|_| !args.dry_run);
     let intent = if args.dry_run { Intent::Read } else { Intent::Write };
-    with_ledger(common, intent, async |ledger| {
-        let mut listing = Listing::default();
-        if let Some(expected) = args.expect {
-            match ledger.reverse_exactly(&filter, reason.as_ref(), expected).await? {
-                CountedReversals::Done(claims) => listing.say(common, &claims)?,
-                CountedReversals::Unexpected(matched) => {
-                    say_progress(&format!(
-                        "{matched} claims match, not {expected}; nothing was changed"
-                    ));
-                    return Ok(Ended::Refused);
-                }
+    let ledger = common.open(intent).await?;
+    let mut listing = Listing::default();
+    if let Some(expected) = args.expect {
+        match ledger.reverse_exactly(&filter, reason.as_ref(), expected).await? {
+            CountedReversals::Done(claims) => listing.say(common, &claims)?,
+            CountedReversals::Unexpected(matched) => {
+                say_progress(&format!(
+                    "{matched} claims match, not {expected}; nothing was changed"
+                ));
+                return Ok(Ended::Refused);
             }
-            return Ok(listing.finish());
         }
-        each_page(async |after| {
-            let page = ledger.reverse(&filter, reason.as_ref(), after).await?;
-            listing.say(common, &page.claims)?;
-            Ok(page.next)
-        })
-        .await?;
-        Ok(listing.finish())
+        return Ok(listing.finish());
+    }
+    each_page(async |after| {
+        let page = ledger.reverse(&filter, reason.as_ref(), after).await?;
+        listing.say(common, &page.claims)?;
+        Ok(page.next)
     })
-    .await
+    .await?;
+    Ok(listing.finish())
 }
 
 /// What `reverse` has printed.
@@ -117,10 +113,8 @@ impl Listing {
     }
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct VoidArgs {
-    #[command(flatten)]
-    common: Common,
     /// Player id
     #[arg(allow_negative_numbers = true, value_parser = super::player, required_unless_present = "source_key")]
     player: Option<PlayerId>,
@@ -135,33 +129,31 @@ pub(super) struct VoidArgs {
     reason: String,
 }
 
-pub(super) async fn void(args: VoidArgs) -> Result<Ended, Failure> {
+pub(super) async fn void(args: VoidArgs, common: &Common) -> Result<Ended, Failure> {
     let event = args
         .event
         .map(RewardEventId::parse_allowing_random_look)
         .transpose()?;
-    let (reason, common) = (Reason::new(&args.reason)?, &args.common);
-    with_ledger(common, Intent::Write, async |ledger| {
-        let Some((player, event)) = args.player.zip(event) else {
-            let key = args.source_key.unwrap_or_default();
-            let result = ledger.void_source(&key, reason).await?;
-            let mut words = format!("{}: source key {key}", text(&result, "outcome"));
-            for reversal in list(&result, "reversals") {
-                let [event, player] = ["reward_event_id", "player_id"].map(|field| text(reversal, field));
-                words.push_str(&format!("\nreversed: {event} of player {player}"));
-            }
-            return common.end(Ended::Done, &words, result);
-        };
-        match ledger.void(player, &event, reason).await? {
-            Ok(result) => {
-                let words = format!("{}: {event} of player {player}", text(&result, "outcome"));
-                common.end(Ended::Done, &words, result)
-            }
-            Err(detail) => {
-                let result = json!({ "outcome": "refused", "detail": detail });
-                common.end(Ended::Refused, &format!("refused: {detail}"), result)
-            }
+    let reason = Reason::new(&args.reason)?;
+    let ledger = common.open(Intent::Write).await?;
+    let Some((player, event)) = args.player.zip(event) else {
+        let key = args.source_key.unwrap_or_default();
+        let result = ledger.void_source(&key, reason).await?;
+        let mut words = format!("{}: source key {key}", text(&result, "outcome"));
+        for reversal in list(&result, "reversals") {
+            let [event, player] = ["reward_event_id", "player_id"].map(|field| text(reversal, field));
+            words.push_str(&format!("\nreversed: {event} of player {player}"));
         }
-    })
-    .await
+        return common.end(Ended::Done, &words, result);
+    };
+    match ledger.void(player, &event, reason).await? {
+        Ok(result) => {
+            let words = format!("{}: {event} of player {player}", text(&result, "outcome"));
+            common.end(Ended::Done, &words, result)
+        }
+        Err(detail) => {
+            let result = json!({ "outcome": "refused", "detail": detail });
+            common.end(Ended::Refused, &format!("refused: {detail}"), result)
+        }
+    }
 }

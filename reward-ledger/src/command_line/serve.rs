@@ -24,14 +24,12 @@ const RELOAD_EVERY: Duration = Duration::from_millis(500);
 /// The outbox is pruned as often as its retention period, within these bounds.
 const PRUNE_EVERY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(24 * 60 * 60));
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[expect(
     clippy::struct_excessive_bools,
     reason = "they are switches of a command line, each of its own"
 )]
 pub(super) struct ServeArgs {
-    #[command(flatten)]
-    common: Common,
     /// Address to listen on
     #[arg(
         long,
@@ -80,7 +78,7 @@ pub(super) struct ServeArgs {
     publish: PublishArgs,
 }
 
-pub(super) async fn serve(args: ServeArgs) -> Result<Ended, Failure> {
+pub(super) async fn serve(args: ServeArgs, common: &Common) -> Result<Ended, Failure> {
     let hangup = signal(SignalKind::hangup())?;
     let (access, mut token_files) = open_access(&args)?;
     let tls = open_tls(&args)?;
@@ -95,7 +93,7 @@ pub(super) async fn serve(args: ServeArgs) -> Result<Ended, Failure> {
     let scheme = if tls.is_some() { "https" } else { "http" };
     // First the signals, so that none is missed from the ready line on.
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-    let mut builder = args.common.store.open().await?;
+    let mut builder = common.store.open().await?;
     if args.allow_unfenced {
         builder = builder.allow_unfenced();
     }
@@ -119,7 +117,7 @@ pub(super) async fn serve(args: ServeArgs) -> Result<Ended, Failure> {
         spawn(keep_pruning(ledger.clone(), age));
     }
     let address = service.address();
-    args.common.say(
+    common.say(
         &format!("ready http={scheme}://{address}"),
         json!({ "ready": { "http": format!("{scheme}://{address}") } }),
     )?;

@@ -4,7 +4,7 @@ use clap::Args;
 
 use crate::payout::PayoutOptions;
 
-#[derive(Debug, Default, PartialEq, Args)]
+#[derive(Default, PartialEq, Args)]
 #[command(next_help_heading = "CSV file")]
 pub(super) struct SheetArgs {
     /// Encoding of a file that is neither UTF-8 nor UTF-16, such as cp949

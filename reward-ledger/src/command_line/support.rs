@@ -5,7 +5,7 @@ use lease_core::{FenceToken, LeaseName};
 
 use super::claims::say_record;
 use super::output::{list, text};
-use super::{Common, Ended, Failure, Intent, each_page, with_ledger};
+use super::{Common, Ended, Failure, Intent, each_page};
 use crate::event_id::RewardEventId;
 use crate::json;
 use crate::ledger::ClaimFilter;
@@ -13,7 +13,7 @@ use crate::payout::Payer as _;
 use crate::store::PaymentQuery;
 use crate::types::{Item, PlayerId, UnixMillis};
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct Filter {
     /// Only claims of this player
     #[arg(long, allow_negative_numbers = true, value_parser = super::player)]
@@ -63,81 +63,62 @@ impl Filter {
     }
 }
 
-#[derive(Debug, Args)]
-pub(super) struct FindArgs {
-    #[command(flatten)]
-    common: Common,
-    #[command(flatten)]
-    filter: Filter,
-}
-
-pub(super) async fn find(FindArgs { common, filter }: FindArgs) -> Result<Ended, Failure> {
+pub(super) async fn find(filter: Filter, common: &Common) -> Result<Ended, Failure> {
     let filter = filter.checked()?;
-    with_ledger(&common, Intent::Read, async |ledger| {
-        each_page(async |after| {
-            let page = ledger.search(&filter, after).await?;
-            page.records
-                .iter()
-                .try_for_each(|record| say_record(&common, record))?;
-            Ok(page.next)
-        })
-        .await
+    let ledger = common.open(Intent::Read).await?;
+    each_page(async |after| {
+        let page = ledger.search(&filter, after).await?;
+        for record in &page.records {
+            say_record(common, record)?;
+        }
+        Ok(page.next)
     })
     .await
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct TotalsArgs {
-    #[command(flatten)]
-    common: Common,
     /// Player id
     #[arg(allow_negative_numbers = true, value_parser = super::player)]
     player: PlayerId,
 }
 
-pub(super) async fn totals(args: TotalsArgs) -> Result<Ended, Failure> {
-    with_ledger(&args.common, Intent::Read, async |ledger| {
-        let totals = ledger.totals(args.player).await?;
-        let lines = list(&totals, "totals").map(|total| {
-            let [net, item, granted, reversed] =
-                ["net", "item", "granted", "reversed"].map(|field| text(total, field));
-            format!("{net} {item} ({granted} granted, {reversed} reversed)")
-        });
-        let words = lines.reduce(|all, line| format!("{all}\n{line}"));
-        args.common
-            .end(Ended::Done, words.as_deref().unwrap_or("no claims"), totals)
-    })
-    .await
+pub(super) async fn totals(args: TotalsArgs, common: &Common) -> Result<Ended, Failure> {
+    let ledger = common.open(Intent::Read).await?;
+    let totals = ledger.totals(args.player).await?;
+    let lines = list(&totals, "totals").map(|total| {
+        let [net, item, granted, reversed] =
+            ["net", "item", "granted", "reversed"].map(|field| text(total, field));
+        format!("{net} {item} ({granted} granted, {reversed} reversed)")
+    });
+    let words = lines.reduce(|all, line| format!("{all}\n{line}"));
+    common.end(Ended::Done, words.as_deref().unwrap_or("no claims"), totals)
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(super) struct PaymentsArgs {
-    #[command(flatten)]
-    common: Common,
     /// Only attempts with this status
     #[arg(long, value_parser = ["ready", "unknown", "approved", "failed"])]
     status: Option<String>,
 }
 
-pub(super) async fn payments(args: PaymentsArgs) -> Result<Ended, Failure> {
+pub(super) async fn payments(args: PaymentsArgs, common: &Common) -> Result<Ended, Failure> {
     let query = PaymentQuery::named(args.status.as_deref());
-    with_ledger(&args.common, Intent::Read, async |ledger| {
-        each_page(async |after| {
-            let page = ledger.payments(query, after).await?;
-            for it in &page.attempts {
-                let words = format!(
-                    "{}: {} {} for order {}; {}",
-                    it.attempt,
-                    it.amount,
-                    it.currency,
-                    it.order,
-                    it.status.name()
-                );
-                args.common.say(&words, json::PaymentAttempt::from(it))?;
-            }
-            Ok(page.next)
-        })
-        .await
+    let ledger = common.open(Intent::Read).await?;
+    each_page(async |after| {
+        let page = ledger.payments(query, after).await?;
+        for it in &page.attempts {
+            let words = format!(
+                "{}: {} {} for order {}; {}",
+                it.attempt,
+                it.amount,
+                it.currency,
+                it.order,
+                it.status.name()
+            );
+            common.say(&words, json::PaymentAttempt::from(it))?;
+        }
+        Ok(page.next)
     })
     .await
 }
