@@ -7,6 +7,7 @@
 
 mod bodies;
 mod cases;
+mod collection_properties;
 mod collections;
 mod counting;
 mod crowds;

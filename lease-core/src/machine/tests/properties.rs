@@ -86,7 +86,7 @@ pub(super) fn entry_after(machine: &LeaseMachine, step: &Step) -> (u64, Vec<Oper
     (step.stamp(machine.now().as_millis()), commands)
 }
 
-fn agree(machine: &LeaseMachine, model: &Model) -> Result<(), TestCaseError> {
+pub(super) fn agree(machine: &LeaseMachine, model: &Model) -> Result<(), TestCaseError> {
     prop_assert_eq!(machine.next_due(), model.next_due());
     prop_assert_eq!(machine.stats(), model.stats());
     for key in all_keys() {

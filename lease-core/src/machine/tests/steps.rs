@@ -198,7 +198,7 @@ pub(super) fn any_members() -> impl Strategy<Value = Vec<SharedBytes>> {
     prop::collection::vec(select(vec!["", "m", "n"]).prop_map(SharedBytes::from), 1..3)
 }
 
-fn key_command() -> impl Strategy<Value = KeyCommand> {
+pub(super) fn key_command() -> impl Strategy<Value = KeyCommand> {
     let keys = || prop::collection::vec(any_key(), 0..4);
     let many = select(vec![ManyCondition::Always, ManyCondition::IfNoneHeld]);
     let pairs = prop::collection::vec((any_key(), any_owner()), 0..4);

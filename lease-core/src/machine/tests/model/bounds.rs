@@ -4,16 +4,23 @@ use super::{Lease, Model, Over, Waiting};
 use std::collections::BTreeSet;
 
 use crate::limits::{ISSUED_TOKEN_MAX, SET_BYTES_MAX};
-use crate::machine::{Found, Holder, LeaseKey, LimitKind, Refusal};
+use crate::machine::{Found, Holder, LeaseKey, LimitKind, MachineVersion, Refusal};
 use crate::types::{FenceToken, Metadata, OwnerId, RequestId, Timestamp};
 
 impl Model {
     pub(super) fn holder(&self, key: &LeaseKey) -> Option<Holder> {
         let lease = self.leases.get(key)?;
+        // From version 5, a shared name is reported as held until its last co-holder expires.
+        let co_holders = self.co_holders.iter().filter(|holder| holder.key == *key);
+        let last = co_holders
+            .map(|holder| &holder.lease)
+            .max_by_key(|lease| lease.deadline);
+        let last = last
+            .filter(|last| self.version >= MachineVersion::SCALED_BUDGETS && last.deadline < lease.deadline);
         Some(Holder {
             token: lease.token,
             owner: lease.owner.clone(),
-            remaining_ms: self.remaining_ms(lease),
+            remaining_ms: self.remaining_ms(last.unwrap_or(lease)),
             held_for_ms: self.now.millis_since(lease.since),
             waiters: self.waiters_of(key),
         })
@@ -21,7 +28,11 @@ impl Model {
 
     pub(super) fn found(&self, key: &LeaseKey) -> Found {
         let kind = self.leases.get(key).map(Lease::kind);
-        Found::of(kind.zip(self.holder(key)))
+        let holder = self.holder(key).map(|holder| Holder {
+            remaining_ms: self.remaining_ms(&self.leases[key]),
+            ..holder
+        });
+        Found::of(kind.zip(holder))
     }
 
     pub(super) fn remaining_ms(&self, lease: &Lease) -> Option<u64> {
@@ -133,6 +144,8 @@ impl Lease {
     pub(super) fn bytes(&self) -> usize {
         if self.is_summary() {
             0
+        } else if let Some((collection, _)) = &self.collection {
+            collection.bytes()
         } else {
             bytes_of(&self.owner, self.metadata.as_ref())
         }

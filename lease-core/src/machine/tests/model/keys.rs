@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::Model;
 use super::redis::{judged, looks_at_strings};
+use super::{Model, Statement};
 use crate::limits::{ISSUED_TOKEN_MAX, KEYS_PER_CHANGE_MAX, TRANSACTION_COMMANDS_MAX};
 use crate::machine::{
     Effect, EndReason, KeyCommand, LeaseKey, LimitKind, ManyCondition, Outcome, Refusal, Set, SetCondition,
-    SetExpiry, Sighting, ValueKind, Watched,
+    SetExpiry, ValueKind, Watched,
 };
 use crate::types::{OwnerId, SharedBytes};
 
@@ -25,19 +25,21 @@ impl Model {
         outcome
     }
 
-    pub(super) fn transaction(&mut self, watched: &[Watched], commands: &[KeyCommand]) -> Outcome {
-        let keys: usize = commands.iter().map(KeyCommand::keys).sum();
+    pub(super) fn transaction(&mut self, watched: &[Watched], commands: &[Statement]) -> Outcome {
+        let keys_of = |statement: &Statement| match statement {
+            Statement::Key(command) => keys_of(command),
+            Statement::Call(request) => request.keys(),
+        };
+        let keys = commands.iter().flat_map(keys_of).count();
         if keys + watched.len() > KEYS_PER_CHANGE_MAX || commands.len() > TRANSACTION_COMMANDS_MAX {
             return too_many();
         }
         for watched in watched {
             self.touch(&watched.key);
         }
-        let changed = watched.iter().any(|watched| {
-            let lease = self.leases.get(&watched.key);
-            lease.map(|lease| (lease.token, lease.deadline))
-                != watched.seen.map(|Sighting { token, deadline }| (token, deadline))
-        });
+        let changed = watched
+            .iter()
+            .any(|watched| self.sighting(&watched.key) != watched.seen);
         if changed {
             return Outcome::WatchFailed;
         }
@@ -45,7 +47,11 @@ impl Model {
             self.touch(&key);
         }
         self.later = Some(Vec::new());
-        let outcomes = commands.iter().map(|command| self.key(command)).collect();
+        let outcomes = commands.iter().map(|statement| match statement {
+            Statement::Key(command) => self.key(command),
+            Statement::Call(request) => self.call(request),
+        });
+        let outcomes = outcomes.collect();
         self.serve_later();
         Outcome::Transaction(outcomes)
     }
@@ -114,6 +120,13 @@ impl Model {
 
     fn add_members(&mut self, key: &LeaseKey, more: &[SharedBytes]) -> Outcome {
         self.touch(key);
+        if self
+            .leases
+            .get(key)
+            .is_some_and(|lease| lease.collection.is_some())
+        {
+            return self.add_to_collection(key, more);
+        }
         let before = match self.leases.get(key).map(|lease| lease.members.clone()) {
             None => BTreeSet::new(),
             Some(None) => return Outcome::WrongType,

@@ -145,6 +145,7 @@ impl Model {
         Lease {
             owner: acquire.owner.clone(),
             members: None,
+            collection: None,
             token,
             since: self.now,
             deadline: self.now.after(acquire.ttl),
@@ -157,12 +158,15 @@ impl Model {
     }
 
     pub(super) fn grant(&mut self, key: &LeaseKey, lease: Lease) {
-        self.effects.push(Effect::Granted {
-            key: key.clone(),
-            owner: lease.owner.clone(),
-            token: lease.token,
-            at: self.now,
-        });
+        for (owner, token) in lease.event_holders() {
+            let (key, at) = (key.clone(), self.now);
+            self.effects.push(Effect::Granted {
+                key,
+                owner,
+                token,
+                at,
+            });
+        }
         self.leases.insert(key.clone(), lease);
     }
 
@@ -171,7 +175,8 @@ impl Model {
         self.touch(key);
         let Some(index) = self.co_holder(key, token) else {
             let lease = self.leases.get_mut(key);
-            return lease.filter(|lease| lease.token == token && !lease.is_summary());
+            return lease
+                .filter(|lease| lease.token == token && !lease.is_summary() && lease.collection.is_none());
         };
         if self.co_holders[index].lease.deadline <= self.now {
             self.end_grant(key, token, EndReason::Expired);
@@ -250,7 +255,7 @@ impl Model {
 
     fn note_end(&mut self, key: &LeaseKey, lease: Lease, reason: EndReason) {
         let (token, at) = (lease.token, self.now);
-        if let Some(id) = lease.request {
+        if let Some(id) = lease.request.clone() {
             self.over.push(Over {
                 key: key.clone(),
                 owner: lease.owner.clone(),
@@ -262,14 +267,16 @@ impl Model {
         }
         self.endings.push_back((key.clone(), token, reason.clone(), at));
         self.bound_endings();
-        let (key, owner) = (key.clone(), lease.owner);
-        self.effects.push(Effect::Ended {
-            key,
-            owner,
-            token,
-            at,
-            reason,
-        });
+        for (owner, token) in lease.event_holders() {
+            let (key, reason) = (key.clone(), reason.clone());
+            self.effects.push(Effect::Ended {
+                key,
+                owner,
+                token,
+                at,
+                reason,
+            });
+        }
     }
 
     pub(super) fn end_and_serve(&mut self, key: &LeaseKey, reason: EndReason) -> Outcome {

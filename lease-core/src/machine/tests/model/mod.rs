@@ -2,6 +2,8 @@
 //! no slot, no link. The machine must agree with it in everything that shows.
 
 mod bounds;
+mod calls;
+mod collections;
 mod keys;
 mod leases;
 mod locks;
@@ -10,17 +12,38 @@ mod redis;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+pub(in crate::machine::tests) use self::calls::Request;
+use self::collections::Collection;
 use crate::limits::{ISSUED_TOKEN_MAX, RENEW_MANY_MAX, SWEEP_RECORDS_MAX};
 use crate::machine::{
-    Acquire, Applied, Command, Effect, EndReason, LeaseInfo, LeaseKey, Limits, MachineVersion, Operation,
-    Outcome, Refusal, ReleaseCause, Stats, ValueKind,
+    Acquire, Applied, Command, Effect, EndReason, KeyCommand, LeaseInfo, LeaseKey, Limits, MachineVersion,
+    Operation, Outcome, Refusal, ReleaseCause, Stats, ValueKind, Watched,
 };
 use crate::types::{
     Attachment, FenceToken, Metadata, OwnerId, RequestId, SharedBytes, Sharing, Timestamp, Ttl,
 };
 
+/// An operation, with any commands on counters and collections still as a client sends them.
+#[derive(Debug, Clone)]
+pub(in crate::machine::tests) enum Input {
+    Operation(Operation),
+    Call(Request),
+    Transaction {
+        watched: Vec<Watched>,
+        statements: Vec<Statement>,
+    },
+}
+
+/// One command of a transaction.
+#[derive(Debug, Clone)]
+pub(in crate::machine::tests) enum Statement {
+    Key(KeyCommand),
+    Call(Request),
+}
+
 #[derive(Debug)]
 pub(in crate::machine::tests) struct Model {
+    version: MachineVersion,
     now: Timestamp,
     limits: Limits,
     /// The last token or the floor; `None` before a floor.
@@ -62,8 +85,11 @@ struct Asked {
 #[derive(Debug)]
 struct Lease {
     owner: OwnerId,
-    /// If it is a set. Empty for a name with co-holders, which Redis commands also treat as no string.
+    /// If it is a set in the form of versions 1 and 2. Empty for a name with co-holders, which Redis commands also
+    /// treat as no string.
     members: Option<BTreeSet<SharedBytes>>,
+    /// A collection, and the token that its last change drew.
+    collection: Option<(Collection, FenceToken)>,
     token: FenceToken,
     since: Timestamp,
     deadline: Timestamp,
@@ -77,9 +103,9 @@ struct Lease {
 
 impl Lease {
     const fn kind(&self) -> ValueKind {
-        match self.members {
-            None => ValueKind::String,
-            Some(_) => ValueKind::Set,
+        match (&self.members, &self.collection) {
+            (None, None) => ValueKind::String,
+            _ => ValueKind::Set,
         }
     }
 }
@@ -111,6 +137,7 @@ struct Over {
 impl Model {
     pub(in crate::machine::tests) fn new() -> Self {
         Self {
+            version: MachineVersion::FIRST,
             now: Timestamp::ZERO,
             limits: Limits::default(),
             last_token: None,
@@ -128,15 +155,21 @@ impl Model {
     }
 
     pub(in crate::machine::tests) fn apply(&mut self, at: Timestamp, operations: &[Operation]) -> Applied {
+        let inputs = Vec::from_iter(operations.iter().cloned().map(Input::Operation));
+        self.apply_inputs(at, &inputs)
+    }
+
+    pub(in crate::machine::tests) fn apply_inputs(&mut self, at: Timestamp, inputs: &[Input]) -> Applied {
         self.now = self.now.max(at.min(Timestamp::LAST));
         self.forget_the_old();
         let mut outcomes = Vec::new();
-        for operation in operations {
-            outcomes.push(match operation {
-                Operation::Command(command) => self.one(command),
-                Operation::Lock(lock) => self.acquire(&Asked::of_lock(lock)),
-                // Collections have cases of their own, in `tests/collections.rs`.
-                Operation::Call(_) | Operation::Transaction { .. } => unreachable!(),
+        for input in inputs {
+            outcomes.push(match input {
+                Input::Operation(Operation::Command(command)) => self.one(command),
+                Input::Operation(Operation::Lock(lock)) => self.acquire(&Asked::of_lock(lock)),
+                Input::Operation(_) => unreachable!("calls are given as requests"),
+                Input::Call(request) => self.call(request),
+                Input::Transaction { watched, statements } => self.transaction(watched, statements),
             });
             self.serve_unserved();
         }
@@ -242,7 +275,10 @@ impl Model {
             | Command::SetLimits(_)
             | Command::HoldOff { .. } => self.set_up(command),
             Command::Key(command) => self.alone(command),
-            Command::Transaction { watched, commands } => self.transaction(watched, commands),
+            Command::Transaction { watched, commands } => {
+                let statements = Vec::from_iter(commands.iter().cloned().map(Statement::Key));
+                self.transaction(watched, &statements)
+            }
             // Numbers have a model of their own, in `forwarding`.
             Command::Withdraw { .. } => Outcome::NotFound,
             // Scripts are compared with transactions, in `tests/scripts.rs`.
@@ -259,11 +295,14 @@ impl Model {
                 self.last_token = Some(self.last_token().max((*floor).min(ISSUED_TOKEN_MAX)));
                 Outcome::Done
             }
-            Command::Activate { version } if *version < MachineVersion::FIRST => {
-                let active = MachineVersion::FIRST;
+            Command::Activate { version } if *version < self.version => {
+                let active = self.version;
                 Outcome::Refused(Refusal::VersionBelowActive { active })
             }
-            Command::Activate { .. } => Outcome::Done,
+            Command::Activate { version } => {
+                self.version = *version;
+                Outcome::Done
+            }
             Command::SetLimits(limits) => {
                 self.limits = *limits;
                 Outcome::Done
@@ -279,6 +318,7 @@ impl Model {
     }
 
     fn touch(&mut self, key: &LeaseKey) {
+        self.keep_fence_counter(key);
         if let Some(lease) = self.leases.get(key).filter(|lease| lease.deadline <= self.now) {
             let reason = if lease.shortened_by_others || self.is_shared(key) {
                 EndReason::Overridden

@@ -86,6 +86,7 @@ impl Model {
         let lease = Lease {
             owner: set.value.clone(),
             members: None,
+            collection: None,
             token,
             since: now,
             deadline,
