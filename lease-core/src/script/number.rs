@@ -1,71 +1,46 @@
-//! Lua's numbers: IEEE doubles, with the arithmetic that every machine does alike, and their texts.
+//! Conversions between Lua's numbers, which are IEEE 754 doubles, and strings and integers.
 //!
-//! Addition, subtraction, multiplication, division and rounding to a whole number are exact in their definition, so
-//! replicas agree. Powers and other functions of a mathematics library are not, and are not here. No number is ever
-//! stored: only texts that are made of them, and no text shows the sign of what is no number.
+//! IEEE 754 defines the basic operations and rounding exactly, so replicas agree on them. It does not define powers and
+//! other library functions, so scripts do not have those. The sign of a NaN depends on the host, and is never printed.
 
 #![expect(
     clippy::float_arithmetic,
-    reason = "the operations of IEEE 754 that are defined to the last bit"
+    reason = "IEEE 754 defines these operations exactly"
 )]
 
 use crate::machine::Score;
 
-/// Digits of a number's text, as Lua's `%.14g`.
-const SHOWN_DIGITS: usize = 14;
-/// Digits of a number that is an argument of a command, as Redis's `%.17g`.
+/// The precision of `tostring`: Lua's `%.14g`.
+const STRING_DIGITS: usize = 14;
+/// The precision of a command's argument: Redis's `%.17g`.
 const ARGUMENT_DIGITS: usize = 17;
 
-/// What two numbers are joined by.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Arithmetic {
-    Add,
-    Subtract,
-    Multiply,
-    Divide,
-    Modulo,
-}
-
-pub(super) fn calculate(how: Arithmetic, left: f64, right: f64) -> f64 {
-    match how {
-        Arithmetic::Add => left + right,
-        Arithmetic::Subtract => left - right,
-        Arithmetic::Multiply => left * right,
-        Arithmetic::Divide => left / right,
-        Arithmetic::Modulo => left - (left / right).floor() * right,
-    }
-}
-
-pub(super) fn negate(number: f64) -> f64 {
-    -number
-}
-
-/// The number that a text spells, as Lua's `tonumber`: blanks around it, decimal with an exponent, or hexadecimal.
+/// Parses a decimal or hexadecimal number with optional surrounding whitespace, as Lua's `tonumber` does.
 ///
-/// A C library reads more than Lua's manual promises (`inf`, `nan`, hexadecimal fractions): those are no numbers here.
-pub(super) fn read(text: &[u8]) -> Option<f64> {
-    let (is_negative, digits) = split_sign(trimmed(text));
+/// It rejects `inf`, `nan` and hexadecimal fractions, which C libraries accept but Lua's manual does not promise.
+pub(super) fn parse(text: &[u8]) -> Option<f64> {
+    let (is_negative, digits) = split_sign(trim(text, is_space));
     let number = match digits {
-        [b'0', b'x' | b'X', digits @ ..] => read_hexadecimal(digits)?,
-        [b'0'..=b'9' | b'.', ..] => read_decimal(digits)?,
+        [b'0', b'x' | b'X', digits @ ..] => parse_hexadecimal(digits)?,
+        [b'0'..=b'9' | b'.', ..] => parse_decimal(digits)?,
         _ => return None,
     };
     Some(if is_negative { -number } else { number })
 }
 
-/// A base in which [`read_in_base`] reads.
+/// Validates a base for [`parse_in_base`].
 pub(super) fn base(number: i64) -> Option<u32> {
     u32::try_from(number).ok().filter(|base| (2..=36).contains(base))
 }
 
-/// The whole number that a text spells in a base of 2 to 36: blanks around it, and `0x` in front in base 16. A number
-/// below zero counts back from 2^64, and one that is too large is 2^64.
+/// Parses an integer in a base from 2 to 36, with optional surrounding whitespace and, in base 16, an optional `0x`. A
+/// negative number wraps around 2^64, and one that is too large saturates.
 ///
 /// Source: Lua 5.1's `tonumber` with a base, which is C's `strtoul` of 64 bits.
-pub(super) fn read_in_base(text: &[u8], base: u32) -> Option<f64> {
-    // To C a text ends at its first zero byte.
+pub(super) fn parse_in_base(text: &[u8], base: u32) -> Option<f64> {
+    // A C string ends at its first zero byte.
     let text = text.split(|byte| *byte == 0).next().unwrap_or_default();
-    let (is_negative, digits) = split_sign(trimmed(text));
+    let (is_negative, digits) = split_sign(trim(text, is_space));
     let digits = match digits {
         [b'0', b'x' | b'X', digits @ ..] if base == 16 => digits,
         digits => digits,
@@ -76,10 +51,7 @@ pub(super) fn read_in_base(text: &[u8], base: u32) -> Option<f64> {
     let mut number = Some(0_u64);
     for digit in digits {
         let digit = char::from(*digit).to_digit(base)?;
-        number = number.and_then(|number| {
-            let moved = number.checked_mul(u64::from(base))?;
-            moved.checked_add(u64::from(digit))
-        });
+        number = number.and_then(|number| number.checked_mul(base.into())?.checked_add(digit.into()));
     }
     Some(from_unsigned(match number {
         None => u64::MAX,
@@ -96,7 +68,7 @@ fn split_sign(text: &[u8]) -> (bool, &[u8]) {
     }
 }
 
-fn read_decimal(digits: &[u8]) -> Option<f64> {
+fn parse_decimal(digits: &[u8]) -> Option<f64> {
     let is_part = |byte: &u8| matches!(byte, b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-');
     if !digits.iter().all(is_part) {
         return None;
@@ -104,7 +76,7 @@ fn read_decimal(digits: &[u8]) -> Option<f64> {
     std::str::from_utf8(digits).ok()?.parse().ok()
 }
 
-fn read_hexadecimal(digits: &[u8]) -> Option<f64> {
+fn parse_hexadecimal(digits: &[u8]) -> Option<f64> {
     if digits.is_empty() {
         return None;
     }
@@ -114,33 +86,36 @@ fn read_hexadecimal(digits: &[u8]) -> Option<f64> {
     })
 }
 
-fn trimmed(text: &[u8]) -> &[u8] {
-    let is_blank = |byte: &u8| byte.is_ascii_whitespace() || *byte == 0x0B;
-    let Some(start) = text.iter().position(|byte| !is_blank(byte)) else {
-        return &[];
-    };
-    let end = text
-        .iter()
-        .rposition(|byte| !is_blank(byte))
-        .map_or(0, |last| last.saturating_add(1));
-    text.get(start..end).unwrap_or_default()
+/// C's `isspace`, which includes the vertical tab.
+pub(super) const fn is_space(byte: u8) -> bool {
+    byte.is_ascii_whitespace() || byte == 0x0B
 }
 
-/// A number as Lua shows it.
-pub(super) fn shown(number: f64) -> String {
-    general(number, SHOWN_DIGITS)
+/// Removes the matching bytes from both ends.
+pub(super) fn trim(text: &[u8], matches: fn(u8) -> bool) -> &[u8] {
+    let start = text.iter().position(|byte| !matches(*byte));
+    let end = text.iter().rposition(|byte| !matches(*byte));
+    start
+        .zip(end)
+        .and_then(|(start, end)| text.get(start..=end))
+        .unwrap_or_default()
 }
 
-/// A number as Redis 8 hands it to a command, with the fewest digits that identify it.
+/// Formats a number as Lua's `tostring` does.
+pub(super) fn to_string(number: f64) -> String {
+    general(number, STRING_DIGITS)
+}
+
+/// Formats a command's argument as Redis 8 does, with the fewest digits that identify it.
 pub(super) fn shortest(number: f64) -> String {
     // Most numbers are small integers, which need no search for digits.
     if number.fract() == 0.0 && number.abs() < 1e14 {
         return integer(number).to_string();
     }
-    Score::try_from(number).map_or_else(|_| shown(number), |score| score.to_string())
+    Score::try_from(number).map_or_else(|_| to_string(number), |score| score.to_string())
 }
 
-/// A number as Redis 7.0 hands it to a command.
+/// Formats a command's argument as Redis 7.0 does.
 pub(super) fn argument(number: f64) -> String {
     general(number, ARGUMENT_DIGITS)
 }
@@ -148,14 +123,14 @@ pub(super) fn argument(number: f64) -> String {
 /// C's `%.{digits}g`.
 pub(super) fn general(number: f64, digits: usize) -> String {
     if number.is_nan() {
-        // Which sign a machine gives to 0/0 must not show: this is the one that Redis shows on most.
+        // The sign of 0/0 depends on the host. Redis prints this one on most.
         return "-nan".to_owned();
     }
     if number.is_infinite() {
         return (if number > 0.0 { "inf" } else { "-inf" }).to_owned();
     }
     // The usual case, which exact formatting would make slow. Zero is left out because of its sign.
-    if digits >= SHOWN_DIGITS && number.fract() == 0.0 && (1.0..1e14).contains(&number.abs()) {
+    if digits >= STRING_DIGITS && number.fract() == 0.0 && (1.0..1e14).contains(&number.abs()) {
         return integer(number).to_string();
     }
     let last = digits.saturating_sub(1);
@@ -180,20 +155,19 @@ fn without_trailing_zeros(text: &str) -> &str {
     }
 }
 
-/// A number as a reply: cut off towards zero. What no 64-bit integer holds is the least one, as Redis shows it on the
-/// machines that it mostly runs on.
+/// Truncates towards zero. A number that is out of range becomes `i64::MIN`, as it does for Redis on most hosts.
 #[expect(clippy::cast_possible_truncation, reason = "the range is checked")]
 pub(super) fn integer(number: f64) -> i64 {
     // 2^63, the first number that is too large.
-    const BEYOND: f64 = 9_223_372_036_854_775_808.0;
-    if (-BEYOND..BEYOND).contains(&number) {
+    const LIMIT: f64 = 9_223_372_036_854_775_808.0;
+    if (-LIMIT..LIMIT).contains(&number) {
         number as i64
     } else {
         i64::MIN
     }
 }
 
-/// A reply's integer as a number.
+/// Converts an integer to the nearest number.
 #[expect(
     clippy::cast_precision_loss,
     reason = "Lua has no other numbers: Redis loses the same digits"
@@ -207,18 +181,18 @@ const fn from_unsigned(number: u64) -> f64 {
     number as f64
 }
 
-/// A count as a number: exact, since all counts here are small.
+/// Converts a length or an index, which is small enough to be exact.
 pub(super) fn from_count(count: usize) -> f64 {
     from_integer(i64::try_from(count).unwrap_or(i64::MAX))
 }
 
-/// The place of an array that a number names: 1 is the first.
+/// Converts a number to an array index, which starts at 1.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
     reason = "the range and the fraction are checked"
 )]
-pub(super) fn place(number: f64) -> Option<usize> {
+pub(super) fn index(number: f64) -> Option<usize> {
     (number >= 1.0 && number < f64::from(u32::MAX) && number.fract() == 0.0).then_some(number as usize)
 }
 
@@ -252,7 +226,7 @@ mod tests {
             (f64::NAN, "-nan", "-nan"),
             (-f64::NAN, "-nan", "-nan"),
         ] {
-            assert_eq!(shown(number), lua, "{number:e}");
+            assert_eq!(to_string(number), lua, "{number:e}");
             assert_eq!(argument(number), argument_text, "{number:e}");
         }
     }
@@ -280,7 +254,7 @@ mod tests {
             ("--5", None),
             ("1-2", None),
         ] {
-            assert_eq!(read(text.as_bytes()), number, "{text:?}");
+            assert_eq!(parse(text.as_bytes()), number, "{text:?}");
         }
     }
 
@@ -306,7 +280,7 @@ mod tests {
             ("ffffffffffffffffff", 16, Some(18_446_744_073_709_551_616.0)),
             ("-ffffffffffffffffff", 16, Some(18_446_744_073_709_551_616.0)),
         ] {
-            assert_eq!(read_in_base(text.as_bytes(), base), number, "{text:?} in {base}");
+            assert_eq!(parse_in_base(text.as_bytes(), base), number, "{text:?} in {base}");
         }
         assert_eq!(
             [1, 2, 36, 37, -16].map(base),

@@ -1,27 +1,26 @@
-//! A script in its checked form: what the log and the snapshots hold, and what is run.
+//! The syntax tree of a compiled script, which the log and snapshots store and the interpreter runs.
 //!
-//! Names are gone: a local variable is a slot of its function's frame, and functions are numbered. A function is no
-//! value here, so it is called only while the block that declares it still stands, and the variables around it are found
-//! by going up from frame to frame.
+//! Names are resolved: a local variable is a slot in its function's stack frame, and functions are numbered. Functions are
+//! not values, so one can be called only while the block that declares it is active. It therefore needs no closure, and
+//! reaches its upvalues through the frames of the enclosing functions.
 
-use crate::script::number::Arithmetic;
 use crate::script::verb::Verb;
 use crate::types::SharedBytes;
 
 /// A compiled and validated script that the state machine can run.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Program {
-    /// The script itself at 0, then its local functions.
+    /// The main chunk, followed by the local functions.
     pub(super) functions: Vec<Function>,
 }
 
-/// No number in it is NaN: no text spells one, and a reader of bytes refuses it.
+/// A program contains no NaN: Lua has no literal for it, and the decoder rejects it.
 impl Eq for Program {}
 
-/// The script itself, or one of its functions.
-#[derive(Debug, Clone, PartialEq)]
+/// The main chunk or a local function.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Function {
-    /// The first slots are its parameters.
+    /// The number of parameters, which occupy the first slots.
     pub(super) parameters: u8,
     pub(super) slots: u8,
     pub(super) body: Block,
@@ -32,50 +31,29 @@ pub(super) type Block = Vec<Statement>;
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Statement {
     pub(super) line: u32,
-    pub(super) act: Act,
+    pub(super) kind: StatementKind,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Act {
-    /// `local a, b = ..`: new variables in `count` slots from `first` on.
-    Declare {
+pub(super) enum StatementKind {
+    /// `local a, b = ..`, which initializes `count` slots from `first`.
+    Local {
         first: u8,
         count: u8,
         values: Vec<Expression>,
     },
-    Assign {
-        places: Vec<Place>,
-        values: Vec<Expression>,
-    },
-    Call(Call),
+    Assign(Vec<Lvalue>, Vec<Expression>),
+    Call(FunctionCall),
     Do(Block),
-    If {
-        branches: Vec<Branch>,
-        otherwise: Block,
-    },
+    /// The `if` and `elseif` branches, and the `else` block.
+    If(Vec<Branch>, Block),
     While(Branch),
-    /// The condition stands behind the block, and sees its variables.
+    /// The condition is evaluated after the block, and can use its variables.
     Repeat(Branch),
-    /// `for i = from, to, step do`
-    Count {
-        slot: u8,
-        from: Expression,
-        to: Expression,
-        step: Expression,
-        block: Block,
-    },
-    /// `for i, v in ipairs(list) do`: the number in `slot`, the value in the slot behind it.
-    Each {
-        slot: u8,
-        list: Expression,
-        block: Block,
-    },
-    /// `for k, v in pairs(table) do`, with slots as for `Each`.
-    Pairs {
-        slot: u8,
-        table: Expression,
-        block: Block,
-    },
+    /// `for slot = start, limit, step do`
+    NumericFor(u8, [Expression; 3], Block),
+    /// `for slot, slot + 1 in iterator(table) do`
+    GenericFor(u8, TableIterator, Expression, Block),
     Return(Vec<Expression>),
     Break,
 }
@@ -87,14 +65,30 @@ pub(super) struct Branch {
     pub(super) block: Block,
 }
 
-/// What is assigned to.
-#[derive(Debug, Clone, PartialEq)]
-pub(super) enum Place {
-    Variable(Variable),
-    Field { table: Expression, key: Expression },
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TableIterator {
+    Ipairs,
+    Pairs,
 }
 
-/// A variable: so many frames up, in this slot.
+impl TableIterator {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Ipairs => "ipairs",
+            Self::Pairs => "pairs",
+        }
+    }
+}
+
+/// The target of an assignment.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Lvalue {
+    Variable(Variable),
+    /// A table and a key.
+    Index(Box<[Expression; 2]>),
+}
+
+/// A slot of the function that is `up` levels outside the current one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Variable {
     pub(super) up: u8,
@@ -107,45 +101,54 @@ pub(super) enum Expression {
     False,
     True,
     Number(f64),
-    Text(SharedBytes),
+    String(SharedBytes),
     Keys,
-    Arguments,
+    Argv,
     Variable(Variable),
-    Field(Box<[Self; 2]>),
-    Table(Vec<Entry>),
-    Not(Box<Self>),
-    Negate(Box<Self>),
-    Length(Box<Self>),
-    And(Box<[Self; 2]>),
-    Or(Box<[Self; 2]>),
-    Join(Operator, Box<[Self; 2]>),
-    Call(Box<Call>),
-    /// A call in parentheses: its first value alone.
-    First(Box<Self>),
+    /// A table and a key.
+    Index(Box<[Self; 2]>),
+    Table(Vec<TableField>),
+    Unary(UnaryOperator, Box<Self>),
+    Binary(BinaryOperator, Box<[Self; 2]>),
+    Call(Box<FunctionCall>),
+    /// A call in parentheses, which yields only its first result.
+    Parenthesized(Box<Self>),
 }
 
-/// What joins two values, and has both of them at hand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Operator {
-    Arithmetic(Arithmetic),
+pub(super) enum UnaryOperator {
+    Not,
+    Negate,
+    Length,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum BinaryOperator {
+    Add,
+    Subtract,
+    Multiply,
+    Divide,
+    Modulo,
     Concatenate,
     Equal,
-    Unequal,
+    NotEqual,
     Less,
     LessOrEqual,
     Greater,
     GreaterOrEqual,
+    And,
+    Or,
 }
 
-/// One entry of a table as it is written.
+/// A field of a table constructor. Fields without a key get consecutive indexes.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Entry {
-    Item(Expression),
-    Named { key: Expression, value: Expression },
+pub(super) struct TableField {
+    pub(super) key: Option<Expression>,
+    pub(super) value: Expression,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Call {
+pub(super) struct FunctionCall {
     pub(super) line: u32,
     pub(super) callee: Callee,
     pub(super) arguments: Vec<Expression>,
@@ -153,28 +156,30 @@ pub(super) struct Call {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Callee {
-    /// A function of the script, declared so many frames up.
+    /// A local function that was declared `up` levels outside the current one.
     Function {
         up: u8,
         number: u8,
     },
     Library(Library),
-    /// `redis.call` of this command.
-    Command(Verb),
-    /// `redis.pcall` of this command.
-    ProtectedCommand(Verb),
-    /// `redis.call` of the command that the first argument names: one that is computed, or is no [`Verb`].
-    Named,
-    /// The same for `redis.pcall`.
-    ProtectedNamed,
+    /// A Redis command. Without a verb, the first argument is its name.
+    Command(CallMode, Option<Verb>),
 }
 
-/// The functions that scripts are given. Numbers stand in the log: they are never reused or moved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum CallMode {
+    /// `redis.call`, which raises an error reply.
+    Unprotected,
+    /// `redis.pcall`, which returns it.
+    Protected,
+}
+
+/// A library function. The numbers are stored in the log, so they never change and are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Library {
     ToNumber = 1,
-    ToText = 2,
+    ToString = 2,
     Type = 3,
     Error = 4,
     Unpack = 5,
@@ -183,23 +188,23 @@ pub(super) enum Library {
     TableInsert = 8,
     TableRemove = 9,
     TableConcat = 10,
-    TextSub = 11,
-    TextLength = 12,
-    TextLower = 13,
-    TextUpper = 14,
+    StringSub = 11,
+    StringLength = 12,
+    StringLower = 13,
+    StringUpper = 14,
     MathFloor = 15,
     MathCeil = 16,
     MathAbs = 17,
     MathMin = 18,
     MathMax = 19,
     ReplicateCommands = 20,
-    TextFormat = 21,
+    StringFormat = 21,
 }
 
 impl Library {
     pub(super) const ALL: [(Self, &'static str); 21] = [
         (Self::ToNumber, "tonumber"),
-        (Self::ToText, "tostring"),
+        (Self::ToString, "tostring"),
         (Self::Type, "type"),
         (Self::Error, "error"),
         (Self::Unpack, "unpack"),
@@ -208,20 +213,20 @@ impl Library {
         (Self::TableInsert, "table.insert"),
         (Self::TableRemove, "table.remove"),
         (Self::TableConcat, "table.concat"),
-        (Self::TextSub, "string.sub"),
-        (Self::TextLength, "string.len"),
-        (Self::TextLower, "string.lower"),
-        (Self::TextUpper, "string.upper"),
+        (Self::StringSub, "string.sub"),
+        (Self::StringLength, "string.len"),
+        (Self::StringLower, "string.lower"),
+        (Self::StringUpper, "string.upper"),
         (Self::MathFloor, "math.floor"),
         (Self::MathCeil, "math.ceil"),
         (Self::MathAbs, "math.abs"),
         (Self::MathMin, "math.min"),
         (Self::MathMax, "math.max"),
         (Self::ReplicateCommands, "redis.replicate_commands"),
-        (Self::TextFormat, "string.format"),
+        (Self::StringFormat, "string.format"),
     ];
 
-    /// The function of that name.
+    /// Looks up a function by its qualified name.
     pub(super) fn named(name: &str) -> Option<Self> {
         Self::ALL
             .iter()
@@ -229,7 +234,7 @@ impl Library {
             .map(|(library, _)| *library)
     }
 
-    /// The function with that number in the log.
+    /// Looks up a function by its number in the log.
     pub(super) fn numbered(number: u8) -> Option<Self> {
         Self::ALL
             .iter()
@@ -237,7 +242,7 @@ impl Library {
             .map(|(library, _)| *library)
     }
 
-    /// The name without the library that it stands in, as errors say it.
+    /// Returns the unqualified name, which error messages use.
     pub(super) fn short_name(self) -> &'static str {
         let found = Self::ALL.iter().find(|(library, _)| *library == self);
         let name = found.map_or("?", |(_, name)| *name);

@@ -1,8 +1,8 @@
-//! The bytes of a program: what the log and the snapshots hold of a script.
+//! The encoding of a program in the log and in snapshots.
 //!
-//! A format byte, then the functions, each node its tag before its parts. Tags are never reused or moved. Reading is
-//! bounded in depth and size, and refuses what the parser could not have made: a variable outside of its frame, a
-//! function that is not there, a `break` without a loop.
+//! A format byte is followed by the functions, and each node is a tag followed by its children. Tags never change and are
+//! never reused. The decoder limits depth and size, and rejects what the parser could not have produced, such as a variable
+//! outside its frame, an undefined function or a `break` outside a loop.
 
 mod read;
 mod write;
@@ -10,7 +10,7 @@ mod write;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use thiserror::Error;
 
-use super::program::Program;
+use super::program::{BinaryOperator, Program};
 use crate::machine::MachineVersion;
 use crate::types::SharedBytes;
 
@@ -66,27 +66,27 @@ impl<'de> Deserialize<'de> for Program {
 }
 
 /// Tags of statements.
-mod act {
-    pub(super) const DECLARE: u8 = 1;
+mod statement {
+    pub(super) const LOCAL: u8 = 1;
     pub(super) const ASSIGN: u8 = 2;
     pub(super) const CALL: u8 = 3;
     pub(super) const DO: u8 = 4;
     pub(super) const IF: u8 = 5;
     pub(super) const WHILE: u8 = 6;
     pub(super) const REPEAT: u8 = 7;
-    pub(super) const COUNT: u8 = 8;
-    pub(super) const EACH: u8 = 9;
+    pub(super) const NUMERIC_FOR: u8 = 8;
+    pub(super) const IPAIRS: u8 = 9;
     pub(super) const RETURN: u8 = 10;
     pub(super) const BREAK: u8 = 11;
     pub(super) const PAIRS: u8 = 12;
 }
 
-/// Tags of what is assigned to, of a table's entries, and of what is called.
+/// Tags of lvalues, table fields and callees.
 mod part {
     pub(super) const VARIABLE: u8 = 1;
-    pub(super) const FIELD: u8 = 2;
-    pub(super) const ITEM: u8 = 3;
-    pub(super) const NAMED: u8 = 4;
+    pub(super) const INDEX: u8 = 2;
+    pub(super) const POSITIONAL_FIELD: u8 = 3;
+    pub(super) const KEYED_FIELD: u8 = 4;
     pub(super) const FUNCTION: u8 = 5;
     pub(super) const LIBRARY: u8 = 6;
     pub(super) const COMMAND: u8 = 7;
@@ -96,44 +96,39 @@ mod part {
 }
 
 /// Tags of expressions.
-mod value {
+mod expression {
     pub(super) const NIL: u8 = 1;
     pub(super) const FALSE: u8 = 2;
     pub(super) const TRUE: u8 = 3;
     pub(super) const NUMBER: u8 = 4;
-    pub(super) const TEXT: u8 = 5;
+    pub(super) const STRING: u8 = 5;
     pub(super) const KEYS: u8 = 6;
-    pub(super) const ARGUMENTS: u8 = 7;
+    pub(super) const ARGV: u8 = 7;
     pub(super) const VARIABLE: u8 = 8;
-    pub(super) const FIELD: u8 = 9;
+    pub(super) const INDEX: u8 = 9;
     pub(super) const TABLE: u8 = 10;
     pub(super) const NOT: u8 = 11;
     pub(super) const NEGATE: u8 = 12;
     pub(super) const LENGTH: u8 = 13;
     pub(super) const AND: u8 = 14;
     pub(super) const OR: u8 = 15;
-    pub(super) const JOIN: u8 = 16;
+    pub(super) const BINARY: u8 = 16;
     pub(super) const CALL: u8 = 17;
-    pub(super) const FIRST: u8 = 18;
+    pub(super) const PARENTHESIZED: u8 = 18;
 }
 
-/// Numbers of operators.
-mod operator {
-    use crate::script::number::Arithmetic;
-    use crate::script::program::Operator;
-
-    pub(super) const ALL: [(Operator, u8); 12] = [
-        (Operator::Arithmetic(Arithmetic::Add), 1),
-        (Operator::Arithmetic(Arithmetic::Subtract), 2),
-        (Operator::Arithmetic(Arithmetic::Multiply), 3),
-        (Operator::Arithmetic(Arithmetic::Divide), 4),
-        (Operator::Arithmetic(Arithmetic::Modulo), 5),
-        (Operator::Concatenate, 6),
-        (Operator::Equal, 7),
-        (Operator::Unequal, 8),
-        (Operator::Less, 9),
-        (Operator::LessOrEqual, 10),
-        (Operator::Greater, 11),
-        (Operator::GreaterOrEqual, 12),
-    ];
-}
+/// The operator numbers that follow [`expression::BINARY`]. `and` and `or` have their own tags.
+const OPERATORS: [(BinaryOperator, u8); 12] = [
+    (BinaryOperator::Add, 1),
+    (BinaryOperator::Subtract, 2),
+    (BinaryOperator::Multiply, 3),
+    (BinaryOperator::Divide, 4),
+    (BinaryOperator::Modulo, 5),
+    (BinaryOperator::Concatenate, 6),
+    (BinaryOperator::Equal, 7),
+    (BinaryOperator::NotEqual, 8),
+    (BinaryOperator::Less, 9),
+    (BinaryOperator::LessOrEqual, 10),
+    (BinaryOperator::Greater, 11),
+    (BinaryOperator::GreaterOrEqual, 12),
+];

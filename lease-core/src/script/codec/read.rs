@@ -1,20 +1,20 @@
-//! Reads a program, and checks that it holds together.
+//! Decodes and validates a program.
 
 use bytes::Buf as _;
 
-use super::{NotAProgram, PROGRAM_FORMAT, act, operator, part, value};
+use super::{NotAProgram, OPERATORS, PROGRAM_FORMAT, expression, part, statement};
 use crate::limits::{PROGRAM_BYTES_MAX, SCRIPT_DEPTH_MAX, SCRIPT_FUNCTIONS_MAX};
 use crate::script::program::{
-    Act, Block, Branch, Call, Callee, Entry, Expression, Function, Library, Operator, Place, Program,
-    Statement, Variable,
+    BinaryOperator, Block, Branch, CallMode, Callee, Expression, Function, FunctionCall, Library, Lvalue,
+    Program, Statement, StatementKind, TableField, TableIterator, UnaryOperator, Variable,
 };
 use crate::script::verb::Verb;
 use crate::types::SharedBytes;
 
-/// A reader sees each level of blocks and of expressions once.
-const LEVELS_MAX: usize = 2 * SCRIPT_DEPTH_MAX;
+/// The parser limits the nesting of blocks and the height of expressions separately.
+const DEPTH_MAX: usize = 2 * SCRIPT_DEPTH_MAX;
 
-const CUT_OFF: NotAProgram = NotAProgram::new("truncated input");
+const TRUNCATED: NotAProgram = NotAProgram::new("truncated input");
 
 pub(super) fn program(bytes: &[u8]) -> Result<Program, NotAProgram> {
     if bytes.len() > PROGRAM_BYTES_MAX {
@@ -23,7 +23,7 @@ pub(super) fn program(bytes: &[u8]) -> Result<Program, NotAProgram> {
     let mut reader = Reader {
         rest: bytes,
         functions: 0,
-        levels: 0,
+        depth: 0,
         loops: 0,
         slots: 0,
     };
@@ -45,26 +45,26 @@ pub(super) fn program(bytes: &[u8]) -> Result<Program, NotAProgram> {
 struct Reader<'a> {
     rest: &'a [u8],
     functions: usize,
-    levels: usize,
+    depth: usize,
     loops: usize,
-    /// Slots of the function that is being read.
+    /// The frame size of the current function.
     slots: u8,
 }
 
 impl Reader<'_> {
     fn byte(&mut self) -> Result<u8, NotAProgram> {
-        self.rest.try_get_u8().map_err(|_| CUT_OFF)
+        self.rest.try_get_u8().map_err(|_| TRUNCATED)
     }
 
-    fn line(&mut self) -> Result<u32, NotAProgram> {
-        self.rest.try_get_u32_le().map_err(|_| CUT_OFF)
+    fn u32(&mut self) -> Result<u32, NotAProgram> {
+        self.rest.try_get_u32_le().map_err(|_| TRUNCATED)
     }
 
-    /// A count of things that take at least a byte each: one that lies reserves no memory.
+    /// Reads the length of a list. Each item takes at least a byte, so a false length cannot reserve memory.
     fn count(&mut self) -> Result<usize, NotAProgram> {
-        let count = self.line()? as usize;
+        let count = self.u32()? as usize;
         if count > self.rest.len() {
-            return Err(CUT_OFF);
+            return Err(TRUNCATED);
         }
         Ok(count)
     }
@@ -77,13 +77,16 @@ impl Reader<'_> {
         (0..count).map(|_| read(self)).collect()
     }
 
-    fn level<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, NotAProgram>) -> Result<T, NotAProgram> {
-        if self.levels >= LEVELS_MAX {
+    fn nested<T>(
+        &mut self,
+        read: impl FnOnce(&mut Self) -> Result<T, NotAProgram>,
+    ) -> Result<T, NotAProgram> {
+        if self.depth >= DEPTH_MAX {
             return Err(NotAProgram::new("nested too deeply"));
         }
-        self.levels = self.levels.saturating_add(1);
+        self.depth = self.depth.saturating_add(1);
         let result = read(self);
-        self.levels = self.levels.saturating_sub(1);
+        self.depth = self.depth.saturating_sub(1);
         result
     }
 
@@ -93,7 +96,6 @@ impl Reader<'_> {
             return Err(NotAProgram::new("a function has more parameters than slots"));
         }
         self.slots = slots;
-        self.loops = 0;
         let body = self.block()?;
         Ok(Function {
             parameters,
@@ -103,13 +105,7 @@ impl Reader<'_> {
     }
 
     fn block(&mut self) -> Result<Block, NotAProgram> {
-        self.level(|reader| {
-            reader.list(|reader| {
-                let line = reader.line()?;
-                let act = reader.act()?;
-                Ok(Statement { line, act })
-            })
-        })
+        self.nested(|reader| reader.list(Self::statement))
     }
 
     fn loop_body(&mut self) -> Result<Block, NotAProgram> {
@@ -119,67 +115,57 @@ impl Reader<'_> {
         Ok(block)
     }
 
-    fn act(&mut self) -> Result<Act, NotAProgram> {
-        Ok(match self.byte()? {
-            act::DECLARE => {
+    fn statement(&mut self) -> Result<Statement, NotAProgram> {
+        let line = self.u32()?;
+        let kind = match self.byte()? {
+            statement::LOCAL => {
                 let (first, count) = (self.byte()?, self.byte()?);
                 self.check_slots(first, count)?;
                 let values = self.expressions()?;
-                Act::Declare { first, count, values }
+                StatementKind::Local { first, count, values }
             }
-            act::ASSIGN => Act::Assign {
-                places: self.list(Self::place)?,
-                values: self.expressions()?,
-            },
-            act::CALL => Act::Call(self.call()?),
-            act::DO => Act::Do(self.block()?),
-            act::IF => Act::If {
-                branches: self.list(|reader| {
-                    Ok(Branch {
-                        condition: reader.expression()?,
-                        block: reader.block()?,
-                    })
-                })?,
-                otherwise: self.block()?,
-            },
-            act::WHILE => Act::While(self.looping()?),
-            act::REPEAT => Act::Repeat(self.looping()?),
-            act::COUNT => {
-                let slot = self.byte()?;
-                self.check_slots(slot, 1)?;
-                Act::Count {
-                    slot,
-                    from: self.expression()?,
-                    to: self.expression()?,
-                    step: self.expression()?,
-                    block: self.loop_body()?,
-                }
+            statement::ASSIGN => StatementKind::Assign(self.list(Self::lvalue)?, self.expressions()?),
+            statement::CALL => StatementKind::Call(self.call()?),
+            statement::DO => StatementKind::Do(self.block()?),
+            statement::IF => {
+                StatementKind::If(self.list(|reader| reader.branch(Self::block))?, self.block()?)
             }
-            tag @ (act::EACH | act::PAIRS) => {
-                let slot = self.byte()?;
-                self.check_slots(slot, 2)?;
-                let (list, block) = (self.expression()?, self.loop_body()?);
-                match tag {
-                    act::EACH => Act::Each { slot, list, block },
-                    _ => Act::Pairs {
-                        slot,
-                        table: list,
-                        block,
-                    },
-                }
+            statement::WHILE => StatementKind::While(self.branch(Self::loop_body)?),
+            statement::REPEAT => StatementKind::Repeat(self.branch(Self::loop_body)?),
+            statement::NUMERIC_FOR => {
+                let slot = self.loop_variables(1)?;
+                let range = [self.expression()?, self.expression()?, self.expression()?];
+                StatementKind::NumericFor(slot, range, self.loop_body()?)
             }
-            act::RETURN => Act::Return(self.expressions()?),
-            act::BREAK if self.loops > 0 => Act::Break,
-            act::BREAK => return Err(NotAProgram::new("break outside a loop")),
+            statement::IPAIRS => self.generic_for(TableIterator::Ipairs)?,
+            statement::PAIRS => self.generic_for(TableIterator::Pairs)?,
+            statement::RETURN => StatementKind::Return(self.expressions()?),
+            statement::BREAK if self.loops > 0 => StatementKind::Break,
+            statement::BREAK => return Err(NotAProgram::new("break outside a loop")),
             _ => return Err(NotAProgram::new("unknown statement type")),
-        })
+        };
+        Ok(Statement { line, kind })
     }
 
-    fn looping(&mut self) -> Result<Branch, NotAProgram> {
-        Ok(Branch {
-            condition: self.expression()?,
-            block: self.loop_body()?,
-        })
+    fn branch(&mut self, block: fn(&mut Self) -> Result<Block, NotAProgram>) -> Result<Branch, NotAProgram> {
+        let (condition, block) = (self.expression()?, block(self)?);
+        Ok(Branch { condition, block })
+    }
+
+    fn generic_for(&mut self, iterator: TableIterator) -> Result<StatementKind, NotAProgram> {
+        let (slot, table) = (self.loop_variables(2)?, self.expression()?);
+        Ok(StatementKind::GenericFor(
+            slot,
+            iterator,
+            table,
+            self.loop_body()?,
+        ))
+    }
+
+    /// Reads the slot of a loop's first variable.
+    fn loop_variables(&mut self, count: u8) -> Result<u8, NotAProgram> {
+        let first = self.byte()?;
+        self.check_slots(first, count).map(|()| first)
     }
 
     fn check_slots(&self, first: u8, count: u8) -> Result<(), NotAProgram> {
@@ -189,18 +175,15 @@ impl Reader<'_> {
         }
     }
 
-    fn place(&mut self) -> Result<Place, NotAProgram> {
+    fn lvalue(&mut self) -> Result<Lvalue, NotAProgram> {
         match self.byte()? {
-            part::VARIABLE => Ok(Place::Variable(self.variable()?)),
-            part::FIELD => Ok(Place::Field {
-                table: self.expression()?,
-                key: self.expression()?,
-            }),
+            part::VARIABLE => self.variable().map(Lvalue::Variable),
+            part::INDEX => self.pair().map(Lvalue::Index),
             _ => Err(NotAProgram::new("unknown assignment target")),
         }
     }
 
-    /// Frames further up are looked for when the script runs: a variable that is not there has no value.
+    /// Upvalues are resolved at run time, where a missing one is nil.
     fn variable(&mut self) -> Result<Variable, NotAProgram> {
         let (up, slot) = (self.byte()?, self.byte()?);
         if up == 0 {
@@ -209,10 +192,9 @@ impl Reader<'_> {
         Ok(Variable { up, slot })
     }
 
-    fn call(&mut self) -> Result<Call, NotAProgram> {
-        let line = self.line()?;
-        let kind = self.byte()?;
-        let callee = match kind {
+    fn call(&mut self) -> Result<FunctionCall, NotAProgram> {
+        let line = self.u32()?;
+        let callee = match self.byte()? {
             part::FUNCTION => {
                 let (up, number) = (self.byte()?, self.byte()?);
                 if usize::from(number) >= self.functions {
@@ -223,14 +205,14 @@ impl Reader<'_> {
             part::LIBRARY => Library::numbered(self.byte()?)
                 .map(Callee::Library)
                 .ok_or(NotAProgram::new("unknown library function"))?,
-            part::COMMAND => Callee::Command(self.verb()?),
-            part::PROTECTED_COMMAND => Callee::ProtectedCommand(self.verb()?),
-            part::NAMED_COMMAND => Callee::Named,
-            part::PROTECTED_NAMED_COMMAND => Callee::ProtectedNamed,
+            part::COMMAND => Callee::Command(CallMode::Unprotected, Some(self.verb()?)),
+            part::PROTECTED_COMMAND => Callee::Command(CallMode::Protected, Some(self.verb()?)),
+            part::NAMED_COMMAND => Callee::Command(CallMode::Unprotected, None),
+            part::PROTECTED_NAMED_COMMAND => Callee::Command(CallMode::Protected, None),
             _ => return Err(NotAProgram::new("unknown call target")),
         };
         let arguments = self.expressions()?;
-        Ok(Call {
+        Ok(FunctionCall {
             line,
             callee,
             arguments,
@@ -238,8 +220,7 @@ impl Reader<'_> {
     }
 
     fn verb(&mut self) -> Result<Verb, NotAProgram> {
-        let verb = Verb::numbered(self.byte()?);
-        verb.ok_or(NotAProgram::new("unknown command"))
+        Verb::numbered(self.byte()?).ok_or(NotAProgram::new("unknown command"))
     }
 
     fn expressions(&mut self) -> Result<Vec<Expression>, NotAProgram> {
@@ -247,43 +228,43 @@ impl Reader<'_> {
     }
 
     fn expression(&mut self) -> Result<Expression, NotAProgram> {
-        self.level(Self::expression_here)
+        self.nested(Self::expression_node)
     }
 
-    fn expression_here(&mut self) -> Result<Expression, NotAProgram> {
+    fn expression_node(&mut self) -> Result<Expression, NotAProgram> {
         Ok(match self.byte()? {
-            value::NIL => Expression::Nil,
-            value::FALSE => Expression::False,
-            value::TRUE => Expression::True,
-            value::NUMBER => {
-                let bits = self.rest.try_get_u64_le().map_err(|_| CUT_OFF)?;
+            expression::NIL => Expression::Nil,
+            expression::FALSE => Expression::False,
+            expression::TRUE => Expression::True,
+            expression::NUMBER => {
+                let bits = self.rest.try_get_u64_le().map_err(|_| TRUNCATED)?;
                 let number = f64::from_bits(bits);
                 if number.is_nan() {
                     return Err(NotAProgram::new("invalid number"));
                 }
                 Expression::Number(number)
             }
-            value::TEXT => Expression::Text(self.text()?),
-            value::KEYS => Expression::Keys,
-            value::ARGUMENTS => Expression::Arguments,
-            value::VARIABLE => Expression::Variable(self.variable()?),
-            value::FIELD => Expression::Field(self.pair()?),
-            value::TABLE => Expression::Table(self.list(Self::entry)?),
-            value::NOT => Expression::Not(self.wrapped()?),
-            value::NEGATE => Expression::Negate(self.wrapped()?),
-            value::LENGTH => Expression::Length(self.wrapped()?),
-            value::AND => Expression::And(self.pair()?),
-            value::OR => Expression::Or(self.pair()?),
-            value::JOIN => Expression::Join(self.operator()?, self.pair()?),
-            value::CALL => Expression::Call(Box::new(self.call()?)),
-            value::FIRST => Expression::First(self.wrapped()?),
+            expression::STRING => Expression::String(self.string()?),
+            expression::KEYS => Expression::Keys,
+            expression::ARGV => Expression::Argv,
+            expression::VARIABLE => Expression::Variable(self.variable()?),
+            expression::INDEX => Expression::Index(self.pair()?),
+            expression::TABLE => Expression::Table(self.list(Self::table_field)?),
+            expression::NOT => Expression::Unary(UnaryOperator::Not, self.operand()?),
+            expression::NEGATE => Expression::Unary(UnaryOperator::Negate, self.operand()?),
+            expression::LENGTH => Expression::Unary(UnaryOperator::Length, self.operand()?),
+            expression::AND => Expression::Binary(BinaryOperator::And, self.pair()?),
+            expression::OR => Expression::Binary(BinaryOperator::Or, self.pair()?),
+            expression::BINARY => Expression::Binary(self.operator()?, self.pair()?),
+            expression::CALL => Expression::Call(Box::new(self.call()?)),
+            expression::PARENTHESIZED => Expression::Parenthesized(self.operand()?),
             _ => return Err(NotAProgram::new("unknown expression type")),
         })
     }
 
-    fn text(&mut self) -> Result<SharedBytes, NotAProgram> {
-        let count = self.line()? as usize;
-        let (text, rest) = self.rest.split_at_checked(count).ok_or(CUT_OFF)?;
+    fn string(&mut self) -> Result<SharedBytes, NotAProgram> {
+        let count = self.u32()? as usize;
+        let (text, rest) = self.rest.split_at_checked(count).ok_or(TRUNCATED)?;
         self.rest = rest;
         Ok(SharedBytes::from(text))
     }
@@ -292,26 +273,24 @@ impl Reader<'_> {
         Ok(Box::new([self.expression()?, self.expression()?]))
     }
 
-    fn wrapped(&mut self) -> Result<Box<Expression>, NotAProgram> {
+    fn operand(&mut self) -> Result<Box<Expression>, NotAProgram> {
         self.expression().map(Box::new)
     }
 
-    fn operator(&mut self) -> Result<Operator, NotAProgram> {
+    fn operator(&mut self) -> Result<BinaryOperator, NotAProgram> {
         let number = self.byte()?;
-        let found = operator::ALL.iter().find(|(_, known)| *known == number);
+        let found = OPERATORS.iter().find(|(_, known)| *known == number);
         found
             .map(|(operator, _)| *operator)
             .ok_or(NotAProgram::new("unknown operator"))
     }
 
-    fn entry(&mut self) -> Result<Entry, NotAProgram> {
-        match self.byte()? {
-            part::ITEM => Ok(Entry::Item(self.expression()?)),
-            part::NAMED => Ok(Entry::Named {
-                key: self.expression()?,
-                value: self.expression()?,
-            }),
-            _ => Err(NotAProgram::new("unknown table entry type")),
-        }
+    fn table_field(&mut self) -> Result<TableField, NotAProgram> {
+        let key = match self.byte()? {
+            part::POSITIONAL_FIELD => None,
+            part::KEYED_FIELD => Some(self.expression()?),
+            _ => return Err(NotAProgram::new("unknown table entry type")),
+        };
+        self.expression().map(|value| TableField { key, value })
     }
 }

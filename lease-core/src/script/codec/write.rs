@@ -1,257 +1,173 @@
-//! Writes a program.
+//! Encodes a program.
 
 use bytes::BufMut as _;
 
-use super::{PROGRAM_FORMAT, act, operator, part, value};
+use super::{OPERATORS, PROGRAM_FORMAT, expression, part, statement};
 use crate::machine::MachineVersion;
 use crate::redis::Spec;
 use crate::script::program::{
-    Act, Block, Branch, Call, Callee, Entry, Expression, Library, Place, Program, Statement, Variable,
+    BinaryOperator, Block, Branch, CallMode, Callee, Expression, FunctionCall, Library, Lvalue, Program,
+    Statement, StatementKind, TableField, TableIterator, UnaryOperator,
 };
 
+/// Returns the encoding, and the first state machine version that can run it.
 pub(super) fn program(program: &Program) -> (Vec<u8>, MachineVersion) {
-    let mut out = Writer(vec![PROGRAM_FORMAT], MachineVersion::FIRST);
-    out.count(program.functions.len());
-    for function in &program.functions {
-        out.byte(function.parameters);
-        out.byte(function.slots);
-        out.block(&function.body);
-    }
-    (out.0, out.1)
+    let (bytes, since) = (vec![PROGRAM_FORMAT], MachineVersion::FIRST);
+    let mut writer = Writer { bytes, since };
+    writer.list(&program.functions, |writer, function| {
+        writer
+            .put([function.parameters, function.slots])
+            .block(&function.body)
+    });
+    (writer.bytes, writer.since)
 }
 
-/// The bytes, and the version that their tags need.
-struct Writer(Vec<u8>, MachineVersion);
+struct Writer {
+    bytes: Vec<u8>,
+    since: MachineVersion,
+}
 
 impl Writer {
-    fn byte(&mut self, byte: u8) {
-        self.0.put_u8(byte);
+    fn put(&mut self, bytes: impl AsRef<[u8]>) -> &mut Self {
+        self.bytes.put_slice(bytes.as_ref());
+        self
     }
 
-    /// Writes a tag that version 3 added.
-    fn v3(&mut self, tag: u8) {
-        self.needs(MachineVersion::COLLECTIONS);
-        self.byte(tag);
+    fn needs(&mut self, version: MachineVersion) -> &mut Self {
+        self.since = self.since.max(version);
+        self
     }
 
-    fn needs(&mut self, version: MachineVersion) {
-        self.1 = self.1.max(version);
+    /// The size of the source is limited, so every count fits in 32 bits.
+    fn count(&mut self, count: usize) -> &mut Self {
+        self.put(u32::try_from(count).unwrap_or(u32::MAX).to_le_bytes())
     }
 
-    /// Counts and lines stay far below 2^32: the text that they come from is bounded.
-    fn count(&mut self, count: usize) {
-        self.0.put_u32_le(u32::try_from(count).unwrap_or(u32::MAX));
+    fn list<T>(&mut self, items: &[T], write: for<'w> fn(&'w mut Self, &T) -> &'w mut Self) -> &mut Self {
+        items.iter().fold(self.count(items.len()), write)
     }
 
-    fn block(&mut self, block: &Block) {
-        self.count(block.len());
-        for Statement { line, act } in block {
-            self.0.put_u32_le(*line);
-            self.act(act);
+    fn block(&mut self, block: &Block) -> &mut Self {
+        self.list(block, Self::statement)
+    }
+
+    fn statement(&mut self, Statement { line, kind }: &Statement) -> &mut Self {
+        self.put(line.to_le_bytes());
+        match kind {
+            StatementKind::Local { first, count, values } => self
+                .put([statement::LOCAL, *first, *count])
+                .list(values, Self::expression),
+            StatementKind::Assign(targets, values) => {
+                self.put([statement::ASSIGN]).list(targets, Self::lvalue);
+                self.list(values, Self::expression)
+            }
+            StatementKind::Call(call) => self.put([statement::CALL]).call(call),
+            StatementKind::Do(block) => self.put([statement::DO]).block(block),
+            StatementKind::If(branches, otherwise) => self
+                .put([statement::IF])
+                .list(branches, Self::branch)
+                .block(otherwise),
+            StatementKind::While(branch) => self.put([statement::WHILE]).branch(branch),
+            StatementKind::Repeat(branch) => self.put([statement::REPEAT]).branch(branch),
+            StatementKind::NumericFor(slot, range, block) => self
+                .put([statement::NUMERIC_FOR, *slot])
+                .operands(range)
+                .block(block),
+            StatementKind::GenericFor(slot, iterator, table, block) => {
+                match iterator {
+                    TableIterator::Ipairs => self.put([statement::IPAIRS]),
+                    TableIterator::Pairs => self.needs(MachineVersion::COLLECTIONS).put([statement::PAIRS]),
+                };
+                self.put([*slot]).expression(table).block(block)
+            }
+            StatementKind::Return(values) => self.put([statement::RETURN]).list(values, Self::expression),
+            StatementKind::Break => self.put([statement::BREAK]),
         }
     }
 
-    fn act(&mut self, act: &Act) {
-        match act {
-            Act::Declare { first, count, values } => {
-                self.byte(act::DECLARE);
-                self.byte(*first);
-                self.byte(*count);
-                self.expressions(values);
-            }
-            Act::Assign { places, values } => {
-                self.byte(act::ASSIGN);
-                self.count(places.len());
-                places.iter().for_each(|place| self.place(place));
-                self.expressions(values);
-            }
-            Act::Call(call) => {
-                self.byte(act::CALL);
-                self.call(call);
-            }
-            Act::Do(block) => {
-                self.byte(act::DO);
-                self.block(block);
-            }
-            Act::If { branches, otherwise } => {
-                self.byte(act::IF);
-                self.count(branches.len());
-                branches.iter().for_each(|branch| self.branch(branch));
-                self.block(otherwise);
-            }
-            Act::While(branch) => {
-                self.byte(act::WHILE);
-                self.branch(branch);
-            }
-            Act::Repeat(branch) => {
-                self.byte(act::REPEAT);
-                self.branch(branch);
-            }
-            Act::Count {
-                slot,
-                from,
-                to,
-                step,
-                block,
-            } => {
-                self.byte(act::COUNT);
-                self.byte(*slot);
-                [from, to, step]
-                    .into_iter()
-                    .for_each(|bound| self.expression(bound));
-                self.block(block);
-            }
-            Act::Each { slot, list, block } => {
-                self.byte(act::EACH);
-                self.byte(*slot);
-                self.expression(list);
-                self.block(block);
-            }
-            Act::Pairs { slot, table, block } => {
-                self.v3(act::PAIRS);
-                self.byte(*slot);
-                self.expression(table);
-                self.block(block);
-            }
-            Act::Return(values) => {
-                self.byte(act::RETURN);
-                self.expressions(values);
-            }
-            Act::Break => self.byte(act::BREAK),
+    fn branch(&mut self, Branch { condition, block }: &Branch) -> &mut Self {
+        self.expression(condition).block(block)
+    }
+
+    fn lvalue(&mut self, lvalue: &Lvalue) -> &mut Self {
+        match lvalue {
+            Lvalue::Variable(variable) => self.put([part::VARIABLE, variable.up, variable.slot]),
+            Lvalue::Index(operands) => self.put([part::INDEX]).operands(operands),
         }
     }
 
-    fn branch(&mut self, Branch { condition, block }: &Branch) {
-        self.expression(condition);
-        self.block(block);
-    }
-
-    fn place(&mut self, place: &Place) {
-        match place {
-            Place::Variable(variable) => {
-                self.byte(part::VARIABLE);
-                self.variable(*variable);
+    fn call(&mut self, call: &FunctionCall) -> &mut Self {
+        self.needs(match (call.callee, call.arguments.first()) {
+            (Callee::Library(Library::StringFormat), _) => MachineVersion::SCALED_BUDGETS,
+            (Callee::Command(_, None), Some(Expression::String(name))) => {
+                let since = Spec::named(name.as_slice()).map_or(MachineVersion::FIRST, Spec::since);
+                since.max(MachineVersion::COLLECTIONS)
             }
-            Place::Field { table, key } => {
-                self.byte(part::FIELD);
-                self.expression(table);
-                self.expression(key);
+            (Callee::Command(_, None) | Callee::Library(Library::ReplicateCommands), _) => {
+                MachineVersion::COLLECTIONS
             }
-        }
-    }
-
-    fn variable(&mut self, Variable { up, slot }: Variable) {
-        self.byte(up);
-        self.byte(slot);
-    }
-
-    fn call(&mut self, call: &Call) {
-        self.0.put_u32_le(call.line);
-        match (call.callee, call.arguments.first()) {
-            (Callee::Library(Library::TextFormat), _) => self.needs(MachineVersion::SCALED_BUDGETS),
-            (Callee::Named | Callee::ProtectedNamed, Some(Expression::Text(name))) => {
-                self.needs(Spec::named(name.as_slice()).map_or(MachineVersion::FIRST, Spec::since));
-            }
-            _ => {}
-        }
+            _ => MachineVersion::FIRST,
+        });
+        self.put(call.line.to_le_bytes());
         match call.callee {
-            Callee::Function { up, number } => {
-                self.byte(part::FUNCTION);
-                self.byte(up);
-                self.byte(number);
+            Callee::Function { up, number } => self.put([part::FUNCTION, up, number]),
+            Callee::Library(library) => self.put([part::LIBRARY, library as u8]),
+            Callee::Command(CallMode::Unprotected, Some(verb)) => self.put([part::COMMAND, verb.number()]),
+            Callee::Command(CallMode::Protected, Some(verb)) => {
+                self.put([part::PROTECTED_COMMAND, verb.number()])
             }
-            Callee::Named => self.v3(part::NAMED_COMMAND),
-            Callee::ProtectedNamed => self.v3(part::PROTECTED_NAMED_COMMAND),
-            Callee::Library(Library::ReplicateCommands) => {
-                self.byte(part::LIBRARY);
-                self.v3(Library::ReplicateCommands as u8);
-            }
-            Callee::Library(library) => {
-                self.byte(part::LIBRARY);
-                self.byte(library as u8);
-            }
-            Callee::Command(verb) => {
-                self.byte(part::COMMAND);
-                self.byte(verb.number());
-            }
-            Callee::ProtectedCommand(verb) => {
-                self.byte(part::PROTECTED_COMMAND);
-                self.byte(verb.number());
-            }
-        }
-        self.expressions(&call.arguments);
+            Callee::Command(CallMode::Unprotected, None) => self.put([part::NAMED_COMMAND]),
+            Callee::Command(CallMode::Protected, None) => self.put([part::PROTECTED_NAMED_COMMAND]),
+        };
+        self.list(&call.arguments, Self::expression)
     }
 
-    fn expressions(&mut self, expressions: &[Expression]) {
-        self.count(expressions.len());
-        expressions
-            .iter()
-            .for_each(|expression| self.expression(expression));
+    /// Writes a fixed number of expressions, without a count.
+    fn operands<const N: usize>(&mut self, operands: &[Expression; N]) -> &mut Self {
+        operands.iter().fold(self, Self::expression)
     }
 
-    fn pair(&mut self, tag: u8, [left, right]: &[Expression; 2]) {
-        self.byte(tag);
-        self.expression(left);
-        self.expression(right);
-    }
-
-    fn wrapped(&mut self, tag: u8, inner: &Expression) {
-        self.byte(tag);
-        self.expression(inner);
-    }
-
-    fn expression(&mut self, expression: &Expression) {
-        match expression {
-            Expression::Nil => self.byte(value::NIL),
-            Expression::False => self.byte(value::FALSE),
-            Expression::True => self.byte(value::TRUE),
-            Expression::Number(number) => {
-                self.byte(value::NUMBER);
-                self.0.put_u64_le(number.to_bits());
+    fn expression(&mut self, node: &Expression) -> &mut Self {
+        match node {
+            Expression::Nil => self.put([expression::NIL]),
+            Expression::False => self.put([expression::FALSE]),
+            Expression::True => self.put([expression::TRUE]),
+            Expression::Number(number) => self.put([expression::NUMBER]).put(number.to_le_bytes()),
+            Expression::String(text) => self
+                .put([expression::STRING])
+                .count(text.len())
+                .put(text.as_slice()),
+            Expression::Keys => self.put([expression::KEYS]),
+            Expression::Argv => self.put([expression::ARGV]),
+            Expression::Variable(variable) => self.put([expression::VARIABLE, variable.up, variable.slot]),
+            Expression::Index(operands) => self.put([expression::INDEX]).operands(operands),
+            Expression::Table(fields) => self.put([expression::TABLE]).list(fields, Self::table_field),
+            Expression::Unary(operator, operand) => {
+                let tag = match operator {
+                    UnaryOperator::Not => expression::NOT,
+                    UnaryOperator::Negate => expression::NEGATE,
+                    UnaryOperator::Length => expression::LENGTH,
+                };
+                self.put([tag]).expression(operand)
             }
-            Expression::Text(text) => {
-                self.byte(value::TEXT);
-                self.count(text.len());
-                self.0.put_slice(text.as_slice());
+            Expression::Binary(BinaryOperator::And, operands) => {
+                self.put([expression::AND]).operands(operands)
             }
-            Expression::Keys => self.byte(value::KEYS),
-            Expression::Arguments => self.byte(value::ARGUMENTS),
-            Expression::Variable(variable) => {
-                self.byte(value::VARIABLE);
-                self.variable(*variable);
+            Expression::Binary(BinaryOperator::Or, operands) => self.put([expression::OR]).operands(operands),
+            Expression::Binary(operator, operands) => {
+                let found = OPERATORS.iter().find(|(known, _)| known == operator);
+                let number = found.map_or(0, |(_, number)| *number);
+                self.put([expression::BINARY, number]).operands(operands)
             }
-            Expression::Field(pair) => self.pair(value::FIELD, pair),
-            Expression::Table(entries) => {
-                self.byte(value::TABLE);
-                self.count(entries.len());
-                entries.iter().for_each(|entry| self.entry(entry));
-            }
-            Expression::Not(inner) => self.wrapped(value::NOT, inner),
-            Expression::Negate(inner) => self.wrapped(value::NEGATE, inner),
-            Expression::Length(inner) => self.wrapped(value::LENGTH, inner),
-            Expression::And(pair) => self.pair(value::AND, pair),
-            Expression::Or(pair) => self.pair(value::OR, pair),
-            Expression::Join(joint, pair) => {
-                self.byte(value::JOIN);
-                let number = operator::ALL.iter().find(|(known, _)| known == joint);
-                self.pair(number.map_or(0, |(_, number)| *number), pair);
-            }
-            Expression::Call(call) => {
-                self.byte(value::CALL);
-                self.call(call);
-            }
-            Expression::First(inner) => self.wrapped(value::FIRST, inner),
+            Expression::Call(call) => self.put([expression::CALL]).call(call),
+            Expression::Parenthesized(call) => self.put([expression::PARENTHESIZED]).expression(call),
         }
     }
 
-    fn entry(&mut self, entry: &Entry) {
-        match entry {
-            Entry::Item(item) => self.wrapped(part::ITEM, item),
-            Entry::Named { key, value } => {
-                self.byte(part::NAMED);
-                self.expression(key);
-                self.expression(value);
-            }
+    fn table_field(&mut self, TableField { key, value }: &TableField) -> &mut Self {
+        match key {
+            None => self.put([part::POSITIONAL_FIELD]).expression(value),
+            Some(key) => self.put([part::KEYED_FIELD]).expression(key).expression(value),
         }
     }
 }

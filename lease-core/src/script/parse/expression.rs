@@ -1,250 +1,200 @@
-//! Expressions.
+//! Parses expressions.
 
 use super::Parser;
 use super::error::LoadError;
 use super::lexer::Token;
-use super::scope::{Found, Given};
+use super::scope::{Binding, Callable};
 use crate::limits::SCRIPT_DEPTH_MAX;
 use crate::redis::Spec;
-use crate::script::number::Arithmetic;
-use crate::script::program::{Call, Callee, Entry, Expression, Library, Operator};
+use crate::script::program::{BinaryOperator, Callee, Expression, FunctionCall, TableField, UnaryOperator};
 use crate::script::verb::Verb;
 use crate::types::SharedBytes;
 
-/// An expression, and how many levels it has: chains grow without nesting.
+/// An expression and its height. A chain such as `a + b + c` grows without recursion in the parser, so the height has its
+/// own limit.
 pub(super) struct Tree {
     pub(super) expression: Expression,
     height: usize,
 }
 
-/// What stands before a call or a field: a value, or a function, which is no value here.
+/// What precedes a call or an index.
 enum Prefix {
     Value(Tree),
-    Function(Function),
+    Function(Callable),
 }
 
-/// A function that can be called.
-#[derive(Clone, Copy)]
-enum Function {
-    Own(Callee),
-    Given(Given),
-}
-
-/// How tightly an operator binds on its left and right.
-struct Binding {
-    left: u8,
-    right: u8,
-}
-
-/// Unary operators bind tighter than all others that are served.
-const UNARY: u8 = 8;
-
-#[derive(Clone, Copy)]
-enum Joint {
-    And,
-    Or,
-    Operator(Operator),
-}
+/// Unary operators bind tighter than every supported binary operator.
+const UNARY_PRIORITY: u8 = 8;
 
 impl Tree {
-    const fn leaf(expression: Expression) -> Self {
-        Self {
-            expression,
-            height: 1,
-        }
+    const fn new(expression: Expression, height: usize) -> Self {
+        Self { expression, height }
+    }
+
+    fn string(bytes: &[u8]) -> Self {
+        Self::new(Expression::String(SharedBytes::from(bytes)), 1)
     }
 }
 
 impl Parser {
     pub(super) fn expression(&mut self) -> Result<Tree, LoadError> {
-        self.joined(0)
+        self.subexpression(0)
     }
 
-    /// Values behind one another.
-    pub(super) fn expressions(&mut self) -> Result<Vec<Tree>, LoadError> {
-        let mut list = vec![self.expression()?];
-        while self.take(",") {
-            list.push(self.expression()?);
-        }
-        Ok(list)
+    pub(super) fn expressions(&mut self) -> Result<Vec<Expression>, LoadError> {
+        Ok(self.trees()?.into_iter().map(|tree| tree.expression).collect())
     }
 
-    /// Operands joined by operators that bind tighter than `above`.
-    fn joined(&mut self, above: u8) -> Result<Tree, LoadError> {
+    fn trees(&mut self) -> Result<Vec<Tree>, LoadError> {
+        let first = self.expression()?;
+        self.list(first, Self::expression)
+    }
+
+    /// Parses operands joined by binary operators whose priority exceeds `limit`.
+    fn subexpression(&mut self, limit: u8) -> Result<Tree, LoadError> {
         let mut left = self.nested(Self::operand)?;
-        while let Some((joint, binding)) = self.joint()?
-            && binding.left > above
+        while let Some((operator, left_priority, right_priority)) = self.binary_operator()?
+            && left_priority > limit
         {
-            self.skip();
-            let right = self.nested(|parser| parser.joined(binding.right))?;
-            let height = self.above(&[&left, &right])?;
-            let pair = Box::new([left.expression, right.expression]);
-            let expression = match joint {
-                Joint::And => Expression::And(pair),
-                Joint::Or => Expression::Or(pair),
-                Joint::Operator(operator) => Expression::Join(operator, pair),
-            };
-            left = Tree { expression, height };
+            self.advance(1);
+            let right = self.nested(|parser| parser.subexpression(right_priority))?;
+            let height = self.parent_height(left.height.max(right.height))?;
+            let operands = Box::new([left.expression, right.expression]);
+            left = Tree::new(Expression::Binary(operator, operands), height);
         }
         Ok(left)
     }
 
-    /// The operator that comes next, if one does.
-    fn joint(&self) -> Result<Option<(Joint, Binding)>, LoadError> {
-        let Token::Word(word) = self.peek() else {
+    /// If a binary operator is next, returns it with its left and right priorities.
+    fn binary_operator(&self) -> Result<Option<(BinaryOperator, u8, u8)>, LoadError> {
+        let Token::Reserved(word) = self.peek() else {
             return Ok(None);
         };
-        let operator = |operator, left, right| (Joint::Operator(operator), Binding { left, right });
-        let arithmetic = |how, level| operator(Operator::Arithmetic(how), level, level);
         Ok(Some(match *word {
-            "or" => (Joint::Or, Binding { left: 1, right: 1 }),
-            "and" => (Joint::And, Binding { left: 2, right: 2 }),
-            "<" => operator(Operator::Less, 3, 3),
-            "<=" => operator(Operator::LessOrEqual, 3, 3),
-            ">" => operator(Operator::Greater, 3, 3),
-            ">=" => operator(Operator::GreaterOrEqual, 3, 3),
-            "==" => operator(Operator::Equal, 3, 3),
-            "~=" => operator(Operator::Unequal, 3, 3),
-            ".." => operator(Operator::Concatenate, 5, 4),
-            "+" => arithmetic(Arithmetic::Add, 6),
-            "-" => arithmetic(Arithmetic::Subtract, 6),
-            "*" => arithmetic(Arithmetic::Multiply, 7),
-            "/" => arithmetic(Arithmetic::Divide, 7),
-            "%" => arithmetic(Arithmetic::Modulo, 7),
+            "or" => (BinaryOperator::Or, 1, 1),
+            "and" => (BinaryOperator::And, 2, 2),
+            "<" => (BinaryOperator::Less, 3, 3),
+            "<=" => (BinaryOperator::LessOrEqual, 3, 3),
+            ">" => (BinaryOperator::Greater, 3, 3),
+            ">=" => (BinaryOperator::GreaterOrEqual, 3, 3),
+            "==" => (BinaryOperator::Equal, 3, 3),
+            "~=" => (BinaryOperator::NotEqual, 3, 3),
+            ".." => (BinaryOperator::Concatenate, 5, 4),
+            "+" => (BinaryOperator::Add, 6, 6),
+            "-" => (BinaryOperator::Subtract, 6, 6),
+            "*" => (BinaryOperator::Multiply, 7, 7),
+            "/" => (BinaryOperator::Divide, 7, 7),
+            "%" => (BinaryOperator::Modulo, 7, 7),
             "^" => return Err(self.unsupported("the operator '^'")),
             _ => return Ok(None),
         }))
     }
 
     fn operand(&mut self) -> Result<Tree, LoadError> {
-        let unary: Option<fn(Box<Expression>) -> Expression> = match self.peek() {
-            Token::Word("not") => Some(Expression::Not),
-            Token::Word("-") => Some(Expression::Negate),
-            Token::Word("#") => Some(Expression::Length),
-            _ => None,
-        };
-        if let Some(unary) = unary {
-            self.skip();
-            let operand = self.nested(|parser| parser.joined(UNARY))?;
-            let height = self.above(&[&operand])?;
-            return Ok(Tree {
-                expression: unary(Box::new(operand.expression)),
-                height,
-            });
-        }
         let literal = match self.peek() {
             Token::Number(number) => Expression::Number(*number),
-            Token::Text(text) => Expression::Text(SharedBytes::from(text.as_slice())),
-            Token::Word("nil") => Expression::Nil,
-            Token::Word("true") => Expression::True,
-            Token::Word("false") => Expression::False,
-            Token::Word("{") => return self.table(),
-            Token::Word("function") => return Err(self.unsupported("a function as a value")),
-            Token::Word("...") => return Err(self.unsupported("'...'")),
-            Token::Name(_) | Token::Word(_) | Token::End => return self.suffixed(),
+            Token::String(text) => Expression::String(SharedBytes::from(text.as_slice())),
+            Token::Reserved("nil") => Expression::Nil,
+            Token::Reserved("true") => Expression::True,
+            Token::Reserved("false") => Expression::False,
+            Token::Reserved("not") => return self.unary(UnaryOperator::Not),
+            Token::Reserved("-") => return self.unary(UnaryOperator::Negate),
+            Token::Reserved("#") => return self.unary(UnaryOperator::Length),
+            Token::Reserved("{") => return self.nested(Self::constructor),
+            Token::Reserved("function") => return Err(self.unsupported("a function as a value")),
+            Token::Reserved("...") => return Err(self.unsupported("'...'")),
+            Token::Name(_) | Token::Reserved(_) | Token::Eof => return self.suffixed_expression(),
         };
-        self.skip();
-        Ok(Tree::leaf(literal))
+        self.advance(1);
+        Ok(Tree::new(literal, 1))
     }
 
-    /// A variable, a field or a call.
-    pub(super) fn suffixed(&mut self) -> Result<Tree, LoadError> {
+    fn unary(&mut self, operator: UnaryOperator) -> Result<Tree, LoadError> {
+        self.advance(1);
+        let operand = self.nested(|parser| parser.subexpression(UNARY_PRIORITY))?;
+        let expression = Expression::Unary(operator, Box::new(operand.expression));
+        Ok(Tree::new(expression, self.parent_height(operand.height)?))
+    }
+
+    /// Parses a prefix and the calls and indexes that follow it.
+    pub(super) fn suffixed_expression(&mut self) -> Result<Tree, LoadError> {
         let mut prefix = self.prefix()?;
         loop {
-            self.refuse_ambiguous_call()?;
-            let calls = match self.peek() {
-                Token::Word("(" | "{") | Token::Text(_) => true,
-                Token::Word(":") => return Err(self.unsupported("a method call")),
+            self.reject_ambiguous_call()?;
+            let is_call = match self.peek() {
+                Token::Reserved("(" | "{") | Token::String(_) => true,
+                Token::Reserved(":") => return Err(self.unsupported("a method call")),
                 _ => false,
             };
-            prefix = match prefix {
-                Prefix::Function(function) if calls => Prefix::Value(self.call(function)?),
-                Prefix::Function(function) => return Err(self.function_as_value(function)),
-                Prefix::Value(_) if calls => {
-                    return Err(self.unsupported("an indirect function call"));
+            prefix = Prefix::Value(match prefix {
+                Prefix::Function(function) if is_call => self.call(function)?,
+                Prefix::Function(function) => {
+                    let construct = format!("{} as a value", function.name());
+                    return Err(LoadError::unsupported(construct, self.previous_line()));
                 }
-                Prefix::Value(table) if self.is(".") || self.is("[") => Prefix::Value(self.field(table)?),
+                Prefix::Value(_) if is_call => return Err(self.unsupported("an indirect function call")),
+                Prefix::Value(table) if self.is(".") || self.is("[") => self.index(table)?,
                 Prefix::Value(tree) => return Ok(tree),
-            };
+            });
         }
     }
 
-    /// A parenthesis on another line than what it would call might begin a statement, so Lua takes it for neither.
-    pub(super) fn refuse_ambiguous_call(&self) -> Result<(), LoadError> {
-        if self.is("(") && self.line() != self.line_before() {
+    /// A parenthesis on a new line could begin a call or a statement, so Lua rejects it.
+    pub(super) fn reject_ambiguous_call(&self) -> Result<(), LoadError> {
+        if self.is("(") && self.line() != self.previous_line() {
             return Err(self.unexpected("ambiguous syntax (function call x new statement)"));
         }
         Ok(())
     }
 
-    fn function_as_value(&self, function: Function) -> LoadError {
-        let name = match function {
-            Function::Own(_) => "a function as a value".to_owned(),
-            Function::Given(given) => format!("{} as a value", given_name(given)),
-        };
-        LoadError::unsupported(name, self.line_before())
-    }
-
     fn prefix(&mut self) -> Result<Prefix, LoadError> {
-        if self.take("(") {
+        if self.accept("(") {
             let inner = self.expression()?;
             self.expect(")")?;
-            let height = self.above(&[&inner])?;
-            let is_call = matches!(inner.expression, Expression::Call(_));
-            return Ok(Prefix::Value(if is_call {
-                Tree {
-                    expression: Expression::First(Box::new(inner.expression)),
-                    height,
+            let height = self.parent_height(inner.height)?;
+            return Ok(Prefix::Value(match inner.expression {
+                Expression::Call(_) => {
+                    Tree::new(Expression::Parenthesized(Box::new(inner.expression)), height)
                 }
-            } else {
-                inner
+                _ => inner,
             }));
         }
         let Token::Name(name) = self.peek() else {
             return Err(self.unexpected("unexpected symbol"));
         };
-        match self.scopes.find(name) {
-            Some(Found::Variable(variable)) => {
-                self.skip();
-                return Ok(Prefix::Value(Tree::leaf(Expression::Variable(variable))));
-            }
-            Some(Found::Function(callee)) => {
-                self.skip();
-                return Ok(Prefix::Function(Function::Own(callee)));
-            }
-            Some(Found::Alias(given)) => {
-                self.skip();
-                return Ok(Prefix::Function(Function::Given(given)));
-            }
-            None => {}
-        }
-        let list = match name.as_str() {
+        let global = match name.as_str() {
             "KEYS" => Some(Expression::Keys),
-            "ARGV" => Some(Expression::Arguments),
+            "ARGV" => Some(Expression::Argv),
             _ => None,
         };
-        if let Some(list) = list {
-            self.skip();
-            return Ok(Prefix::Value(Tree::leaf(list)));
+        if let Some(global) = global.filter(|_| self.scopes.resolve(name).is_none()) {
+            self.advance(1);
+            return Ok(Prefix::Value(Tree::new(global, 1)));
         }
-        self.given().map(|given| Prefix::Function(Function::Given(given)))
+        Ok(match self.binding()? {
+            Binding::Variable(variable) => Prefix::Value(Tree::new(Expression::Variable(variable), 1)),
+            Binding::Function(function) => Prefix::Function(function),
+        })
     }
 
-    /// A function that scripts are given, by its global name: `tonumber`, `redis.call`.
-    pub(super) fn given(&mut self) -> Result<Given, LoadError> {
-        let (name, words) = self.global_name();
-        let Some(given) = find_given(&name) else {
-            return Err(self.unsupported(if words == 1 {
-                format!("the global '{name}'")
-            } else {
-                name
-            }));
-        };
-        self.at = self.at.saturating_add(words);
-        Ok(given)
+    /// Consumes and resolves a local name, or the name of a built-in function such as `redis.call`.
+    pub(super) fn binding(&mut self) -> Result<Binding, LoadError> {
+        if let Token::Name(name) = self.peek()
+            && let Some(binding) = self.scopes.resolve(name)
+        {
+            self.advance(1);
+            return Ok(binding);
+        }
+        let (name, tokens) = self.global_name();
+        let builtin = Callable::builtin(&name).ok_or_else(|| match tokens {
+            1 => self.unsupported(format!("the global '{name}'")),
+            _ => self.unsupported(name),
+        })?;
+        self.advance(tokens);
+        Ok(Binding::Function(builtin))
     }
 
-    /// The global name that comes next, with the library it stands in, and how many words it has.
+    /// Returns the global name that is next, qualified by its library, and its number of tokens.
     pub(super) fn global_name(&self) -> (String, usize) {
         let Token::Name(first) = self.peek() else {
             return (String::new(), 0);
@@ -254,128 +204,87 @@ impl Parser {
             "redis" | "string" | "table" | "math" | "cjson" | "bit" | "os"
         );
         match (self.peek_ahead(1), self.peek_ahead(2)) {
-            (Token::Word("."), Token::Name(second)) if is_library => (format!("{first}.{second}"), 3),
+            (Token::Reserved("."), Token::Name(second)) if is_library => (format!("{first}.{second}"), 3),
             _ => (first.clone(), 1),
         }
     }
 
-    fn field(&mut self, table: Tree) -> Result<Tree, LoadError> {
-        let key = if self.take(".") {
-            Tree::leaf(Expression::Text(SharedBytes::from(self.name()?.as_str())))
+    fn index(&mut self, table: Tree) -> Result<Tree, LoadError> {
+        let key = if self.accept(".") {
+            Tree::string(self.name()?.as_bytes())
         } else {
-            self.expect("[")?;
-            let key = self.expression()?;
-            self.expect("]")?;
-            key
+            self.bracketed_key()?
         };
-        let height = self.above(&[&table, &key])?;
-        Ok(Tree {
-            expression: Expression::Field(Box::new([table.expression, key.expression])),
-            height,
-        })
+        let height = self.parent_height(table.height.max(key.height))?;
+        let operands = Box::new([table.expression, key.expression]);
+        Ok(Tree::new(Expression::Index(operands), height))
     }
 
-    fn call(&mut self, function: Function) -> Result<Tree, LoadError> {
+    fn bracketed_key(&mut self) -> Result<Tree, LoadError> {
+        self.expect("[")?;
+        let key = self.expression()?;
+        self.expect("]").map(|()| key)
+    }
+
+    fn call(&mut self, function: Callable) -> Result<Tree, LoadError> {
         let line = self.line();
         let trees = self.nested(Self::arguments)?;
-        let height = self.above(&trees.iter().collect::<Vec<_>>())?;
+        let height = self.parent_height(trees.iter().map(|tree| tree.height).max().unwrap_or(0))?;
         let mut arguments: Vec<Expression> = trees.into_iter().map(|tree| tree.expression).collect();
         let callee = match function {
-            Function::Own(callee) => callee,
-            Function::Given(Given::Library(library)) => Callee::Library(library),
-            Function::Given(Given::Call) => {
-                take_verb("redis.call", &mut arguments, line)?.map_or(Callee::Named, Callee::Command)
+            Callable::Callee(Callee::Command(mode, _)) => {
+                Callee::Command(mode, take_verb(function.name(), &mut arguments, line)?)
             }
-            Function::Given(Given::ProtectedCall) => take_verb("redis.pcall", &mut arguments, line)?
-                .map_or(Callee::ProtectedNamed, Callee::ProtectedCommand),
-            Function::Given(given @ (Given::EachPair | Given::Pairs)) => {
-                return Err(LoadError::unsupported(
-                    format!("{} outside of a 'for'", given_name(given)),
-                    line,
-                ));
+            Callable::Callee(callee) => callee,
+            Callable::Iterator(_) => {
+                let construct = format!("{} outside of a 'for'", function.name());
+                return Err(LoadError::unsupported(construct, line));
             }
         };
-        let call = Call {
+        let call = FunctionCall {
             line,
             callee,
             arguments,
         };
-        Ok(Tree {
-            expression: Expression::Call(Box::new(call)),
-            height,
-        })
+        Ok(Tree::new(Expression::Call(Box::new(call)), height))
     }
 
     fn arguments(&mut self) -> Result<Vec<Tree>, LoadError> {
-        if let Token::Text(text) = self.peek() {
-            let text = SharedBytes::from(text.as_slice());
-            self.skip();
-            return Ok(vec![Tree::leaf(Expression::Text(text))]);
+        if !self.accept("(") {
+            // A string or a table constructor needs no parentheses.
+            return Ok(vec![self.operand()?]);
         }
-        if self.is("{") {
-            return Ok(vec![self.table()?]);
-        }
-        self.expect("(")?;
-        if self.take(")") {
-            return Ok(Vec::new());
-        }
-        let list = self.expressions()?;
-        self.expect(")")?;
-        Ok(list)
+        let arguments = if self.is(")") { Vec::new() } else { self.trees()? };
+        self.expect(")").map(|()| arguments)
     }
 
-    fn table(&mut self) -> Result<Tree, LoadError> {
-        self.nested(|parser| {
-            parser.expect("{")?;
-            let mut entries = Vec::new();
-            let mut height = 1;
-            while !parser.is("}") {
-                let (entry, tall) = parser.entry()?;
-                height = height.max(tall);
-                entries.push(entry);
-                if !parser.take(",") && !parser.take(";") {
-                    break;
-                }
+    fn constructor(&mut self) -> Result<Tree, LoadError> {
+        self.expect("{")?;
+        let (mut fields, mut height) = (Vec::new(), 1);
+        while !self.is("}") {
+            let key = match (self.peek(), self.peek_ahead(1)) {
+                (Token::Name(_), Token::Reserved("=")) => Some(Tree::string(self.name()?.as_bytes())),
+                (Token::Reserved("["), _) => Some(self.bracketed_key()?),
+                _ => None,
+            };
+            if key.is_some() {
+                self.expect("=")?;
             }
-            parser.expect("}")?;
-            Ok(Tree {
-                expression: Expression::Table(entries),
-                height,
-            })
-        })
+            let value = self.expression()?;
+            let tallest = value.height.max(key.as_ref().map_or(0, |key| key.height));
+            height = self.parent_height(tallest)?.max(height);
+            let (key, value) = (key.map(|key| key.expression), value.expression);
+            fields.push(TableField { key, value });
+            if !self.accept(",") && !self.accept(";") {
+                break;
+            }
+        }
+        self.expect("}")?;
+        Ok(Tree::new(Expression::Table(fields), height))
     }
 
-    fn entry(&mut self) -> Result<(Entry, usize), LoadError> {
-        let is_named = matches!(
-            (self.peek(), self.peek_ahead(1)),
-            (Token::Name(_), Token::Word("="))
-        );
-        let key = if is_named {
-            Tree::leaf(Expression::Text(SharedBytes::from(self.name()?.as_str())))
-        } else if self.take("[") {
-            let key = self.expression()?;
-            self.expect("]")?;
-            key
-        } else {
-            let item = self.expression()?;
-            let height = self.above(&[&item])?;
-            return Ok((Entry::Item(item.expression), height));
-        };
-        self.expect("=")?;
-        let value = self.expression()?;
-        let height = self.above(&[&key, &value])?;
-        Ok((
-            Entry::Named {
-                key: key.expression,
-                value: value.expression,
-            },
-            height,
-        ))
-    }
-
-    /// The height of what stands above these.
-    fn above(&self, trees: &[&Tree]) -> Result<usize, LoadError> {
-        let tallest = trees.iter().map(|tree| tree.height).max().unwrap_or(0);
+    /// Returns the height of a node from that of its tallest child, within the limit.
+    fn parent_height(&self, tallest: usize) -> Result<usize, LoadError> {
         if tallest >= SCRIPT_DEPTH_MAX {
             return Err(self.too_deep());
         }
@@ -383,30 +292,9 @@ impl Parser {
     }
 }
 
-/// A function that scripts are given, by its global name.
-pub(super) fn find_given(name: &str) -> Option<Given> {
-    match name {
-        "redis.call" => Some(Given::Call),
-        "redis.pcall" => Some(Given::ProtectedCall),
-        "ipairs" => Some(Given::EachPair),
-        "pairs" => Some(Given::Pairs),
-        name => Library::named(name).map(Given::Library),
-    }
-}
-
-fn given_name(given: Given) -> &'static str {
-    match given {
-        Given::Call => "redis.call",
-        Given::ProtectedCall => "redis.pcall",
-        Given::EachPair => "ipairs",
-        Given::Pairs => "pairs",
-        Given::Library(library) => library.short_name(),
-    }
-}
-
 /// Takes the first argument if it is the literal name of a [`Verb`]. Other names are looked up when the script runs.
 fn take_verb(how: &str, arguments: &mut Vec<Expression>, line: u32) -> Result<Option<Verb>, LoadError> {
-    let Some(Expression::Text(name)) = arguments.first() else {
+    let Some(Expression::String(name)) = arguments.first() else {
         return Ok(None);
     };
     let verb = Verb::named(name.as_slice());

@@ -1,24 +1,23 @@
-//! The words of a Lua 5.1 text.
+//! Splits Lua 5.1 source into tokens.
 
 use super::error::LoadError;
 use crate::script::number;
 
-/// One word, with the line on which it begins.
+/// A token and the line on which it begins.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Lexeme {
     pub(super) token: Token,
     pub(super) line: u32,
 }
 
-/// What a word is.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Token {
     Name(String),
-    Text(Vec<u8>),
+    String(Vec<u8>),
     Number(f64),
     /// A keyword or a symbol.
-    Word(&'static str),
-    End,
+    Reserved(&'static str),
+    Eof,
 }
 
 const KEYWORDS: [&str; 21] = [
@@ -32,24 +31,24 @@ const SYMBOLS: [&str; 26] = [
     "}", "[", "]", ";", ":", ",", ".",
 ];
 
-/// The words of a text, the end among them.
+/// Returns the tokens of a script, ending with [`Token::Eof`].
 ///
 /// # Errors
 /// [`LoadError::Syntax`] with its line.
-pub(super) fn words(text: &[u8]) -> Result<Vec<Lexeme>, LoadError> {
+pub(super) fn tokenize(text: &[u8]) -> Result<Vec<Lexeme>, LoadError> {
     let mut lexer = Lexer { rest: text, line: 1 };
     if text.starts_with(b"#") {
         return Err(LoadError::unsupported("a line that starts with '#'", 1));
     }
-    let mut words = Vec::new();
+    let mut tokens = Vec::new();
     loop {
-        lexer.skip_blanks()?;
+        lexer.skip_whitespace()?;
         let line = lexer.line;
         let token = lexer.token()?;
-        let is_end = token == Token::End;
-        words.push(Lexeme { token, line });
-        if is_end {
-            return Ok(words);
+        let is_eof = token == Token::Eof;
+        tokens.push(Lexeme { token, line });
+        if is_eof {
+            return Ok(tokens);
         }
     }
 }
@@ -71,7 +70,14 @@ impl<'a> Lexer<'a> {
         self.rest = rest;
     }
 
-    /// Takes the bytes at the start of the rest that satisfy `is_part`.
+    /// Consumes the next byte if it is one of `bytes`.
+    fn accept(&mut self, bytes: &[u8]) -> bool {
+        let found = self.peek(0).is_some_and(|byte| bytes.contains(&byte));
+        self.advance(found.into());
+        found
+    }
+
+    /// Consumes the leading bytes that satisfy `is_part`.
     fn take_while(&mut self, is_part: impl Fn(u8) -> bool) -> &'a [u8] {
         let rest = self.rest;
         let end = rest.iter().position(|byte| !is_part(*byte)).unwrap_or(rest.len());
@@ -86,44 +92,34 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    fn skip_blanks(&mut self) -> Result<(), LoadError> {
+    fn skip_whitespace(&mut self) -> Result<(), LoadError> {
         loop {
-            self.take_while(|byte| byte.is_ascii_whitespace() || byte == 0x0B);
+            self.take_while(number::is_space);
             if !self.rest.starts_with(b"--") {
                 return Ok(());
             }
             self.advance(2);
             if let Some(level) = self.long_bracket() {
-                self.long_text(level)?;
+                self.long_string(level)?;
             } else {
                 self.take_while(|byte| byte != b'\n');
             }
         }
     }
 
-    /// How many `=` stand in the opening long bracket that comes next, if one does.
+    /// If an opening long bracket is next, returns its level: the number of `=` in it.
     fn long_bracket(&self) -> Option<usize> {
         let after = self.rest.strip_prefix(b"[")?;
         let level = after.iter().take_while(|byte| **byte == b'=').count();
         (after.get(level) == Some(&b'[')).then_some(level)
     }
 
-    fn long_text(&mut self, level: usize) -> Result<Vec<u8>, LoadError> {
-        let began = self.line;
+    fn long_string(&mut self, level: usize) -> Result<Vec<u8>, LoadError> {
+        let first_line = self.line;
         self.advance(level.saturating_add(2));
-        if self.peek(0) == Some(b'\r') {
-            self.advance(1);
-        }
-        if self.peek(0) == Some(b'\n') {
-            self.advance(1);
-        }
-        let mut closing = vec![b'='; level.saturating_add(2)];
-        if let Some(first) = closing.first_mut() {
-            *first = b']';
-        }
-        if let Some(last) = closing.last_mut() {
-            *last = b']';
-        }
+        self.accept(b"\r");
+        self.accept(b"\n");
+        let closing = [b"]", b"=".repeat(level).as_slice(), b"]"].concat();
         let end = self
             .rest
             .windows(closing.len())
@@ -131,7 +127,7 @@ impl<'a> Lexer<'a> {
         let Some(end) = end else {
             return Err(LoadError::Syntax {
                 what: "unfinished long string or comment".to_owned(),
-                line: began,
+                line: first_line,
             });
         };
         let text = self.rest.get(..end).unwrap_or_default().to_vec();
@@ -141,7 +137,7 @@ impl<'a> Lexer<'a> {
 
     fn token(&mut self) -> Result<Token, LoadError> {
         let Some(first) = self.peek(0) else {
-            return Ok(Token::End);
+            return Ok(Token::Eof);
         };
         if first.is_ascii_alphabetic() || first == b'_' {
             return Ok(self.name());
@@ -152,20 +148,19 @@ impl<'a> Lexer<'a> {
             return self.number();
         }
         if matches!(first, b'"' | b'\'') {
-            return self.quoted(first);
+            return self.short_string(first);
         }
         if let Some(level) = self.long_bracket() {
-            return Ok(Token::Text(self.long_text(level)?));
+            return Ok(Token::String(self.long_string(level)?));
         }
         let symbol = SYMBOLS
             .iter()
             .find(|symbol| self.rest.starts_with(symbol.as_bytes()));
         let Some(symbol) = symbol else {
-            let shown = [first].escape_ascii().to_string();
-            return Err(self.syntax(format!("unexpected symbol near '{shown}'")));
+            return Err(self.syntax(format!("unexpected symbol near '{}'", first.escape_ascii())));
         };
         self.advance(symbol.len());
-        Ok(Token::Word(symbol))
+        Ok(Token::Reserved(symbol))
     }
 
     fn name(&mut self) -> Token {
@@ -173,71 +168,57 @@ impl<'a> Lexer<'a> {
         let keyword = KEYWORDS.iter().find(|keyword| keyword.as_bytes() == name);
         keyword.map_or_else(
             || Token::Name(String::from_utf8_lossy(name).into_owned()),
-            |keyword| Token::Word(keyword),
+            |keyword| Token::Reserved(keyword),
         )
     }
 
-    /// As Lua reads one: digits and dots, a signed exponent, and whatever letters follow must fit.
+    /// Like Lua, consumes digits and dots, a signed exponent and any letters after them, and then parses all of it.
     fn number(&mut self) -> Result<Token, LoadError> {
         let start = self.rest;
         self.take_while(|byte| byte.is_ascii_digit() || byte == b'.');
-        if matches!(self.peek(0), Some(b'e' | b'E')) {
-            self.advance(1);
-            if matches!(self.peek(0), Some(b'+' | b'-')) {
-                self.advance(1);
-            }
+        if self.accept(b"eE") {
+            self.accept(b"+-");
         }
         self.take_while(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         let len = start.len().saturating_sub(self.rest.len());
         let text = start.get(..len).unwrap_or_default();
-        number::read(text).map(Token::Number).ok_or_else(|| {
-            let shown = text.escape_ascii().to_string();
-            self.syntax(format!("malformed number near '{shown}'"))
-        })
+        let malformed = || self.syntax(format!("malformed number near '{}'", text.escape_ascii()));
+        number::parse(text).map(Token::Number).ok_or_else(malformed)
     }
 
-    fn quoted(&mut self, quote: u8) -> Result<Token, LoadError> {
+    fn short_string(&mut self, quote: u8) -> Result<Token, LoadError> {
         self.advance(1);
         let mut text = Vec::new();
         loop {
             text.extend_from_slice(
                 self.take_while(|byte| byte != quote && !matches!(byte, b'\\' | b'\n' | b'\r')),
             );
-            match self.peek(0) {
-                Some(byte) if byte == quote => {
-                    self.advance(1);
-                    return Ok(Token::Text(text));
-                }
-                Some(b'\\') => {
-                    self.advance(1);
-                    text.push(self.escaped()?);
-                }
-                _ => return Err(self.syntax("unfinished string")),
+            if self.accept(&[quote]) {
+                return Ok(Token::String(text));
             }
+            if !self.accept(b"\\") {
+                return Err(self.syntax("unfinished string"));
+            }
+            text.push(self.escape_sequence()?);
         }
     }
 
-    /// The byte that an escape stands for; one without a meaning stands for itself.
-    fn escaped(&mut self) -> Result<u8, LoadError> {
+    /// Decodes what follows a backslash. An unknown escape yields the character itself.
+    fn escape_sequence(&mut self) -> Result<u8, LoadError> {
         let Some(first) = self.peek(0) else {
             return Err(self.syntax("unfinished string"));
         };
         if first.is_ascii_digit() {
-            let mut value = 0_u32;
-            for _ in 0..3 {
-                let Some(digit) = self.peek(0).filter(u8::is_ascii_digit) else {
-                    break;
-                };
-                value = value
-                    .saturating_mul(10)
-                    .saturating_add(u32::from(digit.wrapping_sub(b'0')));
-                self.advance(1);
-            }
-            return u8::try_from(value).map_err(|_| self.syntax("escape sequence too large"));
+            let digits = self.rest.iter().take(3).take_while(|byte| byte.is_ascii_digit());
+            let digits: String = digits.map(|digit| char::from(*digit)).collect();
+            self.advance(digits.len());
+            return digits
+                .parse()
+                .map_err(|_| self.syntax("escape sequence too large"));
         }
         self.advance(1);
-        if first == b'\r' && self.peek(0) == Some(b'\n') {
-            self.advance(1);
+        if first == b'\r' {
+            self.accept(b"\n");
         }
         Ok(match first {
             b'a' => 0x07,

@@ -1,7 +1,7 @@
-//! Reads a Lua text into a checked [`Program`], or says which construct is not served, and where.
+//! Compiles Lua source into a [`Program`], or reports the invalid or unsupported construct and its line.
 //!
-//! Recursive descent over the grammar of Lua 5.1, in a bounded depth. A construct outside the subset is refused here and
-//! never misread: what is taken means what it means in Redis.
+//! This is a recursive descent parser for Lua 5.1, with limited depth. It rejects every construct outside the supported
+//! subset, so a script that compiles means the same as in Redis.
 
 mod error;
 mod expression;
@@ -11,7 +11,7 @@ mod statement;
 
 pub use error::LoadError;
 
-use self::lexer::{Lexeme, Token, words};
+use self::lexer::{Lexeme, Token, tokenize};
 use self::scope::Scopes;
 use super::program::{Block, Function, Program};
 use crate::limits::{PROGRAM_BYTES_MAX, SCRIPT_DEPTH_MAX, SCRIPT_FUNCTIONS_MAX, SCRIPT_TEXT_BYTES_MAX};
@@ -30,27 +30,18 @@ impl Program {
             });
         }
         let mut parser = Parser {
-            words: words(text)?,
-            at: 0,
-            scopes: Scopes::new(),
+            tokens: tokenize(text)?,
+            position: 0,
+            scopes: Scopes::default(),
             functions: Vec::new(),
-            nest: 0,
+            depth: 0,
         };
         let main = parser.reserve_function()?;
-        parser.scopes.enter_function();
         let body = parser.block()?;
-        if parser.peek() != &Token::End {
+        if parser.peek() != &Token::Eof {
             return Err(parser.unexpected("'<eof>' expected"));
         }
-        let slots = parser.scopes.leave_function();
-        parser.finish_function(
-            main,
-            Function {
-                parameters: 0,
-                slots,
-                body,
-            },
-        );
+        parser.finish_function(main, 0, body);
         let program = Self {
             functions: parser.functions,
         };
@@ -66,71 +57,76 @@ impl Program {
     }
 }
 
-/// What is being read.
 struct Parser {
-    words: Vec<Lexeme>,
-    at: usize,
+    tokens: Vec<Lexeme>,
+    position: usize,
     scopes: Scopes,
     functions: Vec<Function>,
-    /// Blocks and expressions that are being read within one another.
-    nest: usize,
+    /// The current nesting of blocks and expressions.
+    depth: usize,
 }
-
-const END: Token = Token::End;
 
 impl Parser {
     fn peek(&self) -> &Token {
         self.peek_ahead(0)
     }
 
-    fn peek_ahead(&self, words: usize) -> &Token {
-        self.words
-            .get(self.at.saturating_add(words))
-            .map_or(&END, |lexeme| &lexeme.token)
+    fn peek_ahead(&self, tokens: usize) -> &Token {
+        let lexeme = self.tokens.get(self.position.saturating_add(tokens));
+        lexeme.map_or(&Token::Eof, |lexeme| &lexeme.token)
     }
 
     fn line(&self) -> u32 {
-        let at = self.at.min(self.words.len().saturating_sub(1));
-        self.words.get(at).map_or(1, |lexeme| lexeme.line)
+        let lexeme = self.tokens.get(self.position).or(self.tokens.last());
+        lexeme.map_or(1, |lexeme| lexeme.line)
     }
 
-    /// The line of the word before.
-    fn line_before(&self) -> u32 {
-        let before = self.at.checked_sub(1);
-        before
-            .and_then(|at| self.words.get(at))
-            .map_or(1, |lexeme| lexeme.line)
+    /// Returns the line of the previous token.
+    fn previous_line(&self) -> u32 {
+        let lexeme = self.position.checked_sub(1).and_then(|at| self.tokens.get(at));
+        lexeme.map_or(1, |lexeme| lexeme.line)
     }
 
     fn is(&self, word: &'static str) -> bool {
-        self.peek() == &Token::Word(word)
+        self.peek() == &Token::Reserved(word)
     }
 
-    fn skip(&mut self) {
-        self.at = self.at.saturating_add(1);
+    fn advance(&mut self, tokens: usize) {
+        self.position = self.position.saturating_add(tokens);
     }
 
-    /// Takes the next word if it is this one.
-    fn take(&mut self, word: &'static str) -> bool {
-        let is_it = self.is(word);
-        if is_it {
-            self.skip();
-        }
-        is_it
+    /// Consumes the next token if it is this keyword or symbol.
+    fn accept(&mut self, word: &'static str) -> bool {
+        let found = self.is(word);
+        self.advance(found.into());
+        found
     }
 
     fn expect(&mut self, word: &'static str) -> Result<(), LoadError> {
-        if self.take(word) {
+        if self.accept(word) {
             Ok(())
         } else {
             Err(self.unexpected(&format!("'{word}' expected")))
         }
     }
 
+    /// Parses the items that follow `first` in a comma-separated list.
+    fn list<T>(
+        &mut self,
+        first: T,
+        item: fn(&mut Self) -> Result<T, LoadError>,
+    ) -> Result<Vec<T>, LoadError> {
+        let mut items = vec![first];
+        while self.accept(",") {
+            items.push(item(self)?);
+        }
+        Ok(items)
+    }
+
     fn name(&mut self) -> Result<String, LoadError> {
         if let Token::Name(name) = self.peek() {
             let name = name.clone();
-            self.skip();
+            self.advance(1);
             return Ok(name);
         }
         if self.is("...") {
@@ -139,14 +135,14 @@ impl Parser {
         Err(self.unexpected("<name> expected"))
     }
 
-    /// As Lua says it: what was expected, and what stands there.
+    /// Returns a syntax error in Lua's format, which quotes the next token.
     fn unexpected(&self, what: &str) -> LoadError {
         let near = match self.peek() {
             Token::Name(name) => name.clone(),
-            Token::Text(text) => text.escape_ascii().to_string(),
-            Token::Number(number) => super::number::shown(*number),
-            Token::Word(word) => (*word).to_owned(),
-            Token::End => "<eof>".to_owned(),
+            Token::String(text) => text.escape_ascii().to_string(),
+            Token::Number(number) => super::number::to_string(*number),
+            Token::Reserved(word) => (*word).to_owned(),
+            Token::Eof => "<eof>".to_owned(),
         };
         let near: String = near.chars().take(NEAR_CHARS_MAX).collect();
         LoadError::Syntax {
@@ -159,14 +155,14 @@ impl Parser {
         LoadError::unsupported(construct, self.line())
     }
 
-    /// Reads something that may hold others of its kind.
+    /// Parses a recursive construct, within the depth limit.
     fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, LoadError>) -> Result<T, LoadError> {
-        if self.nest >= SCRIPT_DEPTH_MAX {
+        if self.depth >= SCRIPT_DEPTH_MAX {
             return Err(self.too_deep());
         }
-        self.nest = self.nest.saturating_add(1);
+        self.depth = self.depth.saturating_add(1);
         let result = read(self);
-        self.nest = self.nest.saturating_sub(1);
+        self.depth = self.depth.saturating_sub(1);
         result
     }
 
@@ -174,26 +170,24 @@ impl Parser {
         self.unsupported(format!("more than {SCRIPT_DEPTH_MAX} levels of nesting"))
     }
 
-    /// A number for a function that is about to be read.
+    /// Assigns a number to a function before its body is parsed.
     fn reserve_function(&mut self) -> Result<u8, LoadError> {
         let number = self.functions.len();
         if number >= SCRIPT_FUNCTIONS_MAX {
             return Err(self.unsupported(format!("more than {SCRIPT_FUNCTIONS_MAX} functions")));
         }
-        self.functions.push(Function {
-            parameters: 0,
-            slots: 0,
-            body: Block::new(),
-        });
+        self.functions.push(Function::default());
         u8::try_from(number).map_err(|_| self.too_deep())
     }
 
-    fn finish_function(&mut self, number: u8, function: Function) {
-        if let Some(place) = self.functions.get_mut(usize::from(number)) {
-            *place = function;
+    /// Stores the current function.
+    fn finish_function(&mut self, number: u8, parameters: u8, body: Block) {
+        if let Some(function) = self.functions.get_mut(usize::from(number)) {
+            (function.parameters, function.slots) = (parameters, self.scopes.function.slots);
+            function.body = body;
         }
     }
 }
 
-/// Characters of a word that an error repeats at the most.
+/// Maximum number of characters of a token that an error quotes.
 const NEAR_CHARS_MAX: usize = 40;

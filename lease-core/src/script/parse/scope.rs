@@ -1,141 +1,121 @@
-//! What a name means where it stands.
+//! Name resolution and the allocation of slots.
 
-use crate::script::program::{Callee, Library, Variable};
+use crate::script::program::{CallMode, Callee, Library, TableIterator, Variable};
 
-/// Variables that one function may have at once, as Lua has it.
+/// Lua's limit on the active local variables of one function.
 const SLOTS_MAX: u8 = 200;
 
-/// What a name was declared to be.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Meaning {
-    Slot(u8),
-    /// A local function.
-    Function(u8),
-    /// A library's function under a name of the script's own.
-    Alias(Given),
-}
-
-/// A function that scripts are given.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Given {
-    Library(Library),
-    Call,
-    ProtectedCall,
-    EachPair,
-    Pairs,
-}
-
-/// What a name means, seen from where it is used.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Found {
+/// What a name refers to.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Binding {
     Variable(Variable),
-    Function(Callee),
-    Alias(Given),
+    Function(Callable),
 }
 
-/// The functions that are being read, one within the other.
-#[derive(Debug)]
+/// A function. It is not a value, so it can only be called or, if it is built in, given a local alias.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Callable {
+    Callee(Callee),
+    Iterator(TableIterator),
+}
+
+impl Callable {
+    /// Looks up a built-in function by its qualified name.
+    pub(super) fn builtin(name: &str) -> Option<Self> {
+        Some(match name {
+            "redis.call" => Self::Callee(Callee::Command(CallMode::Unprotected, None)),
+            "redis.pcall" => Self::Callee(Callee::Command(CallMode::Protected, None)),
+            "ipairs" => Self::Iterator(TableIterator::Ipairs),
+            "pairs" => Self::Iterator(TableIterator::Pairs),
+            name => Self::Callee(Callee::Library(Library::named(name)?)),
+        })
+    }
+
+    /// Returns how error messages refer to the function.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Callee(Callee::Function { .. }) => "a function",
+            Self::Callee(Callee::Library(library)) => library.short_name(),
+            Self::Callee(Callee::Command(CallMode::Unprotected, _)) => "redis.call",
+            Self::Callee(Callee::Command(CallMode::Protected, _)) => "redis.pcall",
+            Self::Iterator(iterator) => iterator.name(),
+        }
+    }
+}
+
+/// The names that are in scope.
+#[derive(Debug, Default)]
 pub(super) struct Scopes {
-    frames: Vec<Frame>,
+    /// In order of declaration, each with the level of the function that declares it.
+    names: Vec<(String, u8, Binding)>,
+    pub(super) function: FunctionState,
 }
 
-#[derive(Debug)]
-struct Frame {
-    names: Vec<(String, Meaning)>,
-    /// The next free slot, and the most that were taken at once.
-    next: u8,
-    most: u8,
-    loops: usize,
+/// The state of the function that is being parsed.
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct FunctionState {
+    /// The number of enclosing functions.
+    level: u8,
+    next_slot: u8,
+    /// The most slots that were in use at once.
+    pub(super) slots: u8,
+    /// The number of enclosing loops.
+    pub(super) loops: usize,
 }
 
-/// Where a block began.
+/// The state at the start of a scope.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Mark {
     names: usize,
-    next: u8,
+    function: FunctionState,
 }
 
 impl Scopes {
-    pub(super) const fn new() -> Self {
-        Self { frames: Vec::new() }
+    pub(super) const fn mark(&self) -> Mark {
+        let (names, function) = (self.names.len(), self.function);
+        Mark { names, function }
     }
 
-    pub(super) fn enter_function(&mut self) {
-        self.frames.push(Frame {
-            names: Vec::new(),
-            next: 0,
-            most: 0,
-            loops: 0,
-        });
+    pub(super) fn leave_block(&mut self, mark: Mark) {
+        self.names.truncate(mark.names);
+        self.function.next_slot = mark.function.next_slot;
     }
 
-    /// How many slots the function takes.
-    pub(super) fn leave_function(&mut self) -> u8 {
-        self.frames.pop().map_or(0, |frame| frame.most)
+    pub(super) fn enter_function(&mut self) -> Mark {
+        let mark = self.mark();
+        self.function = FunctionState {
+            level: mark.function.level.saturating_add(1),
+            ..FunctionState::default()
+        };
+        mark
     }
 
-    pub(super) fn begin_block(&self) -> Mark {
-        self.frames
-            .last()
-            .map_or(Mark { names: 0, next: 0 }, |frame| Mark {
-                names: frame.names.len(),
-                next: frame.next,
-            })
+    pub(super) fn leave_function(&mut self, mark: Mark) {
+        self.names.truncate(mark.names);
+        self.function = mark.function;
     }
 
-    pub(super) fn end_block(&mut self, mark: Mark) {
-        if let Some(frame) = self.frames.last_mut() {
-            frame.names.truncate(mark.names);
-            frame.next = mark.next;
-        }
-    }
-
-    pub(super) fn begin_loop(&mut self) {
-        if let Some(frame) = self.frames.last_mut() {
-            frame.loops = frame.loops.saturating_add(1);
-        }
-    }
-
-    pub(super) fn end_loop(&mut self) {
-        if let Some(frame) = self.frames.last_mut() {
-            frame.loops = frame.loops.saturating_sub(1);
-        }
-    }
-
-    pub(super) fn is_in_loop(&self) -> bool {
-        self.frames.last().is_some_and(|frame| frame.loops > 0)
-    }
-
-    /// A slot for a variable, which gets its name later; `None` if the function has no more.
-    pub(super) fn take_slot(&mut self) -> Option<u8> {
-        let frame = self.frames.last_mut()?;
-        let slot = frame.next;
-        if slot >= SLOTS_MAX {
-            return None;
-        }
-        frame.next = slot.saturating_add(1);
-        frame.most = frame.most.max(frame.next);
+    /// Declares a variable and returns its slot, or `None` if the function has too many.
+    pub(super) fn declare_variable(&mut self, name: String) -> Option<u8> {
+        let slot = Some(self.function.next_slot).filter(|slot| *slot < SLOTS_MAX)?;
+        self.function.next_slot = slot.saturating_add(1);
+        self.function.slots = self.function.slots.max(self.function.next_slot);
+        self.declare(name, Binding::Variable(Variable { up: 0, slot }));
         Some(slot)
     }
 
-    pub(super) fn declare(&mut self, name: String, meaning: Meaning) {
-        if let Some(frame) = self.frames.last_mut() {
-            frame.names.push((name, meaning));
-        }
+    pub(super) fn declare(&mut self, name: String, binding: Binding) {
+        self.names.push((name, self.function.level, binding));
     }
 
-    /// The latest declaration of a name, from the innermost function outwards.
-    pub(super) fn find(&self, name: &str) -> Option<Found> {
-        for (up, frame) in (0_u8..).zip(self.frames.iter().rev()) {
-            let Some((_, meaning)) = frame.names.iter().rev().find(|(known, _)| known == name) else {
-                continue;
-            };
-            return Some(match *meaning {
-                Meaning::Slot(slot) => Found::Variable(Variable { up, slot }),
-                Meaning::Function(number) => Found::Function(Callee::Function { up, number }),
-                Meaning::Alias(given) => Found::Alias(given),
-            });
+    /// Returns the innermost declaration of a name, relative to the current function.
+    pub(super) fn resolve(&self, name: &str) -> Option<Binding> {
+        let &(_, level, mut binding) = self.names.iter().rfind(|(known, ..)| known == name)?;
+        if let Binding::Variable(Variable { up, .. })
+        | Binding::Function(Callable::Callee(Callee::Function { up, .. })) = &mut binding
+        {
+            *up = self.function.level.saturating_sub(level);
         }
-        None
+        Some(binding)
     }
 }

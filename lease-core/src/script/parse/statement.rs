@@ -1,389 +1,279 @@
-//! Statements.
+//! Parses statements.
 
 use super::Parser;
 use super::error::LoadError;
-use super::expression::{Tree, find_given};
 use super::lexer::Token;
-use super::scope::{Given, Meaning};
-use crate::script::program::{Act, Block, Branch, Expression, Function, Place, Statement};
-
-/// Whether a function that is being read knows its own name.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Naming {
-    /// `local function f`: it does.
-    Before,
-    /// `local f = function`: it does not.
-    After,
-}
+use super::scope::{Binding, Callable};
+use crate::script::program::{Block, Branch, Callee, Expression, Lvalue, Statement, StatementKind};
 
 impl Parser {
-    /// Statements up to the word that ends them, in a scope of their own.
+    /// Parses a block in a new scope.
     pub(super) fn block(&mut self) -> Result<Block, LoadError> {
-        let mark = self.scopes.begin_block();
-        let block = self.open_block();
-        self.scopes.end_block(mark);
+        let mark = self.scopes.mark();
+        let block = self.nested(Self::statements);
+        self.scopes.leave_block(mark);
         block
     }
 
-    /// Statements whose variables stay visible for what follows.
-    fn open_block(&mut self) -> Result<Block, LoadError> {
-        self.nested(|parser| {
-            let mut block = Block::new();
-            while !parser.is_block_end() {
-                let is_last = parser.is("return") || parser.is("break");
-                block.extend(parser.statement()?);
-                parser.take(";");
-                if is_last {
-                    break;
-                }
-            }
-            Ok(block)
-        })
+    /// Parses statements up to the end of a block, and leaves their variables in scope.
+    fn statements(&mut self) -> Result<Block, LoadError> {
+        let (mut block, mut is_last) = (Block::new(), false);
+        while !is_last && !self.is_block_end() {
+            is_last = self.is("return") || self.is("break");
+            let line = self.line();
+            block.extend(self.statement()?.map(|kind| Statement { line, kind }));
+            self.accept(";");
+        }
+        Ok(block)
     }
 
     fn is_block_end(&self) -> bool {
         matches!(
             self.peek(),
-            Token::End | Token::Word("end" | "else" | "elseif" | "until")
+            Token::Eof | Token::Reserved("end" | "else" | "elseif" | "until")
         )
     }
 
-    /// One statement; none for the declaration of a function, which does nothing.
-    fn statement(&mut self) -> Result<Option<Statement>, LoadError> {
-        let line = self.line();
-        let Token::Word(word) = self.peek() else {
-            return self.assignment_or_call().map(|act| Some(Statement { line, act }));
+    /// Returns `None` for the declaration of a function or an alias, which does nothing at run time.
+    fn statement(&mut self) -> Result<Option<StatementKind>, LoadError> {
+        let parse: fn(&mut Self) -> Result<StatementKind, LoadError> = match self.peek() {
+            Token::Reserved("local") => return self.local(),
+            Token::Reserved("if") => Self::if_statement,
+            Token::Reserved("for") => Self::for_statement,
+            Token::Reserved("while") => Self::while_statement,
+            Token::Reserved("repeat") => Self::repeat_statement,
+            Token::Reserved("do") => Self::do_statement,
+            Token::Reserved("return") => Self::return_statement,
+            Token::Reserved("break") if self.scopes.function.loops > 0 => |_| Ok(StatementKind::Break),
+            Token::Reserved("break") => return Err(self.unexpected("no loop to break")),
+            Token::Reserved("function") => return Err(self.unsupported("a global function")),
+            _ => return self.assignment_or_call().map(Some),
         };
-        let act = match *word {
-            "local" => match self.local()? {
-                Some(act) => act,
-                None => return Ok(None),
-            },
-            "if" => self.conditional()?,
-            "for" => self.loop_over()?,
-            "while" => self.while_loop()?,
-            "repeat" => self.repeat_loop()?,
-            "do" => {
-                self.skip();
-                let block = self.block()?;
-                self.expect("end")?;
-                Act::Do(block)
-            }
-            "return" => self.returned()?,
-            "break" if self.scopes.is_in_loop() => {
-                self.skip();
-                Act::Break
-            }
-            "break" => return Err(self.unexpected("no loop to break")),
-            "function" => return Err(self.unsupported("a global function")),
-            _ => self.assignment_or_call()?,
-        };
-        Ok(Some(Statement { line, act }))
+        self.advance(1);
+        parse(self).map(Some)
     }
 
-    fn returned(&mut self) -> Result<Act, LoadError> {
-        self.skip();
+    fn do_statement(&mut self) -> Result<StatementKind, LoadError> {
+        let block = self.block()?;
+        self.expect("end")?;
+        Ok(StatementKind::Do(block))
+    }
+
+    fn return_statement(&mut self) -> Result<StatementKind, LoadError> {
         if self.is_block_end() || self.is(";") {
-            return Ok(Act::Return(Vec::new()));
+            return Ok(StatementKind::Return(Vec::new()));
         }
-        Ok(Act::Return(bare(self.expressions()?)))
+        self.expressions().map(StatementKind::Return)
     }
 
-    fn assignment_or_call(&mut self) -> Result<Act, LoadError> {
-        if let Some(refused) = self.assigned_global() {
-            return Err(refused);
-        }
-        let first = self.suffixed()?;
-        if !self.is("=") && !self.is(",") {
-            return match first.expression {
-                Expression::Call(call) => Ok(Act::Call(*call)),
-                _ => Err(self.unexpected("syntax error")),
-            };
-        }
-        let mut places = vec![self.place(first)?];
-        while self.take(",") {
-            if let Some(refused) = self.assigned_global() {
-                return Err(refused);
-            }
-            let next = self.suffixed()?;
-            places.push(self.place(next)?);
-        }
-        self.expect("=")?;
-        let values = bare(self.expressions()?);
-        Ok(Act::Assign { places, values })
-    }
-
-    /// A name that is no local variable, and is assigned to.
-    fn assigned_global(&self) -> Option<LoadError> {
-        let Token::Name(name) = self.peek() else {
-            return None;
+    fn assignment_or_call(&mut self) -> Result<StatementKind, LoadError> {
+        let first = match (self.target()?, self.is("=") || self.is(",")) {
+            (target, true) => self.lvalue(target)?,
+            (Expression::Call(call), false) => return Ok(StatementKind::Call(*call)),
+            (_, false) => return Err(self.unexpected("syntax error")),
         };
-        let is_assigned = matches!(self.peek_ahead(1), Token::Word("=" | ","));
-        let is_variable = matches!(self.scopes.find(name), Some(super::scope::Found::Variable(_)));
-        (is_assigned && !is_variable)
-            .then(|| self.unsupported(format!("assignment to '{name}', which is not a local variable")))
+        let targets = self.list(first, |parser| {
+            parser.target().and_then(|target| parser.lvalue(target))
+        })?;
+        self.expect("=")?;
+        Ok(StatementKind::Assign(targets, self.expressions()?))
     }
 
-    fn place(&self, tree: Tree) -> Result<Place, LoadError> {
-        match tree.expression {
-            Expression::Variable(variable) => Ok(Place::Variable(variable)),
-            Expression::Field(pair) => {
-                let [table, key] = *pair;
-                Ok(Place::Field { table, key })
-            }
+    /// Parses an expression that may be assigned to. Of all names, only local variables can be.
+    fn target(&mut self) -> Result<Expression, LoadError> {
+        if let (Token::Name(name), Token::Reserved("=" | ",")) = (self.peek(), self.peek_ahead(1))
+            && !matches!(self.scopes.resolve(name), Some(Binding::Variable(_)))
+        {
+            return Err(self.unsupported(format!("assignment to '{name}', which is not a local variable")));
+        }
+        Ok(self.suffixed_expression()?.expression)
+    }
+
+    fn lvalue(&self, target: Expression) -> Result<Lvalue, LoadError> {
+        match target {
+            Expression::Variable(variable) => Ok(Lvalue::Variable(variable)),
+            Expression::Index(operands) => Ok(Lvalue::Index(operands)),
             _ => Err(self.unexpected("syntax error")),
         }
     }
 
-    /// `local ..`; `None` where nothing is left to be done when it is reached.
-    fn local(&mut self) -> Result<Option<Act>, LoadError> {
-        self.skip();
-        if self.take("function") {
-            let name = self.name()?;
-            self.function(name, Naming::Before)?;
-            return Ok(None);
+    fn local(&mut self) -> Result<Option<StatementKind>, LoadError> {
+        self.expect("local")?;
+        let function = |number| Binding::Function(Callable::Callee(Callee::Function { up: 0, number }));
+        // `local function f` is in scope in its own body, and `local f = function` is not.
+        if self.accept("function") {
+            let (name, number) = (self.name()?, self.reserve_function()?);
+            self.scopes.declare(name, function(number));
+            return self.function_body(number).map(|()| None);
         }
-        let mut names = vec![self.name()?];
-        while self.take(",") {
-            names.push(self.name()?);
-        }
+        let first = self.name()?;
+        let names = self.list(first, Self::name)?;
         let mut values = Vec::new();
-        if self.take("=") {
+        if self.accept("=") {
             if let [name] = names.as_slice() {
-                let name = name.clone();
-                if self.take("function") {
-                    self.function(name, Naming::After)?;
+                if self.accept("function") {
+                    let number = self.reserve_function()?;
+                    self.function_body(number)?;
+                    self.scopes.declare(name.clone(), function(number));
                     return Ok(None);
                 }
-                if let Some(given) = self.alias() {
-                    self.scopes.declare(name, Meaning::Alias(given));
+                if let Some(builtin) = self.alias() {
+                    self.scopes.declare(name.clone(), Binding::Function(builtin));
                     return Ok(None);
                 }
             }
-            values = bare(self.expressions()?);
+            values = self.expressions()?;
         }
-        // The values do not see the names.
-        let first = self.scopes.begin_block();
-        let slots: Vec<u8> = names.iter().map(|_| self.slot()).collect::<Result<_, _>>()?;
-        let count = u8::try_from(slots.len()).unwrap_or(u8::MAX);
-        let _ = first;
-        let first = slots.first().copied().unwrap_or(0);
-        for (name, slot) in names.into_iter().zip(slots) {
-            self.scopes.declare(name, Meaning::Slot(slot));
-        }
-        Ok(Some(Act::Declare { first, count, values }))
+        // The names come into scope after the values.
+        let count = u8::try_from(names.len()).unwrap_or(u8::MAX);
+        let first = self.declare_variables(names)?;
+        Ok(Some(StatementKind::Local { first, count, values }))
     }
 
-    /// A library's function alone behind `local name =`, which makes the name another one for it.
-    fn alias(&mut self) -> Option<Given> {
-        let Token::Name(first) = self.peek() else {
-            return None;
-        };
-        if self.scopes.find(first).is_some() {
+    /// Consumes the name of a built-in function, if that is all that follows `local name =`.
+    fn alias(&mut self) -> Option<Callable> {
+        if !matches!(self.peek(), Token::Name(name) if self.scopes.resolve(name).is_none()) {
             return None;
         }
-        let (name, words) = self.global_name();
-        let given = find_given(&name)?;
-        let goes_on = match self.peek_ahead(words) {
-            Token::Text(_) => true,
-            Token::Word(word) => !matches!(
+        let (name, tokens) = self.global_name();
+        let builtin = Callable::builtin(&name)?;
+        let continues = match self.peek_ahead(tokens) {
+            Token::String(_) => true,
+            Token::Reserved(word) => !matches!(
                 *word,
                 ";" | "local" | "if" | "for" | "while" | "repeat" | "do" | "return" | "break" | "end"
             ),
-            Token::Name(_) | Token::Number(_) | Token::End => false,
+            Token::Name(_) | Token::Number(_) | Token::Eof => false,
         };
-        if goes_on {
+        if continues {
             return None;
         }
-        self.at = self.at.saturating_add(words);
-        Some(given)
+        self.advance(tokens);
+        Some(builtin)
     }
 
-    fn function(&mut self, name: String, naming: Naming) -> Result<(), LoadError> {
-        let number = self.reserve_function()?;
-        if naming == Naming::Before {
-            self.scopes.declare(name.clone(), Meaning::Function(number));
-        }
-        self.scopes.enter_function();
+    fn function_body(&mut self, number: u8) -> Result<(), LoadError> {
+        let mark = self.scopes.enter_function();
         self.expect("(")?;
-        let mut parameters = 0_u8;
         while !self.is(")") {
             let parameter = self.name()?;
-            let slot = self.slot()?;
-            self.scopes.declare(parameter, Meaning::Slot(slot));
-            parameters = parameters.saturating_add(1);
-            if !self.take(",") {
+            self.declare_variables([parameter])?;
+            if !self.accept(",") {
                 break;
             }
         }
         self.expect(")")?;
+        let parameters = self.scopes.function.slots;
         let body = self.block()?;
         self.expect("end")?;
-        let slots = self.scopes.leave_function();
-        self.finish_function(
-            number,
-            Function {
-                parameters,
-                slots,
-                body,
-            },
-        );
-        if naming == Naming::After {
-            self.scopes.declare(name, Meaning::Function(number));
-        }
+        self.finish_function(number, parameters, body);
+        self.scopes.leave_function(mark);
         Ok(())
     }
 
-    fn slot(&mut self) -> Result<u8, LoadError> {
-        self.scopes
-            .take_slot()
-            .ok_or_else(|| self.unexpected("too many local variables"))
+    /// Declares variables in consecutive slots, and returns the first slot.
+    fn declare_variables(&mut self, names: impl IntoIterator<Item = String>) -> Result<u8, LoadError> {
+        let slots: Option<Vec<u8>> = names
+            .into_iter()
+            .map(|name| self.scopes.declare_variable(name))
+            .collect();
+        let first = slots.and_then(|slots| slots.first().copied());
+        first.ok_or_else(|| self.unexpected("too many local variables"))
     }
 
-    fn conditional(&mut self) -> Result<Act, LoadError> {
+    fn if_statement(&mut self) -> Result<StatementKind, LoadError> {
         let mut branches = Vec::new();
-        let mut otherwise = Block::new();
-        self.skip();
-        loop {
+        while branches.is_empty() || self.accept("elseif") {
             let condition = self.expression()?.expression;
             self.expect("then")?;
             let block = self.block()?;
             branches.push(Branch { condition, block });
-            if self.take("elseif") {
-                continue;
-            }
-            if self.take("else") {
-                otherwise = self.block()?;
-            }
-            self.expect("end")?;
-            return Ok(Act::If { branches, otherwise });
         }
+        let otherwise = if self.accept("else") {
+            self.block()?
+        } else {
+            Block::new()
+        };
+        self.expect("end")?;
+        Ok(StatementKind::If(branches, otherwise))
     }
 
-    fn while_loop(&mut self) -> Result<Act, LoadError> {
-        self.skip();
+    fn while_statement(&mut self) -> Result<StatementKind, LoadError> {
         let condition = self.expression()?.expression;
         self.expect("do")?;
-        let block = self.loop_body()?;
-        self.expect("end")?;
-        Ok(Act::While(Branch { condition, block }))
+        let mark = self.scopes.mark();
+        let block = self.loop_body("end")?;
+        self.scopes.leave_block(mark);
+        Ok(StatementKind::While(Branch { condition, block }))
     }
 
-    fn repeat_loop(&mut self) -> Result<Act, LoadError> {
-        self.skip();
-        let mark = self.scopes.begin_block();
-        self.scopes.begin_loop();
-        let block = self.open_block()?;
-        self.scopes.end_loop();
-        self.expect("until")?;
+    fn repeat_statement(&mut self) -> Result<StatementKind, LoadError> {
+        let mark = self.scopes.mark();
+        let block = self.loop_body("until")?;
         let condition = self.expression()?.expression;
-        self.scopes.end_block(mark);
-        Ok(Act::Repeat(Branch { condition, block }))
+        self.scopes.leave_block(mark);
+        Ok(StatementKind::Repeat(Branch { condition, block }))
     }
 
-    fn loop_body(&mut self) -> Result<Block, LoadError> {
-        self.scopes.begin_loop();
-        let block = self.block();
-        self.scopes.end_loop();
-        block
+    /// Parses the statements of a loop and its closing keyword. The caller ends the scope.
+    fn loop_body(&mut self, closing: &'static str) -> Result<Block, LoadError> {
+        let outer = self.scopes.function.loops;
+        self.scopes.function.loops = outer.saturating_add(1);
+        let block = self.nested(Self::statements)?;
+        self.scopes.function.loops = outer;
+        self.expect(closing).map(|()| block)
     }
 
-    fn loop_over(&mut self) -> Result<Act, LoadError> {
-        self.skip();
-        let first = self.name()?;
-        let mark = self.scopes.begin_block();
-        let act = if self.take("=") {
-            self.counted(first)?
+    fn for_statement(&mut self) -> Result<StatementKind, LoadError> {
+        let (first, mark) = (self.name()?, self.scopes.mark());
+        let statement = if self.accept("=") {
+            self.numeric_for(first)
         } else {
-            self.each(first)?
+            self.generic_for(first)
         };
-        self.scopes.end_block(mark);
-        self.expect("end")?;
-        Ok(act)
+        self.scopes.leave_block(mark);
+        statement
     }
 
-    fn counted(&mut self, name: String) -> Result<Act, LoadError> {
-        let from = self.expression()?.expression;
+    fn numeric_for(&mut self, name: String) -> Result<StatementKind, LoadError> {
+        let start = self.expression()?.expression;
         self.expect(",")?;
-        let to = self.expression()?.expression;
-        let step = if self.take(",") {
+        let limit = self.expression()?.expression;
+        let step = if self.accept(",") {
             self.expression()?.expression
         } else {
             Expression::Number(1.0)
         };
         self.expect("do")?;
-        let slot = self.slot()?;
-        self.scopes.declare(name, Meaning::Slot(slot));
-        let block = self.loop_body()?;
-        Ok(Act::Count {
-            slot,
-            from,
-            to,
-            step,
-            block,
-        })
+        let (slot, block) = (self.declare_variables([name])?, self.loop_body("end")?);
+        Ok(StatementKind::NumericFor(slot, [start, limit, step], block))
     }
 
-    fn each(&mut self, first: String) -> Result<Act, LoadError> {
-        let mut names = vec![first];
-        while self.take(",") {
-            names.push(self.name()?);
-        }
+    fn generic_for(&mut self, first: String) -> Result<StatementKind, LoadError> {
+        let mut names = self.list(first, Self::name)?;
         self.expect("in")?;
-        let is_local = matches!(self.peek(), Token::Name(name) if self.scopes.find(name).is_some());
         let line = self.line();
-        let given = if is_local {
-            self.local_iterator()
-        } else {
-            self.given()?
+        let unsupported = || LoadError::unsupported("a 'for' iterator other than ipairs or pairs", line);
+        let binding = self.binding()?;
+        self.reject_ambiguous_call()?;
+        let Binding::Function(Callable::Iterator(iterator)) = binding else {
+            return Err(unsupported());
         };
-        self.refuse_ambiguous_call()?;
-        let something_else = || LoadError::unsupported("a 'for' iterator other than ipairs or pairs", line);
-        if !matches!(given, Given::EachPair | Given::Pairs)
-            || names.len() > 2
-            || !self.take("(")
-            || self.is(")")
-        {
-            return Err(something_else());
+        if names.len() > 2 || !self.accept("(") || self.is(")") {
+            return Err(unsupported());
         }
-        let list = self.expression()?.expression;
-        // Lua takes other numbers of arguments, and a call, a field or an operation of what ipairs gives.
+        let table = self.expression()?.expression;
+        // Lua also accepts more arguments, or a longer expression that begins with this call.
         if self.is(",") {
-            return Err(something_else());
+            return Err(unsupported());
         }
         self.expect(")")?;
-        if !self.take("do") {
-            return Err(something_else());
+        if !self.accept("do") {
+            return Err(unsupported());
         }
-        let (slot, value) = (self.slot()?, self.slot()?);
-        for (name, slot) in names.into_iter().zip([slot, value]) {
-            self.scopes.declare(name, Meaning::Slot(slot));
-        }
-        let block = self.loop_body()?;
-        if given == Given::Pairs {
-            return Ok(Act::Pairs {
-                slot,
-                table: list,
-                block,
-            });
-        }
-        Ok(Act::Each { slot, list, block })
+        // The value has a slot even if it has no name.
+        names.resize(2, String::new());
+        let (slot, block) = (self.declare_variables(names)?, self.loop_body("end")?);
+        Ok(StatementKind::GenericFor(slot, iterator, table, block))
     }
-
-    /// What a local name behind `in` stands for.
-    fn local_iterator(&mut self) -> Given {
-        let alias = match self.peek() {
-            Token::Name(name) => match self.scopes.find(name) {
-                Some(super::scope::Found::Alias(given)) => given,
-                _ => Given::Call,
-            },
-            _ => Given::Call,
-        };
-        self.skip();
-        alias
-    }
-}
-
-fn bare(trees: Vec<Tree>) -> Vec<Expression> {
-    trees.into_iter().map(|tree| tree.expression).collect()
 }

@@ -1,4 +1,4 @@
-//! What a script may use, counted alike on every replica.
+//! The limits on steps and memory. Every replica must count both identically.
 
 use thiserror::Error;
 
@@ -34,10 +34,10 @@ pub enum ScriptBound {
     Reply,
 }
 
-/// Bytes that are walked through in one step.
+/// Bytes that one step scans or copies.
 const STEP_BYTES: usize = 64;
-/// Steps of a number that is written out.
-const SHOWN_NUMBER_STEPS: usize = 10;
+/// The cost of converting a number to a string.
+const NUMBER_TO_STRING_STEPS: usize = 10;
 
 /// The step budget shared by consecutive scripts, such as those in one log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,8 +73,8 @@ impl StepsLeft {
         self.0 == 0
     }
 
-    /// What the next script may take.
-    fn of_one(self) -> usize {
+    /// Returns the steps available to the next script.
+    fn for_script(self) -> usize {
         self.0.clamp(SCRIPT_STEPS_ALWAYS, SCRIPT_STEPS_MAX)
     }
 }
@@ -85,31 +85,31 @@ impl Default for StepsLeft {
     }
 }
 
-/// What is left to one script.
+/// The remaining budget of one script.
 #[derive(Debug)]
 pub(super) struct Budget {
     steps: usize,
-    /// Whether others have taken some of what it could take alone.
-    is_cut: bool,
+    /// Whether preceding scripts left it fewer steps than it would have alone.
+    is_reduced: bool,
     bytes: usize,
     /// The items of data that have raised the budget.
     items: usize,
 }
 
 impl Budget {
-    pub(super) fn of(left: StepsLeft) -> Self {
+    pub(super) fn new(left: StepsLeft) -> Self {
         Self {
-            steps: left.of_one(),
-            is_cut: left.of_one() < SCRIPT_STEPS_MAX,
+            steps: left.for_script(),
+            is_reduced: left.for_script() < SCRIPT_STEPS_MAX,
             bytes: SCRIPT_BYTES_MAX,
             items: 0,
         }
     }
 
-    /// Raises the budget to that of a script with this many items of data. A budget that was cut stays as it is.
+    /// Raises the budget to that of a script with this many items of data. A reduced budget is not raised.
     pub(super) fn scale_to(&mut self, items: usize) {
         let more = items.min(SCRIPT_ITEMS_MAX).saturating_sub(self.items);
-        if !self.is_cut {
+        if !self.is_reduced {
             self.items = self.items.saturating_add(more);
             self.steps = self
                 .steps
@@ -120,46 +120,42 @@ impl Budget {
         }
     }
 
-    /// What others have left, `before` what it was when this script began.
+    /// Deducts this script's steps from the shared budget as it was when the script began.
     pub(super) fn settle(&self, before: StepsLeft) -> StepsLeft {
         let added = self.items.saturating_mul(SCRIPT_STEPS_PER_ITEM);
-        let taken = before.of_one().saturating_add(added).saturating_sub(self.steps);
+        let taken = before
+            .for_script()
+            .saturating_add(added)
+            .saturating_sub(self.steps);
         StepsLeft(before.0.saturating_sub(taken))
     }
 
-    pub(super) fn take_steps(&mut self, steps: usize) -> Result<(), ScriptBound> {
-        match self.steps.checked_sub(steps) {
-            Some(left) => {
-                self.steps = left;
-                Ok(())
-            }
-            None => {
-                self.steps = 0;
-                Err(if self.is_cut {
-                    ScriptBound::StepsTogether
-                } else {
-                    ScriptBound::Steps
-                })
-            }
+    pub(super) fn charge_steps(&mut self, steps: usize) -> Result<(), ScriptBound> {
+        let left = self.steps.checked_sub(steps);
+        self.steps = left.unwrap_or(0);
+        match left {
+            Some(_) => Ok(()),
+            None if self.is_reduced => Err(ScriptBound::StepsTogether),
+            None => Err(ScriptBound::Steps),
         }
     }
 
-    /// The steps of walking through so many bytes.
-    pub(super) fn take_steps_for(&mut self, bytes: usize) -> Result<(), ScriptBound> {
-        self.take_steps(bytes.wrapping_div(STEP_BYTES))
+    /// Charges the steps of scanning this many bytes.
+    pub(super) fn charge_scan(&mut self, bytes: usize) -> Result<(), ScriptBound> {
+        self.charge_steps(bytes.wrapping_div(STEP_BYTES))
     }
 
-    /// The steps of a value that is shown as a text: a number costs some.
-    pub(super) fn take_steps_to_show(&mut self, value: &Value) -> Result<(), ScriptBound> {
+    /// Charges for converting a value to a string, which costs steps only for a number.
+    pub(super) fn charge_coercion(&mut self, value: &Value) -> Result<(), ScriptBound> {
         match value {
-            Value::Number(_) => self.take_steps(SHOWN_NUMBER_STEPS),
-            Value::Nil | Value::Boolean(_) | Value::Text(_) | Value::Table(_) => Ok(()),
+            Value::Number(_) => self.charge_steps(NUMBER_TO_STRING_STEPS),
+            Value::Nil | Value::Boolean(_) | Value::String(_) | Value::Table(_) => Ok(()),
         }
     }
 
-    /// Bytes that are made anew, and walked through.
-    pub(super) fn take_bytes(&mut self, bytes: usize) -> Result<(), ScriptBound> {
+    /// Charges for allocating and filling this many bytes.
+    pub(super) fn charge_allocation(&mut self, bytes: usize) -> Result<(), ScriptBound> {
         self.bytes = self.bytes.checked_sub(bytes).ok_or(ScriptBound::Bytes)?;
-        self.take_steps_for(bytes)
+        self.charge_scan(bytes)
     }
 }

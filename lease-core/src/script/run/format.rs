@@ -2,13 +2,13 @@
 
 use super::library::Arguments;
 use super::value::Value;
-use super::{Halting, Host, Run};
+use super::{Eval, Host, Interpreter, raise};
 use crate::script::number;
 
 /// Steps of one conversion, in addition to one for each byte that a number becomes.
 const CONVERSION_STEPS: usize = 10;
 /// Lua copies a string of this length as it is, unless a precision is given.
-const LONG_TEXT_BYTES: usize = 100;
+const LONG_STRING_BYTES: usize = 100;
 
 /// `%[flags][width][.precision]letter`
 struct Conversion<'a> {
@@ -18,14 +18,14 @@ struct Conversion<'a> {
     letter: u8,
 }
 
-impl<H: Host> Run<'_, H> {
-    pub(super) fn format(&mut self, call: &Arguments) -> Halting<Value, H::Stop> {
-        let template = self.text(call, 0)?;
-        self.budget.take_bytes(template.len())?;
+impl<H: Host> Interpreter<'_, H> {
+    pub(super) fn format(&mut self, call: &Arguments) -> Eval<Value> {
+        let template = call.string(0)?;
+        self.budget.charge_allocation(template.len())?;
         let (mut rest, mut out, mut at) = (template.as_slice(), Vec::new(), 0_usize);
         loop {
             rest = match rest {
-                [] => return Ok(Value::text(out)),
+                [] => return Ok(Value::string(out)),
                 [b'%', b'%', rest @ ..] => {
                     out.push(b'%');
                     rest
@@ -33,7 +33,7 @@ impl<H: Host> Run<'_, H> {
                 [b'%', rest @ ..] => {
                     at = at.saturating_add(1);
                     if at >= call.values.len() {
-                        return self.bad_argument(call, at, "no value");
+                        return call.bad_argument(at, "no value");
                     }
                     let (conversion, rest) = Conversion::parse(rest);
                     out.extend(self.convert(&conversion, call, at)?);
@@ -47,23 +47,23 @@ impl<H: Host> Run<'_, H> {
         }
     }
 
-    fn convert(&mut self, how: &Conversion<'_>, call: &Arguments, at: usize) -> Halting<Vec<u8>, H::Stop> {
-        self.budget.take_steps(CONVERSION_STEPS)?;
-        let converted = match how.letter {
-            b's' => how.text(self.text(call, at)?.as_slice()),
+    fn convert(&mut self, conversion: &Conversion<'_>, call: &Arguments, at: usize) -> Eval<Vec<u8>> {
+        self.budget.charge_steps(CONVERSION_STEPS)?;
+        let converted = match conversion.letter {
+            b's' => conversion.string(call.string(at)?.as_slice()),
             b'd' | b'i' | b'x' | b'f' | b'g' => {
                 self.budget
-                    .take_steps_for(call.values.get(at).map_or(0, Value::len))?;
-                let converted = how.number(self.number(call, at)?);
-                self.budget.take_steps(converted.len())?;
+                    .charge_scan(call.values.get(at).map_or(0, Value::len))?;
+                let converted = conversion.number(call.number(at)?);
+                self.budget.charge_steps(converted.len())?;
                 converted
             }
             other => {
                 let other = other.escape_ascii();
-                return self.raise(format_args!("unsupported option '%{other}' to 'format'"));
+                return raise(format_args!("unsupported option '%{other}' to 'format'"));
             }
         };
-        self.budget.take_bytes(converted.len())?;
+        self.budget.charge_allocation(converted.len())?;
         Ok(converted)
     }
 }
@@ -94,8 +94,8 @@ impl<'a> Conversion<'a> {
         )
     }
 
-    fn text(&self, text: &[u8]) -> Vec<u8> {
-        if self.precision.is_none() && text.len() >= LONG_TEXT_BYTES {
+    fn string(&self, text: &[u8]) -> Vec<u8> {
+        if self.precision.is_none() && text.len() >= LONG_STRING_BYTES {
             return text.to_vec();
         }
         self.padded(crate::redis::shown(text, self.precision.unwrap_or(usize::MAX)))

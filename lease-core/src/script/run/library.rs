@@ -1,312 +1,261 @@
-//! The functions that scripts are given.
+//! The supported functions of Lua's standard library and of `redis`.
 
-use super::value::{TableId, Value};
-use super::{Halt, Halting, Host, Run};
+use super::value::{Results, TableId, Value};
+use super::{Eval, Exception, Host, Interpreter, raise};
 use crate::script::number;
 use crate::script::program::Library;
 use crate::types::SharedBytes;
 
-/// Values that `unpack` gives at the most, as Lua's stack bears.
+/// Maximum number of results of `unpack`, which is the limit of Lua's C stack.
 const UNPACKED_MAX: usize = 8_000;
 
-impl<H: Host> Run<'_, H> {
-    pub(super) fn library(
-        &mut self,
-        library: Library,
-        arguments: Vec<Value>,
-    ) -> Halting<Vec<Value>, H::Stop> {
-        let call = Arguments {
-            function: library.short_name(),
-            values: arguments,
-        };
-        if library == Library::Unpack {
-            return self.unpack(&call);
-        }
-        let value = match library {
-            Library::ToNumber => self.read_number(&call)?,
-            Library::ToText => self.shown(&call)?,
-            Library::Type => Value::text(self.any(&call, 0)?.type_name()),
+impl<H: Host> Interpreter<'_, H> {
+    pub(super) fn call_library(&mut self, function: Library, values: Vec<Value>) -> Eval<Results> {
+        let call = Arguments { function, values };
+        let value = match function {
+            Library::ToNumber => self.tonumber(&call)?,
+            Library::ToString => self.tostring(call.any(0)?)?,
+            Library::Type => Value::string(call.any(0)?.type_name()),
             Library::Error => return self.error(&call),
-            Library::ErrorReply => self.error_reply(&call)?,
-            Library::StatusReply => self.status_reply(&call)?,
-            Library::TableInsert => return self.insert(call),
+            Library::Unpack => return self.unpack(&call),
+            Library::ErrorReply | Library::StatusReply => match call.values.as_slice() {
+                [Value::String(text)] if function == Library::ErrorReply => {
+                    self.error_reply(text.as_slice())?
+                }
+                [Value::String(text)] => self.single_field("ok", text.clone())?,
+                _ => self.single_field("err", "ERR wrong number or type of arguments".into())?,
+            },
+            Library::TableInsert => return self.insert(call).map(|()| Results::new()),
             Library::TableRemove => self.remove(&call)?,
             Library::TableConcat => self.concat(&call)?,
-            Library::TextSub => self.sub(&call)?,
-            Library::TextFormat => self.format(&call)?,
-            Library::TextLength => Value::Number(number::from_count(self.text(&call, 0)?.len())),
-            Library::TextLower => self.changed(&call, <[u8]>::to_ascii_lowercase)?,
-            Library::TextUpper => self.changed(&call, <[u8]>::to_ascii_uppercase)?,
-            Library::MathFloor => Value::Number(self.number(&call, 0)?.floor()),
-            Library::MathCeil => Value::Number(self.number(&call, 0)?.ceil()),
-            Library::MathAbs => Value::Number(self.number(&call, 0)?.abs()),
-            Library::MathMin => self.extreme(&call, |next, best| next < best)?,
-            Library::MathMax => self.extreme(&call, |next, best| next > best)?,
+            Library::StringSub => self.sub(&call)?,
+            Library::StringFormat => self.format(&call)?,
+            Library::StringLength => Value::Number(number::from_count(call.string(0)?.len())),
+            Library::StringLower => self.change_case(&call, <[u8]>::to_ascii_lowercase)?,
+            Library::StringUpper => self.change_case(&call, <[u8]>::to_ascii_uppercase)?,
+            Library::MathFloor => Value::Number(call.number(0)?.floor()),
+            Library::MathCeil => Value::Number(call.number(0)?.ceil()),
+            Library::MathAbs => Value::Number(call.number(0)?.abs()),
+            Library::MathMin => extremum(&call, f64::lt)?,
+            Library::MathMax => extremum(&call, f64::gt)?,
             // Redis has replicated effects since version 5, and keeps the function for old scripts.
             Library::ReplicateCommands => Value::Boolean(true),
-            Library::Unpack => Value::Nil,
         };
-        Ok(vec![value])
+        Ok(Results::from_buf([value]))
     }
 
-    fn any(&self, call: &Arguments, at: usize) -> Halting<Value, H::Stop> {
-        match call.values.get(at) {
-            Some(value) => Ok(value.clone()),
-            None => self.bad_argument(call, at, "value expected"),
-        }
-    }
-
-    pub(super) fn number(&self, call: &Arguments, at: usize) -> Halting<f64, H::Stop> {
-        match call.get(at).to_number() {
-            Some(number) => Ok(number),
-            None => self.not_what_is_expected(call, at, "number"),
-        }
-    }
-
-    /// A number, or what stands for it.
-    fn number_or(&self, call: &Arguments, at: usize, or: f64) -> Halting<f64, H::Stop> {
-        if call.get(at).is_nil() {
-            Ok(or)
-        } else {
-            self.number(call, at)
-        }
-    }
-
-    pub(super) fn text(&mut self, call: &Arguments, at: usize) -> Halting<SharedBytes, H::Stop> {
-        match call.get(at).to_text() {
-            Some(text) => Ok(text),
-            None => self.not_what_is_expected(call, at, "string"),
-        }
-    }
-
-    fn list(&self, call: &Arguments, at: usize) -> Halting<TableId, H::Stop> {
-        match call.get(at) {
-            Value::Table(table) => Ok(*table),
-            _ => self.not_what_is_expected(call, at, "table"),
-        }
-    }
-
-    fn not_what_is_expected<T>(&self, call: &Arguments, at: usize, expected: &str) -> Halting<T, H::Stop> {
-        let found = call.values.get(at).map_or("no value", Value::type_name);
-        self.bad_argument(call, at, &format!("{expected} expected, got {found}"))
-    }
-
-    pub(super) fn bad_argument<T>(&self, call: &Arguments, at: usize, what: &str) -> Halting<T, H::Stop> {
-        let (function, number) = (call.function, at.saturating_add(1));
-        self.raise(format_args!("bad argument #{number} to '{function}' ({what})"))
-    }
-
-    /// `tonumber`: in a base other than 10 it reads whole numbers alone.
-    fn read_number(&mut self, call: &Arguments) -> Halting<Value, H::Stop> {
-        let base = number::integer(self.number_or(call, 1, 10.0)?);
+    /// In a base other than 10, only integers are accepted.
+    fn tonumber(&mut self, call: &Arguments) -> Eval<Value> {
+        let base = call.integer_or(1, 10)?;
         let found = if base == 10 {
-            let value = self.any(call, 0)?;
-            self.budget.take_steps_for(value.len())?;
+            let value = call.any(0)?;
+            self.budget.charge_scan(value.len())?;
             value.to_number()
         } else {
-            let text = self.text(call, 0)?;
+            let text = call.string(0)?;
             let Some(base) = number::base(base) else {
-                return self.bad_argument(call, 1, "base out of range");
+                return call.bad_argument(1, "base out of range");
             };
-            self.budget.take_steps_for(text.len())?;
-            number::read_in_base(text.as_slice(), base)
+            self.budget.charge_scan(text.len())?;
+            number::parse_in_base(text.as_slice(), base)
         };
         Ok(found.map_or(Value::Nil, Value::Number))
     }
 
-    fn shown(&mut self, call: &Arguments) -> Halting<Value, H::Stop> {
-        let value = self.any(call, 0)?;
-        self.budget.take_steps_to_show(&value)?;
-        Ok(match &value {
-            Value::Nil => Value::text("nil"),
-            Value::Boolean(true) => Value::text("true"),
-            Value::Boolean(false) => Value::text("false"),
-            Value::Number(_) | Value::Text(_) => value.to_text().map_or(Value::Nil, Value::Text),
-            // Lua shows where it lies in memory.
-            Value::Table(_) => return self.raise("the text of a table is not served here"),
+    fn tostring(&mut self, value: &Value) -> Eval<Value> {
+        self.budget.charge_coercion(value)?;
+        Ok(match value {
+            Value::Nil => Value::string("nil"),
+            Value::Boolean(true) => Value::string("true"),
+            Value::Boolean(false) => Value::string("false"),
+            Value::Number(_) | Value::String(_) => value.to_bytes().map_or(Value::Nil, Value::String),
+            // Lua prints the table's address, which is not deterministic.
+            Value::Table(_) => return raise("the text of a table is not served here"),
         })
     }
 
-    /// `error`: at a level above 0 its text names the line, at level 1 that of the call.
-    fn error<T>(&mut self, call: &Arguments) -> Halting<T, H::Stop> {
-        let level = number::integer(self.number_or(call, 1, 1.0)?);
-        let value = call.get(0).clone();
-        if let Value::Table(table) = &value
-            && let Value::Text(error) = self.tables.field(*table, "err")
+    /// At level 1, the message starts with the position of the call. At level 0, it has no position.
+    fn error<T>(&mut self, call: &Arguments) -> Eval<T> {
+        let (level, value) = (call.integer_or(1, 1)?, call.get(0));
+        if let Value::Table(table) = value
+            && let Value::String(error) = self.tables[*table].field("err")
         {
-            return Err(Halt::Raised(error.as_slice().to_vec()));
+            return Err(Exception::Reply(error.as_slice().to_vec()));
         }
-        match value.to_text() {
-            // Which line called the function that is carried out is not kept.
-            Some(_) if level > 1 => self.raise("an error at a level above 1 is not served here"),
-            Some(text) => {
-                let mut said = if level == 1 {
-                    format!("ERR user_script:{}: ", self.line).into_bytes()
-                } else {
-                    b"ERR ".to_vec()
-                };
-                self.budget.take_bytes(text.len())?;
-                said.extend_from_slice(text.as_slice());
-                Err(Halt::Raised(said))
-            }
-            None => self.raise(format_args!("an error of type {}", value.type_name())),
+        let Some(text) = value.to_bytes() else {
+            return raise(format_args!("an error of type {}", value.type_name()));
+        };
+        if level > 1 {
+            // The interpreter does not keep the lines of callers.
+            return raise("an error at a level above 1 is not served here");
         }
+        self.budget.charge_allocation(text.len())?;
+        Err(match level {
+            1 => Exception::Runtime(text.as_slice().to_vec()),
+            _ => Exception::Reply([b"ERR ", text.as_slice()].concat()),
+        })
     }
 
-    /// `redis.error_reply`: with a code in front if it has none, unless it is one word alone.
-    fn error_reply(&mut self, call: &Arguments) -> Halting<Value, H::Stop> {
-        let [Value::Text(text)] = call.values.as_slice() else {
-            return Ok(self.single_field("err", SharedBytes::from(WRONG_ARGUMENTS))?);
-        };
-        self.budget.take_bytes(text.len())?;
-        let text = text.as_slice().strip_prefix(b"-").unwrap_or(text.as_slice());
-        let is_break = |byte: &u8| matches!(byte, b'\r' | b'\n');
-        let start = text.iter().position(|byte| !is_break(byte)).unwrap_or(text.len());
-        let end = text
-            .iter()
-            .rposition(|byte| !is_break(byte))
-            .map_or(0, |at| at.saturating_add(1));
-        let text = text.get(start..end).unwrap_or_default();
-        let said = if text.contains(&b' ') {
-            text.to_vec()
-        } else {
-            [b"ERR ", text].concat()
-        };
-        Ok(self.single_field("err", SharedBytes::from(said))?)
+    /// The first word is the error code. A message of one word gets the code `ERR`.
+    fn error_reply(&mut self, text: &[u8]) -> Eval<Value> {
+        self.budget.charge_allocation(text.len())?;
+        let text = text.strip_prefix(b"-").unwrap_or(text);
+        let text = number::trim(text, |byte| matches!(byte, b'\r' | b'\n'));
+        let code: &[u8] = if text.contains(&b' ') { b"" } else { b"ERR " };
+        self.single_field("err", SharedBytes::from([code, text].concat()))
     }
 
-    fn status_reply(&mut self, call: &Arguments) -> Halting<Value, H::Stop> {
-        let [Value::Text(text)] = call.values.as_slice() else {
-            return Ok(self.single_field("err", SharedBytes::from(WRONG_ARGUMENTS))?);
-        };
-        Ok(self.single_field("ok", text.clone())?)
-    }
-
-    fn unpack(&mut self, call: &Arguments) -> Halting<Vec<Value>, H::Stop> {
-        let list = self.list(call, 0)?;
-        let from = self.number_or(call, 1, 1.0)?;
-        let to = self.number_or(call, 2, number::from_count(self.tables.len(list)))?;
-        let (from, to) = (number::integer(from), number::integer(to));
+    fn unpack(&mut self, call: &Arguments) -> Eval<Results> {
+        let table = &self.tables[call.table(0)?];
+        let (from, to) = (call.integer_or(1, 1)?, call.integer_or(2, signed(table.len()))?);
         if from > to {
-            return Ok(Vec::new());
+            return Ok(Results::new());
         }
         let count = usize::try_from(to.saturating_sub(from)).unwrap_or(usize::MAX);
         if count >= UNPACKED_MAX {
-            return self.raise("too many results to unpack");
+            return raise("too many results to unpack");
         }
-        self.budget.take_steps(count.saturating_add(1))?;
-        let places = from..=to;
-        Ok(places
-            .map(|place| self.tables.get(list, &Value::Number(number::from_integer(place))))
-            .collect())
+        self.budget.charge_steps(count.saturating_add(1))?;
+        let keys = (from..=to).map(number::from_integer).map(Value::Number);
+        Ok(keys.map(|key| table.get(&key)).collect())
     }
 
-    fn insert(&mut self, call: Arguments) -> Halting<Vec<Value>, H::Stop> {
-        let list = self.list(&call, 0)?;
-        let end = self.tables.len(list).saturating_add(1);
-        let place = match call.values.len() {
-            2 => end,
-            3 => number::place(self.number(&call, 1)?).unwrap_or(0),
-            _ => return self.raise("wrong number of arguments to 'insert'"),
+    fn insert(&mut self, mut call: Arguments) -> Eval<()> {
+        let table = &mut self.tables[call.table(0)?];
+        let index = match call.values.len() {
+            2 => Some(table.len().saturating_add(1)),
+            3 => number::index(call.number(1)?),
+            _ => return raise("wrong number of arguments to 'insert'"),
         };
-        let value = call.values.into_iter().next_back().unwrap_or(Value::Nil);
-        if place == 0 {
-            return self.raise("an insertion before the first place is not served here");
+        match index.zip(call.values.pop()) {
+            Some((index, value)) => table.insert(index, value, &mut self.budget),
+            None => raise("an insertion before the first place is not served here"),
         }
-        self.tables.insert(list, place, value, &mut self.budget)?;
-        Ok(Vec::new())
     }
 
-    fn remove(&mut self, call: &Arguments) -> Halting<Value, H::Stop> {
-        let list = self.list(call, 0)?;
-        let last = number::from_count(self.tables.len(list));
-        let place = number::place(self.number_or(call, 1, last)?).unwrap_or(0);
-        Ok(self.tables.remove(list, place, &mut self.budget)?)
-    }
-
-    fn concat(&mut self, call: &Arguments) -> Halting<Value, H::Stop> {
-        let list = self.list(call, 0)?;
-        let between = if call.get(1).is_nil() {
-            SharedBytes::from("")
-        } else {
-            self.text(call, 1)?
+    fn remove(&mut self, call: &Arguments) -> Eval<Value> {
+        let table = &mut self.tables[call.table(0)?];
+        let index = match call.get(1) {
+            Value::Nil => table.len(),
+            _ => number::index(call.number(1)?).unwrap_or(0),
         };
-        let from = number::integer(self.number_or(call, 2, 1.0)?);
-        let to = number::integer(self.number_or(call, 3, number::from_count(self.tables.len(list)))?);
+        table.remove(index, &mut self.budget)
+    }
+
+    fn concat(&mut self, call: &Arguments) -> Eval<Value> {
+        let table = &self.tables[call.table(0)?];
+        let separator = match call.get(1) {
+            Value::Nil => SharedBytes::from(""),
+            _ => call.string(1)?,
+        };
+        let (from, to) = (call.integer_or(2, 1)?, call.integer_or(3, signed(table.len()))?);
         let mut joined = Vec::new();
-        let mut place = from;
-        while place <= to {
-            let value = self.tables.get(list, &Value::Number(number::from_integer(place)));
-            self.budget.take_steps_to_show(&value)?;
-            let Some(text) = value.to_text() else {
+        for index in from..=to {
+            let value = table.get(&Value::Number(number::from_integer(index)));
+            self.budget.charge_coercion(&value)?;
+            let Some(text) = value.to_bytes() else {
                 let found = value.type_name();
-                return self.raise(format_args!(
-                    "invalid value ({found}) at index {place} in table for 'concat'"
+                return raise(format_args!(
+                    "invalid value ({found}) at index {index} in table for 'concat'"
                 ));
             };
-            self.budget.take_steps(1)?;
-            self.budget.take_bytes(text.len().saturating_add(between.len()))?;
+            self.budget.charge_steps(1)?;
+            self.budget
+                .charge_allocation(text.len().saturating_add(separator.len()))?;
             joined.extend_from_slice(text.as_slice());
-            if place < to {
-                joined.extend_from_slice(between.as_slice());
+            if index < to {
+                joined.extend_from_slice(separator.as_slice());
             }
-            let Some(next) = place.checked_add(1) else { break };
-            place = next;
         }
-        Ok(Value::text(joined))
+        Ok(Value::string(joined))
     }
 
-    /// `string.sub`: places count from 1, or from the end if they are negative.
-    fn sub(&mut self, call: &Arguments) -> Halting<Value, H::Stop> {
-        let text = self.text(call, 0)?;
-        let len = i64::try_from(text.len()).unwrap_or(i64::MAX);
-        let from_end = |place: i64| {
-            if place < 0 {
-                len.saturating_add(place).saturating_add(1).max(0)
-            } else {
-                place
-            }
+    /// `string.sub`. Positions start at 1, and negative ones count from the end.
+    fn sub(&mut self, call: &Arguments) -> Eval<Value> {
+        let text = call.string(0)?;
+        let absolute = |position: i64| match usize::try_from(position.unsigned_abs()).unwrap_or(usize::MAX) {
+            back if position < 0 => text.len().saturating_add(1).saturating_sub(back),
+            forward => forward,
         };
-        let from = from_end(number::integer(self.number(call, 1)?)).max(1);
-        let to = from_end(number::integer(self.number_or(call, 2, -1.0)?)).min(len);
-        let range = usize::try_from(from.saturating_sub(1))
-            .ok()
-            .zip(usize::try_from(to).ok());
-        let part = range
-            .and_then(|(from, to)| text.as_slice().get(from..to))
-            .unwrap_or_default();
-        self.budget.take_bytes(part.len())?;
-        Ok(Value::text(part))
+        let start = absolute(number::integer(call.number(1)?)).saturating_sub(1);
+        let end = absolute(call.integer_or(2, -1)?).min(text.len());
+        let part = text.as_slice().get(start..end).unwrap_or_default();
+        self.budget.charge_allocation(part.len())?;
+        Ok(Value::string(part))
     }
 
-    fn changed(&mut self, call: &Arguments, change: fn(&[u8]) -> Vec<u8>) -> Halting<Value, H::Stop> {
-        let text = self.text(call, 0)?;
-        self.budget.take_bytes(text.len())?;
-        Ok(Value::text(change(text.as_slice())))
-    }
-
-    fn extreme(&self, call: &Arguments, is_better: fn(f64, f64) -> bool) -> Halting<Value, H::Stop> {
-        let mut best = self.number(call, 0)?;
-        for at in 1..call.values.len() {
-            let next = self.number(call, at)?;
-            if is_better(next, best) {
-                best = next;
-            }
-        }
-        Ok(Value::Number(best))
+    fn change_case(&mut self, call: &Arguments, change: fn(&[u8]) -> Vec<u8>) -> Eval<Value> {
+        let text = call.string(0)?;
+        self.budget.charge_allocation(text.len())?;
+        Ok(Value::string(change(text.as_slice())))
     }
 }
 
-const WRONG_ARGUMENTS: &str = "ERR wrong number or type of arguments";
+fn extremum(call: &Arguments, is_better: fn(&f64, &f64) -> bool) -> Eval<Value> {
+    let mut best = call.number(0)?;
+    for at in 1..call.values.len() {
+        let next = call.number(at)?;
+        if is_better(&next, &best) {
+            best = next;
+        }
+    }
+    Ok(Value::Number(best))
+}
 
-/// What a function is called with.
+fn signed(len: usize) -> i64 {
+    i64::try_from(len).unwrap_or(i64::MAX)
+}
+
+/// The arguments of a library function, with the checks of Lua's auxiliary library. Positions start at 0.
 pub(super) struct Arguments {
-    function: &'static str,
+    function: Library,
     pub(super) values: Vec<Value>,
 }
 
 impl Arguments {
     fn get(&self, at: usize) -> &Value {
         self.values.get(at).unwrap_or(&Value::Nil)
+    }
+
+    fn any(&self, at: usize) -> Eval<&Value> {
+        self.values
+            .get(at)
+            .map_or_else(|| self.bad_argument(at, "value expected"), Ok)
+    }
+
+    pub(super) fn number(&self, at: usize) -> Eval<f64> {
+        self.get(at)
+            .to_number()
+            .map_or_else(|| self.wrong_type(at, "number"), Ok)
+    }
+
+    fn integer_or(&self, at: usize, default: i64) -> Eval<i64> {
+        match self.get(at) {
+            Value::Nil => Ok(default),
+            _ => self.number(at).map(number::integer),
+        }
+    }
+
+    pub(super) fn string(&self, at: usize) -> Eval<SharedBytes> {
+        self.get(at)
+            .to_bytes()
+            .map_or_else(|| self.wrong_type(at, "string"), Ok)
+    }
+
+    fn table(&self, at: usize) -> Eval<TableId> {
+        match self.get(at) {
+            Value::Table(table) => Ok(*table),
+            _ => self.wrong_type(at, "table"),
+        }
+    }
+
+    fn wrong_type<T>(&self, at: usize, expected: &str) -> Eval<T> {
+        let found = self.values.get(at).map_or("no value", Value::type_name);
+        self.bad_argument(at, &format!("{expected} expected, got {found}"))
+    }
+
+    pub(super) fn bad_argument<T>(&self, at: usize, what: &str) -> Eval<T> {
+        let (function, number) = (self.function.short_name(), at.saturating_add(1));
+        raise(format_args!("bad argument #{number} to '{function}' ({what})"))
     }
 }

@@ -1,4 +1,9 @@
-//! Runs a program: pure, total, and alike on every replica.
+//! The interpreter. It is pure and total, so every replica gets the same result.
+
+#![expect(
+    clippy::float_arithmetic,
+    reason = "IEEE 754 defines these operations exactly"
+)]
 
 mod budget;
 mod expression;
@@ -15,7 +20,7 @@ use smallvec::SmallVec;
 use self::budget::Budget;
 use self::statement::Flow;
 use self::value::{Tables, Value};
-use super::program::Program;
+use super::program::{Program, Variable};
 use super::reply::ScriptReply;
 use super::{ScriptDigest, Verb};
 use crate::limits::SCRIPT_NEST_MAX;
@@ -63,7 +68,7 @@ pub struct Called {
 }
 
 impl From<ScriptReply> for Called {
-    /// A command that walked through no value.
+    /// The result of a command that scanned no stored value.
     fn from(reply: ScriptReply) -> Self {
         let walked_bytes = 0;
         Self { reply, walked_bytes }
@@ -102,106 +107,107 @@ pub fn run<H: Host>(
     left: &mut StepsLeft,
     host: &mut H,
 ) -> Result<ScriptReply, Ended<H::Stop>> {
-    let Invocation {
-        program,
-        digest,
-        keys,
-        arguments,
-    } = *invocation;
-    let mut run = Run {
-        program,
+    let mut interpreter = Interpreter {
+        program: invocation.program,
         host,
+        stop: None,
         frames: SmallVec::new(),
         spare: Vec::new(),
         slots: Vec::new(),
         tables: Tables::default(),
-        budget: Budget::of(*left),
-        nest: 0,
+        budget: Budget::new(*left),
+        depth: 0,
         line: 0,
     };
-    let ended = run.main(keys, arguments);
-    *left = run.budget.settle(*left);
-    match ended {
-        Ok(reply) => Ok(reply),
-        Err(Halt::Raised(text)) => {
-            let line = run.line;
-            let mut said = text;
-            said.extend_from_slice(format!(" script: {digest}, on @user_script:{line}.").as_bytes());
-            Ok(ScriptReply::error(said))
+    let result = interpreter.main(invocation.keys, invocation.arguments);
+    *left = interpreter.budget.settle(*left);
+    if let Some(stop) = interpreter.stop {
+        return Err(Ended::Stopped(stop));
+    }
+    let (digest, line) = (invocation.digest, interpreter.line);
+    let mut text = match result {
+        Ok(reply) => return Ok(reply),
+        Err(Exception::Limit(bound)) => return Err(Ended::Bound(bound)),
+        Err(Exception::Runtime(message)) => {
+            [format!("ERR user_script:{line}: ").into_bytes(), message].concat()
         }
-        Err(Halt::Bound(bound)) => Err(Ended::Bound(bound)),
-        Err(Halt::Stopped(stop)) => Err(Ended::Stopped(stop)),
-    }
+        Err(Exception::Reply(text)) => text,
+    };
+    text.extend_from_slice(format!(" script: {digest}, on @user_script:{line}.").as_bytes());
+    Ok(ScriptReply::error(text))
 }
 
-/// Why a script does not go on.
-enum Halt<S> {
-    /// An error, with its word; it happened on the current line.
-    Raised(Vec<u8>),
-    Bound(ScriptBound),
-    Stopped(S),
+/// Why a script ends early. Scripts cannot catch errors, so the interpreter's line is still that of the cause.
+enum Exception {
+    /// A Lua error message, without its position.
+    Runtime(Vec<u8>),
+    /// An error reply, which starts with its code.
+    Reply(Vec<u8>),
+    Limit(ScriptBound),
 }
 
-impl<S> From<ScriptBound> for Halt<S> {
+impl From<ScriptBound> for Exception {
     fn from(bound: ScriptBound) -> Self {
-        Self::Bound(bound)
+        Self::Limit(bound)
     }
 }
 
-type Halting<T, S> = Result<T, Halt<S>>;
+type Eval<T> = Result<T, Exception>;
 
-/// A script that is running.
-struct Run<'a, H: Host> {
+/// Raises a Lua error.
+fn raise<T>(message: impl std::fmt::Display) -> Eval<T> {
+    Err(Exception::Runtime(message.to_string().into_bytes()))
+}
+
+/// The state of a running script.
+struct Interpreter<'a, H: Host> {
     program: &'a Program,
     host: &'a mut H,
-    frames: SmallVec<[Frame; 4]>,
-    /// The emptied arguments of the last command, which save the next list an allocation.
+    /// Why the host aborted the script. This replaces the exception that unwinds it.
+    stop: Option<H::Stop>,
+    frames: SmallVec<[StackFrame; 4]>,
+    /// The emptied argument list of the last command, which saves the next list an allocation.
     spare: Vec<Value>,
     /// The variables of all frames.
     slots: Vec<Value>,
     tables: Tables,
     budget: Budget,
-    nest: usize,
-    /// The line of the statement or call that is carried out.
+    depth: usize,
+    /// The line of the current statement or call.
     line: u32,
 }
 
-/// A function that is being carried out.
+/// An active function.
 #[derive(Debug, Clone, Copy)]
-struct Frame {
-    /// Where its variables begin.
+struct StackFrame {
+    /// The index of its first slot.
     base: usize,
-    /// The frame of the function around it in the text.
+    /// The index of the frame of the lexically enclosing function.
     outer: usize,
 }
 
-impl<'a, H: Host> Run<'a, H> {
-    fn main(&mut self, keys: &[SharedBytes], arguments: &[SharedBytes]) -> Halting<ScriptReply, H::Stop> {
+impl<H: Host> Interpreter<'_, H> {
+    fn main(&mut self, keys: &[SharedBytes], arguments: &[SharedBytes]) -> Eval<ScriptReply> {
         self.budget.scale_to(self.host.items());
         for list in [keys, arguments] {
-            let values = list.iter().cloned().map(Value::Text);
-            self.tables.make_list(values, &mut self.budget)?;
+            let values = list.iter().cloned().map(Value::String);
+            self.tables.create([], values.collect(), &mut self.budget)?;
         }
-        let values = self.enter(0, 0, Vec::new())?;
+        let values = self.call_function(0, 0, Vec::new())?;
         self.reply(values.into_iter().next().unwrap_or(Value::Nil))
     }
 
-    /// Carries out a function, in a frame of its own.
-    fn enter(
-        &mut self,
-        number: usize,
-        outer: usize,
-        mut arguments: Vec<Value>,
-    ) -> Halting<Vec<Value>, H::Stop> {
+    /// Runs a function in a new frame.
+    fn call_function(&mut self, number: usize, outer: usize, mut arguments: Vec<Value>) -> Eval<Vec<Value>> {
         let Some(function) = self.program.functions.get(number) else {
-            return self.raise("a function is not there");
+            return raise("a function is not there");
         };
         let base = self.slots.len();
         arguments.truncate(usize::from(function.parameters));
         arguments.resize_with(usize::from(function.slots), || Value::Nil);
-        self.budget.take_steps(arguments.len())?;
+        self.budget.charge_steps(arguments.len())?;
         self.slots.extend(arguments);
-        self.frames.push(Frame { base, outer });
+        self.frames.push(StackFrame { base, outer });
         let flow = self.block(&function.body)?;
         self.frames.pop();
         self.slots.truncate(base);
@@ -211,42 +217,33 @@ impl<'a, H: Host> Run<'a, H> {
         })
     }
 
-    /// The frame so many functions further out in the text.
+    /// Returns the index of the frame of the function that is `up` levels outside the current one.
     fn frame(&self, up: u8) -> usize {
-        let mut at = self.frames.len().saturating_sub(1);
-        for _ in 0..up {
-            at = self.frames.get(at).map_or(0, |frame| frame.outer);
-        }
-        at
+        let current = self.frames.len().saturating_sub(1);
+        (0..up).fold(current, |at, _| {
+            self.frames.get(at).map_or(0, |frame| frame.outer)
+        })
     }
 
-    fn slot(&self, up: u8, slot: u8) -> usize {
+    fn slot(&mut self, Variable { up, slot }: Variable) -> Option<&mut Value> {
         let base = self.frames.get(self.frame(up)).map_or(0, |frame| frame.base);
-        base.saturating_add(usize::from(slot))
+        self.slots.get_mut(base.saturating_add(usize::from(slot)))
     }
 
-    fn set_slot(&mut self, up: u8, slot: u8, value: Value) {
-        let at = self.slot(up, slot);
-        if let Some(place) = self.slots.get_mut(at) {
-            *place = value;
+    fn set_variable(&mut self, variable: Variable, value: Value) {
+        if let Some(slot) = self.slot(variable) {
+            *slot = value;
         }
     }
 
-    /// Goes one level deeper, so far as the stack of this process surely bears it.
-    fn deeper<T>(&mut self, go: impl FnOnce(&mut Self) -> Halting<T, H::Stop>) -> Halting<T, H::Stop> {
-        if self.nest >= SCRIPT_NEST_MAX {
-            return Err(Halt::Bound(ScriptBound::Depth));
+    /// Recurses within a depth limit, which keeps the native stack from overflowing.
+    fn nested<T>(&mut self, evaluate: impl FnOnce(&mut Self) -> Eval<T>) -> Eval<T> {
+        if self.depth >= SCRIPT_NEST_MAX {
+            return Err(ScriptBound::Depth.into());
         }
-        self.nest = self.nest.saturating_add(1);
-        let result = go(self);
-        self.nest = self.nest.saturating_sub(1);
+        self.depth = self.depth.saturating_add(1);
+        let result = evaluate(self);
+        self.depth = self.depth.saturating_sub(1);
         result
-    }
-
-    /// An error of the script's own making, as Lua says it.
-    fn raise<T>(&self, what: impl std::fmt::Display) -> Halting<T, H::Stop> {
-        Err(Halt::Raised(
-            format!("ERR user_script:{}: {what}", self.line).into_bytes(),
-        ))
     }
 }

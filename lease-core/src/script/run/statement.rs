@@ -1,9 +1,11 @@
-//! Statements.
+//! Executes statements.
 
 use super::value::{TableId, Value};
-use super::{Halting, Host, Run};
-use crate::script::number::{self, Arithmetic};
-use crate::script::program::{Act, Block, Branch, Expression, Place, Statement};
+use super::{Eval, Host, Interpreter, raise};
+use crate::script::number;
+use crate::script::program::{
+    Block, Branch, Expression, Lvalue, Statement, StatementKind, TableIterator, Variable,
+};
 
 /// How a block ended.
 pub(super) enum Flow {
@@ -12,13 +14,19 @@ pub(super) enum Flow {
     Return(Vec<Value>),
 }
 
-impl<'a, H: Host> Run<'a, H> {
-    pub(super) fn block(&mut self, block: &'a Block) -> Halting<Flow, H::Stop> {
-        self.deeper(|run| {
-            for Statement { line, act } in block {
-                run.budget.take_steps(1)?;
-                run.line = *line;
-                match run.act(act)? {
+/// An lvalue whose table and key are evaluated.
+enum Target {
+    Variable(Variable),
+    Index(Value, Value),
+}
+
+impl<H: Host> Interpreter<'_, H> {
+    pub(super) fn block(&mut self, block: &Block) -> Eval<Flow> {
+        self.nested(|interpreter| {
+            for Statement { line, kind } in block {
+                interpreter.budget.charge_steps(1)?;
+                interpreter.line = *line;
+                match interpreter.statement(kind)? {
                     Flow::Next => {}
                     ended => return Ok(ended),
                 }
@@ -27,189 +35,167 @@ impl<'a, H: Host> Run<'a, H> {
         })
     }
 
-    fn act(&mut self, act: &'a Act) -> Halting<Flow, H::Stop> {
-        match act {
-            Act::Declare { first, count, values } => {
-                let values = self.values(values)?;
-                self.declare(*first, *count, values);
+    fn statement(&mut self, kind: &StatementKind) -> Eval<Flow> {
+        match kind {
+            StatementKind::Local { first, count, values } => {
+                let values = self
+                    .evaluate_list(values)?
+                    .into_iter()
+                    .chain(std::iter::repeat(Value::Nil));
+                self.set_locals(*first, values.take(usize::from(*count)));
+                Ok(Flow::Next)
             }
-            Act::Assign { places, values } => self.assign(places, values)?,
-            Act::Call(call) => {
-                self.call(call)?;
+            StatementKind::Assign(targets, values) => self.assign(targets, values).map(|()| Flow::Next),
+            StatementKind::Call(call) => self.call(call).map(|_| Flow::Next),
+            StatementKind::Do(block) => self.block(block),
+            StatementKind::If(branches, otherwise) => self.if_statement(branches, otherwise),
+            StatementKind::While(branch) => self.while_loop(branch),
+            StatementKind::Repeat(branch) => self.repeat_loop(branch),
+            StatementKind::NumericFor(slot, range, block) => self.numeric_for(*slot, range, block),
+            StatementKind::GenericFor(slot, iterator, table, block) => {
+                match (iterator, self.evaluate(table)?) {
+                    (TableIterator::Ipairs, Value::Table(table)) => self.ipairs(*slot, table, block),
+                    (TableIterator::Pairs, Value::Table(table)) => self.pairs(*slot, table, block),
+                    (_, other) => {
+                        let (function, found) = (iterator.name(), other.type_name());
+                        raise(format_args!(
+                            "bad argument #1 to '{function}' (table expected, got {found})"
+                        ))
+                    }
+                }
             }
-            Act::Do(block) => return self.block(block),
-            Act::If { branches, otherwise } => return self.choose(branches, otherwise),
-            Act::While(branch) => return self.repeat_while(branch),
-            Act::Repeat(branch) => return self.repeat_until(branch),
-            Act::Count {
-                slot,
-                from,
-                to,
-                step,
-                block,
-            } => return self.count(*slot, [from, to, step], block),
-            Act::Each { slot, list, block } => return self.each(*slot, list, block),
-            Act::Pairs { slot, table, block } => return self.pairs(*slot, table, block),
-            Act::Return(values) => return Ok(Flow::Return(self.values(values)?)),
-            Act::Break => return Ok(Flow::Break),
-        }
-        Ok(Flow::Next)
-    }
-
-    fn declare(&mut self, first: u8, count: u8, values: Vec<Value>) {
-        let mut values = values.into_iter();
-        for slot in (first..).take(usize::from(count)) {
-            self.set_slot(0, slot, values.next().unwrap_or(Value::Nil));
+            StatementKind::Return(values) => self.evaluate_list(values).map(Flow::Return),
+            StatementKind::Break => Ok(Flow::Break),
         }
     }
 
-    /// All places and values are worked out before the first is assigned.
-    fn assign(&mut self, places: &'a [Place], values: &'a [Expression]) -> Halting<(), H::Stop> {
-        let mut fields = Vec::new();
-        for place in places {
-            fields.push(match place {
-                Place::Variable(_) => None,
-                Place::Field { table, key } => Some((self.value(table)?, self.value(key)?)),
+    /// Stores values in consecutive slots of the current frame.
+    fn set_locals(&mut self, first: u8, values: impl IntoIterator<Item = Value>) {
+        for (slot, value) in (first..=u8::MAX).zip(values) {
+            self.set_variable(Variable { up: 0, slot }, value);
+        }
+    }
+
+    /// As in Lua, all targets and values are evaluated first, and then assigned from right to left.
+    fn assign(&mut self, lvalues: &[Lvalue], values: &[Expression]) -> Eval<()> {
+        let mut targets = Vec::new();
+        for lvalue in lvalues {
+            targets.push(match lvalue {
+                Lvalue::Variable(variable) => Target::Variable(*variable),
+                Lvalue::Index(operands) => {
+                    let [table, key] = operands.as_ref();
+                    Target::Index(self.evaluate(table)?, self.evaluate(key)?)
+                }
             });
         }
-        let mut values = self.values(values)?;
-        values.resize_with(places.len(), || Value::Nil);
-        for ((place, field), value) in places.iter().zip(fields).zip(values).rev() {
-            match (place, field) {
-                (Place::Variable(variable), _) => self.set_slot(variable.up, variable.slot, value),
-                (Place::Field { .. }, Some((table, key))) => self.set_field(&table, &key, value)?,
-                (Place::Field { .. }, None) => {}
+        let mut values = self.evaluate_list(values)?;
+        values.resize_with(targets.len(), || Value::Nil);
+        for (target, value) in targets.into_iter().zip(values).rev() {
+            match target {
+                Target::Variable(variable) => self.set_variable(variable, value),
+                Target::Index(Value::Table(table), key) => {
+                    self.budget.charge_scan(key.len())?;
+                    self.tables[table].set(&key, value, &mut self.budget)?;
+                }
+                Target::Index(other, _) => return other.type_error("index"),
             }
         }
         Ok(())
     }
 
-    fn set_field(&mut self, table: &Value, key: &Value, value: Value) -> Halting<(), H::Stop> {
-        let Value::Table(table) = table else {
-            return self.raise(format_args!("attempt to index a {} value", table.type_name()));
-        };
-        self.budget.take_steps_for(key.len())?;
-        match self.tables.set(*table, key, value, &mut self.budget)? {
-            Ok(()) => Ok(()),
-            Err(no_key) => self.raise(no_key.text()),
-        }
-    }
-
-    fn choose(&mut self, branches: &'a [Branch], otherwise: &'a Block) -> Halting<Flow, H::Stop> {
+    fn if_statement(&mut self, branches: &[Branch], otherwise: &Block) -> Eval<Flow> {
         for Branch { condition, block } in branches {
-            if self.value(condition)?.is_true() {
+            if self.evaluate(condition)?.is_true() {
                 return self.block(block);
             }
         }
         self.block(otherwise)
     }
 
-    fn repeat_while(&mut self, Branch { condition, block }: &'a Branch) -> Halting<Flow, H::Stop> {
-        while self.value(condition)?.is_true() {
-            match self.block(block)? {
-                Flow::Next => {}
-                Flow::Break => break,
-                returned @ Flow::Return(_) => return Ok(returned),
+    /// Runs one iteration. If that ends the loop, returns how the loop statement ends.
+    fn loop_body(&mut self, block: &Block) -> Eval<Option<Flow>> {
+        Ok(match self.block(block)? {
+            Flow::Next => None,
+            Flow::Break => Some(Flow::Next),
+            returned @ Flow::Return(_) => Some(returned),
+        })
+    }
+
+    fn while_loop(&mut self, Branch { condition, block }: &Branch) -> Eval<Flow> {
+        while self.evaluate(condition)?.is_true() {
+            if let Some(flow) = self.loop_body(block)? {
+                return Ok(flow);
             }
         }
         Ok(Flow::Next)
     }
 
-    fn repeat_until(&mut self, Branch { condition, block }: &'a Branch) -> Halting<Flow, H::Stop> {
+    fn repeat_loop(&mut self, Branch { condition, block }: &Branch) -> Eval<Flow> {
         loop {
-            match self.block(block)? {
-                Flow::Next => {}
-                Flow::Break => break,
-                returned @ Flow::Return(_) => return Ok(returned),
+            if let Some(flow) = self.loop_body(block)? {
+                return Ok(flow);
             }
-            if self.value(condition)?.is_true() {
-                break;
+            if self.evaluate(condition)?.is_true() {
+                return Ok(Flow::Next);
             }
         }
-        Ok(Flow::Next)
     }
 
-    fn count(
-        &mut self,
-        slot: u8,
-        [from, to, step]: [&'a Expression; 3],
-        block: &'a Block,
-    ) -> Halting<Flow, H::Stop> {
-        // All three are worked out before any is looked at.
-        let bounds = [self.value(from)?, self.value(to)?, self.value(step)?];
-        let [from, to, step] = bounds.map(|bound| bound.to_number());
-        let mut at = self.bound(from, "'for' initial value must be a number")?;
-        let to = self.bound(to, "'for' limit must be a number")?;
-        let step = self.bound(step, "'for' step must be a number")?;
-        let goes_on = |at: f64| if step > 0.0 { at <= to } else { to <= at };
-        while goes_on(at) {
-            self.budget.take_steps(1)?;
-            self.set_slot(0, slot, Value::Number(at));
-            match self.block(block)? {
-                Flow::Next => {}
-                Flow::Break => break,
-                returned @ Flow::Return(_) => return Ok(returned),
-            }
-            at = number::calculate(Arithmetic::Add, at, step);
-        }
-        Ok(Flow::Next)
-    }
-
-    fn bound(&self, bound: Option<f64>, refusal: &str) -> Halting<f64, H::Stop> {
-        match bound {
+    fn numeric_for(&mut self, slot: u8, [start, limit, step]: &[Expression; 3], block: &Block) -> Eval<Flow> {
+        // All three are evaluated before any is checked.
+        let (start, limit, step) = (self.evaluate(start)?, self.evaluate(limit)?, self.evaluate(step)?);
+        let number = |value: Value, what: &str| match value.to_number() {
             Some(number) => Ok(number),
-            None => self.raise(refusal),
-        }
-    }
-
-    fn iterated(&mut self, function: &str, table: &'a Expression) -> Halting<TableId, H::Stop> {
-        match self.value(table)? {
-            Value::Table(table) => Ok(table),
-            other => {
-                let found = other.type_name();
-                self.raise(format_args!(
-                    "bad argument #1 to '{function}' (table expected, got {found})"
-                ))
+            None => raise(format_args!("'for' {what} must be a number")),
+        };
+        let mut counter = number(start, "initial value")?;
+        let (limit, step) = (number(limit, "limit")?, number(step, "step")?);
+        let is_in_range = |counter: f64| {
+            if step > 0.0 {
+                counter <= limit
+            } else {
+                limit <= counter
             }
+        };
+        while is_in_range(counter) {
+            self.budget.charge_steps(1)?;
+            self.set_locals(slot, [Value::Number(counter)]);
+            if let Some(flow) = self.loop_body(block)? {
+                return Ok(flow);
+            }
+            counter += step;
         }
+        Ok(Flow::Next)
     }
 
     /// As in Lua, the loop may change or clear fields. Fields that it adds are not visited.
-    fn pairs(&mut self, slot: u8, table: &'a Expression, block: &'a Block) -> Halting<Flow, H::Stop> {
-        let table = self.iterated("pairs", table)?;
-        let keys = self.tables.keys(table);
-        self.budget.take_steps(keys.len())?;
+    fn pairs(&mut self, slot: u8, table: TableId, block: &Block) -> Eval<Flow> {
+        let keys = self.tables[table].keys();
+        self.budget.charge_steps(keys.len())?;
         for key in keys {
-            self.budget.take_steps_for(key.len())?;
-            let value = self.tables.get(table, &key);
+            self.budget.charge_scan(key.len())?;
+            let value = self.tables[table].get(&key);
             if value.is_nil() {
                 continue;
             }
-            self.set_slot(0, slot, key);
-            self.set_slot(0, slot.saturating_add(1), value);
-            match self.block(block)? {
-                Flow::Next => {}
-                Flow::Break => break,
-                returned @ Flow::Return(_) => return Ok(returned),
+            self.set_locals(slot, [key, value]);
+            if let Some(flow) = self.loop_body(block)? {
+                return Ok(flow);
             }
         }
         Ok(Flow::Next)
     }
 
-    fn each(&mut self, slot: u8, list: &'a Expression, block: &'a Block) -> Halting<Flow, H::Stop> {
-        let list = self.iterated("ipairs", list)?;
-        for place in 1.. {
-            let value = self.tables.at(list, place);
+    fn ipairs(&mut self, slot: u8, table: TableId, block: &Block) -> Eval<Flow> {
+        for index in 1.. {
+            let value = self.tables[table].at(index);
             if value.is_nil() {
                 break;
             }
-            self.budget.take_steps(1)?;
-            self.set_slot(0, slot, Value::Number(number::from_count(place)));
-            self.set_slot(0, slot.saturating_add(1), value);
-            match self.block(block)? {
-                Flow::Next => {}
-                Flow::Break => break,
-                returned @ Flow::Return(_) => return Ok(returned),
+            self.budget.charge_steps(1)?;
+            self.set_locals(slot, [Value::Number(number::from_count(index)), value]);
+            if let Some(flow) = self.loop_body(block)? {
+                return Ok(flow);
             }
         }
         Ok(Flow::Next)

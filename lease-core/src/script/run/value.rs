@@ -1,44 +1,50 @@
-//! Lua's values while a script runs.
+//! Lua's values and tables at run time.
 
 use std::collections::BTreeMap;
+use std::ops::{Index, IndexMut};
 
 use smallvec::SmallVec;
 
-use super::budget::{Budget, ScriptBound};
+use super::budget::Budget;
+use super::{Eval, raise};
 use crate::script::number;
 use crate::types::SharedBytes;
 
-/// Bytes that moving a value counts for. Replicas must count steps alike, so this does not follow the type's size.
+// These costs are part of the state machine version, so they do not follow the sizes of the types.
+const TABLE_BYTES: usize = 64;
+const FIELD_BYTES: usize = 48;
 const MOVED_VALUE_BYTES: usize = 24;
+/// The cost of storing a field whose key is not an array index.
+const KEYED_FIELD_STEPS: usize = 8;
 
-/// One value. Tables are held by the run, and named here.
-#[derive(Debug, Clone)]
+/// A Lua value. Equality is Lua's: tables are compared by reference, and NaN equals nothing.
+#[derive(Debug, Clone, PartialEq)]
 pub(super) enum Value {
     Nil,
     Boolean(bool),
     Number(f64),
-    Text(SharedBytes),
+    String(SharedBytes),
     Table(TableId),
 }
 
 /// What a call returns, which is usually one value.
 pub(super) type Results = SmallVec<[Value; 1]>;
 
-/// Which table.
+/// A reference to one of the [`Tables`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct TableId(usize);
 
 impl TableId {
     pub(super) const KEYS: Self = Self(0);
-    pub(super) const ARGUMENTS: Self = Self(1);
+    pub(super) const ARGV: Self = Self(1);
 }
 
 impl Value {
-    pub(super) fn text(bytes: impl AsRef<[u8]>) -> Self {
-        Self::Text(SharedBytes::from(bytes.as_ref()))
+    pub(super) fn string(bytes: impl AsRef<[u8]>) -> Self {
+        Self::String(SharedBytes::from(bytes.as_ref()))
     }
 
-    /// All but nil and false.
+    /// Only nil and false are false in a condition.
     pub(super) const fn is_true(&self) -> bool {
         !matches!(self, Self::Nil | Self::Boolean(false))
     }
@@ -47,329 +53,251 @@ impl Value {
         matches!(self, Self::Nil)
     }
 
-    /// What Lua's `type` says.
+    /// Returns the result of Lua's `type`.
     pub(super) const fn type_name(&self) -> &'static str {
         match self {
             Self::Nil => "nil",
             Self::Boolean(_) => "boolean",
             Self::Number(_) => "number",
-            Self::Text(_) => "string",
+            Self::String(_) => "string",
             Self::Table(_) => "table",
         }
     }
 
-    /// A number, or a text that spells one.
+    /// Coerces a number or a numeric string to a number.
     pub(super) fn to_number(&self) -> Option<f64> {
         match self {
             Self::Number(number) => Some(*number),
-            Self::Text(text) => number::read(text.as_slice()),
+            Self::String(text) => number::parse(text.as_slice()),
             Self::Nil | Self::Boolean(_) | Self::Table(_) => None,
         }
     }
 
-    /// A text, or a number as one.
-    pub(super) fn to_text(&self) -> Option<SharedBytes> {
+    /// Coerces a string or a number to a string.
+    pub(super) fn to_bytes(&self) -> Option<SharedBytes> {
         match self {
-            Self::Text(text) => Some(text.clone()),
-            Self::Number(number) => Some(SharedBytes::from(number::shown(*number).as_str())),
+            Self::String(text) => Some(text.clone()),
+            Self::Number(number) => Some(SharedBytes::from(number::to_string(*number).as_str())),
             Self::Nil | Self::Boolean(_) | Self::Table(_) => None,
         }
     }
 
-    /// Bytes that a comparison or a copy walks through.
+    /// Returns the bytes that a comparison or a copy scans.
     pub(super) fn len(&self) -> usize {
         match self {
-            Self::Text(text) => text.len(),
+            Self::String(text) => text.len(),
             Self::Nil | Self::Boolean(_) | Self::Number(_) | Self::Table(_) => 0,
         }
     }
 
-    #[expect(clippy::float_cmp, reason = "Lua compares numbers exactly")]
-    pub(super) fn is_equal(&self, other: &Self) -> bool {
-        match (self, other) {
-            (Self::Nil, Self::Nil) => true,
-            (Self::Boolean(left), Self::Boolean(right)) => left == right,
-            (Self::Number(left), Self::Number(right)) => left == right,
-            (Self::Text(left), Self::Text(right)) => left == right,
-            (Self::Table(left), Self::Table(right)) => left == right,
-            _ => false,
-        }
+    /// Raises Lua's error for an operation that this type does not support.
+    pub(super) fn type_error<T>(&self, operation: &str) -> Eval<T> {
+        raise(format_args!(
+            "attempt to {operation} a {} value",
+            self.type_name()
+        ))
     }
 }
 
-/// What a table holds: what stands behind one another from 1 on, and all else by its key.
+/// A Lua table.
 #[derive(Debug, Default)]
-struct Table {
-    /// The last one is never nil.
-    items: Vec<Value>,
-    named: BTreeMap<Key, Value>,
+pub(super) struct Table {
+    /// The values from index 1. The last is never nil.
+    array: Vec<Value>,
+    /// All other fields.
+    map: BTreeMap<TableKey, Value>,
 }
 
-/// A key that is no place among the items.
+/// The order of the variants is the order in which `pairs` visits keys.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Key {
+enum TableKey {
     Boolean(bool),
-    /// The bits of a number, zero without its sign.
+    /// The bits of a number. Zero has no sign.
     Number(u64),
-    Text(SharedBytes),
+    String(SharedBytes),
     Table(TableId),
 }
 
-/// Why a value cannot be a key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum NoKey {
-    Nil,
-    NotANumber,
-}
+impl TableKey {
+    fn new(key: &Value) -> Result<Self, &'static str> {
+        Ok(match key {
+            Value::Nil => return Err("table index is nil"),
+            Value::Number(number) if number.is_nan() => return Err("table index is NaN"),
+            Value::Number(0.0) => Self::Number(0),
+            Value::Number(number) => Self::Number(number.to_bits()),
+            Value::Boolean(value) => Self::Boolean(*value),
+            Value::String(text) => Self::String(text.clone()),
+            Value::Table(table) => Self::Table(*table),
+        })
+    }
 
-impl NoKey {
-    pub(super) const fn text(self) -> &'static str {
-        match self {
-            Self::Nil => "table index is nil",
-            Self::NotANumber => "table index is NaN",
-        }
+    fn of_index(index: usize) -> Self {
+        Self::Number(number::from_count(index).to_bits())
     }
 }
 
-/// Where a key leads.
-enum Found {
-    Place(usize),
-    Named(Key),
-}
-
-fn find(key: &Value) -> Result<Found, NoKey> {
-    Ok(match key {
-        Value::Nil => return Err(NoKey::Nil),
-        Value::Number(number) if number.is_nan() => return Err(NoKey::NotANumber),
-        Value::Number(number) => match number::place(*number) {
-            Some(place) => Found::Place(place),
-            None if *number == 0.0 => Found::Named(Key::Number(0)),
-            None => Found::Named(Key::Number(number.to_bits())),
-        },
-        Value::Boolean(value) => Found::Named(Key::Boolean(*value)),
-        Value::Text(text) => Found::Named(Key::Text(text.clone())),
-        Value::Table(table) => Found::Named(Key::Table(*table)),
-    })
-}
-
-/// All tables of one run.
+/// All tables of a running script. None is freed before the script ends.
 #[derive(Debug, Default)]
-pub(super) struct Tables {
-    tables: SmallVec<[Table; 4]>,
-}
-
-/// What a table and an entry cost, in bytes of the budget.
-const TABLE_BYTES: usize = 64;
-const ENTRY_BYTES: usize = 48;
-/// Steps of an entry by its name, beside those of its bytes.
-const NAMED_STEPS: usize = 8;
+pub(super) struct Tables(SmallVec<[Table; 4]>);
 
 impl Tables {
-    pub(super) fn make(&mut self, budget: &mut Budget) -> Result<TableId, ScriptBound> {
-        budget.take_bytes(TABLE_BYTES)?;
-        let id = TableId(self.tables.len());
-        self.tables.push(Table::default());
-        Ok(id)
-    }
-
-    /// A table of values behind one another.
-    pub(super) fn make_list(
+    /// Creates a table. As in a constructor, the positional values replace keyed fields with the same indexes.
+    pub(super) fn create(
         &mut self,
-        values: impl IntoIterator<Item = Value>,
+        keyed: impl IntoIterator<Item = (Value, Value)>,
+        mut positional: Vec<Value>,
         budget: &mut Budget,
-    ) -> Result<TableId, ScriptBound> {
-        let id = self.make(budget)?;
-        self.extend(id, values, budget)?;
-        Ok(id)
-    }
-
-    /// Puts values at the places from 1 on, over what stands there.
-    pub(super) fn extend(
-        &mut self,
-        id: TableId,
-        values: impl IntoIterator<Item = Value>,
-        budget: &mut Budget,
-    ) -> Result<(), ScriptBound> {
-        let Some(table) = self.tables.get_mut(id.0) else {
-            return Ok(());
-        };
-        let values = values.into_iter();
-        let mut items = Vec::with_capacity(values.size_hint().0);
-        for (place, value) in (1..).zip(values) {
-            budget.take_bytes(ENTRY_BYTES)?;
-            if !table.named.is_empty() {
-                table.named.remove(&place_key(place));
+    ) -> Eval<Value> {
+        budget.charge_allocation(TABLE_BYTES)?;
+        let mut table = Table::default();
+        for (key, value) in keyed {
+            table.set(&key, value, budget)?;
+        }
+        for index in 1..=positional.len() {
+            budget.charge_allocation(FIELD_BYTES)?;
+            if !table.map.is_empty() {
+                table.map.remove(&TableKey::of_index(index));
             }
-            items.push(value);
         }
-        items.extend(table.items.split_off(items.len().min(table.items.len())));
-        table.items = items;
-        self.trim(id);
-        self.join_following(id);
-        Ok(())
+        positional.extend(table.array.drain(..).skip(positional.len()));
+        table.array = positional;
+        table.trim();
+        table.extend_array();
+        let id = TableId(self.0.len());
+        self.0.push(table);
+        Ok(Value::Table(id))
+    }
+}
+
+#[expect(clippy::indexing_slicing, reason = "an id is issued only for a stored table")]
+impl Index<TableId> for Tables {
+    type Output = Table;
+
+    fn index(&self, id: TableId) -> &Table {
+        &self.0[id.0]
+    }
+}
+
+#[expect(clippy::indexing_slicing, reason = "an id is issued only for a stored table")]
+impl IndexMut<TableId> for Tables {
+    fn index_mut(&mut self, id: TableId) -> &mut Table {
+        &mut self.0[id.0]
+    }
+}
+
+impl Table {
+    /// Returns the result of `#`.
+    pub(super) const fn len(&self) -> usize {
+        self.array.len()
     }
 
-    /// One place behind the last value: what `#` says.
-    pub(super) fn len(&self, id: TableId) -> usize {
-        self.tables.get(id.0).map_or(0, |table| table.items.len())
-    }
-
-    pub(super) fn get(&self, id: TableId, key: &Value) -> Value {
-        let Some(table) = self.tables.get(id.0) else {
-            return Value::Nil;
-        };
-        match find(key) {
-            Ok(Found::Place(place)) => self.at(id, place),
-            Ok(Found::Named(key)) => table.named.get(&key).cloned().unwrap_or(Value::Nil),
-            Err(_) => Value::Nil,
+    pub(super) fn get(&self, key: &Value) -> Value {
+        if let Some(index) = array_index(key) {
+            return self.at(index);
         }
+        let value = TableKey::new(key).ok().and_then(|key| self.map.get(&key));
+        value.cloned().unwrap_or(Value::Nil)
     }
 
-    /// The value at a place; 1 is the first.
-    pub(super) fn at(&self, id: TableId, place: usize) -> Value {
-        let Some(table) = self.tables.get(id.0) else {
-            return Value::Nil;
-        };
-        let item = place.checked_sub(1).and_then(|at| table.items.get(at));
-        item.or_else(|| table.named.get(&place_key(place)))
-            .cloned()
-            .unwrap_or(Value::Nil)
+    /// Returns the value at an index, which starts at 1.
+    pub(super) fn at(&self, index: usize) -> Value {
+        let value = index.checked_sub(1).and_then(|at| self.array.get(at));
+        let value = value.or_else(|| self.map.get(&TableKey::of_index(index)));
+        value.cloned().unwrap_or(Value::Nil)
     }
 
-    /// The keys as `pairs` visits them: the items in order, then the others in sorted order.
-    pub(super) fn keys(&self, id: TableId) -> Vec<Value> {
-        let Some(table) = self.tables.get(id.0) else {
-            return Vec::new();
-        };
-        let places = (1..=table.items.len()).map(|place| Value::Number(number::from_count(place)));
-        let named = table.named.keys().map(|key| match key {
-            Key::Boolean(value) => Value::Boolean(*value),
-            Key::Number(bits) => Value::Number(f64::from_bits(*bits)),
-            Key::Text(text) => Value::Text(text.clone()),
-            Key::Table(table) => Value::Table(*table),
+    pub(super) fn field(&self, name: &str) -> Value {
+        self.get(&Value::string(name))
+    }
+
+    /// Returns the keys as `pairs` visits them: the array's indexes, then the others in sorted order.
+    pub(super) fn keys(&self) -> Vec<Value> {
+        let indexes = (1..=self.len()).map(|index| Value::Number(number::from_count(index)));
+        let others = self.map.keys().map(|key| match key {
+            TableKey::Boolean(value) => Value::Boolean(*value),
+            TableKey::Number(bits) => Value::Number(f64::from_bits(*bits)),
+            TableKey::String(text) => Value::String(text.clone()),
+            TableKey::Table(table) => Value::Table(*table),
         });
-        places.chain(named).collect()
+        indexes.chain(others).collect()
     }
 
-    pub(super) fn field(&self, id: TableId, name: &str) -> Value {
-        self.get(id, &Value::text(name))
-    }
-
-    /// Puts a value under a key; nil takes it away.
-    pub(super) fn set(
-        &mut self,
-        id: TableId,
-        key: &Value,
-        value: Value,
-        budget: &mut Budget,
-    ) -> Result<Result<(), NoKey>, ScriptBound> {
-        budget.take_bytes(ENTRY_BYTES)?;
-        let found = match find(key) {
-            Ok(found) => found,
-            Err(no_key) => return Ok(Err(no_key)),
-        };
-        match found {
-            Found::Place(place) => self.set_at(id, place, value),
-            Found::Named(key) => {
-                budget.take_steps(NAMED_STEPS)?;
-                self.set_named(id, key, value);
-            }
-        }
-        Ok(Ok(()))
-    }
-
-    fn set_named(&mut self, id: TableId, key: Key, value: Value) {
-        let Some(table) = self.tables.get_mut(id.0) else {
-            return;
-        };
-        if value.is_nil() {
-            table.named.remove(&key);
+    /// Stores a field, or removes it if the value is nil.
+    pub(super) fn set(&mut self, key: &Value, value: Value, budget: &mut Budget) -> Eval<()> {
+        budget.charge_allocation(FIELD_BYTES)?;
+        if let Some(index) = array_index(key) {
+            self.set_at(index, value);
         } else {
-            table.named.insert(key, value);
-        }
-    }
-
-    fn set_at(&mut self, id: TableId, place: usize, value: Value) {
-        let Some(table) = self.tables.get_mut(id.0) else {
-            return;
-        };
-        let at = place.saturating_sub(1);
-        if let Some(item) = table.items.get_mut(at) {
-            *item = value;
-            self.trim(id);
-        } else if at == table.items.len() && !value.is_nil() {
-            table.named.remove(&place_key(place));
-            table.items.push(value);
-            self.join_following(id);
-        } else {
-            self.set_named(id, place_key(place), value);
-        }
-    }
-
-    /// What stood alone behind the items, and now stands behind the last one, becomes one of them.
-    fn join_following(&mut self, id: TableId) {
-        let Some(table) = self.tables.get_mut(id.0) else {
-            return;
-        };
-        while !table.named.is_empty()
-            && let Some(next) = table
-                .named
-                .remove(&place_key(table.items.len().saturating_add(1)))
-        {
-            table.items.push(next);
-        }
-    }
-
-    fn trim(&mut self, id: TableId) {
-        if let Some(table) = self.tables.get_mut(id.0) {
-            while table.items.last().is_some_and(Value::is_nil) {
-                table.items.pop();
-            }
-        }
-    }
-
-    /// Puts a value before a place, and moves what stands from there on.
-    pub(super) fn insert(
-        &mut self,
-        id: TableId,
-        place: usize,
-        value: Value,
-        budget: &mut Budget,
-    ) -> Result<(), ScriptBound> {
-        budget.take_bytes(ENTRY_BYTES)?;
-        let len = self.len(id);
-        budget.take_steps_for(len.saturating_sub(place).saturating_mul(MOVED_VALUE_BYTES))?;
-        match self.tables.get_mut(id.0) {
-            Some(table) if (1..=len).contains(&place) && !value.is_nil() => {
-                table.items.insert(place.saturating_sub(1), value);
-                self.join_following(id);
-            }
-            _ => self.set_at(id, place, value),
+            let key = TableKey::new(key).or_else(raise)?;
+            budget.charge_steps(KEYED_FIELD_STEPS)?;
+            self.set_in_map(key, value);
         }
         Ok(())
     }
 
-    /// Takes a value out, and moves what stands behind it.
-    pub(super) fn remove(
-        &mut self,
-        id: TableId,
-        place: usize,
-        budget: &mut Budget,
-    ) -> Result<Value, ScriptBound> {
-        let len = self.len(id);
-        budget.take_steps_for(len.saturating_sub(place).saturating_mul(MOVED_VALUE_BYTES))?;
-        let Some(table) = self.tables.get_mut(id.0) else {
-            return Ok(Value::Nil);
-        };
-        if !(1..=len).contains(&place) {
+    fn set_in_map(&mut self, key: TableKey, value: Value) {
+        if value.is_nil() {
+            self.map.remove(&key);
+        } else {
+            self.map.insert(key, value);
+        }
+    }
+
+    fn set_at(&mut self, index: usize, value: Value) {
+        let at = index.saturating_sub(1);
+        if let Some(element) = self.array.get_mut(at) {
+            *element = value;
+            self.trim();
+        } else if at == self.len() && !value.is_nil() {
+            self.map.remove(&TableKey::of_index(index));
+            self.array.push(value);
+            self.extend_array();
+        } else {
+            self.set_in_map(TableKey::of_index(index), value);
+        }
+    }
+
+    /// Moves the fields that directly follow the array from the map into it.
+    fn extend_array(&mut self) {
+        while !self.map.is_empty()
+            && let Some(next) = self.map.remove(&TableKey::of_index(self.len().saturating_add(1)))
+        {
+            self.array.push(next);
+        }
+    }
+
+    fn trim(&mut self) {
+        while self.array.pop_if(|last| last.is_nil()).is_some() {}
+    }
+
+    /// Inserts a value at an index, and shifts the later ones up.
+    pub(super) fn insert(&mut self, index: usize, value: Value, budget: &mut Budget) -> Eval<()> {
+        budget.charge_allocation(FIELD_BYTES)?;
+        budget.charge_scan(self.len().saturating_sub(index).saturating_mul(MOVED_VALUE_BYTES))?;
+        if (1..=self.len()).contains(&index) && !value.is_nil() {
+            self.array.insert(index.saturating_sub(1), value);
+            self.extend_array();
+        } else {
+            self.set_at(index, value);
+        }
+        Ok(())
+    }
+
+    /// Removes the value at an index, and shifts the later ones down.
+    pub(super) fn remove(&mut self, index: usize, budget: &mut Budget) -> Eval<Value> {
+        budget.charge_scan(self.len().saturating_sub(index).saturating_mul(MOVED_VALUE_BYTES))?;
+        if !(1..=self.len()).contains(&index) {
             return Ok(Value::Nil);
         }
-        let removed = table.items.remove(place.saturating_sub(1));
-        self.trim(id);
+        let removed = self.array.remove(index.saturating_sub(1));
+        self.trim();
         Ok(removed)
     }
 }
 
-fn place_key(place: usize) -> Key {
-    Key::Number(number::from_count(place).to_bits())
+fn array_index(key: &Value) -> Option<usize> {
+    match key {
+        Value::Number(number) => number::index(*number),
+        _ => None,
+    }
 }

@@ -1,12 +1,12 @@
-//! Nothing whatever makes the loader or a run panic, overflow the stack, or go on for ever.
+//! No input makes the compiler or the interpreter panic, overflow the stack or hang.
 
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::{Ended, Program, run_on_shelf, say};
+use super::{Ended, Program, run_program, say};
 use crate::script::ScriptBound;
 
-/// So many cases; `PROPTEST_CASES` (256 if unset) makes it more or fewer in proportion.
+/// Scales the usual number of cases by `PROPTEST_CASES` / 256.
 fn cases(usual: u32) -> ProptestConfig {
     let config = ProptestConfig::default();
     ProptestConfig {
@@ -15,7 +15,7 @@ fn cases(usual: u32) -> ProptestConfig {
     }
 }
 
-/// Words that meet each other often enough to make whole scripts.
+/// Tokens from a vocabulary that is small enough to form valid scripts by chance.
 fn word() -> impl Strategy<Value = &'static str> {
     let words = "and break do else elseif end false for function if in local nil not or repeat return then true until \
         while x y f 1 2.5 's' \"10\" KEYS ARGV redis.call redis.pcall 'get' 'set' ipairs tonumber unpack table.insert \
@@ -28,7 +28,7 @@ fn word() -> impl Strategy<Value = &'static str> {
     )
 }
 
-/// An expression, by size.
+/// An expression of limited size.
 fn expression() -> impl Strategy<Value = String> {
     let leaf = select(vec![
         "nil", "true", "false", "0", "1", "-1", "3", "1e300", "0/0", "''", "'10'", "'abc'", "KEYS", "ARGV",
@@ -75,7 +75,7 @@ fn expression() -> impl Strategy<Value = String> {
     })
 }
 
-/// A whole script that is Lua, though it may do anything.
+/// A script that compiles, with arbitrary behavior.
 fn script() -> impl Strategy<Value = String> {
     let statement = expression().prop_flat_map(|a| {
         (Just(a), expression()).prop_flat_map(|(a, b)| {
@@ -104,14 +104,14 @@ fn script() -> impl Strategy<Value = String> {
     })
 }
 
-/// Runs what is taken; whatever it does, it ends, and the same way twice.
+/// If the script compiles, checks that it terminates, with the same result after encoding and decoding.
 fn load_and_run(text: &[u8]) -> Result<(), TestCaseError> {
     let Ok(program) = Program::parse(text) else {
         return Ok(());
     };
     let read = Program::from_bytes(&program.to_bytes()).unwrap();
     prop_assert_eq!(&read, &program);
-    prop_assert_eq!(run_on_shelf(&program), run_on_shelf(&read));
+    prop_assert_eq!(run_program(&program), run_program(&read));
     Ok(())
 }
 
@@ -149,7 +149,7 @@ proptest! {
             bytes.truncate(cut.index(bytes.len()));
         }
         if let Ok(program) = Program::from_bytes(&bytes) {
-            let _ = run_on_shelf(&program);
+            let _ = run_program(&program);
             prop_assert_eq!(program.to_bytes(), bytes);
         }
     }

@@ -1,4 +1,4 @@
-//! What is refused when a script is loaded, and how.
+//! Load errors and their messages.
 
 use super::{DIGEST, Program, ScriptDigest};
 use crate::limits::SCRIPT_TEXT_BYTES_MAX;

@@ -1,4 +1,4 @@
-//! What scripts mean. The answers are those of redis-server 7.0, which `tests/server` compares with ours.
+//! Lua semantics. The expected replies are those of redis-server 7.0, which `tests/server` compares with ours.
 
 use super::say;
 

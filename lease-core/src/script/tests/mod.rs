@@ -1,4 +1,4 @@
-//! What scripts mean, what is refused, and that nothing whatever makes the loader or a run panic or go on for ever.
+//! Tests of Lua semantics, of load errors, and that no input makes the compiler or the interpreter panic or hang.
 
 mod hostile;
 mod loading;
@@ -13,11 +13,11 @@ use crate::types::SharedBytes;
 
 const DIGEST: ScriptDigest = ScriptDigest::new([0xAB; 20]);
 
-/// Knows `GET`, `SET` and `DEL`, and answers everything else with its name.
+/// Implements `GET`, `SET` and `MGET`, fails `PERSIST`, and replies to any other command with its name.
 #[derive(Debug, Default)]
-struct Shelf(BTreeMap<SharedBytes, SharedBytes>);
+struct FakeHost(BTreeMap<SharedBytes, SharedBytes>);
 
-impl Host for Shelf {
+impl Host for FakeHost {
     type Stop = Infallible;
 
     fn call(&mut self, verb: Verb, arguments: &[SharedBytes]) -> Result<Called, Infallible> {
@@ -56,11 +56,11 @@ fn answer(text: &str) -> Result<ScriptReply, Ended<Infallible>> {
     let program = Program::parse(text.as_bytes()).unwrap_or_else(|error| panic!("{text}: {error}"));
     let read = Program::from_bytes(&program.to_bytes()).unwrap();
     assert_eq!(read, program, "{text}");
-    run_on_shelf(&read)
+    run_program(&read)
 }
 
-/// Runs a program with the same keys and arguments on an empty shelf.
-fn run_on_shelf(program: &Program) -> Result<ScriptReply, Ended<Infallible>> {
+/// Runs a program with the same keys and arguments on an empty [`FakeHost`].
+fn run_program(program: &Program) -> Result<ScriptReply, Ended<Infallible>> {
     let (keys, arguments) = (texts(&["k1", "k2"]), texts(&["a1", "10"]));
     let invocation = Invocation {
         program,
@@ -68,7 +68,7 @@ fn run_on_shelf(program: &Program) -> Result<ScriptReply, Ended<Infallible>> {
         keys: &keys,
         arguments: &arguments,
     };
-    run(&invocation, &mut StepsLeft::full(), &mut Shelf::default())
+    run(&invocation, &mut StepsLeft::full(), &mut FakeHost::default())
 }
 
 /// The reply as one line.
