@@ -206,11 +206,15 @@ impl Population {
         let body = codec::join(&encoded)?;
         self.at = self.at.after_millis(1);
         let whole = Stopwatch::start();
-        let commands = codec::split(&body)?;
+        let body = codec::decode_body(&body)?;
         let watch = Stopwatch::start();
-        let applied = black_box(self.machine.apply_entry(self.at, &commands)?);
+        let mut entry = self.machine.begin_entry(self.at, body)?;
+        let applied = loop {
+            if let Some(applied) = black_box(self.machine.continue_entry(&mut entry)) {
+                break applied;
+            }
+        };
         let apply = watch.elapsed();
-        drop(commands);
         drop(applied.effects);
         let whole = whole.elapsed();
         Ok((Entry { apply, whole }, applied.outcomes))

@@ -4,18 +4,24 @@
 //! hash map iteration, so replicas that apply the same log reach the same state and a simulation can replay it byte for
 //! byte. The crate's `clippy.toml` and the `tidy` test enforce this.
 //!
-//! Reading order: [`limits`], [`types`], [`machine`], [`wire`], [`redis`], [`script`].
+//! The source is in layers, each of which imports only from those before it: [`types`] (with [`limits`] and [`text`]),
+//! [`wire`], `lua`, `format`, `state`, `commands` and [`machine`]. The modules [`machine`], [`redis`] and [`script`]
+//! export what is public in the private layers.
 #![warn(
     clippy::arithmetic_side_effects,
     clippy::float_arithmetic,
     clippy::iter_over_hash_type
 )]
 
+mod commands;
 mod error_chain;
+mod format;
 pub mod limits;
+mod lua;
 pub mod machine;
 pub mod redis;
 pub mod script;
+mod state;
 pub mod text;
 pub mod types;
 pub mod wire;

@@ -31,6 +31,8 @@ pub const RELEASE_HEADROOM_BYTES: usize = 1_024 * 1_024;
 pub const RELEASE_HEADROOM_TTL_MS: u64 = 5 * 60 * 1_000;
 /// Maximum number of a hash's fields for which one change reports events.
 pub const FIELD_EVENTS_MAX: usize = 16;
+/// The keys in which Redisson's `RFencedLock` counts. A plain counter would repeat its numbers after a restore or a `DEL`.
+pub(crate) const FENCE_COUNTER_PREFIX: &[u8] = b"redisson_lock_token:";
 /// How long an unused fence counter is kept, in milliseconds. Its next token does not depend on it.
 pub const FENCE_COUNTER_KEEP_MS: u64 = 24 * 60 * 60 * 1_000;
 

@@ -67,6 +67,15 @@ fn the_stores_layers_depend_only_on_lower_ones() {
 }
 
 #[test]
+fn the_cores_layers_depend_only_on_lower_ones() {
+    // `redis` and `script` only re-export.
+    let layers = &[
+        "types", "wire", "lua", "format", "state", "commands", "machine", "redis", "script",
+    ];
+    expect_layers("lease-core/src/", layers);
+}
+
+#[test]
 fn the_clients_layers_depend_only_on_lower_ones() {
     let layers = &[
         "runtime",
@@ -106,8 +115,8 @@ fn the_machine_and_the_wire_do_not_know_each_other() {
             never: &["wire"],
         },
         Wall {
-            folder: "lease-core/src/wire/",
-            never: &["machine"],
+            folder: "lease-core/src/state/",
+            never: &["wire"],
         },
     ];
     for wall in walls {

@@ -1,13 +1,40 @@
-//! One entry: its commands in order, then what has become due.
+//! Applies a log entry: its operations in order, and then whatever has become due.
 
-use super::outcome::{Applied, Effect, EndReason, Outcome, Refusal, UnsupportedVersion};
-use super::slab::Slot;
-use super::{
-    Command, EntryBody, EntryState, LeaseKey, LeaseMachine, MachineVersion, Once, Operation, Submission,
-};
-use crate::limits::{ENDINGS_BYTES_MAX, PRUNE_RECORDS_MAX, RENEW_MANY_MAX, SWEEP_RECORDS_MAX};
-use crate::script::StepsLeft;
-use crate::types::Timestamp;
+use std::sync::Arc;
+
+use thiserror::Error;
+
+use super::LeaseMachine;
+use crate::commands::{Engine, Policy};
+use crate::format::{Command, EndReason, EntryBody, Once, Operation, Outcome, Refusal, Submission};
+use crate::limits::RENEW_MANY_MAX;
+use crate::lua::StepsLeft;
+use crate::state::keyspace::Live;
+use crate::state::{Effect, State};
+use crate::types::{MachineVersion, Timestamp};
+
+/// The result of applying an entry.
+#[derive(Debug, Default)]
+pub struct Applied {
+    /// One outcome per command, in order.
+    pub outcomes: Vec<Outcome>,
+    /// The effects, in order of occurrence.
+    pub effects: Vec<Effect>,
+}
+
+/// The log requires a state machine version that this build does not support. The node must stop to avoid diverging
+/// from the other replicas.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+#[error(
+    "the log requires state machine version {asked}, but this build supports up to {known}; install a \
+     newer build"
+)]
+pub struct UnsupportedVersion {
+    /// The required version.
+    pub asked: MachineVersion,
+    /// The highest version that this build supports.
+    pub known: MachineVersion,
+}
 
 /// An entry that is partly applied.
 #[derive(Debug)]
@@ -25,7 +52,7 @@ impl LeaseMachine {
     /// [`UnsupportedVersion`] if the entry activates a version that this build does not support. Nothing was applied,
     /// and the node must stop.
     pub fn apply(&mut self, at: Timestamp, commands: &[Command]) -> Result<Applied, UnsupportedVersion> {
-        self.apply_all(at, commands.iter().map(|command| (None, command)))
+        self.apply_whole(at, commands.iter().map(|command| (None, command.clone().into())))
     }
 
     /// Like [`LeaseMachine::apply`], for commands that may carry sequence numbers.
@@ -37,27 +64,22 @@ impl LeaseMachine {
         at: Timestamp,
         submissions: &[Submission],
     ) -> Result<Applied, UnsupportedVersion> {
-        let commands = submissions.iter();
-        self.apply_all(
-            at,
-            commands.map(|submission| (submission.once, &submission.command)),
-        )
+        let operation = |submission: &Submission| (submission.once, submission.command.clone().into());
+        self.apply_whole(at, submissions.iter().map(operation))
     }
 
-    fn apply_all<'a>(
+    fn apply_whole(
         &mut self,
         at: Timestamp,
-        commands: impl ExactSizeIterator<Item = (Option<Once>, &'a Command)> + Clone,
+        operations: impl Iterator<Item = (Option<Once>, Operation)>,
     ) -> Result<Applied, UnsupportedVersion> {
-        check_versions(commands.clone().map(|(_, command)| command))?;
-        let mut applied = self.open_entry(at, None, commands.len());
-        for (once, command) in commands {
-            let apply = |machine: &mut Self| machine.apply_one(command, &mut applied.effects);
-            applied.outcomes.push(self.apply_once(once, apply));
-            self.serve_deferred(&mut applied.effects);
+        let (wall_ms, operations) = (None, operations.collect());
+        let mut entry = self.begin_entry(at, EntryBody { wall_ms, operations })?;
+        loop {
+            if let Some(applied) = self.continue_entry(&mut entry) {
+                return Ok(applied);
+            }
         }
-        self.close_entry(&mut applied);
-        Ok(applied)
     }
 
     /// Starts an entry with any operations. Call [`LeaseMachine::continue_entry`] until it returns the result.
@@ -65,63 +87,61 @@ impl LeaseMachine {
     /// # Errors
     /// [`UnsupportedVersion`] if the entry activates a version that this build does not support.
     pub fn begin_entry(&mut self, at: Timestamp, body: EntryBody) -> Result<Applying, UnsupportedVersion> {
-        check_versions(
-            body.operations
-                .iter()
-                .filter_map(|(_, operation)| match operation {
-                    Operation::Command(command) => Some(command),
-                    Operation::Call(_) | Operation::Transaction { .. } | Operation::Lock(_) => None,
-                }),
-        )?;
-        Ok(Applying {
-            applied: self.open_entry(at, body.wall_ms, body.operations.len()),
-            operations: body.operations.into_iter(),
-        })
+        for (_, operation) in &body.operations {
+            if let Operation::Command(Command::Activate { version }) = *operation
+                && version > MachineVersion::LATEST
+            {
+                let (asked, known) = (version, MachineVersion::LATEST);
+                return Err(UnsupportedVersion { asked, known });
+            }
+        }
+        self.state.open_entry(at, body.wall_ms);
+        let applied = Applied {
+            outcomes: Vec::with_capacity(body.operations.len()),
+            effects: Vec::with_capacity(body.operations.len()),
+        };
+        let operations = body.operations.into_iter();
+        Ok(Applying { operations, applied })
     }
 
     /// Applies the next slice of an entry, which takes a few milliseconds at most. Returns the result after the last
     /// one. Between slices the state machine may be read, but no other entry may begin.
     pub fn continue_entry(&mut self, entry: &mut Applying) -> Option<Applied> {
+        let (state, Applied { outcomes, effects }) = (&mut self.state, &mut entry.applied);
         for (once, operation) in &mut entry.operations {
-            let effects = &mut entry.applied.effects;
-            let outcome = self.apply_once(once, |machine| match &operation {
-                Operation::Command(command) => machine.apply_one(command, effects),
-                Operation::Lock(lock) => machine.lock(lock, effects),
-                Operation::Call(_) | Operation::Transaction { .. } => {
-                    machine.apply_redis_operation(&operation, effects)
-                }
-            });
-            self.serve_deferred(effects);
-            entry.applied.outcomes.push(outcome);
-            if self.entry.steps.is_spent() && self.version >= MachineVersion::COLLECTIONS {
-                self.entry.steps = StepsLeft::full();
+            outcomes.push(state.apply_once(once, |state| state.apply_operation(&operation, effects)));
+            state.serve_deferred(effects);
+            if state.entry.steps.is_spent() && state.version >= MachineVersion::COLLECTIONS {
+                state.entry.steps = StepsLeft::full();
                 return None;
             }
         }
-        self.close_entry(&mut entry.applied);
+        state.sweep(effects);
+        #[cfg(debug_assertions)]
+        state.check_sometimes();
         Some(std::mem::take(&mut entry.applied))
     }
+}
 
-    fn open_entry(&mut self, at: Timestamp, wall_ms: Option<i64>, operations: usize) -> Applied {
-        self.now = self.now.max(at.min(Timestamp::LAST));
-        self.entry = EntryState {
-            wall_ms,
-            ..EntryState::default()
-        };
-        self.prune();
-        Applied {
-            outcomes: Vec::with_capacity(operations),
-            effects: Vec::with_capacity(operations),
+impl State {
+    fn apply_operation(&mut self, operation: &Operation, effects: &mut Vec<Effect>) -> Outcome {
+        let mut engine = Engine::new(Live { state: self, effects }, Policy::Direct);
+        if let Some(Ok(outcome)) = engine.run(operation) {
+            let walked_bytes = engine.walked_bytes;
+            // In earlier versions the steps left are the budget of the entry's scripts.
+            if self.version >= MachineVersion::COLLECTIONS {
+                self.entry.steps.spend_on(walked_bytes);
+            }
+            return outcome;
+        }
+        match operation {
+            Operation::Command(command) => self.apply_command(command, effects),
+            Operation::Lock(lock) => self.lock(lock, effects),
+            Operation::Call(_) | Operation::Transaction { .. } => Outcome::Done,
         }
     }
 
-    fn close_entry(&mut self, applied: &mut Applied) {
-        self.sweep(&mut applied.effects);
-        #[cfg(debug_assertions)]
-        self.check_sometimes();
-    }
-
-    fn apply_one(&mut self, command: &Command, effects: &mut Vec<Effect>) -> Outcome {
+    fn apply_command(&mut self, command: &Command, effects: &mut Vec<Effect>) -> Outcome {
         match command {
             Command::Tick => Outcome::Done,
             Command::Acquire(acquire) => self.acquire(acquire.into(), effects),
@@ -169,13 +189,20 @@ impl LeaseMachine {
                 self.touch(key, effects);
                 Outcome::Done
             }
+            // The engine has run these.
             Command::Set(_) | Command::SetTtl { .. } | Command::Key(_) | Command::Transaction { .. } => {
-                self.apply_redis(command, effects).unwrap_or(Outcome::Done)
+                Outcome::Done
             }
             Command::Withdraw { once, key } => self.withdraw(once, key, effects),
-            Command::LoadScript { digest, program } => self.load_script(*digest, program),
+            Command::LoadScript { digest, program } => {
+                Arc::make_mut(&mut self.scripts).load(*digest, program);
+                Outcome::Done
+            }
             Command::RunScript(script) => self.run_script(script, effects),
-            Command::FlushScripts => self.flush_scripts(),
+            Command::FlushScripts => {
+                self.scripts = Arc::default();
+                Outcome::Done
+            }
             Command::HoldOff { for_ms } => {
                 self.held_off_until = self.held_off_until.max(self.now.after_millis(*for_ms));
                 Outcome::Done
@@ -190,75 +217,4 @@ impl LeaseMachine {
         self.version = version;
         Outcome::Done
     }
-
-    /// Finds a name after bringing it up to date: its lease is ended if due, and its head waiter granted.
-    pub(super) fn touch(&mut self, key: &LeaseKey, effects: &mut Vec<Effect>) -> Option<Slot> {
-        let slot = self.leases.find(key)?;
-        self.settle(slot, effects);
-        self.leases.get(slot).map(|_| slot)
-    }
-
-    pub(super) fn settle(&mut self, slot: Slot, effects: &mut Vec<Effect>) {
-        if let Some(hold) = self.leases.hold(slot).filter(|hold| hold.is_due(self.now)) {
-            let reason = hold.expiry_reason();
-            if !self.keep_fence_counter(slot) {
-                self.end_and_serve(slot, reason, effects);
-            }
-        }
-    }
-
-    /// Serves deferred waits and ends what is due, waits before leases, up to the bound of one entry.
-    pub(super) fn sweep(&mut self, effects: &mut Vec<Effect>) {
-        self.resume_waits(effects);
-        while self.entry.swept < SWEEP_RECORDS_MAX {
-            if let Some((at, wait)) = self.waits.next_deadline()
-                && at <= self.now
-                && self.may_serve(wait)
-            {
-                self.end_wait(wait, effects);
-            } else if let Some((at, slot)) = self.leases.next_deadline()
-                && at <= self.now
-            {
-                self.settle(slot, effects);
-            } else {
-                return;
-            }
-            self.entry.swept = self.entry.swept.saturating_add(1);
-            self.serve_deferred(effects);
-        }
-    }
-
-    /// Drops the oldest endings above their bounds.
-    pub(super) fn bound_endings(&mut self) {
-        let endings_max = usize::try_from(self.limits.endings_max).unwrap_or(usize::MAX);
-        self.endings
-            .prune_to(endings_max, ENDINGS_BYTES_MAX, PRUNE_RECORDS_MAX);
-    }
-
-    /// Forgets requests and endings whose time of memory is over.
-    fn prune(&mut self) {
-        self.bound_endings();
-        self.sessions.prune(self.now, PRUNE_RECORDS_MAX);
-        let Some(horizon) = self.now.as_millis().checked_sub(self.limits.request_memory_ms) else {
-            return;
-        };
-        self.requests
-            .prune(Timestamp::from_millis(horizon), PRUNE_RECORDS_MAX);
-        self.endings
-            .prune(Timestamp::from_millis(horizon), PRUNE_RECORDS_MAX);
-    }
-}
-
-fn check_versions<'a>(commands: impl Iterator<Item = &'a Command>) -> Result<(), UnsupportedVersion> {
-    for command in commands {
-        if let Command::Activate { version } = command
-            && *version > MachineVersion::LATEST
-        {
-            return Err(UnsupportedVersion {
-                asked: *version,
-                known: MachineVersion::LATEST,
-            });
-        }
-    }
-    Ok(())
 }

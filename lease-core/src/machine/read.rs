@@ -1,16 +1,20 @@
-//! What can be asked of the machine without changing it.
+//! Queries of the state.
 //!
-//! An answer that depends on a deadline holds only as of the last entry: whoever serves it compares the deadline with
-//! the cluster's time, and commits a tick first if it has passed.
+//! A result that depends on a deadline is valid only as of the last entry. The caller compares the deadline with the
+//! cluster time, and first commits the expiry if it has passed.
 
 use std::collections::BTreeMap;
 
-use super::record::Hold;
-use super::slab::Slot;
-use super::token::TokenCounter;
-use super::{Holder, LeaseKey, LeaseMachine, Limits, MachineVersion, Outcome, Quota, Sighting, ValueKind};
+use super::LeaseMachine;
+use crate::format::{Holder, Limits, Outcome, Quota, Sighting, ValueKind};
 use crate::limits::{LIST_RECORDS_MAX, PRUNE_RECORDS_MAX};
-use crate::types::{Attachment, Database, FenceToken, LeaseName, Metadata, OwnerId, Sharing, Timestamp};
+use crate::state::QuotaUsage;
+use crate::state::keyspace::KeyState;
+use crate::state::tables::{Hold, Slot};
+use crate::types::{
+    Attachment, Database, FenceToken, LeaseKey, LeaseName, MachineVersion, Metadata, OwnerId, Sharing,
+    Timestamp,
+};
 
 /// A lease that is held as of the last entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,40 +90,52 @@ pub struct Stats {
 impl LeaseMachine {
     /// Returns the prefix quotas.
     pub fn quotas(&self) -> impl Iterator<Item = &Quota> {
-        self.leases.quotas().iter()
+        self.state.leases.quotas().iter()
+    }
+
+    /// Returns the use of each limited resource by each prefix that has a quota.
+    #[must_use]
+    pub fn quota_usage(&self) -> Vec<QuotaUsage> {
+        self.state.quota_usage()
+    }
+
+    /// Returns the remaining hold-off as of the last entry, in milliseconds.
+    #[must_use]
+    pub const fn held_off_ms(&self) -> u64 {
+        self.state.held_off_until.millis_since(self.state.now)
     }
 
     /// Returns the number of waiters in the longest queue. Takes time proportional to the number of queues.
     #[must_use]
     pub fn longest_queue(&self) -> u64 {
-        self.leases.longest_queue().into()
+        self.state.leases.longest_queue().into()
     }
 
     /// The time of the last entry.
     #[must_use]
     pub const fn now(&self) -> Timestamp {
-        self.now
+        self.state.now
     }
 
     /// The active version.
     #[must_use]
     pub const fn version(&self) -> MachineVersion {
-        self.version
+        self.state.version
     }
 
     /// Returns the active limits.
     #[must_use]
     pub const fn limits(&self) -> Limits {
-        self.limits
+        self.state.limits
     }
 
     /// Returns when the next wait or lease expires, which is the timestamp for the next tick. It can be in the past if
     /// one entry could not expire everything that was due, or grant every waiter that fits.
     #[must_use]
     pub fn next_due(&self) -> Option<Timestamp> {
-        let wait = self.waits.next_deadline().map(|(at, _)| at);
-        let lease = self.leases.next_deadline().map(|(at, _)| at);
-        let deferred = self.waits.has_deferred().then_some(self.now);
+        let wait = self.state.waits.next_deadline().map(|(at, _)| at);
+        let lease = self.state.leases.next_deadline().map(|(at, _)| at);
+        let deferred = self.state.waits.has_deferred().then_some(self.state.now);
         wait.into_iter().chain(lease).chain(deferred).min()
     }
 
@@ -129,68 +145,76 @@ impl LeaseMachine {
     pub fn next_prune(&self) -> Option<Timestamp> {
         // Pruning stops at the first record that is not due.
         let last = PRUNE_RECORDS_MAX.saturating_sub(1);
-        let requests = self.requests.ended_at(last).zip(self.requests.ended_at(0));
-        let endings = self.endings.ended_at(last).zip(self.endings.ended_at(0));
+        let requests = self
+            .state
+            .requests
+            .ended_at(last)
+            .zip(self.state.requests.ended_at(0));
+        let endings = self
+            .state
+            .endings
+            .ended_at(last)
+            .zip(self.state.endings.ended_at(0));
         let ends = requests.into_iter().chain(endings);
         let ended_at = ends.map(|(last, first)| last.max(first)).min()?;
-        Some(ended_at.after_millis(self.limits.request_memory_ms.saturating_add(1)))
+        Some(ended_at.after_millis(self.state.limits.request_memory_ms.saturating_add(1)))
     }
 
     /// Returns the lease on a name, if it is held as of the last entry.
     #[must_use]
     pub fn get(&self, key: &LeaseKey) -> Option<LeaseInfo> {
-        self.info(self.leases.find(key)?)
+        self.info(self.state.leases.find(key)?)
     }
 
     /// Returns when a held name becomes free unless it is renewed. With co-holders, that is when the last of them expires.
     #[must_use]
     pub fn held_until(&self, key: &LeaseKey) -> Option<Timestamp> {
-        self.leases.held_until(self.leases.find(key)?)
+        self.state.leases.held_until(self.state.leases.find(key)?)
     }
 
     /// Returns whether a key exists and `holder` is its value, a field of its hash or a member of its set or sorted set.
     #[must_use]
     pub fn is_held_by(&self, key: &LeaseKey, holder: &[u8]) -> bool {
-        let hold = self.leases.find(key).and_then(|slot| self.leases.hold(slot));
-        hold.is_some_and(|hold| hold.value.is_held_by(holder))
+        self.key_state(key)
+            .is_some_and(|key| key.value.is_held_by(holder))
     }
 
     /// Returns the first waiter of a name that is free, but kept for it because it needs other names too.
     #[must_use]
     pub fn reserved(&self, key: &LeaseKey) -> Option<Holder> {
-        self.reserved_at(self.leases.find(key)?)
+        self.reserved_at(self.state.leases.find(key)?)
     }
 
     /// Returns the reserved names among the first [`LIST_RECORDS_MAX`] that have waiters, in no particular order.
     pub fn reservations(&self) -> impl Iterator<Item = (&LeaseKey, Holder)> {
-        let awaited = self.leases.awaited().take(LIST_RECORDS_MAX as usize);
-        awaited.filter_map(|slot| Some((&self.leases.get(slot)?.key, self.reserved_at(slot)?)))
+        let awaited = self.state.leases.awaited().take(LIST_RECORDS_MAX as usize);
+        awaited.filter_map(|slot| Some((&self.state.leases.get(slot)?.key, self.reserved_at(slot)?)))
     }
 
     fn reserved_at(&self, slot: Slot) -> Option<Holder> {
-        self.waits
+        self.state
+            .waits
             .head(slot)
-            .filter(|_| self.leases.hold(slot).is_none())?;
-        self.reservation(slot)
+            .filter(|_| self.state.leases.hold(slot).is_none())?;
+        self.state.reservation(slot)
     }
 
     /// Returns the name that `TYPE` reports for a key, if it exists as of the last entry.
     #[must_use]
     pub fn type_name(&self, key: &LeaseKey) -> Option<&'static str> {
-        Some(self.leases.hold(self.leases.find(key)?)?.value.type_name())
+        Some(self.key_state(key)?.value.type_name())
     }
 
     /// Returns the version of a key, if it exists as of the last entry.
     #[must_use]
     pub fn sighting(&self, key: &LeaseKey) -> Option<Sighting> {
-        Some(self.entry(self.leases.find(key))?.sighting())
+        Some(self.key_state(key)?.sighting())
     }
 
     /// Returns the token of a holder as of the last entry. The holder is a string's value or a hash's field.
     #[must_use]
     pub fn token_of(&self, key: &LeaseKey, holder: &OwnerId) -> Option<FenceToken> {
-        self.entry(self.leases.find(key))?
-            .token_of(&holder.clone().into())
+        self.key_state(key)?.token_of(&holder.clone().into())
     }
 
     /// Lists the leases in a database whose names start with `prefix`, beginning at `cursor` (initially 0). Returns up
@@ -222,11 +246,16 @@ impl LeaseMachine {
     /// Returns the holder of a name, or its `count` oldest co-holders.
     #[must_use]
     pub fn holders(&self, key: &LeaseKey, count: usize) -> Vec<HolderInfo> {
-        let Some(name) = self.leases.find(key) else {
+        let Some(name) = self.state.leases.find(key) else {
             return Vec::new();
         };
-        let sole = self.leases.hold(name).is_some_and(|hold| hold.group().is_none());
+        let sole = self
+            .state
+            .leases
+            .hold(name)
+            .is_some_and(|hold| hold.group().is_none());
         let slots = self
+            .state
             .leases
             .co_holders(name)
             .take(count)
@@ -236,10 +265,10 @@ impl LeaseMachine {
 
     fn holder_info(&self, slot: Slot) -> Option<HolderInfo> {
         let mut info = self.info(slot)?;
-        let Some((sharing, name)) = self.leases.hold(slot)?.share() else {
+        let Some((sharing, name)) = self.state.leases.hold(slot)?.share() else {
             return Some((info, None));
         };
-        let group = self.leases.hold(name)?;
+        let group = self.state.leases.hold(name)?;
         // `PEXPIRE` on the name may end it sooner.
         info.deadline = info.deadline.min(group.deadline);
         Some((info, Some((sharing, group.token))))
@@ -252,13 +281,13 @@ impl LeaseMachine {
         count: usize,
         is_listed: fn(&Hold) -> bool,
     ) -> (Vec<Slot>, u32) {
-        let end = self.leases.records().capacity();
+        let end = self.state.leases.records().capacity();
         let stop = cursor.saturating_add(LIST_RECORDS_MAX).min(end);
         let (mut slots, mut next) = (Vec::new(), cursor);
         while next < stop && slots.len() < count.max(1) {
             let slot = Slot::from_index(next);
             next = next.saturating_add(1);
-            let listed = self.leases.get(slot).is_some_and(|record| {
+            let listed = self.state.leases.get(slot).is_some_and(|record| {
                 record.key.database == database
                     && record.key.name.as_bytes().starts_with(prefix)
                     && record.hold.as_ref().is_some_and(is_listed)
@@ -271,26 +300,26 @@ impl LeaseMachine {
     /// Returns the number of leases held in a database.
     #[must_use]
     pub fn held_in(&self, database: Database) -> u64 {
-        self.leases.held_in(database)
+        self.state.leases.held_in(database)
     }
 
     /// Returns the number of leases in a database that have a deadline, and their mean deadline (zero without any).
     #[must_use]
     pub fn expiring_in(&self, database: Database) -> (u64, Timestamp) {
-        self.leases.expiring_in(database)
+        self.state.leases.expiring_in(database)
     }
 
     /// Returns the state of the waiter with this attachment, as of the last entry.
     #[must_use]
     pub fn parked(&self, attachment: Attachment) -> Parked {
-        if self.waits.by_attachment(attachment).is_some() {
+        if self.state.waits.by_attachment(attachment).is_some() {
             return Parked::Waits;
         }
-        let granted = self.leases.granted_to(attachment);
+        let granted = self.state.leases.granted_to(attachment);
         granted.map_or(Parked::Unknown, |(_, hold)| {
             Parked::Granted(Outcome::Granted {
                 token: hold.token,
-                remaining_ms: hold.remaining_ms(self.now),
+                remaining_ms: hold.remaining_ms(self.state.now),
                 waited_ms: hold.waited().map_or(0, |waited| waited.for_ms),
             })
         })
@@ -299,42 +328,46 @@ impl LeaseMachine {
     /// Returns a node's highest recorded incarnation.
     #[must_use]
     pub fn incarnation(&self, node: u64) -> Option<u64> {
-        self.incarnations.get(&node).copied()
+        self.state.incarnations.get(&node).copied()
     }
 
     /// Returns the latest incarnation of every node that has served in this cluster.
     #[must_use]
     pub const fn lives(&self) -> &BTreeMap<u64, u64> {
-        &self.incarnations
+        &self.state.incarnations
     }
 
     /// Returns the latest state machine version supported by each node that has served in this cluster.
     #[must_use]
     pub const fn rules_known(&self) -> &BTreeMap<u64, MachineVersion> {
-        &self.rules_known
+        &self.state.node_versions
     }
 
     /// Returns whether a token floor has been set, which is required for any grant.
     #[must_use]
     pub const fn issues_tokens(&self) -> bool {
-        matches!(self.tokens, TokenCounter::Open { .. })
+        self.state.issues_tokens()
     }
 
     /// Returns usage statistics.
     #[must_use]
     pub fn stats(&self) -> Stats {
         Stats {
-            leases: self.leases.held() as u64,
-            waiters: self.waits.len() as u64,
-            requests: self.requests.len() as u64,
-            endings: self.endings.len() as u64,
-            bytes: self.bytes() as u64,
-            last_token: self.tokens.last(),
+            leases: self.state.leases.held() as u64,
+            waiters: self.state.waits.len() as u64,
+            requests: self.state.requests.len() as u64,
+            endings: self.state.endings.len() as u64,
+            bytes: self.state.bytes() as u64,
+            last_token: self.state.tokens.last(),
         }
     }
 
+    fn key_state(&self, key: &LeaseKey) -> Option<KeyState> {
+        self.state.key_state(self.state.leases.find(key))
+    }
+
     fn info(&self, slot: Slot) -> Option<LeaseInfo> {
-        let record = self.leases.get(slot)?;
+        let record = self.state.leases.get(slot)?;
         let hold = record.hold.as_ref()?;
         Some(LeaseInfo {
             name: record.key.name.clone(),
@@ -343,7 +376,7 @@ impl LeaseMachine {
             token: hold.token,
             granted_at: hold.granted_at,
             deadline: hold.deadline,
-            waiters: u64::from(self.leases.waiters(self.leases.name_of(slot))),
+            waiters: u64::from(self.state.leases.waiters(self.state.leases.name_of(slot))),
             metadata: hold.metadata().cloned(),
         })
     }

@@ -8,7 +8,7 @@
 //! Source: the RESP2 and RESP3 specifications of Redis; error texts and edge cases follow redis-server by behaviour.
 
 mod command_error;
-pub(crate) mod decimal;
+mod decimal;
 mod encode_request;
 mod error_word;
 mod inline;
@@ -20,6 +20,7 @@ mod list_cursor;
 mod loss_reason;
 mod protocol;
 mod protocol_error;
+pub(crate) mod redis;
 mod reply;
 mod reply_decode_error;
 mod reply_decoder;

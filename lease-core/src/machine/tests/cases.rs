@@ -192,7 +192,7 @@ fn c39_memory_is_flat_after_many_tries_and_many_names() {
             stats.requests,
             stats.endings,
             stats.bytes,
-            lab.machine.leases.records().capacity(),
+            lab.machine.state.leases.records().capacity(),
         );
         if round == 70 {
             full = Some(size);

@@ -261,7 +261,7 @@ fn bytes_are_counted_to_the_last_one_and_given_back() {
 /// The record is most of a lease's memory, and a new field would make it grow unnoticed.
 #[test]
 fn the_record_of_a_lease_stays_small() {
-    let record = size_of::<Option<crate::machine::record::Record>>();
+    let record = size_of::<Option<crate::state::tables::Record>>();
     assert!(record <= 112, "{record} bytes");
 }
 

@@ -5,7 +5,7 @@ use proptest::test_runner::{RngAlgorithm, TestRng};
 
 use super::lock_words::{latest, lock, shared};
 use super::words::{Lab, ask, caller, cancel, key, release, reloaded, renew, snapshot_of};
-use crate::machine::waits::Presence;
+use crate::format::snapshot::Presence;
 use crate::machine::{Command, Effect, Lock, LockGrant, Operation, Outcome, Wait};
 use crate::types::{FenceToken, Timestamp};
 
@@ -204,13 +204,16 @@ fn whatever_happens_to_a_crowd_no_waiter_that_fits_is_left_once_nothing_is_due()
             }
             for (slot, wait) in lab
                 .machine
+                .state
                 .waits
                 .iter()
                 .filter(|(_, wait)| wait.presence != Presence::Detached)
             {
-                let blocked =
-                    lab.machine
-                        .first_blocked(wait.records(), (wait.sharing, wait.is_plain()), Some(slot));
+                let blocked = lab.machine.state.first_blocked(
+                    wait.records(),
+                    (wait.sharing, wait.is_plain()),
+                    Some(slot),
+                );
                 assert!(
                     matches!(blocked, Ok(Some(_))),
                     "seed {seed}, round {round}: {wait:?}"

@@ -9,7 +9,7 @@ use super::lock_steps::lock_steps;
 use super::properties::{apply_operations, cases, entry_after, one_by_one};
 use super::steps::all_keys;
 use super::words::Lab;
-use crate::machine::waits::Presence;
+use crate::format::snapshot::Presence;
 use crate::machine::{
     Applied, Command, Effect, LeaseKey, LeaseMachine, LockGrant, Operation, Outcome, Refusal,
 };
@@ -48,14 +48,14 @@ struct Observer {
 
 /// In order of arrival.
 fn waiters(machine: &LeaseMachine) -> Vec<Waiter> {
-    let key = |slot| machine.leases.get(slot).unwrap().key.clone();
-    let mut waiters = Vec::from_iter(machine.waits.iter().map(|(_, wait)| Waiter {
+    let key = |slot| machine.state.leases.get(slot).unwrap().key.clone();
+    let mut waiters = Vec::from_iter(machine.state.waits.iter().map(|(_, wait)| Waiter {
         attachment: wait.attachment,
         presence: wait.presence,
         request: Request {
             keys: wait.records().map(key).collect(),
             sharing: wait.sharing,
-            place: Some(wait.id.get()),
+            place: Some(wait.id.0),
         },
     }));
     waiters.sort_by_key(|waiter| waiter.request.place);

@@ -121,7 +121,7 @@ fn something_else_is_no_snapshot() {
 fn a_snapshot_under_rules_that_this_build_does_not_know_is_refused() {
     let mut machine = full().machine;
     let newer = MachineVersion::new(MachineVersion::LATEST.get() + 1);
-    machine.version = newer;
+    machine.state.version = newer;
     let error = decode(&snapshot_of(&machine)).unwrap_err();
     assert!(
         matches!(error, SnapshotError::UnsupportedVersion { found, .. } if found == newer),

@@ -1,0 +1,31 @@
+//! Redis commands on keys. A key is a lease, and its value is the owner.
+//!
+//! Each family of commands has one file, with its parsing, its execution and its replies. To add a command, write a
+//! function on a [`frame::Frame`], name it in `dispatch.rs`, and give it a row with a new tag and state machine version
+//! in `wire/redis/table.rs`.
+
+mod command;
+mod conditions;
+mod counters;
+mod delete;
+mod dispatch;
+mod engine;
+mod expiry;
+mod frame;
+mod hashes;
+mod keys;
+mod lists;
+mod permissions;
+mod released;
+mod script_host;
+mod sets;
+mod sorted_sets;
+mod strings;
+mod transaction;
+
+pub use command::{RedisCommand, ReplyContext, too_many_values};
+pub use conditions::digest;
+pub(crate) use engine::{Engine, Policy};
+pub use permissions::Beyond;
+pub use released::{Asked, Change, Look, ask, ask_from};
+pub(crate) use script_host::ScriptHost;

@@ -1,0 +1,109 @@
+//! Runs commands atomically: no waiter is granted a freed key until the last change is made.
+
+use super::engine::Engine;
+use crate::format::{Call, KeyCommand, Outcome, Refusal, Step, Watched};
+use crate::limits::{
+    KEYS_PER_CHANGE_MAX, MEMBER_OVERHEAD_BYTES, REPLY_VALUES_BYTES_MAX, TRANSACTION_COMMANDS_MAX,
+};
+use crate::state::keyspace::Keyspace;
+
+/// A borrowed [`Step`].
+#[derive(Clone, Copy)]
+pub(super) enum Part<'a> {
+    Key(&'a KeyCommand),
+    Call(&'a Call),
+}
+
+impl<'a> From<&'a Step> for Part<'a> {
+    fn from(step: &'a Step) -> Self {
+        match step {
+            Step::Key(command) => Self::Key(command),
+            Step::Call(call) => Self::Call(call),
+        }
+    }
+}
+
+impl Part<'_> {
+    pub(super) fn key_count(self) -> usize {
+        match self {
+            Self::Key(command) => command.keys(),
+            Self::Call(call) => call.names().count(),
+        }
+    }
+}
+
+impl<K: Keyspace> Engine<'_, K> {
+    /// Runs one command that may change several keys.
+    pub(super) fn atomically(&mut self, part: Part<'_>) -> Result<Outcome, K::Stop> {
+        self.expire_overdue(part)?;
+        self.keys.begin_atomic();
+        let outcome = self.execute(part);
+        self.keys.end_atomic();
+        outcome
+    }
+
+    pub(super) fn transaction<'p>(
+        &mut self,
+        watched: &[Watched],
+        parts: impl ExactSizeIterator<Item = Part<'p>> + Clone,
+    ) -> Result<Outcome, K::Stop> {
+        let keys = parts.clone().map(Part::key_count);
+        if keys.fold(watched.len(), usize::saturating_add) > KEYS_PER_CHANGE_MAX
+            || parts.len() > TRANSACTION_COMMANDS_MAX
+        {
+            return Ok(too_many_keys());
+        }
+        let mut is_unchanged = true;
+        for Watched { key, seen } in watched {
+            is_unchanged &= self.keys.get(key)?.map(|current| current.sighting()) == *seen;
+        }
+        if !is_unchanged {
+            return Ok(Outcome::WatchFailed);
+        }
+        parts.clone().try_for_each(|part| self.expire_overdue(part))?;
+        if self.scanned_bytes(parts.clone())? > REPLY_VALUES_BYTES_MAX {
+            let max = REPLY_VALUES_BYTES_MAX as u64;
+            return Ok(Outcome::Refused(Refusal::TransactionTooLarge { max }));
+        }
+        self.keys.begin_atomic();
+        let outcomes: Result<_, _> = parts.map(|part| self.execute(part)).collect();
+        self.keys.end_atomic();
+        outcomes.map(Outcome::Transaction)
+    }
+
+    /// An upper bound for the members that a transaction visits or returns. It cannot be undone or deferred once it has begun.
+    fn scanned_bytes<'p>(&mut self, parts: impl Iterator<Item = Part<'p>>) -> Result<usize, K::Stop> {
+        let (mut scans, mut largest, mut added) = (0_usize, 0_usize, 0_usize);
+        for part in parts {
+            let Part::Call(call) = part else { continue };
+            if call.spec().scans() {
+                scans = scans.saturating_add(1);
+                for key in call.each_key() {
+                    largest = largest.max(self.keys.get(&key)?.map_or(0, |current| current.value.bytes()));
+                }
+            } else if call.spec().writes() {
+                let members = call.arguments().iter().skip(1);
+                added = members
+                    .map(|member| member.len().saturating_add(MEMBER_OVERHEAD_BYTES))
+                    .fold(added, usize::saturating_add);
+            }
+        }
+        Ok(scans.saturating_mul(largest.saturating_add(added)))
+    }
+
+    /// Expires a command's overdue keys beforehand, so that their waiters come first.
+    fn expire_overdue(&mut self, part: Part<'_>) -> Result<(), K::Stop> {
+        match part {
+            Part::Key(command) => command
+                .each_key()
+                .try_for_each(|key| self.keys.get(key).map(drop)),
+            Part::Call(call) => call.each_key().try_for_each(|key| self.keys.get(&key).map(drop)),
+        }
+    }
+}
+
+pub(super) const fn too_many_keys() -> Outcome {
+    Outcome::Refused(Refusal::TooManyKeys {
+        max: KEYS_PER_CHANGE_MAX as u64,
+    })
+}
