@@ -155,7 +155,7 @@ impl<R: Rt> Store<R> {
             || known.contains(&node)
             || match change {
                 Change::Add { .. } => true,
-                Change::Remove { .. } => self.glance(|machine| machine.lives().contains_key(&node)),
+                Change::Remove { .. } => self.read_local(|machine| machine.lives().contains_key(&node)),
                 Change::Update { .. } | Change::Transfer { .. } => false,
             };
         (!is_known).then(|| MemberError::Refused {

@@ -48,7 +48,7 @@ impl<R: Rt> Store<R> {
     /// Probes until `stop` is set or closed.
     pub(crate) async fn monitor_readiness(self, mut stop: watch::Receiver<()>) {
         // Startup has just committed an entry.
-        let time = self.glance(LeaseMachine::now);
+        let time = self.read_local(LeaseMachine::now);
         *self.last_contact() = Some((R::now(), time));
         let mut roles = self.role();
         let mut was_stale = false;

@@ -1,18 +1,15 @@
-//! The handle of a running store: what callers may ask, each answer durable before it is given.
+//! The handle of a running store.
 //!
-//! A change goes through the proposer into the log, and its outcome comes from the machine. A read looks at the machine
-//! of this node, after the reader has proven that nothing acknowledged is missing there. It leaves to
-//! [`crate::api::service`] what a client's command means, and to the listeners how clients arrive.
+//! A write goes through the proposer into the log, and gets its outcome from the state machine. A read uses this node's
+//! replica, after a ReadIndex has shown that no acknowledged write is missing there. [`crate::api::service`] builds the
+//! clients' commands on these two.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use lease_core::Timestamp;
 use lease_core::limits::KEYS_PER_CHANGE_MAX;
-use lease_core::machine::codec::CodecError;
-use lease_core::machine::{
-    Command, KeyCommand, LeaseInfo, LeaseKey, LeaseMachine, Operation, Outcome, Stats,
-};
-use lease_core::{Attachment, Timestamp};
+use lease_core::machine::{Command, KeyCommand, LeaseKey, LeaseMachine, Operation, Outcome, Stats, Wait};
 use tokio::sync::watch;
 
 use crate::cluster::directory::Directory;
@@ -22,7 +19,7 @@ use crate::node::events::{Events, Feed, LeaseEvent, Listened};
 use crate::node::forward::Forward;
 use crate::node::metrics::Metrics;
 use crate::node::orphans::{IfUndelivered, Orphans};
-use crate::node::proposer::{ProposerHandle, Request};
+use crate::node::proposer::{Origin, ProposerHandle, Receipt, Request};
 use crate::node::reader::ReaderHandle;
 use crate::node::replica::{Node, Replica};
 use crate::node::role::Role;
@@ -67,33 +64,13 @@ pub(crate) struct Parts<R: Rt> {
     pub(crate) role: watch::Receiver<Role<R::Instant>>,
 }
 
-/// A lease as of a moment that a read has proven.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Seen {
-    pub(crate) lease: LeaseInfo,
-    pub(crate) at: Timestamp,
-}
-
-impl Seen {
-    /// Milliseconds left; `None` without a deadline.
-    pub(crate) fn remaining_ms(&self) -> Option<u64> {
-        (self.lease.deadline != Timestamp::NEVER).then(|| self.lease.deadline.millis_since(self.at))
-    }
-
-    /// Milliseconds since the grant.
-    pub(crate) const fn held_for_ms(&self) -> u64 {
-        self.at.millis_since(self.lease.granted_at)
-    }
-}
-
-/// How long a read may take in all: one that also has to commit what is due may need several proofs.
+/// The timeout of a read, including the expiry of its overdue keys.
 const READ_WITHIN: Duration = Duration::from_millis(2_000);
 /// How long a node that stops waits for another one to lead. A handover takes some round trips; if it fails, an election
 /// would follow anyway.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(2);
-/// How often a read looks again after it has ended what was due. Each look finds one more lease that ran out meanwhile,
-/// which takes leases of less than a millisecond.
-const LOOKS_MAX: usize = 16;
+/// How often a read is retried after expiring its overdue keys. Only leases of less than a millisecond need many.
+const READ_ATTEMPTS_MAX: usize = 16;
 
 impl<R: Rt> Store<R> {
     pub(crate) fn new(parts: Parts<R>) -> Self {
@@ -131,93 +108,121 @@ impl<R: Rt> Store<R> {
         stalls.as_ref().map(Stalls::earliest_arrival)
     }
 
-    /// Commits one command and gives its outcome. The command is encoded at once, which keeps the future small, and is
-    /// proposed at the first poll.
-    pub(crate) fn submit<'a>(
-        &'a self,
-        command: &Command,
-        if_undelivered: IfUndelivered,
-    ) -> impl Future<Output = Result<Outcome, StoreError>> + use<'a, R> {
-        self.commit(Request::new(command, if_undelivered))
+    /// Submits a request if the proposer has room for it now, and otherwise returns it. Requests are applied in the
+    /// order in which they were submitted.
+    pub(crate) fn try_submit(&self, request: Request) -> Result<Receipt<R::Instant>, Request> {
+        let (proposer, times) = (&self.parts.proposer, self.times(&request));
+        match proposer.try_reserve(&request) {
+            Some(permit) => Ok(proposer.submit(permit, request, Origin::Here, times)),
+            None => Err(request),
+        }
     }
 
-    /// As [`Store::submit`], for an operation whose version is active.
-    pub(crate) fn submit_operation<'a>(
-        &'a self,
-        operation: &Operation,
-        if_undelivered: IfUndelivered,
-    ) -> impl Future<Output = Result<Outcome, StoreError>> + use<'a, R> {
-        self.commit(Request::of_operation(operation, if_undelivered))
+    /// Like [`Store::try_submit`], but waits for room.
+    pub(crate) async fn submit(&self, request: Request) -> Result<Receipt<R::Instant>, StoreError> {
+        let (proposer, times) = (&self.parts.proposer, self.times(&request));
+        let permit = proposer.reserve::<R>(&request, times.0).await?;
+        Ok(proposer.submit(permit, request, Origin::Here, times))
     }
 
-    async fn commit(&self, request: Result<Request, CodecError>) -> Result<Outcome, StoreError> {
-        let (request, asked_at) = (request.map_err(too_large)?, R::now());
-        let received_at = self.received_at.or_else(|| self.earliest_arrival());
-        let proposer = &self.parts.proposer;
-        let outcome = proposer
-            .propose_since::<R>(request, asked_at, received_at.unwrap_or(asked_at))
-            .await?;
-        self.parts.metrics.committed(R::now() - asked_at);
-        Ok(outcome)
+    /// The current time, and the earliest time at which a request may have arrived. A stall cannot make a read late.
+    fn times(&self, request: &Request) -> (R::Instant, R::Instant) {
+        let (now, received_at) = (R::now(), self.received_at.or_else(|| self.earliest_arrival()));
+        (now, received_at.filter(|_| !request.is_read).unwrap_or(now))
     }
 
-    /// As [`Store::submit`], but that a command that changes nothing costs no entry: its outcome is read off the machine, as
-    /// of a moment after the call.
-    pub(crate) async fn settle(
-        &self,
-        operation: &Operation,
-        if_undelivered: IfUndelivered,
-    ) -> Result<Outcome, StoreError> {
-        if self.glance(|machine| machine.probe(machine.now(), operation).is_some()) {
+    /// Waits for the outcome of a submitted request.
+    pub(crate) async fn outcome(&self, receipt: &mut Receipt<R::Instant>) -> Result<Outcome, StoreError> {
+        let outcome = receipt.outcome::<R>().await;
+        if receipt.is_read {
+            return outcome.map_err(of_read);
+        }
+        outcome.inspect(|_| self.parts.metrics.committed(R::now() - receipt.started_at))
+    }
+
+    /// Submits an operation whose version is active, and waits for its outcome.
+    pub(crate) async fn commit(&self, operation: impl Into<Operation>) -> Result<Outcome, StoreError> {
+        let request = Request::new(&operation.into())?;
+        self.outcome(&mut self.submit(request).await?).await
+    }
+
+    /// Like [`Store::commit`], but an operation that changes nothing is answered as a read, without a log entry.
+    pub(crate) async fn probe_or_commit(&self, operation: Operation) -> Result<Outcome, StoreError> {
+        if self.read_local(|machine| machine.probe(machine.now(), &operation).is_some()) {
             let at = self.proven_time().await?;
-            if let Some(outcome) = self.glance(|machine| machine.probe(at, operation)) {
+            if let Some(outcome) = self.read_local(|machine| machine.probe(at, &operation)) {
                 return Ok(outcome);
             }
         }
-        self.submit_operation(operation, if_undelivered).await
+        self.commit(operation).await
     }
 
-    /// Commits a command that may have to wait, and waits with it. `command` is told the caller's attachment.
-    pub(crate) async fn submit_waiting(
+    /// Commits an acquisition, and waits for up to `for_ms` in the queues of its names.
+    pub(crate) async fn commit_waiting(
         &self,
-        command: impl FnOnce(Attachment) -> Operation,
-        if_undelivered: IfUndelivered,
+        mut operation: Operation,
+        for_ms: u64,
     ) -> Result<Outcome, StoreError> {
-        let place = self.parts.waiters.park(if_undelivered.clone());
-        match self
-            .submit_operation(&command(place.attachment()), if_undelivered)
-            .await
-        {
+        if for_ms == 0 {
+            return self.commit(operation).await;
+        }
+        let place = self.parts.waiters.park(IfUndelivered::of(&operation));
+        let attachment = place.attachment();
+        if let Operation::Command(Command::Acquire(acquire)) = &mut operation {
+            acquire.wait = Some(Wait { for_ms, attachment });
+        } else if let Operation::Lock(lock) = &mut operation {
+            lock.wait = Some(Wait { for_ms, attachment });
+        }
+        match self.commit(operation).await {
             Ok(Outcome::Queued) => place.answer().await.ok_or(StoreError::Unknown),
-            // Its command may stand in the log yet: leaving without a word would leave a ghost in the queue.
+            // The command may still be applied, so `place` must detach the waiter when it is dropped.
             Err(error) if error.may_have_applied() => Err(error),
-            answered => {
+            outcome => {
                 place.leave();
-                answered
+                outcome
             }
         }
     }
 
-    /// The lease of a name, as of a moment after the call.
-    pub(crate) async fn see(&self, key: &LeaseKey) -> Result<Option<Seen>, StoreError> {
-        let seen = R::timeout(READ_WITHIN, self.see_at_leisure(key)).await;
-        seen.unwrap_or_else(|_| Err(self.unavailable())).map_err(of_read)
+    /// Reads keys linearizably: calls `read` with a state and a time after this call, at which none of them is overdue.
+    pub(crate) async fn read<T: Send>(
+        &self,
+        keys: &[LeaseKey],
+        read: impl Fn(&LeaseMachine, Timestamp) -> T + Sync,
+    ) -> Result<T, StoreError> {
+        self.with_read_timeout(async {
+            for _ in 0..READ_ATTEMPTS_MAX {
+                let proven = self.barrier().await?;
+                let attempt = self.read_local(|machine| {
+                    let at = proven.max(machine.now());
+                    let is_due = |key: &&LeaseKey| machine.get(key).is_some_and(|lease| lease.deadline <= at);
+                    let due = Vec::from_iter(keys.iter().filter(is_due).take(KEYS_PER_CHANGE_MAX).cloned());
+                    if due.is_empty() {
+                        Ok(read(machine, at))
+                    } else {
+                        Err(due)
+                    }
+                });
+                let due = match attempt {
+                    Ok(result) => return Ok(result),
+                    Err(due) => due,
+                };
+                // The end of a lease is decided in the log, never by a reader's clock.
+                self.commit(Command::Key(KeyCommand::Look { keys: due })).await?;
+            }
+            Err(self.unavailable())
+        })
+        .await
     }
 
-    async fn see_at_leisure(&self, key: &LeaseKey) -> Result<Option<Seen>, StoreError> {
-        for _ in 0..LOOKS_MAX {
-            let at = self.barrier().await?;
-            let Some(lease) = self.parts.replica.look(|machine| machine.get(key)) else {
-                return Ok(None);
-            };
-            if lease.deadline > at {
-                return Ok(Some(Seen { lease, at }));
-            }
-            // The end of a lease is decided in the log, never by a reader's clock.
-            self.submit(&Command::Touch { key: key.clone() }, IfUndelivered::Keep)
-                .await?;
-        }
-        Err(self.unavailable())
+    async fn with_read_timeout<T>(
+        &self,
+        read: impl Future<Output = Result<T, StoreError>> + Send,
+    ) -> Result<T, StoreError> {
+        let result = R::timeout(READ_WITHIN, read).await;
+        result
+            .unwrap_or_else(|_| Err(self.unavailable()))
+            .map_err(of_read)
     }
 
     fn unavailable(&self) -> StoreError {
@@ -242,71 +247,33 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// The cluster's time at a moment after the call, up to which all that was acknowledged is applied here.
+    /// Returns a cluster time after this call, once every write that was acknowledged before it is applied here.
     pub(crate) async fn proven_time(&self) -> Result<Timestamp, StoreError> {
-        let proven = R::timeout(READ_WITHIN, self.barrier()).await;
-        proven
-            .unwrap_or_else(|_| Err(self.unavailable()))
-            .map_err(of_read)
+        self.with_read_timeout(self.barrier()).await
     }
 
-    /// A look at the machine of this node as it is, proven or not.
-    pub(crate) fn glance<T>(&self, look: impl FnOnce(&LeaseMachine) -> T) -> T {
-        self.parts.replica.look(look)
+    /// Reads this node's replica as it is, which may be stale.
+    pub(crate) fn read_local<T>(&self, read: impl FnOnce(&LeaseMachine) -> T) -> T {
+        self.parts.replica.look(read)
     }
 
-    /// The leases of several names, as of one moment after the call.
-    pub(crate) async fn see_all(&self, keys: &[LeaseKey]) -> Result<Vec<Option<Seen>>, StoreError> {
-        let seen = R::timeout(READ_WITHIN, self.see_all_at_leisure(keys)).await;
-        seen.unwrap_or_else(|_| Err(self.unavailable())).map_err(of_read)
-    }
-
-    async fn see_all_at_leisure(&self, keys: &[LeaseKey]) -> Result<Vec<Option<Seen>>, StoreError> {
-        for _ in 0..LOOKS_MAX {
-            let at = self.barrier().await?;
-            let leases: Vec<Option<LeaseInfo>> = self
-                .parts
-                .replica
-                .look(|machine| keys.iter().map(|key| machine.get(key)).collect());
-            let is_due = |lease: &Option<LeaseInfo>| lease.as_ref().is_some_and(|lease| lease.deadline <= at);
-            let due = keys.iter().zip(&leases).filter(|(_, lease)| is_due(lease));
-            let due: Vec<LeaseKey> = due
-                .map(|(key, _)| key.clone())
-                .take(KEYS_PER_CHANGE_MAX)
-                .collect();
-            if due.is_empty() {
-                let seen = leases.into_iter().map(|lease| Some(Seen { lease: lease?, at }));
-                return Ok(seen.collect());
-            }
-            // The end of a lease is decided in the log, never by a reader's clock.
-            let touch = Command::Key(KeyCommand::Look { keys: due });
-            self.submit(&touch, IfUndelivered::Keep).await?;
-        }
-        Err(self.unavailable())
-    }
-
-    /// A look at the whole machine, as of a moment after the call, with all ended that was due at the call.
-    pub(crate) async fn survey<T>(
+    /// Reads the whole state linearizably, after expiring everything that was due at this call.
+    pub(crate) async fn read_all<T>(
         &self,
-        look: impl FnOnce(&LeaseMachine, Timestamp) -> T,
+        read: impl FnOnce(&LeaseMachine, Timestamp) -> T,
     ) -> Result<T, StoreError> {
-        let at = R::timeout(READ_WITHIN, self.settled()).await;
-        let at = at.unwrap_or_else(|_| Err(self.unavailable())).map_err(of_read)?;
-        Ok(self.parts.replica.look(|machine| look(machine, at)))
-    }
-
-    /// A moment after the call, once all has ended that was due at the call.
-    async fn settled(&self) -> Result<Timestamp, StoreError> {
-        let called_at = self.barrier().await?;
-        while self
-            .parts
-            .replica
-            .look(LeaseMachine::next_due)
-            .is_some_and(|due| due <= called_at)
-        {
-            self.submit(&Command::Tick, IfUndelivered::Keep).await?;
-        }
-        self.barrier().await
+        let expired = self.with_read_timeout(async {
+            let called_at = self.barrier().await?;
+            while self
+                .read_local(LeaseMachine::next_due)
+                .is_some_and(|due| due <= called_at)
+            {
+                self.commit(Command::Tick).await?;
+            }
+            self.barrier().await
+        });
+        let at = expired.await?;
+        Ok(self.read_local(|machine| read(machine, at)))
     }
 
     /// Returns state machine statistics as of the last entry applied on this node.
@@ -391,10 +358,6 @@ impl<R: Rt> Store<R> {
         &self.parts
     }
 
-    pub(crate) fn proposer(&self) -> &ProposerHandle<R::Instant> {
-        &self.parts.proposer
-    }
-
     pub(crate) fn role(&self) -> watch::Receiver<Role<R::Instant>> {
         self.parts.role.clone()
     }
@@ -417,20 +380,11 @@ impl<R: Rt> Clone for Store<R> {
     }
 }
 
-/// A read that had to commit what was due changes nothing that a caller could see, whatever became of that.
+/// The result of a read is never unknown: even if it reached the log, it changed nothing that a caller can see.
 pub(crate) fn of_read(error: StoreError) -> StoreError {
     if matches!(error, StoreError::Unknown) {
         StoreError::Unavailable { leader: None }
     } else {
         error
     }
-}
-
-pub(crate) fn request(command: &Command, if_undelivered: IfUndelivered) -> Result<Request, StoreError> {
-    Request::new(command, if_undelivered).map_err(too_large)
-}
-
-fn too_large(error: CodecError) -> StoreError {
-    tracing::debug!(%error, "a command does not fit a log entry");
-    StoreError::TooLarge
 }

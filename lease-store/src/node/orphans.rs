@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use lease_core::machine::codec::EncodedCommand;
-use lease_core::machine::{Command, LeaseKey, Once, Outcome, ReleaseCause};
+use lease_core::machine::{Command, LeaseKey, Once, Operation, Outcome, ReleaseCause};
 use lease_core::{Attachment, FenceToken};
 use tokio::sync::Notify;
 
@@ -42,13 +42,37 @@ pub(crate) enum IfUndelivered {
     Release(LeaseKey),
 }
 
+impl IfUndelivered {
+    /// A lock that was taken without a request id is released, because its caller cannot request it again.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "no other operation takes such a lock"
+    )]
+    pub(crate) fn of(operation: &Operation) -> Self {
+        match operation {
+            Operation::Command(Command::Acquire(acquire)) if acquire.request.is_none() => {
+                Self::Release(acquire.key.clone())
+            }
+            Operation::Command(Command::Set(set)) if set.condition.is_if_absent() => {
+                Self::Release(set.key.clone())
+            }
+            _ => Self::Keep,
+        }
+    }
+
+    /// The grant to release if this outcome is not delivered.
+    pub(crate) fn orphan(&self, outcome: &Outcome) -> Option<(LeaseKey, FenceToken)> {
+        let Self::Release(key) = self else { return None };
+        Some((key.clone(), outcome.granted_token()?))
+    }
+}
+
 impl Orphans {
     /// Undoes a grant if its caller can never learn of it.
     pub(crate) fn undelivered(&self, outcome: &Outcome, fate: &IfUndelivered) {
-        let (IfUndelivered::Release(key), Some(token)) = (fate, granted_token(outcome)) else {
-            return;
-        };
-        self.release(key.clone(), token);
+        if let Some((key, token)) = fate.orphan(outcome) {
+            self.release(key, token);
+        }
     }
 
     /// Releases a grant whose answer could not be written to its caller.
@@ -122,13 +146,5 @@ impl Orphans {
     /// Nothing under this lock can panic half-way, so a poisoned one is as good as a sound one.
     fn lock(&self) -> MutexGuard<'_, VecDeque<Undoing>> {
         self.commands.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-#[expect(clippy::wildcard_enum_match_arm, reason = "only these two carry a new token")]
-const fn granted_token(outcome: &Outcome) -> Option<FenceToken> {
-    match outcome {
-        Outcome::Granted { token, .. } | Outcome::Stored { token, .. } => Some(*token),
-        _ => None,
     }
 }

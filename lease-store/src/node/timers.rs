@@ -9,6 +9,7 @@
 use std::future::pending;
 use std::time::Duration;
 
+use lease_core::machine::codec::EncodedCommand;
 use tokio::sync::watch;
 
 use crate::node::proposer::{ProposerHandle, Request};
@@ -63,7 +64,11 @@ impl<R: Rt> Timers<R> {
     }
 
     async fn on_due(&self) {
-        if let Err(error) = self.proposer.propose::<R>(Request::tick()).await {
+        if let Err(error) = self
+            .proposer
+            .propose::<R>(Request::idempotent(EncodedCommand::tick()))
+            .await
+        {
             tracing::debug!(%error, "a tick was not committed");
             R::sleep(PAUSE_AFTER_FAILURE).await;
         }

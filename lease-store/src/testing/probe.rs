@@ -58,7 +58,7 @@ impl<R: Rt> Store<R> {
     /// How many names of a database are held, by this node's machine.
     #[must_use]
     pub fn held_in(&self, database: Database) -> u64 {
-        self.glance(|machine| machine.held_in(database))
+        self.read_local(|machine| machine.held_in(database))
     }
 
     /// Asks the cluster to make `to` its leader; whether it was asked for.

@@ -108,7 +108,7 @@ impl<R: Rt> Store<R> {
                 taken_at_ms,
                 node: self.status().node,
             },
-            view: self.glance(LeaseMachine::view),
+            view: self.read_local(LeaseMachine::view),
         })
     }
 }

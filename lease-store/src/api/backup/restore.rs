@@ -18,7 +18,6 @@ use crate::api::store::{LeaseStore, Store};
 use crate::config::StoreConfig;
 use crate::config::token_floor::TokenFloor;
 use crate::node::error::StoreError;
-use crate::node::orphans::IfUndelivered;
 use crate::runtime::{Rt, Tokio};
 
 /// The folder in which the new store is made.
@@ -157,7 +156,7 @@ pub(super) async fn write_all<R: Rt>(store: &Store<R>, commands: &[Command]) -> 
         if matches!(command, Command::Activate { version } if *version <= store.version()) {
             continue;
         }
-        if let Outcome::Refused(refusal) = store.submit(command, IfUndelivered::Keep).await? {
+        if let Outcome::Refused(refusal) = store.commit(command.clone()).await? {
             return Err(refusal.into());
         }
     }

@@ -1,5 +1,5 @@
 use lease_core::InvalidValue;
-use lease_core::machine::Refusal;
+use lease_core::machine::{Outcome, Refusal};
 use lease_core::script::LoadError;
 use lease_core::wire::{ErrorWord, Reply};
 use thiserror::Error;
@@ -89,4 +89,17 @@ const fn refusal_word(refusal: &Refusal) -> ErrorWord {
         Refusal::HeldOff { .. } => ErrorWord::HoldOff,
         _ => ErrorWord::Err,
     }
+}
+
+/// The error for a refusal, or for an outcome that a command cannot have.
+pub(crate) fn unexpected(command: &'static str, outcome: Outcome) -> CallError {
+    if let Outcome::Refused(refusal) = outcome {
+        return CallError::Refused(refusal);
+    }
+    tracing::error!(
+        command,
+        ?outcome,
+        "the state machine returned an unexpected outcome for this command"
+    );
+    CallError::Unexpected { command }
 }

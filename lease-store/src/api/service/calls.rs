@@ -1,17 +1,14 @@
-//! Commands on counters and collections, and the state machine version that they need.
+//! Parsed Redis commands, and the state machine version that they need.
 
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use lease_core::machine::{MachineVersion, Operation, Outcome, Refusal};
-use lease_core::redis::{Call, Spec};
+use lease_core::redis::{Call, RedisCommand};
 use lease_core::script::ScriptReply;
 
-use super::CallError;
-use super::leases::unexpected;
+use super::{CallError, unexpected};
 use crate::api::store::{Store, of_read};
 use crate::node::events::Wake;
-use crate::node::orphans::IfUndelivered;
 use crate::runtime::Rt;
 
 /// How long a command waits for its version. A new cluster activates it moments after the last node has started.
@@ -31,46 +28,47 @@ impl<R: Rt> Store<R> {
     /// # Cancel safety
     /// If the future is dropped, the command may or may not be applied.
     pub async fn call(&self, call: Call) -> Result<ScriptReply, CallError> {
-        let spec = call.spec();
-        replied(self.execute_operation(&Operation::Call(call)).await, spec)
+        let writes = call.spec().writes();
+        match self.execute_operation(Operation::Call(call)).await {
+            Ok(Outcome::Replied(reply)) => Ok(reply),
+            Ok(other) => Err(unexpected("a key command", other)),
+            Err(CallError::Store(error)) if !writes => Err(of_read(error).into()),
+            Err(error) => Err(error),
+        }
     }
 
-    /// As [`Store::call`], always through the log, and in the order in which such futures are first polled. The
-    /// command's version must be active.
-    pub(crate) fn propose_call(&self, call: Call) -> impl Future<Output = Result<ScriptReply, CallError>> {
-        let spec = call.spec();
-        self.submit_operation(&Operation::Call(call), IfUndelivered::Keep)
-            .map(|outcome| replied(outcome.map_err(CallError::from), spec))
-    }
-
-    /// Repeats a command whenever one of its keys is created, until it returns something or the time is over.
-    pub(crate) async fn call_blocking(
-        &self,
-        call: Call,
-        timeout: Duration,
-    ) -> Result<ScriptReply, CallError> {
+    /// Runs a Redis command on its own. A blocking one is repeated whenever one of its keys is created, until it returns
+    /// something or times out.
+    pub(crate) async fn execute_redis(&self, command: &RedisCommand) -> Result<Outcome, CallError> {
+        let (operation, keys) = (command.to_operation(), command.keys());
+        if !command.spec().writes() {
+            self.require(operation.since()).await?;
+            let outcome = self.read(&keys, |machine, at| machine.probe(at, &operation));
+            return Ok(outcome.await?.unwrap_or(Outcome::Done));
+        }
+        let Some(timeout) = command.blocks_for() else {
+            return self.execute_operation(operation).await;
+        };
         let deadline = R::now() + timeout.min(BLOCK_MAX);
-        let registration = self
-            .parts()
-            .events
-            .blocked
-            .register(call.keys(), Wake::OnCreation);
+        let registration = self.parts().events.blocked.register(keys, Wake::OnCreation);
         // An attempt that finds nothing is only a read, and would not be refused.
         self.refuse_if_late()?;
         let mut store = self.clone();
         loop {
-            let reply = store.call(call.clone()).await?;
-            if reply != ScriptReply::Nil || R::timeout_at(deadline, registration.next()).await.is_err() {
-                return Ok(reply);
+            let outcome = store.execute_operation(operation.clone()).await?;
+            if outcome != Outcome::Replied(ScriptReply::Nil)
+                || R::timeout_at(deadline, registration.next()).await.is_err()
+            {
+                return Ok(outcome);
             }
             // The client asked to wait, so earlier stalls do not make the next attempt late.
             store = self.for_request();
         }
     }
 
-    pub(crate) async fn execute_operation(&self, operation: &Operation) -> Result<Outcome, CallError> {
+    pub(crate) async fn execute_operation(&self, operation: Operation) -> Result<Outcome, CallError> {
         self.require(operation.since()).await?;
-        Ok(self.settle(operation, IfUndelivered::Keep).await?)
+        Ok(self.probe_or_commit(operation).await?)
     }
 
     /// The active state machine version, as of the last entry applied here.
@@ -93,14 +91,5 @@ impl<R: Rt> Store<R> {
             R::sleep(POLL_EVERY).await;
         }
         Ok(())
-    }
-}
-
-pub(crate) fn replied(outcome: Result<Outcome, CallError>, spec: &Spec) -> Result<ScriptReply, CallError> {
-    match outcome {
-        Ok(Outcome::Replied(reply)) => Ok(reply),
-        Ok(other) => Err(unexpected("a key command", other)),
-        Err(CallError::Store(error)) if !spec.writes() => Err(of_read(error).into()),
-        Err(error) => Err(error),
     }
 }

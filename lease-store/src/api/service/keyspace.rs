@@ -20,7 +20,7 @@ impl<R: Rt> Store<R> {
     /// # Cancel safety
     /// Cancel safe: the call is read-only.
     pub async fn count_keys(&self, database: Database) -> Result<u64, CallError> {
-        Ok(self.survey(|machine, _| machine.held_in(database)).await?)
+        Ok(self.read_all(|machine, _| machine.held_in(database)).await?)
     }
 
     /// Returns one page of a database's keys, starting at `cursor`, and the next cursor.
@@ -38,7 +38,7 @@ impl<R: Rt> Store<R> {
     ) -> Result<LeasePage, CallError> {
         let count = usize::try_from(count.min(LIST_COUNT_MAX)).unwrap_or(PAGE);
         Ok(self
-            .survey(|machine, _| machine.list(database, b"", cursor, count))
+            .read_all(|machine, _| machine.list(database, b"", cursor, count))
             .await?)
     }
 
@@ -105,7 +105,7 @@ impl<R: Rt> Store<R> {
 
     /// A page as this node holds it now, behind a read that was proven.
     fn look_at_page(&self, database: Database, cursor: u32) -> LeasePage {
-        self.glance(|machine| machine.list(database, b"", cursor, PAGE))
+        self.read_local(|machine| machine.list(database, b"", cursor, PAGE))
     }
 }
 

@@ -1,26 +1,21 @@
 //! The `LEASE.*` commands.
 
+use std::slice;
+use std::sync::Arc;
+
 use lease_core::limits::{HISTORY_COUNT_MAX, LIST_COUNT_MAX};
-use lease_core::machine::{
-    Acquire, Command, EndReason, Holder, LeaseInfo, LeaseKey, LeaseMachine, Outcome, ReleaseCause, Renewal,
-    ValueKind, Wait,
-};
+use lease_core::machine::{Command, LeaseInfo, LeaseKey, LeaseMachine};
 use lease_core::wire::{
     AcquireCommand, AcquireReply, CancelReply, ForceReply, GetReply, HistoryEntry, HistoryEvent,
     HistoryReply, HoldersReply, LeaderReply, LeaseCommand, LeaseView, ListCommand, ListCursor, ListEntry,
-    ListReply, LossReason, ReleaseReply, RenewCommand, RenewManyCommand, RenewManyReply, RenewReply, Reply,
-    TokenReply,
+    ListReply, ReleaseReply, RenewCommand, RenewManyCommand, RenewManyReply, RenewReply, Reply, TokenReply,
 };
 use lease_core::{Database, FenceToken, LeaseName, OwnerId, RequestId, SharedBytes, Timestamp};
 
-use std::sync::Arc;
-
-use super::CallError;
-use crate::api::store::{Seen, Store};
-use crate::disk::crash_point::CrashPoint;
+use super::{CallError, loss_reason, operations, outcomes};
+use crate::api::store::Store;
 use crate::node::error::StoreError;
 use crate::node::events::{LeaseEvent, LeaseEventKind};
-use crate::node::orphans::IfUndelivered;
 use crate::runtime::Rt;
 
 /// Leases of one page if the client names no count.
@@ -35,40 +30,28 @@ impl<R: Rt> Store<R> {
     /// Dropping the future acts like a disconnect: logged commands remain, a wait is detached, and a grant without a
     /// request id is released.
     pub async fn execute(&self, database: Database, command: LeaseCommand) -> Reply {
-        let replied = match command {
-            LeaseCommand::Acquire(command) => self
-                .acquire(database, command)
-                .await
-                .map(|reply| reply.to_reply()),
-            LeaseCommand::Renew(command) => self.renew(database, command).await.map(|reply| reply.to_reply()),
-            LeaseCommand::RenewMany(command) => self
-                .renew_many(database, command)
-                .await
-                .map(|reply| reply.to_reply()),
-            LeaseCommand::Release { name, token } => self
-                .release(database, name, token)
-                .await
-                .map(|reply| reply.to_reply()),
-            LeaseCommand::Cancel { name, owner, request } => self
-                .cancel(database, name, owner, request)
-                .await
-                .map(|reply| reply.to_reply()),
-            LeaseCommand::Get { name } => self.get(database, name).await.map(|reply| reply.to_reply()),
-            LeaseCommand::List(command) => self.list(database, command).await.map(|reply| reply.to_reply()),
-            LeaseCommand::Token { name, owner } => self
-                .token(database, name, &owner)
-                .await
-                .map(|reply| reply.to_reply()),
-            LeaseCommand::Force { name, reason, token } => self
-                .force(database, name, token, reason)
-                .await
-                .map(|reply| reply.to_reply()),
-            LeaseCommand::History { name, count } => {
-                self.history(database, name, count).map(|reply| reply.to_reply())
+        let reply = self.try_execute(database, command).await;
+        reply.unwrap_or_else(|error| error.to_reply())
+    }
+
+    async fn try_execute(&self, database: Database, command: LeaseCommand) -> Result<Reply, CallError> {
+        Ok(match command {
+            LeaseCommand::Acquire(command) => self.acquire(database, command).await?.to_reply(),
+            LeaseCommand::Renew(command) => self.renew(database, command).await?.to_reply(),
+            LeaseCommand::RenewMany(command) => self.renew_many(database, command).await?.to_reply(),
+            LeaseCommand::Release { name, token } => self.release(database, name, token).await?.to_reply(),
+            LeaseCommand::Cancel { name, owner, request } => {
+                self.cancel(database, name, owner, request).await?.to_reply()
             }
-            LeaseCommand::Leader => Ok(self.leader_hint().to_reply()),
-        };
-        replied.unwrap_or_else(|error| error.to_reply())
+            LeaseCommand::Get { name } => self.get(database, name).await?.to_reply(),
+            LeaseCommand::List(command) => self.list(database, command).await?.to_reply(),
+            LeaseCommand::Token { name, owner } => self.token(database, name, &owner).await?.to_reply(),
+            LeaseCommand::Force { name, reason, token } => {
+                self.force(database, name, token, reason).await?.to_reply()
+            }
+            LeaseCommand::History { name, count } => self.history(database, name, count)?.to_reply(),
+            LeaseCommand::Leader => self.leader_hint().to_reply(),
+        })
     }
 
     /// Acquires a lease or waits for it.
@@ -84,42 +67,8 @@ impl<R: Rt> Store<R> {
         database: Database,
         command: AcquireCommand,
     ) -> Result<AcquireReply, CallError> {
-        let AcquireCommand {
-            name,
-            owner,
-            ttl,
-            wait_ms,
-            request,
-            metadata,
-        } = command;
-        let key = LeaseKey::new(database, name);
-        let if_undelivered = if request.is_some() {
-            IfUndelivered::Keep
-        } else {
-            IfUndelivered::Release(key.clone())
-        };
-        let acquire = Acquire {
-            key,
-            owner,
-            ttl,
-            wait: None,
-            request,
-            metadata,
-        };
-        let outcome = if wait_ms == 0 {
-            self.submit(&Command::Acquire(acquire), if_undelivered).await?
-        } else {
-            let command = |attachment| {
-                let wait = Some(Wait {
-                    for_ms: wait_ms,
-                    attachment,
-                });
-                Command::Acquire(Acquire { wait, ..acquire }).into()
-            };
-            self.submit_waiting(command, if_undelivered).await?
-        };
-        CrashPoint::AcquireApplied.pass();
-        acquired(outcome)
+        let (operation, wait_ms) = operations::acquire(database, command);
+        outcomes::acquired(self.commit_waiting(operation, wait_ms).await?)
     }
 
     /// Renews a lease that is still held.
@@ -130,15 +79,7 @@ impl<R: Rt> Store<R> {
     /// # Cancel safety
     /// If the future is dropped, the command may or may not be applied. Retrying is safe.
     pub async fn renew(&self, database: Database, command: RenewCommand) -> Result<RenewReply, CallError> {
-        let RenewCommand { name, token, ttl } = command;
-        let renewal = Renewal {
-            key: LeaseKey::new(database, name),
-            token,
-            ttl,
-        };
-        let outcome = self.submit(&Command::Renew(renewal), IfUndelivered::Keep).await?;
-        CrashPoint::RenewalApplied.pass();
-        renewed(outcome)
+        outcomes::renewed(self.commit(operations::renew(database, command)).await?)
     }
 
     /// Renews several leases independently in one log entry.
@@ -153,19 +94,7 @@ impl<R: Rt> Store<R> {
         database: Database,
         command: RenewManyCommand,
     ) -> Result<RenewManyReply, CallError> {
-        let renewals = command.leases.into_iter().map(|(name, token)| Renewal {
-            key: LeaseKey::new(database, name),
-            token,
-            ttl: None,
-        });
-        let command = Command::RenewMany(renewals.collect());
-        match self.submit(&command, IfUndelivered::Keep).await? {
-            Outcome::RenewedMany(outcomes) => {
-                let answers = outcomes.into_iter().map(renewed).collect::<Result<_, _>>()?;
-                Ok(RenewManyReply { answers })
-            }
-            other => Err(unexpected("LEASE.MRENEW", other)),
-        }
+        outcomes::renewed_many(self.commit(operations::renew_many(database, command)).await?)
     }
 
     /// Releases a lease by token.
@@ -182,20 +111,7 @@ impl<R: Rt> Store<R> {
         token: FenceToken,
     ) -> Result<ReleaseReply, CallError> {
         let key = LeaseKey::new(database, name);
-        let command = Command::Release {
-            key,
-            token,
-            cause: ReleaseCause::Holder,
-        };
-        let outcome = self.submit(&command, IfUndelivered::Keep).await?;
-        CrashPoint::ReleaseApplied.pass();
-        match outcome {
-            Outcome::Released { .. } => Ok(ReleaseReply::Released),
-            Outcome::Lost { reason } => Ok(ReleaseReply::Lost {
-                reason: loss_reason(reason),
-            }),
-            other => Err(unexpected("LEASE.RELEASE", other)),
-        }
+        outcomes::released(self.commit(operations::release(key, token)).await?)
     }
 
     /// Cancels a request permanently, ending its wait or releasing its lease.
@@ -212,17 +128,8 @@ impl<R: Rt> Store<R> {
         owner: OwnerId,
         request: RequestId,
     ) -> Result<CancelReply, CallError> {
-        let command = Command::Cancel {
-            key: LeaseKey::new(database, name),
-            owner,
-            request,
-        };
-        match self.submit(&command, IfUndelivered::Keep).await? {
-            Outcome::Cancelled => Ok(CancelReply::Cancelled),
-            Outcome::Released { token } => Ok(CancelReply::Released { token }),
-            Outcome::NotFound => Ok(CancelReply::NotFound),
-            other => Err(unexpected("LEASE.CANCEL", other)),
-        }
+        let key = LeaseKey::new(database, name);
+        outcomes::cancelled(self.commit(Command::Cancel { key, owner, request }).await?)
     }
 
     /// Returns the holder of a lease. Linearizable.
@@ -234,22 +141,19 @@ impl<R: Rt> Store<R> {
     /// Cancel safe: the call is read-only.
     pub async fn get(&self, database: Database, name: LeaseName) -> Result<GetReply, CallError> {
         let key = LeaseKey::new(database, name);
-        let mut seen = self.see(&key).await?;
-        if let Some(Seen { lease, .. }) = seen.as_mut().filter(|seen| seen.lease.kind == ValueKind::Set) {
-            // A shared name is held until its last holder expires.
-            let is_same =
-                |machine: &LeaseMachine| machine.get(&key).is_some_and(|now| now.token == lease.token);
-            let until = self.glance(|machine| machine.held_until(&key).filter(|_| is_same(machine)));
-            lease.deadline = until.unwrap_or(lease.deadline);
-        }
-        let lease = seen.map(|seen| LeaseView {
-            remaining_ms: seen.remaining_ms(),
-            held_for_ms: seen.held_for_ms(),
-            owner: seen.lease.owner,
-            token: seen.lease.token,
-            waiters: seen.lease.waiters,
-            metadata: seen.lease.metadata,
-        });
+        let view = |machine: &LeaseMachine, at: Timestamp| {
+            let lease = machine.get(&key)?;
+            Some(LeaseView {
+                // A shared name is held until its last holder expires.
+                remaining_ms: remaining_ms(machine.held_until(&key)?, at),
+                held_for_ms: at.millis_since(lease.granted_at),
+                owner: lease.owner,
+                token: lease.token,
+                waiters: lease.waiters,
+                metadata: lease.metadata,
+            })
+        };
+        let lease = self.read(slice::from_ref(&key), view).await?;
         Ok(GetReply { lease })
     }
 
@@ -267,14 +171,8 @@ impl<R: Rt> Store<R> {
         owner: &OwnerId,
     ) -> Result<TokenReply, CallError> {
         let key = LeaseKey::new(database, name);
-        let token = self
-            .see(&key)
-            .await?
-            .and_then(|Seen { lease, .. }| match lease.kind {
-                ValueKind::String => (lease.owner == *owner).then_some(lease.token),
-                ValueKind::Set => self.glance(|machine| machine.token_of(&key, owner)),
-            });
-        Ok(TokenReply { token })
+        let token = self.read(slice::from_ref(&key), |machine, _| machine.token_of(&key, owner));
+        Ok(TokenReply { token: token.await? })
     }
 
     /// One page of the leases of a database.
@@ -312,7 +210,7 @@ impl<R: Rt> Store<R> {
                 at,
             )
         };
-        let (page, at) = self.survey(look).await?;
+        let (page, at) = self.read_all(look).await?;
         let next = (page.next_cursor != 0).then(|| ListCursor::new(page.next_cursor.to_string()));
         let holders = page.holders.into_iter();
         let (leases, shares) = holders.map(|(lease, share)| (listed(lease, at), share)).unzip();
@@ -337,16 +235,8 @@ impl<R: Rt> Store<R> {
         token: Option<FenceToken>,
         reason: SharedBytes,
     ) -> Result<ForceReply, CallError> {
-        let command = Command::Force {
-            key: LeaseKey::new(database, name),
-            token,
-            reason,
-        };
-        match self.submit(&command, IfUndelivered::Keep).await? {
-            Outcome::Released { token } => Ok(ForceReply::Released { token }),
-            Outcome::NotFound => Ok(ForceReply::NotHeld),
-            other => Err(unexpected("LEASE.FORCE", other)),
-        }
+        let key = LeaseKey::new(database, name);
+        outcomes::forced(self.commit(Command::Force { key, token, reason }).await?)
     }
 
     /// Returns the leader known to this node, as a routing hint for clients.
@@ -384,79 +274,6 @@ impl<R: Rt> Store<R> {
     }
 }
 
-pub(super) fn acquired(outcome: Outcome) -> Result<AcquireReply, CallError> {
-    match outcome {
-        Outcome::Granted {
-            token,
-            remaining_ms,
-            waited_ms,
-        } => Ok(AcquireReply::Granted {
-            token,
-            remaining_ms,
-            waited_ms,
-        }),
-        Outcome::Held(Holder {
-            token,
-            owner,
-            remaining_ms,
-            held_for_ms,
-            waiters,
-        }) => Ok(AcquireReply::Held {
-            token,
-            remaining_ms,
-            owner,
-            held_for_ms,
-            waiters,
-        }),
-        Outcome::Ended { token, reason } => Ok(AcquireReply::Ended {
-            token,
-            reason: loss_reason(reason),
-        }),
-        Outcome::Cancelled => Ok(AcquireReply::Ended {
-            token: None,
-            reason: LossReason::Cancelled,
-        }),
-        Outcome::Moved => Err(CallError::Moved),
-        Outcome::WaitOver => Err(CallError::WaitOver),
-        other => Err(unexpected("LEASE.ACQUIRE", other)),
-    }
-}
-
-fn renewed(outcome: Outcome) -> Result<RenewReply, CallError> {
-    match outcome {
-        Outcome::Renewed { remaining_ms } => Ok(RenewReply::Renewed { remaining_ms }),
-        Outcome::Lost { reason } => Ok(RenewReply::Lost {
-            reason: loss_reason(reason),
-        }),
-        other => Err(unexpected("LEASE.RENEW", other)),
-    }
-}
-
-pub(super) fn unexpected(command: &'static str, outcome: Outcome) -> CallError {
-    if let Outcome::Refused(refusal) = outcome {
-        return CallError::Refused(refusal);
-    }
-    tracing::error!(
-        command,
-        ?outcome,
-        "the state machine returned an unexpected outcome for this command"
-    );
-    CallError::Unexpected { command }
-}
-
-pub(crate) fn loss_reason(reason: EndReason) -> LossReason {
-    match reason {
-        EndReason::Expired => LossReason::Expired,
-        EndReason::Released => LossReason::Released,
-        EndReason::Forced { reason } => LossReason::Forced { reason },
-        EndReason::Superseded => LossReason::Superseded,
-        EndReason::Overridden => LossReason::Overridden,
-        EndReason::Orphaned => LossReason::Orphaned,
-        EndReason::Cancelled => LossReason::Cancelled,
-        EndReason::Unknown => LossReason::Unknown,
-    }
-}
-
 fn parse_cursor(cursor: &ListCursor) -> Result<u32, CallError> {
     let number = std::str::from_utf8(cursor.as_bytes())
         .ok()
@@ -466,13 +283,16 @@ fn parse_cursor(cursor: &ListCursor) -> Result<u32, CallError> {
     }))
 }
 
+fn remaining_ms(deadline: Timestamp, at: Timestamp) -> Option<u64> {
+    (deadline != Timestamp::NEVER).then(|| deadline.millis_since(at))
+}
+
 fn listed(lease: LeaseInfo, at: Timestamp) -> ListEntry {
-    let remaining_ms = (lease.deadline != Timestamp::NEVER).then(|| lease.deadline.millis_since(at));
     ListEntry {
         name: lease.name,
         owner: lease.owner,
         token: lease.token,
-        remaining_ms,
+        remaining_ms: remaining_ms(lease.deadline, at),
         waiters: lease.waiters,
     }
 }

@@ -13,12 +13,13 @@ mod keys;
 mod keyspace;
 mod leases;
 mod locks;
+pub(crate) mod operations;
+pub(crate) mod outcomes;
 mod scripts;
 
 pub use call_error::CallError;
-pub(crate) use calls::replied;
-pub(crate) use keys::{Room, changed, looked};
+pub(crate) use call_error::unexpected;
 pub use keys::{Stored, TtlAnswer};
-pub(crate) use leases::loss_reason;
+pub(crate) use outcomes::loss_reason;
 pub(crate) use scripts::Attempt;
 pub use scripts::{NamedScript, ScriptCall};

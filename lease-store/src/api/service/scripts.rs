@@ -10,15 +10,13 @@ use std::sync::Arc;
 use lease_core::Database;
 use lease_core::SharedBytes;
 use lease_core::machine::{
-    Command, MachineVersion, Outcome, Preview, Reach, RunScript, ScriptAccess, ScriptSource,
+    Command, MachineVersion, Operation, Outcome, Preview, Reach, RunScript, ScriptAccess, ScriptSource,
 };
 use lease_core::script::{Program, ScriptDigest, ScriptReply};
 use sha1::{Digest as _, Sha1};
 
-use super::CallError;
-use super::leases::unexpected;
+use super::{CallError, unexpected};
 use crate::api::store::Store;
-use crate::node::orphans::IfUndelivered;
 use crate::runtime::Rt;
 
 /// The first refused scripts are all logged, and later ones less often, so that a polling client cannot flood the log.
@@ -80,6 +78,25 @@ impl Attempt {
     pub(crate) const fn digest(&self) -> ScriptDigest {
         self.script.source.digest()
     }
+
+    /// The operation that runs the given program, or else the cached one.
+    pub(crate) fn operation(&self, program: Option<Arc<Program>>) -> Operation {
+        let (mut script, digest) = (self.script.clone(), self.digest());
+        if let Some(program) = program {
+            script.source = ScriptSource::Given { digest, program };
+        }
+        Command::RunScript(script).into()
+    }
+
+    /// An operation that is never proposed a second time; `None` if the text does not compile under this version.
+    pub(crate) fn final_operation(&self, version: MachineVersion) -> Option<Operation> {
+        let Some(text) = &self.text else {
+            return Some(self.operation(None));
+        };
+        let program = Program::parse(text.as_slice()).ok()?;
+        let is_supported = version >= MachineVersion::LATEST || version >= program.since();
+        is_supported.then(|| self.operation(Some(Arc::new(program))))
+    }
 }
 
 /// The name of a script's text.
@@ -140,7 +157,7 @@ impl<R: Rt> Store<R> {
 
     /// Whether a call would change something, as far as this node knows.
     pub(crate) fn would_change(&self, attempt: &Attempt) -> bool {
-        let guess = self.glance(|machine| machine.preview(machine.now(), &attempt.script));
+        let guess = self.read_local(|machine| machine.preview(machine.now(), &attempt.script));
         guess == Preview::Changes
     }
 
@@ -149,46 +166,39 @@ impl<R: Rt> Store<R> {
             return self.propose_script(attempt).await;
         }
         let at = self.proven_time().await?;
-        match self.glance(|machine| machine.preview(at, &attempt.script)) {
+        match self.read_local(|machine| machine.preview(at, &attempt.script)) {
             Preview::Replied(reply) => Ok(self.checked(attempt.script.source.digest(), reply)),
             Preview::NotHeld if attempt.text.is_none() => Err(CallError::NoScript),
             Preview::Changes | Preview::Due(_) | Preview::NotHeld => self.propose_script(attempt).await,
         }
     }
 
-    /// Has the log decide. A script that it does not hold goes with a second proposal.
+    /// Runs a script through the log.
     pub(crate) async fn propose_script(&self, attempt: Attempt) -> Result<ScriptReply, CallError> {
-        let digest = attempt.script.source.digest();
-        let is_held = self.glance(|machine| machine.holds_script(digest));
-        if is_held && let Some(reply) = self.submit_script(&attempt.script).await? {
-            return Ok(reply);
-        }
-        match attempt.text {
-            Some(_) => Box::pin(self.propose_script_once(attempt)).await,
-            None => Err(CallError::NoScript),
-        }
+        let outcome = match self.read_local(|machine| machine.holds_script(attempt.digest())) {
+            true => self.commit(attempt.operation(None)).await?,
+            false => Outcome::NoScript,
+        };
+        self.finish_script(attempt, outcome).await
     }
 
-    /// Has the log decide by one proposal, which nothing asked later overtakes: a script named by its text goes with it.
-    pub(crate) async fn propose_script_once(&self, attempt: Attempt) -> Result<ScriptReply, CallError> {
-        let Attempt { mut script, text } = attempt;
-        if let Some(text) = text {
-            let (digest, program) = (script.source.digest(), Box::pin(self.compile(&text)).await?);
-            script.source = ScriptSource::Given { digest, program };
+    /// Converts the outcome of a script's first proposal. If the script was not cached, it is proposed again with its text.
+    pub(crate) async fn finish_script(
+        &self,
+        attempt: Attempt,
+        mut outcome: Outcome,
+    ) -> Result<ScriptReply, CallError> {
+        if let (Outcome::NoScript, Some(text)) = (&outcome, &attempt.text) {
+            let program = Box::pin(self.compile(text)).await?;
+            outcome = Box::pin(self.commit(attempt.operation(Some(program)))).await?;
         }
-        self.submit_script(&script).await?.ok_or(CallError::NoScript)
-    }
-
-    /// `None` if the script is not held.
-    async fn submit_script(&self, script: &RunScript) -> Result<Option<ScriptReply>, CallError> {
-        let outcome = self.submit(&Command::RunScript(script.clone()), IfUndelivered::Keep);
-        match outcome.await? {
-            Outcome::Replied(reply) => Ok(Some(self.checked(script.source.digest(), reply))),
+        match outcome {
+            Outcome::Replied(reply) => Ok(self.checked(attempt.digest(), reply)),
             Outcome::Refused(refusal) => {
-                self.note_refused(script.source.digest(), &refusal);
+                self.note_refused(attempt.digest(), &refusal);
                 Err(refusal.into())
             }
-            Outcome::NoScript => Ok(None),
+            Outcome::NoScript => Err(CallError::NoScript),
             other => Err(unexpected("EVAL", other)),
         }
     }
@@ -203,12 +213,11 @@ impl<R: Rt> Store<R> {
     pub async fn load_script(&self, text: &SharedBytes) -> Result<ScriptDigest, CallError> {
         let digest = digest(text.as_slice());
         self.proven_time().await?;
-        if self.glance(|machine| machine.holds_script(digest)) {
+        if self.read_local(|machine| machine.holds_script(digest)) {
             return Ok(digest);
         }
         let program = self.compile(text).await?;
-        let command = Command::LoadScript { digest, program };
-        match self.submit(&command, IfUndelivered::Keep).await? {
+        match self.commit(Command::LoadScript { digest, program }).await? {
             Outcome::Done => Ok(digest),
             other => Err(unexpected("SCRIPT LOAD", other)),
         }
@@ -223,7 +232,7 @@ impl<R: Rt> Store<R> {
     /// Cancel safe: the call is read-only.
     pub async fn scripts_exist(&self, digests: &[Option<ScriptDigest>]) -> Result<Vec<bool>, CallError> {
         self.proven_time().await?;
-        Ok(self.glance(|machine| {
+        Ok(self.read_local(|machine| {
             let is_held =
                 |digest: &Option<ScriptDigest>| digest.is_some_and(|digest| machine.holds_script(digest));
             digests.iter().map(is_held).collect()
@@ -238,7 +247,7 @@ impl<R: Rt> Store<R> {
     /// # Cancel safety
     /// If the future is dropped, the command may or may not be applied. Retrying is safe.
     pub async fn flush_scripts(&self) -> Result<(), CallError> {
-        match self.submit(&Command::FlushScripts, IfUndelivered::Keep).await? {
+        match self.commit(Command::FlushScripts).await? {
             Outcome::Done => Ok(()),
             other => Err(unexpected("SCRIPT FLUSH", other)),
         }
@@ -247,6 +256,6 @@ impl<R: Rt> Store<R> {
     /// Returns the number of scripts cached on this node.
     #[must_use]
     pub fn scripts_held(&self) -> usize {
-        self.glance(lease_core::machine::LeaseMachine::scripts_held)
+        self.read_local(lease_core::machine::LeaseMachine::scripts_held)
     }
 }

@@ -279,7 +279,7 @@ impl<R: Rt, T: PeerTransport> Joined<R, T> {
         let requests = RequestHandler::new(
             node,
             store.role(),
-            (store.proposer().clone(), store.parts().controller.clone()),
+            (store.parts().proposer.clone(), store.parts().controller.clone()),
         );
         here.introduction.handler.serve_requests(requests);
         match store.wait_until_serving().await {

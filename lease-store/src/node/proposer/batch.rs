@@ -68,7 +68,7 @@ pub(super) enum Doubt {
 
 /// Where a command comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Origin {
+pub(crate) enum Origin {
     /// A caller of this node: it may be forwarded to the leader.
     Here,
     /// Another node that took this one for the leader: it is never forwarded again, or it could go in circles.
@@ -190,12 +190,10 @@ impl<I: Instant> Batch<I> {
 
 #[cfg(test)]
 mod tests {
-    use lease_core::machine::Repeat;
     use lease_core::machine::codec;
     use lease_core::{Attachment, limits};
 
     use super::*;
-    use crate::node::orphans::IfUndelivered;
     use crate::node::proposer::handle::ANSWER_WITHIN;
     use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
 
@@ -206,11 +204,7 @@ mod tests {
         let ask = |sequence| {
             let (reply, answer) = oneshot::channel();
             let ask = Ask {
-                request: Request {
-                    command: command.clone(),
-                    repeat: Repeat::Harmless,
-                    if_undelivered: IfUndelivered::Keep,
-                },
+                request: Request::idempotent(command.clone()),
                 origin: Origin::Here,
                 number: None,
                 doubt: Doubt::None,

@@ -35,7 +35,8 @@ use lease_core::machine::codec::{self, EncodedCommand};
 use lease_core::machine::{MachineVersion, Repeat};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
-use self::batch::{Ask, Batch, Origin, Whose};
+pub(crate) use self::batch::Origin;
+use self::batch::{Ask, Batch, Whose};
 use self::completion::{Completion, Done};
 use self::route::State;
 use crate::node::error::StoreError;
@@ -49,7 +50,7 @@ use crate::node::waiters::Waiters;
 use crate::raft::error::{ProposeError, Refusal};
 use crate::runtime::{Rt, unix_millis};
 
-pub(crate) use self::handle::{PIPELINE_WAKER, ProposerHandle, Request};
+pub(crate) use self::handle::{ProposerHandle, Receipt, Request};
 pub(crate) use self::sequence::Life;
 
 /// Two full batches: what waits beyond that waits at its caller.
@@ -107,8 +108,7 @@ impl<R: Rt> Proposer<R> {
             mailbox,
             room: Arc::new(Semaphore::new(BYTES_ASKED_MAX)),
             orphans: Arc::clone(&self.orphans),
-            asked: Arc::default(),
-            delayed: Arc::default(),
+            submitted: Arc::default(),
             stalls: self.stalls.clone(),
         };
         (handle, self.run(inbox))

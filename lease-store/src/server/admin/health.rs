@@ -14,10 +14,10 @@ pub(super) fn render(store: &LeaseStore, connections_max: usize) -> String {
     let age = store.contact_age().as_secs_f64();
     out.float_gauge("lease_quorum_contact_age_seconds", help, age);
 
-    let (limits, longest) = store.glance(|machine| (machine.limits(), machine.longest_queue()));
+    let (limits, longest) = store.read_local(|machine| (machine.limits(), machine.longest_queue()));
     let ready = u64::from(store.confirmed_leader().is_some());
     out.gauge("lease_ready", "1 if /readyz reports ready.", ready);
-    let version = store.glance(LeaseMachine::version).get().into();
+    let version = store.read_local(LeaseMachine::version).get().into();
     out.gauge("lease_state_machine_version", "Active version.", version);
     out.gauge("lease_connections_max", "Client limit.", connections_max as u64);
     out.gauge("lease_leases_held_max", "Lease limit.", limits.leases_max);
@@ -35,7 +35,7 @@ pub(super) fn render(store: &LeaseStore, connections_max: usize) -> String {
         limits.waiters_per_name_max,
     );
 
-    let usage = store.glance(LeaseMachine::quota_usage);
+    let usage = store.read_local(LeaseMachine::quota_usage);
     let labels = |quota: &QuotaUsage| {
         let prefix = String::from_utf8_lossy(quota.prefix.as_slice()).into_owned();
         [("prefix", prefix), ("resource", quota.resource.to_string())]

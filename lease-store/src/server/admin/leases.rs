@@ -99,12 +99,12 @@ impl Leases {
             .ok()
             .filter(|name| asker.reaches(name))
             .map(|name| LeaseKey::new(database, name));
-        let exactly = exactly.map(|key| store.glance(|machine| machine.holders(&key, LEASES_MAX)));
+        let exactly = exactly.map(|key| store.read_local(|machine| machine.holders(&key, LEASES_MAX)));
         let (mut found, mut cursor): (Vec<(LeaseInfo, _)>, _) = (Vec::new(), 0);
         for _ in 0..LOOKS_MAX {
             let room = LEASES_MAX.saturating_sub(found.len());
             let page =
-                store.glance(|machine| machine.list_holders(database, prefix.as_bytes(), cursor, room));
+                store.read_local(|machine| machine.list_holders(database, prefix.as_bytes(), cursor, room));
             let within = page.holders.into_iter();
             found.extend(within.filter(|(lease, _)| asker.reaches(&lease.name)));
             cursor = page.next_cursor;
@@ -125,7 +125,7 @@ impl Leases {
                 .map(|(lease, share)| Lease::new(database, &lease, share, at))
                 .collect(),
             more: cursor != 0,
-            reserved: store.glance(|machine| reserved(machine, database, prefix, asker)),
+            reserved: store.read_local(|machine| reserved(machine, database, prefix, asker)),
         }
     }
 }
@@ -229,7 +229,7 @@ async fn history(
     asker.must_reach(&name)?;
     // Without a majority it is still worth reading.
     let now = state.store.proven_time().await;
-    let now = now.unwrap_or_else(|_| state.store.glance(LeaseMachine::now));
+    let now = now.unwrap_or_else(|_| state.store.read_local(LeaseMachine::now));
     let history = state
         .store
         .history(Database::new(which.database)?, name, Some(EVENTS))?;

@@ -79,7 +79,7 @@ async fn look(state: &AdminState, database: Database, prefix: &str, asker: &Aske
         Some(_) => store.proven_time().await.ok(),
         None => None,
     };
-    let at = proven.unwrap_or_else(|| store.glance(LeaseMachine::now));
+    let at = proven.unwrap_or_else(|| store.read_local(LeaseMachine::now));
     let (stats, metrics) = (store.stats(), store.metrics());
     Live {
         proven: proven.is_some(),

@@ -4,6 +4,8 @@ use lease_core::FenceToken;
 use lease_core::machine::LeaseKey;
 use lease_core::wire::Reply;
 
+use crate::api::service::CallError;
+
 /// One answer.
 #[derive(Debug)]
 pub(super) struct Answer {
@@ -14,10 +16,12 @@ pub(super) struct Answer {
 }
 
 /// A grant to release if its caller is gone before the answer could be written to it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Unclaimed {
-    pub(super) key: LeaseKey,
-    pub(super) token: FenceToken,
+pub(super) type Unclaimed = (LeaseKey, FenceToken);
+
+impl From<Result<Reply, CallError>> for Answer {
+    fn from(result: Result<Reply, CallError>) -> Self {
+        result.unwrap_or_else(|error| error.to_reply()).into()
+    }
 }
 
 impl From<Reply> for Answer {

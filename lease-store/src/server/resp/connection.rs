@@ -25,7 +25,7 @@ use super::answer::{Answer, Unclaimed};
 use super::arrival;
 use super::buffers::{NoRoom, Share};
 use super::listener::Flushing;
-use super::plan::Call;
+use super::plan::AnswerFuture;
 use super::pubsub::{Message, Pubsub, Subscriber};
 use super::rates::Rates;
 use super::registry::{Registration, State};
@@ -167,7 +167,7 @@ impl Connection {
             let _ = self.flush().await;
             let _ = self.socket.shutdown().await;
         }
-        for (_, Unclaimed { key, token }) in self.unclaimed.drain(..) {
+        for (_, (key, token)) in self.unclaimed.drain(..) {
             self.store.orphans().release(key, token);
         }
         if matches!(end, End::Broken) {
@@ -183,7 +183,7 @@ impl Connection {
     /// Waits in a queue. A client that leaves meanwhile gives its place up: the call is dropped.
     pub(super) async fn wait(
         &mut self,
-        mut call: Call,
+        mut call: AnswerFuture,
         stop: &mut watch::Receiver<()>,
     ) -> Result<Answer, End> {
         self.registration.client.details().state = State::Waiting;

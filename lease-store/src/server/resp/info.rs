@@ -121,7 +121,7 @@ fn stats(connection: &Connection) -> String {
 
 fn keyspace(connection: &Connection) -> String {
     let now = connection.store.estimated_time();
-    connection.store.glance(|machine| {
+    connection.store.read_local(|machine| {
         let databases = (0..u64::from(DATABASES_MAX)).filter_map(|number| Database::new(number).ok());
         let databases = databases.filter_map(|database| {
             let (keys, (expires, deadline)) = (machine.held_in(database), machine.expiring_in(database));

@@ -6,19 +6,19 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use lease_core::machine::{KeyCommand, LeaseKey, LeaseMachine, Outcome};
-use lease_core::redis::{Asked, Call, Change, Context, Look, Spec, ask_from};
-use lease_core::script::ScriptReply;
+use lease_core::Timestamp;
+use lease_core::machine::{LeaseKey, LeaseMachine, Outcome};
+use lease_core::redis::{Context, RedisCommand, ReplyContext, Spec};
 use lease_core::wire::{ErrorReply, Reply, Request};
-use lease_core::{SharedBytes, Timestamp};
+use smallvec::SmallVec;
 
-use super::answer::{Answer, Unclaimed};
 use super::connection::Connection;
 use super::plan::Plan;
 use super::pubsub::Pubsub;
-use crate::api::service::{CallError, Room, changed, looked, replied};
+use crate::api::service::{CallError, unexpected};
 use crate::api::store::LeaseStore;
 use crate::node::error::StoreError;
+use crate::node::proposer;
 use crate::runtime::{Tokio, unix_millis};
 
 /// Limits for reads that go through the log. Their results travel between nodes and are cached for retries.
@@ -28,22 +28,10 @@ const LOGGED_READ_VALUE_BYTES_MAX: usize = 1_024;
 /// and each read would copy it.
 const LOGGED_READS_PER_KEY_MAX: u8 = 4;
 
-/// A command on keys, in the form that the active state machine version takes.
-pub(super) enum Parsed {
-    Asked(Asked),
-    Call(Call),
-}
-
 impl Connection {
-    pub(super) fn parse(&self, spec: &'static Spec, request: &Request) -> Result<Parsed, ErrorReply> {
-        let (spec, context) = (spec.as_of(self.store.version()), context(self));
-        match spec.verb() {
-            Some(verb) => ask_from(verb, request.args(), &context).map(Parsed::Asked),
-            None => {
-                let arguments = request.args().skip(1).map(SharedBytes::from).collect();
-                Call::new(spec, arguments, &context).map(Parsed::Call)
-            }
-        }
+    pub(super) fn parse(&self, spec: &'static Spec, request: &Request) -> Result<RedisCommand, ErrorReply> {
+        let arguments: SmallVec<[&[u8]; 8]> = request.args().skip(1).collect();
+        RedisCommand::parse(spec, &arguments, &context(self), self.store.version())
     }
 }
 
@@ -71,137 +59,82 @@ impl Pipeline {
         self.read_index = Some(read_index);
     }
 
-    pub(super) fn plan(&mut self, connection: &Connection, parsed: Parsed) -> Plan {
-        let store = &connection.store;
-        if !connection.has_changes_in_flight() && parsed.may_skip_log(store) {
+    pub(super) fn plan(&mut self, connection: &Connection, command: RedisCommand) -> Plan {
+        let (store, spec, protocol) = (&connection.store, command.spec(), connection.session.protocol);
+        if store.version() < spec.since() || command.blocks_for().is_some() {
+            return plan_alone(connection, command);
+        }
+        let operation = command.to_operation();
+        if !connection.has_writes_in_flight() {
             if self.read_index.is_none() {
                 self.read_index = store.standalone_time().map(Ok);
             }
+            let would_write = |machine: &LeaseMachine| machine.probe(machine.now(), &operation).is_none();
             match &self.read_index {
                 Some(Ok(at)) => {
-                    if let Some(outcome) = store.glance(|machine| parsed.probe(machine, *at)) {
-                        return Plan::Now(parsed.reply(connection, outcome));
+                    if let Some(outcome) = store.read_local(|machine| machine.probe(*at, &operation)) {
+                        let context = &mut ReplyContext::new(protocol, connection.wall_ms);
+                        return Plan::Now(reply(&connection.facts.pubsub, &command, outcome, context));
                     }
                 }
                 Some(Err(error)) => return Plan::Now(CallError::from(error.clone()).to_reply()),
-                None if parsed.writes()
-                    && store
-                        .glance(|machine| parsed.probe(machine, machine.now()))
-                        .is_none() => {}
-                None => return Plan::AfterReadIndex(Box::new(parsed)),
+                None if spec.writes() && store.read_local(would_write) => {}
+                None => return Plan::AfterReadIndex(Box::new(command)),
             }
         }
-        match parsed {
-            Parsed::Asked(asked) => self.plan_asked(store, &connection.facts.pubsub, asked),
-            Parsed::Call(call) => plan_call(connection, call),
-        }
-    }
-
-    fn plan_asked(&mut self, store: &LeaseStore, pubsub: &Arc<Pubsub>, asked: Asked) -> Plan {
-        let store = store.clone();
-        match asked {
-            Asked::Change(change) => {
-                if let KeyCommand::Set(set) = &change.command
-                    && !self.logged_reads.is_empty()
-                {
-                    self.logged_reads.remove(&set.key);
-                }
-                let pubsub = Arc::clone(pubsub);
-                Plan::Change(Box::pin(async move {
-                    let outcome = store.propose_change(&change.command).await;
-                    answer(&pubsub, &change, outcome)
-                }))
+        let request = if spec.writes() {
+            if let Some(key) = command.stored_key().filter(|_| !self.logged_reads.is_empty()) {
+                self.logged_reads.remove(key);
             }
-            Asked::Look(look) if self.admit_to_log(&store, &look) => Plan::Change(Box::pin(async move {
-                let outcome = store.propose_read(&look).await;
-                let reply = |outcome| looked(&look, outcome, unix_millis::<Tokio>(), &mut Room::whole());
-                outcome.map_or_else(|error| error.to_reply(), reply).into()
-            })),
-            Asked::Look(look) => Plan::Read(Box::pin(async move {
-                let found = store.find(&look.keys).await;
-                found
-                    .map_or_else(
-                        |error| error.to_reply(),
-                        |found| look.reply(&found, unix_millis::<Tokio>()),
-                    )
-                    .into()
-            })),
-        }
+            proposer::Request::new(&operation)
+        } else if spec.reads_little() || (!spec.scans() && self.admit_to_log(store, command.keys())) {
+            proposer::Request::read(&operation)
+        } else {
+            return plan_alone(connection, command);
+        };
+        Plan::write(request, move |connection, outcome| {
+            let context = &mut ReplyContext::new(protocol, unix_millis::<Tokio>());
+            Ok(reply(&connection.facts.pubsub, &command, outcome?, context))
+        })
     }
 
-    fn admit_to_log(&mut self, store: &LeaseStore, look: &Look) -> bool {
-        let mut count = |key: &LeaseKey| {
-            let reads = self.logged_reads.entry(key.clone()).or_default();
+    /// Whether a read of these keys' values is small enough for the log.
+    fn admit_to_log(&mut self, store: &LeaseStore, keys: Vec<LeaseKey>) -> bool {
+        let are_small = |machine: &LeaseMachine| {
+            let mut leases = keys.iter().filter_map(|key| machine.get(key));
+            leases.all(|lease| lease.owner.as_bytes().len() <= LOGGED_READ_VALUE_BYTES_MAX)
+        };
+        let count = |key| {
+            let reads = self.logged_reads.entry(key).or_default();
             *reads = reads.saturating_add(1);
             *reads <= LOGGED_READS_PER_KEY_MAX
         };
         !self.has_large_request
-            && store.glance(|machine| is_small(machine, look))
-            && look.keys.iter().all(&mut count)
+            && keys.len() <= LOGGED_READ_KEYS_MAX
+            && store.read_local(are_small)
+            && keys.into_iter().all(count)
     }
 }
 
-impl Parsed {
-    const fn writes(&self) -> bool {
-        match self {
-            Self::Asked(asked) => matches!(asked, Asked::Change(_)),
-            Self::Call(call) => call.spec().writes(),
-        }
-    }
-
-    fn may_skip_log(&self, store: &LeaseStore) -> bool {
-        match self {
-            Self::Asked(_) => true,
-            Self::Call(call) => store.version() >= call.spec().since() && call.blocks_for().is_none(),
-        }
-    }
-
-    /// Returns the outcome, if the command changes nothing.
-    fn probe(&self, machine: &LeaseMachine, at: Timestamp) -> Option<Outcome> {
-        match self {
-            Self::Asked(Asked::Change(change)) => machine.probe_command(at, &change.command),
-            Self::Asked(Asked::Look(look)) => machine.probe_read(at, &look.keys),
-            Self::Call(call) => machine.probe_call(at, call),
-        }
-    }
-
-    fn reply(&self, connection: &Connection, outcome: Outcome) -> Reply {
-        match self {
-            Self::Asked(Asked::Change(change)) => answered(&connection.facts.pubsub, change, outcome),
-            Self::Asked(Asked::Look(look)) => looked(look, outcome, connection.wall_ms, &mut Room::whole()),
-            Self::Call(call) => replied(Ok(outcome), call.spec()).map_or_else(
-                |error| error.to_reply(),
-                call.reply_format(connection.session.protocol),
-            ),
-        }
-    }
-}
-
-/// Plans a command on a counter or collection that this replica cannot answer at once.
-fn plan_call(connection: &Connection, call: Call) -> Plan {
-    let (store, spec) = (connection.store.clone(), call.spec());
-    let format = call.reply_format(connection.session.protocol);
-    let answer = move |result: Result<ScriptReply, CallError>| {
-        Answer::from(result.map_or_else(|error| error.to_reply(), format))
-    };
-    if let Some(timeout) = call.blocks_for() {
-        Plan::Wait(Box::pin(async move {
-            answer(store.call_blocking(call, timeout).await)
-        }))
-    } else if store.version() >= spec.since() && (spec.writes() || spec.reads_little()) {
-        Plan::Change(Box::pin(async move { answer(store.propose_call(call).await) }))
+/// Plans a command that runs only after the writes before it have completed.
+fn plan_alone(connection: &Connection, command: RedisCommand) -> Plan {
+    let (store, pubsub) = (connection.store.clone(), Arc::clone(&connection.facts.pubsub));
+    let (protocol, blocks) = (connection.session.protocol, command.blocks_for().is_some());
+    let answer = Box::pin(async move {
+        let outcome = store.execute_redis(&command).await;
+        let context = &mut ReplyContext::new(protocol, unix_millis::<Tokio>());
+        outcome
+            .map(|outcome| reply(&pubsub, &command, outcome, context))
+            .into()
+    });
+    if blocks {
+        Plan::Wait(answer)
     } else {
-        Plan::Read(Box::pin(async move { answer(store.call(call).await) }))
+        Plan::Read(answer)
     }
 }
 
-fn is_small(machine: &LeaseMachine, look: &Look) -> bool {
-    let mut leases = look.keys.iter().filter_map(|key| machine.get(key));
-    look.keys.len() <= LOGGED_READ_KEYS_MAX
-        && leases.all(|lease| lease.owner.as_bytes().len() <= LOGGED_READ_VALUE_BYTES_MAX)
-}
-
-/// What surrounds a command of this connection now.
+/// The context in which this connection's commands are parsed.
 pub(super) const fn context(connection: &Connection) -> Context {
     Context {
         database: connection.session.database,
@@ -210,33 +143,16 @@ pub(super) const fn context(connection: &Connection) -> Context {
     }
 }
 
-fn answer(pubsub: &Pubsub, asked: &Change, outcome: Result<Outcome, CallError>) -> Answer {
-    let outcome = match outcome {
-        Ok(outcome) => outcome,
-        Err(error) => return error.to_reply().into(),
-    };
-    let unclaimed = unclaimed(&asked.command, &outcome);
-    Answer {
-        reply: answered(pubsub, asked, outcome),
-        unclaimed,
-    }
-}
-
-/// The answer to a change. Who hears a message is known here alone: the log tells every node's subscribers.
-pub(super) fn answered(pubsub: &Pubsub, asked: &Change, outcome: Outcome) -> Reply {
-    if let KeyCommand::Publish { channel, .. } = &asked.command {
-        return Reply::count(pubsub.receivers(channel.as_slice()));
-    }
-    changed(asked, outcome)
-}
-
-/// A lock that `SET NX` took is its caller's alone.
-fn unclaimed(command: &KeyCommand, outcome: &Outcome) -> Option<Unclaimed> {
-    match (command, outcome) {
-        (KeyCommand::Set(set), Outcome::Stored { token, .. }) if set.condition.is_if_absent() => {
-            let (key, token) = (set.key.clone(), *token);
-            Some(Unclaimed { key, token })
-        }
-        _ => None,
+/// Converts an outcome into a command's reply. `PUBLISH` counts this node's subscribers.
+pub(super) fn reply(
+    pubsub: &Pubsub,
+    command: &RedisCommand,
+    outcome: Outcome,
+    context: &mut ReplyContext,
+) -> Reply {
+    match (command.reply(outcome, context), command.channel()) {
+        (Ok(_), Some(channel)) => Reply::count(pubsub.receivers(channel)),
+        (Ok(reply), None) => reply,
+        (Err(outcome), _) => unexpected("a key command", outcome).to_reply(),
     }
 }

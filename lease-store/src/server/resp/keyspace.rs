@@ -7,7 +7,7 @@ use lease_core::wire::{ErrorReply, ErrorWord, Reply, Request};
 
 use super::connection::Connection;
 use super::listener::Flushing;
-use super::plan::{Call, Plan};
+use super::plan::Plan;
 use crate::api::service::CallError;
 use crate::api::store::LeaseStore;
 use crate::runtime::{TimeSlice, Tokio};
@@ -20,7 +20,7 @@ const SCAN_COUNT_DEFAULT: u64 = 10;
 /// `DBSIZE`
 pub(super) fn size(connection: &Connection) -> Plan {
     let (store, database) = (connection.store.clone(), connection.session.database);
-    read(async move { Ok(Reply::count(store.count_keys(database).await?)) })
+    Plan::read(async move { Ok(Reply::count(store.count_keys(database).await?)) })
 }
 
 /// `KEYS pattern`
@@ -30,7 +30,7 @@ pub(super) fn keys(connection: &Connection, request: &Request) -> Plan {
         Err(refused) => return Plan::Now(refused.into()),
     };
     let (store, database) = (connection.store.clone(), connection.session.database);
-    read(async move {
+    Plan::read(async move {
         let wanted = |name: &[u8]| matches(&pattern, name);
         let found = store.find_keys(database, wanted, KEYS_ANSWERED_MAX).await?;
         Ok(match found {
@@ -50,7 +50,7 @@ pub(super) fn scan(connection: &Connection, request: &Request) -> Plan {
         Err(refused) => return Plan::Now(refused.into()),
     };
     let (store, database) = (connection.store.clone(), connection.session.database);
-    read(async move {
+    Plan::read(async move {
         let page = store.scan_keys(database, scan.cursor, scan.count).await?;
         let (mut wanted, mut slice) = (Vec::new(), TimeSlice::<Tokio>::begin());
         for lease in &page.leases {
@@ -78,7 +78,7 @@ impl Scan {
     fn wants(&self, store: &LeaseStore, key: &LeaseKey) -> bool {
         let fits = |pattern: &[u8]| matches(pattern, key.name.as_bytes());
         let is_kind = |wanted: &[u8]| {
-            let kind = store.glance(|machine| machine.type_name(key));
+            let kind = store.read_local(|machine| machine.type_name(key));
             kind.is_some_and(|kind| wanted.eq_ignore_ascii_case(kind.as_bytes()))
         };
         self.pattern.as_deref().is_none_or(fits) && self.kind.as_deref().is_none_or(is_kind)
@@ -136,7 +136,7 @@ pub(super) fn flush(connection: &Connection, which: Databases, request: &Request
         }
         Databases::All => (0, u64::from(connection.session.databases).saturating_sub(1)),
     };
-    read(async move {
+    Plan::read(async move {
         flush_all(&store, first, last).await?;
         Ok(Reply::OK)
     })
@@ -156,10 +156,4 @@ async fn flush_all(store: &LeaseStore, first: u64, last: u64) -> Result<(), Call
         }
     }
     Ok(())
-}
-
-/// What comes after the changes before it, and holds up those behind it.
-fn read(asked: impl Future<Output = Result<Reply, CallError>> + Send + 'static) -> Plan {
-    let call: Call = Box::pin(async move { asked.await.unwrap_or_else(|error| error.to_reply()).into() });
-    Plan::Read(call)
 }

@@ -15,6 +15,7 @@ mod hello;
 mod info;
 mod keys;
 mod keyspace;
+mod leases;
 mod listener;
 mod plan;
 mod pubsub;

@@ -1,64 +1,74 @@
-//! What a request asks for: something that the connection answers itself, a change, a read, or a wait.
+//! Decides how each request is served: at once, as a write, as a read, or by waiting.
 //!
-//! Consecutive changes of a pipeline are proposed together, in order, and [`super::keys`] lets reads of keys join them.
-//! Any other read waits for the changes before it. A wait blocks its connection, as Redis's `BLPOP` does.
+//! Consecutive writes of a pipeline are submitted together, in order, and [`super::keys`] lets reads of keys join them.
+//! Any other read waits for the writes before it. A wait blocks its connection, as Redis's `BLPOP` does.
 
-use std::future::Future;
 use std::ops::ControlFlow::{self, Break, Continue};
-use std::pin::Pin;
 
-use lease_core::machine::{LeaseKey, MachineVersion, Watched};
-use lease_core::wire::{
-    Access, AcquireReply, ErrorWord, LeaseCommand, LeaseVerb, LockCommand, Protocol, Reply, Request,
-    Reservation,
-};
-use lease_core::{Database, LeaseName, SharedBytes};
+use futures_util::future::BoxFuture;
+use lease_core::machine::{Outcome, Watched};
+use lease_core::redis::RedisCommand;
+use lease_core::wire::{Access, ErrorWord, Protocol, Reply, Request};
 
-use super::answer::{Answer, Unclaimed};
+use super::answer::Answer;
 use super::client::client;
-use super::client_admin;
 use super::connection::Connection;
 use super::hello::{auth, hello};
-use super::keys::{Parsed, Pipeline};
+use super::keys::Pipeline;
 use super::keyspace::Databases;
 use super::rights::dismissed;
-use super::scripts;
 use super::session::Mark;
 use super::table::{NO_AUTH, SUBSCRIBED, Spec, command};
 use super::verb::{Question, Verb};
-use super::{keyspace, questions};
+use super::{client_admin, keyspace, questions, scripts};
 use crate::api::service::{Attempt, CallError};
-use crate::api::store::LeaseStore;
-use crate::server::access::audit::forced;
+use crate::node::error::StoreError;
+use crate::node::proposer;
 
-/// A call of the store on its way.
-pub(super) type Call = Pin<Box<dyn Future<Output = Answer> + Send>>;
+pub(super) type AnswerFuture = BoxFuture<'static, Answer>;
 
-/// Keys on their way to be seen.
-pub(super) type Sightings = Pin<Box<dyn Future<Output = Result<Vec<Watched>, CallError>> + Send>>;
+/// Converts the outcome of a write into its reply.
+pub(super) type Finish =
+    Box<dyn FnOnce(&Connection, Result<Outcome, CallError>) -> Result<Reply, CallError> + Send>;
 
-/// What a request asks for.
+/// How a request is served.
 pub(super) enum Plan {
-    /// The connection has the answer.
+    /// The reply is known.
     Now(Reply),
-    /// The answer ends the connection.
+    /// The connection closes after this reply.
     Last(Reply),
-    /// A change: may be proposed together with its neighbours.
-    Change(Call),
+    /// A command for the log. It can share an entry with its neighbors.
+    Write(proposer::Request, Finish),
     /// A script that is expected to write.
     Script(Box<Attempt>),
     /// A command that may need no log entry. It is planned again after a ReadIndex.
-    AfterReadIndex(Box<Parsed>),
-    /// A read: the changes before it come first.
-    Read(Call),
-    /// May stand in a queue.
-    Wait(Call),
-    /// The connection has several answers, or messages that are none.
-    Told(Vec<Reply>),
-    /// A transaction: what it did to the session is undone if it is not done.
-    Exec { call: Call, before: Mark },
-    /// A read that the session remembers.
-    Watch(Sightings),
+    AfterReadIndex(Box<RedisCommand>),
+    /// Runs after the writes before it have completed.
+    Read(AnswerFuture),
+    /// May block for a long time.
+    Wait(AnswerFuture),
+    /// Several replies, or push messages.
+    Replies(Vec<Reply>),
+    /// A transaction. If it is not applied, the session is restored to `before`.
+    Exec { call: AnswerFuture, before: Mark },
+    /// A read whose result the session keeps.
+    Watch(BoxFuture<'static, Result<Vec<Watched>, CallError>>),
+}
+
+impl Plan {
+    pub(super) fn write(
+        request: Result<proposer::Request, StoreError>,
+        finish: impl FnOnce(&Connection, Result<Outcome, CallError>) -> Result<Reply, CallError> + Send + 'static,
+    ) -> Self {
+        match request {
+            Ok(request) => Self::Write(request, Box::new(finish)),
+            Err(error) => Self::Now(CallError::from(error).to_reply()),
+        }
+    }
+
+    pub(super) fn read(reply: impl Future<Output = Result<Reply, CallError>> + Send + 'static) -> Self {
+        Self::Read(Box::pin(async { reply.await.into() }))
+    }
 }
 
 /// A web page can make a browser send a request to this port, and the lines of its body would be taken for commands. One of
@@ -117,7 +127,7 @@ impl Connection {
         Continue(spec.verb)
     }
 
-    /// Reads a request. What concerns the session takes effect here, before the next request is read.
+    /// Plans a request. Changes to the session take effect here, before the next request is planned.
     pub(super) fn plan(&mut self, request: &Request, pipeline: &mut Pipeline) -> Plan {
         let verb = match self.admit(request) {
             Continue(verb) => verb,
@@ -146,7 +156,7 @@ impl Connection {
             Verb::Holders => self.plan_holders(request),
             Verb::Reserved => self.plan_reserved(request),
             Verb::Key(spec) => match self.parse(spec, request) {
-                Ok(parsed) => pipeline.plan(self, parsed),
+                Ok(command) => pipeline.plan(self, command),
                 Err(refused) => Plan::Now(refused.into()),
             },
             Verb::Eval(naming, access) => scripts::eval(self, request, naming, access),
@@ -163,7 +173,7 @@ impl Connection {
         }
     }
 
-    /// What the connection answers by itself, within a transaction too.
+    /// Runs a command that does not involve the store, also within a transaction.
     pub(super) fn tell(&mut self, question: Question, request: &Request) -> Reply {
         match question {
             Question::Auth => auth(&mut self.session, request),
@@ -193,127 +203,7 @@ impl Connection {
             Question::Wait => questions::wait(request),
         }
     }
-
-    fn plan_lock(&self, request: &Request) -> Plan {
-        let command = match LockCommand::parse(request) {
-            Ok(command) => command,
-            Err(error) => return Plan::Now(error.to_reply()),
-        };
-        let (store, database) = (self.store.clone(), self.session.database);
-        // Later requests must not overtake it while it waits for its version.
-        let waits = command.wait_ms > 0 || store.version() < MachineVersion::LOCKS;
-        let call: Call = Box::pin(async move {
-            let reply = store.lock(database, command).await;
-            reply
-                .map_or_else(|error| error.to_reply(), |reply| reply.to_reply())
-                .into()
-        });
-        if waits {
-            Plan::Wait(call)
-        } else {
-            Plan::Change(call)
-        }
-    }
-
-    fn plan_holders(&self, request: &Request) -> Plan {
-        let Ok(LeaseCommand::List(command)) = LeaseCommand::parse(LeaseVerb::List, request) else {
-            return self.plan_lease(LeaseVerb::List, request);
-        };
-        let (store, database) = (self.store.clone(), self.session.database);
-        Plan::Read(Box::pin(async move {
-            let page = store.list_holders(database, command).await;
-            page.map_or_else(|error| error.to_reply(), |page| page.to_reply())
-                .into()
-        }))
-    }
-
-    fn plan_reserved(&self, request: &Request) -> Plan {
-        let name = match LeaseName::new(request.arg(1).unwrap_or_default()) {
-            Ok(name) => name,
-            Err(invalid) => return Plan::Now(Reply::error(ErrorWord::BadName, invalid)),
-        };
-        let (store, database) = (self.store.clone(), self.session.database);
-        Plan::Read(Box::pin(async move {
-            let found = store.reserved(database, name).await;
-            let reply = found.map_or_else(
-                |error| error.to_reply(),
-                |found| Reservation::to_reply(found.as_ref()),
-            );
-            reply.into()
-        }))
-    }
-
-    fn plan_lease(&self, verb: LeaseVerb, request: &Request) -> Plan {
-        let command = match LeaseCommand::parse(verb, request) {
-            Ok(command) => command,
-            Err(error) => return Plan::Now(error.to_reply()),
-        };
-        let (store, database) = (self.store.clone(), self.session.database);
-        let waits = matches!(&command, LeaseCommand::Acquire(acquire) if acquire.wait_ms > 0);
-        let call: Call = if let LeaseCommand::Acquire(acquire) = command {
-            Box::pin(acquire_call(store, database, acquire))
-        } else if let LeaseCommand::Force { name, reason, .. } = &command {
-            let asked = (name.clone(), reason.clone());
-            let user = self.session.user().map(|user| user.name().to_owned());
-            let by = (self.session.id, user.unwrap_or_default());
-            Box::pin(async move {
-                let reply = store.execute(database, command).await;
-                note_force(&reply, &asked, &by);
-                reply.into()
-            })
-        } else {
-            Box::pin(async move { store.execute(database, command).await.into() })
-        };
-        match verb {
-            LeaseVerb::Acquire if waits => Plan::Wait(call),
-            LeaseVerb::Acquire
-            | LeaseVerb::Renew
-            | LeaseVerb::RenewMany
-            | LeaseVerb::Release
-            | LeaseVerb::Cancel
-            | LeaseVerb::Force => Plan::Change(call),
-            LeaseVerb::Get | LeaseVerb::List | LeaseVerb::Token | LeaseVerb::History | LeaseVerb::Leader => {
-                Plan::Read(call)
-            }
-        }
-    }
 }
 
 const PONG: Reply = Reply::Simple(lease_core::wire::Line::from_static("PONG"));
 const RESET: Reply = Reply::Simple(lease_core::wire::Line::from_static("RESET"));
-
-/// Writes down who ended a lease against its holder's will, or tried to.
-fn note_force(reply: &Reply, (name, reason): &(LeaseName, SharedBytes), (client, user): &(u64, String)) {
-    let answer = if let Reply::Error(error) = reply {
-        error.to_string()
-    } else if *reply == Reply::Nil {
-        "not held".to_owned()
-    } else {
-        "released".to_owned()
-    };
-    forced(Some(*client), user, name.as_bytes(), reason.as_slice(), &answer);
-}
-
-async fn acquire_call(
-    store: LeaseStore,
-    database: Database,
-    acquire: lease_core::wire::AcquireCommand,
-) -> Answer {
-    let plain: Option<LeaseName> = acquire.request.is_none().then(|| acquire.name.clone());
-    match store.acquire(database, acquire).await {
-        Ok(reply) => {
-            let unclaimed = match (&reply, plain) {
-                (AcquireReply::Granted { token, .. }, Some(name)) => Some(Unclaimed {
-                    key: LeaseKey::new(database, name),
-                    token: *token,
-                }),
-                _ => None,
-            };
-            Answer {
-                reply: reply.to_reply(),
-                unclaimed,
-            }
-        }
-        Err(error) => error.to_reply().into(),
-    }
-}

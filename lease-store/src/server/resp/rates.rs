@@ -6,7 +6,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use lease_core::machine::LeaseMachine;
-use lease_core::redis::{KeyVerb, read_integer};
+use lease_core::redis::read_integer;
 use lease_core::wire::{ErrorWord, LeaseVerb, Reply, Request};
 
 use super::connection::Connection;
@@ -79,7 +79,7 @@ impl Connection {
         let refused = self.facts.rates.refuse(verb, request)?;
         let passes = self
             .store
-            .glance(|machine| self.keeps_or_ends(machine, verb, request));
+            .read_local(|machine| self.keeps_or_ends(machine, verb, request));
         (!passes).then(|| {
             self.store.metrics().request_rate_limited();
             refused
@@ -88,7 +88,6 @@ impl Connection {
 
     /// Whether a request changes the expiry of a key or deletes it, or presents the value or member that holds it.
     fn keeps_or_ends(&self, machine: &LeaseMachine, verb: Verb, request: &Request) -> bool {
-        use KeyVerb::{Del, Expire, Expireat, Getdel, Pexpire, Pexpireat, Setnx, Unlink};
         let (first, count) = if let Verb::Eval(..) = verb {
             let count = request.arg(2).and_then(|count| read_integer(count).ok());
             (
@@ -105,11 +104,12 @@ impl Connection {
             .take(SEARCHED_KEYS_MAX);
         let arguments = || request.args().skip(first).skip(count);
         if let Verb::Key(spec) = verb {
-            if let Some(Del | Expire | Expireat | Getdel | Pexpire | Pexpireat | Unlink) = spec.verb() {
+            if let "del" | "unlink" | "getdel" | "expire" | "pexpire" | "expireat" | "pexpireat" = spec.name()
+            {
                 return held.next().is_some();
             }
             // Contenders may all use one value.
-            if spec.verb() == Some(Setnx) || arguments().any(|word| word.eq_ignore_ascii_case(b"NX")) {
+            if spec.name() == "setnx" || arguments().any(|word| word.eq_ignore_ascii_case(b"NX")) {
                 return false;
             }
         }

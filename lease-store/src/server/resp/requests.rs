@@ -1,24 +1,25 @@
-//! Serves the requests that one read brought, and keeps their replies in order.
+//! Serves the requests of one socket read, and keeps their replies in order.
 //!
-//! Requests are planned and their changes proposed in a loop that never waits. Whatever must wait is a [`Pause`], whose
+//! Requests are planned and their writes submitted in a loop that never waits. Whatever must wait is a [`Pause`], whose
 //! future is boxed so that the usual path stays small.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow::{self, Break, Continue};
-use std::task::{Context, Poll};
 
-use futures_util::FutureExt as _;
+use lease_core::script::ScriptReply;
 use lease_core::wire::{ErrorWord, Protocol, ProtocolError, Reply};
 use tokio::sync::watch;
 
 use super::answer::Answer;
 use super::connection::{Connection, End, WRITE_BYTES};
 use super::keys::Pipeline;
-use super::plan::{Call, Plan};
-use super::scripts::{self, Position};
-use crate::api::service::Attempt;
-use crate::node::proposer::PIPELINE_WAKER;
-use crate::runtime::{Tokio, unix_millis};
+use super::plan::{Finish, Plan};
+use crate::api::service::{Attempt, CallError};
+use crate::api::store::LeaseStore;
+use crate::node::proposer::{self, Request};
+use crate::runtime::{AsyncRuntime, Tokio, unix_millis};
+
+type Receipt = proposer::Receipt<<Tokio as AsyncRuntime>::Instant>;
 
 /// Replies that one connection may be waiting for.
 const PIPELINE_MAX: usize = 256;
@@ -27,7 +28,7 @@ const PIPELINE_BYTES_MAX: usize = 32 * 1_024 * 1_024;
 /// Capacity that an empty queue keeps.
 const QUEUE_KEPT: usize = 4;
 
-/// The replies that follow a change in flight, each with the protocol that applied to its request.
+/// The replies that follow a write in flight, each with the protocol that applied to its request.
 #[derive(Default)]
 pub(super) struct Queue {
     replies: VecDeque<(Protocol, Queued)>,
@@ -36,17 +37,24 @@ pub(super) struct Queue {
 
 enum Queued {
     Ready(Answer),
-    InFlight(Call),
-    /// The last change so far. It is proposed once its [`Position`] is known.
-    Script(Box<Attempt>),
+    Write(Receipt, Finish),
+    /// Only the last write can be a script without a receipt: its form depends on whether another write follows.
+    Script(Box<Attempt>, Option<Receipt>),
+}
+
+/// What follows a script in its pipeline.
+#[derive(Clone, Copy)]
+enum Position {
+    /// No write, so the script can be sent by its digest, and proposed again if it is not cached.
+    Last,
+    /// A write, which would overtake a second proposal.
+    BeforeWrite,
 }
 
 /// Why planning stops for now.
 enum Pause {
-    /// The plan waits for the changes before it.
+    /// The plan waits for the writes before it.
     Serve(Plan),
-    /// The changes in flight must complete before the next one is proposed.
-    Finish,
     /// The pipeline or the output buffer is full.
     Flush,
     /// The stream is invalid.
@@ -94,38 +102,27 @@ impl Connection {
         }
     }
 
-    pub(super) fn has_changes_in_flight(&self) -> bool {
+    pub(super) fn has_writes_in_flight(&self) -> bool {
         !self.queue.replies.is_empty()
     }
 
-    /// Answers a request or proposes its change, if that needs no waiting.
+    /// Answers a request or submits its write, if that needs no waiting. Writes are applied in the order of submission.
     #[expect(clippy::wildcard_enum_match_arm, reason = "`pause` serves every other plan")]
     fn start(&mut self, plan: Plan, pipeline: &mut Pipeline) -> ControlFlow<Pause> {
-        match plan {
-            Plan::Now(reply) if self.has_changes_in_flight() => self.enqueue(Queued::Ready(reply.into())),
-            Plan::Now(reply) => self.answer(reply.into()),
-            Plan::Change(_) | Plan::Script(_) => {
-                pipeline.forget_read_index();
-                // A change that has to wait for a place with the proposer could be overtaken there.
-                let delayed = self.store.proposer().delayed();
-                self.propose_script(Position::BeforeChange);
-                match plan {
-                    Plan::Script(attempt) if self.store.proposer().delayed() == delayed => {
-                        self.enqueue(Queued::Script(attempt));
-                    }
-                    // It is the only one, so `finish` may start it.
-                    Plan::Change(call) if !self.has_changes_in_flight() && self.decoder.is_idle() => {
-                        self.enqueue(Queued::InFlight(call));
-                    }
-                    Plan::Change(call) if self.store.proposer().delayed() == delayed => {
-                        self.enqueue(propose(call));
-                        if self.store.proposer().delayed() != delayed {
-                            return Break(Pause::Finish);
-                        }
-                    }
-                    plan => return Break(Pause::Serve(plan)),
-                }
+        if matches!(plan, Plan::Write(..) | Plan::Script(_)) {
+            pipeline.forget_read_index();
+            if !self.submit_script(Position::BeforeWrite) {
+                return Break(Pause::Serve(plan));
             }
+        }
+        match plan {
+            Plan::Now(reply) if self.has_writes_in_flight() => self.enqueue(Queued::Ready(reply.into())),
+            Plan::Now(reply) => self.answer(reply.into()),
+            Plan::Script(attempt) => self.enqueue(Queued::Script(attempt, None)),
+            Plan::Write(request, finish) => match self.store.try_submit(request) {
+                Ok(receipt) => self.enqueue(Queued::Write(receipt, finish)),
+                Err(request) => return Break(Pause::Serve(Plan::Write(request, finish))),
+            },
             plan => return Break(Pause::Serve(plan)),
         }
         Continue(())
@@ -135,14 +132,21 @@ impl Connection {
         self.queue.replies.push_back((self.session.protocol, queued));
     }
 
-    /// Proposes the last change, if it is a script.
-    fn propose_script(&mut self, position: Position) {
+    /// Tries to submit the last write, if it is a script. Returns whether all writes so far have been submitted.
+    fn submit_script(&mut self, position: Position) -> bool {
         let mut queued = self.queue.replies.iter_mut().map(|(_, queued)| queued);
-        if let Some(last @ Queued::Script(_)) = queued.rfind(|queued| !matches!(queued, Queued::Ready(_)))
-            && let Queued::Script(attempt) = std::mem::replace(last, Queued::Ready(Reply::Nil.into()))
-        {
-            *last = propose(scripts::call(self.store.clone(), *attempt, position));
-        }
+        let Some(Queued::Script(attempt, receipt @ None)) =
+            queued.rfind(|queued| !matches!(queued, Queued::Ready(_)))
+        else {
+            return true;
+        };
+        let operation = match position {
+            Position::Last => Some(attempt.operation(None)),
+            Position::BeforeWrite => attempt.final_operation(self.store.version()),
+        };
+        let request = operation.and_then(|operation| Request::new(&operation).ok());
+        *receipt = request.and_then(|request| self.store.try_submit(request).ok());
+        receipt.is_some()
     }
 
     async fn pause(
@@ -156,7 +160,6 @@ impl Connection {
         pipeline.forget_read_index();
         match pause {
             Pause::Serve(plan) => self.serve(plan, pipeline, stop).await,
-            Pause::Finish => Ok(()),
             Pause::Flush => self.flush().await,
             Pause::Broken(error) => {
                 self.answer(error.to_reply().into());
@@ -165,7 +168,7 @@ impl Connection {
         }
     }
 
-    /// Serves a request that has no change in flight before it.
+    /// Serves a request that has no write in flight before it.
     async fn serve(
         &mut self,
         mut plan: Plan,
@@ -174,10 +177,10 @@ impl Connection {
     ) -> Result<(), End> {
         let answer = loop {
             match plan {
-                Plan::AfterReadIndex(parsed) => {
+                Plan::AfterReadIndex(command) => {
                     pipeline.set_read_index(self.store.proven_time().await);
                     self.wall_ms = unix_millis::<Tokio>();
-                    plan = pipeline.plan(self, *parsed);
+                    plan = pipeline.plan(self, *command);
                     if !matches!(plan, Plan::Now(_)) {
                         pipeline.forget_read_index();
                     }
@@ -187,20 +190,20 @@ impl Connection {
                     self.answer(reply.into());
                     return Err(End::Closing);
                 }
-                // Later changes may still join it.
-                Plan::Change(call) => {
-                    let delayed = self.store.proposer().delayed();
-                    self.enqueue(propose(call));
-                    if self.store.proposer().delayed() != delayed {
-                        self.finish().await?;
+                Plan::Write(request, finish) => match self.store.submit(request).await {
+                    // Later writes may still join it.
+                    Ok(receipt) => {
+                        self.enqueue(Queued::Write(receipt, finish));
+                        return Ok(());
                     }
+                    Err(error) => break finish(self, Err(error.into())).into(),
+                },
+                Plan::Script(attempt) => {
+                    self.enqueue(Queued::Script(attempt, None));
                     return Ok(());
                 }
-                Plan::Script(attempt) => {
-                    break scripts::call(self.store.clone(), *attempt, Position::Last).await;
-                }
                 Plan::Read(call) => break call.await,
-                Plan::Told(replies) => {
+                Plan::Replies(replies) => {
                     for reply in replies {
                         self.answer(reply.into());
                     }
@@ -230,14 +233,25 @@ impl Connection {
         Ok(())
     }
 
-    /// Waits for the changes in flight, and appends the queued replies to the output.
+    /// Waits for the writes in flight, and appends the queued replies to the output.
     async fn finish(&mut self) -> Result<(), End> {
-        self.propose_script(Position::Last);
+        self.submit_script(Position::Last);
         while let Some((protocol, queued)) = self.queue.replies.pop_front() {
             let answer = match queued {
                 Queued::Ready(answer) => answer,
-                Queued::InFlight(call) => call.await,
-                Queued::Script(attempt) => scripts::call(self.store.clone(), *attempt, Position::Last).await,
+                Queued::Write(mut receipt, finish) => {
+                    let outcome = self.store.outcome(&mut receipt).await.map_err(CallError::from);
+                    let unclaimed = outcome
+                        .as_ref()
+                        .ok()
+                        .and_then(|outcome| receipt.if_undelivered.orphan(outcome));
+                    let answer = finish(self, outcome).into();
+                    Answer { unclaimed, ..answer }
+                }
+                Queued::Script(attempt, receipt) => {
+                    let reply = Box::pin(complete_script(&self.store, *attempt, receipt)).await;
+                    reply.map(Reply::from).into()
+                }
             };
             self.answer_in(protocol, answer);
             if self.out.len() >= WRITE_BYTES {
@@ -264,10 +278,15 @@ impl Connection {
     }
 }
 
-/// Polls a change once, which hands it to the proposer. Tokio's budget must not defer that, or the order would change.
-fn propose(mut call: Call) -> Queued {
-    match tokio::task::unconstrained(&mut call).poll_unpin(&mut Context::from_waker(PIPELINE_WAKER)) {
-        Poll::Ready(answer) => Queued::Ready(answer),
-        Poll::Pending => Queued::InFlight(call),
-    }
+async fn complete_script(
+    store: &LeaseStore,
+    attempt: Attempt,
+    receipt: Option<Receipt>,
+) -> Result<ScriptReply, CallError> {
+    let Some(mut receipt) = receipt else {
+        return store.propose_script(attempt).await;
+    };
+    store
+        .finish_script(attempt, store.outcome(&mut receipt).await?)
+        .await
 }

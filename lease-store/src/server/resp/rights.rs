@@ -6,7 +6,6 @@ use lease_core::redis::read_integer;
 use lease_core::wire::{ErrorWord, LeaseCommand, LeaseVerb, LockCommand, Reply, Request};
 
 use super::connection::Connection;
-use super::keys::Parsed;
 use super::sentinel::{Mode, is_reserved, matches_only_reserved, refuse_publish};
 use super::table::Spec;
 use super::verb::{Question, Verb};
@@ -73,13 +72,10 @@ impl Connection {
         let owned = |kind: &'static str| move |name: &[u8]| (kind, name.to_vec());
         let (key, keys_like) = (owned("key"), owned("pattern"));
         match verb {
-            Verb::Key(spec) => match self.parse(spec, request).ok()? {
-                Parsed::Asked(asked) => reach.beyond(&asked).map(|beyond| match beyond {
-                    Beyond::Name(name) => key(name),
-                    Beyond::Channel(channel) => owned("channel")(channel),
-                }),
-                Parsed::Call(call) => call.names().find(|name| !reach.has_name(name)).map(key),
-            },
+            Verb::Key(spec) => Some(match reach.denies(&self.parse(spec, request).ok()?)? {
+                Beyond::Name(name) => key(name),
+                Beyond::Channel(channel) => owned("channel")(channel),
+            }),
             Verb::Lease(LeaseVerb::List) | Verb::Holders => {
                 let LeaseCommand::List(list) = LeaseCommand::parse(LeaseVerb::List, request).ok()? else {
                     return None;

@@ -1,17 +1,16 @@
 //! `EVAL`, `EVALSHA`, their read-only forms, and `SCRIPT`.
 
 use lease_core::SharedBytes;
-use lease_core::machine::ScriptAccess;
+use lease_core::machine::{Command, Outcome, ScriptAccess};
 use lease_core::redis::read_integer;
 use lease_core::script::ScriptDigest;
 use lease_core::wire::{ErrorWord, Reply, Request};
 
-use super::answer::Answer;
 use super::connection::Connection;
-use super::plan::{Call, Plan};
+use super::plan::Plan;
 use super::verb::{unknown_subcommand, wrong_arity};
-use crate::api::service::{Attempt, CallError, NamedScript, ScriptCall};
-use crate::api::store::LeaseStore;
+use crate::api::service::{Attempt, CallError, NamedScript, ScriptCall, unexpected};
+use crate::node::proposer;
 use crate::server::access::User;
 
 /// How a script is named.
@@ -21,15 +20,6 @@ pub(super) enum Naming {
     Text,
     /// By its digest.
     Digest,
-}
-
-/// What follows a script in its pipeline.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Position {
-    /// No change, so the script can go by its digest and be proposed again if the log does not have it.
-    Last,
-    /// A change, which would overtake a second proposal.
-    BeforeChange,
 }
 
 /// Counts the consecutive dry runs in which a connection's scripts wrote, by the first bits of their digests.
@@ -81,7 +71,7 @@ pub(super) fn eval(
     let (store, attempt) = (&connection.store, Attempt::new(named, call, access));
     let digest = attempt.digest();
     if access == ScriptAccess::ReadWrite
-        && store.glance(|machine| machine.holds_script(digest))
+        && store.read_local(|machine| machine.holds_script(digest))
         && connection
             .script_streaks
             .guess(digest, || store.would_change(&attempt))
@@ -89,19 +79,7 @@ pub(super) fn eval(
         return Plan::Script(Box::new(attempt));
     }
     let store = store.clone();
-    Plan::Read(Box::pin(async move { answer(store.attempt(attempt).await) }))
-}
-
-/// The proposal of a script that is expected to write.
-pub(super) fn call(store: LeaseStore, attempt: Attempt, position: Position) -> Call {
-    match position {
-        Position::Last => Box::pin(async move { answer(store.propose_script(attempt).await) }),
-        Position::BeforeChange => Box::pin(async move { answer(store.propose_script_once(attempt).await) }),
-    }
-}
-
-fn answer(replied: Result<lease_core::script::ScriptReply, CallError>) -> Answer {
-    replied.map_or_else(|error| error.to_reply(), Reply::from).into()
+    Plan::read(async move { Ok(store.attempt(attempt).await?.into()) })
 }
 
 fn read_call(connection: &Connection, request: &Request) -> Result<ScriptCall, Reply> {
@@ -129,58 +107,37 @@ pub(super) fn script(connection: &Connection, request: &Request) -> Plan {
     let subcommand = request.arg(1).unwrap_or_default();
     let is = |name: &[u8]| subcommand.eq_ignore_ascii_case(name);
     let arguments = request.len().saturating_sub(2);
-    if is(b"LOAD") && arguments == 1 {
+    if is(b"LOAD") {
+        if arguments != 1 {
+            return Plan::Now(wrong_arity("script|load"));
+        }
         let text = SharedBytes::from(request.arg(2).unwrap_or_default());
-        return Plan::Read(Box::pin(load(store, text)));
-    }
-    if is(b"EXISTS") && arguments >= 1 {
+        Plan::read(async move { Ok(Reply::bulk(store.load_script(&text).await?.to_string())) })
+    } else if is(b"EXISTS") {
+        if arguments == 0 {
+            return Plan::Now(wrong_arity("script|exists"));
+        }
         let digests: Vec<_> = request.args().skip(2).map(ScriptDigest::parse).collect();
-        return Plan::Read(Box::pin(exist(store, digests)));
-    }
-    if is(b"FLUSH") && arguments <= 1 {
+        Plan::read(async move {
+            let found = store.scripts_exist(&digests).await?.into_iter();
+            Ok(Reply::Array(
+                found.map(|is_cached| Reply::Integer(is_cached.into())).collect(),
+            ))
+        })
+    } else if is(b"FLUSH") {
         let mode = request.arg(2).unwrap_or(b"SYNC");
-        if !mode.eq_ignore_ascii_case(b"SYNC") && !mode.eq_ignore_ascii_case(b"ASYNC") {
+        if arguments > 1 || !(mode.eq_ignore_ascii_case(b"SYNC") || mode.eq_ignore_ascii_case(b"ASYNC")) {
             let text = "SCRIPT FLUSH only support SYNC|ASYNC option";
             return Plan::Now(Reply::error(ErrorWord::Err, text));
         }
-        return Plan::Change(Box::pin(flush(store)));
-    }
-    let known: [&[u8]; 2] = [b"LOAD", b"EXISTS"];
-    if is(b"FLUSH") {
-        return Plan::Now(Reply::error(
-            ErrorWord::Err,
-            "SCRIPT FLUSH only support SYNC|ASYNC option",
-        ));
-    }
-    Plan::Now(if known.iter().any(|known| is(known)) {
-        let name = String::from_utf8_lossy(subcommand).to_ascii_lowercase();
-        wrong_arity(&format!("script|{name}"))
+        let request = proposer::Request::new(&Command::FlushScripts.into());
+        Plan::write(request, |_, outcome| match outcome? {
+            Outcome::Done => Ok(Reply::OK),
+            other => Err(unexpected("SCRIPT FLUSH", other)),
+        })
     } else {
-        unknown_subcommand("script", subcommand)
-    })
-}
-
-async fn load(store: LeaseStore, text: SharedBytes) -> Answer {
-    let loaded = store.load_script(&text).await;
-    loaded
-        .map_or_else(|error| error.to_reply(), |digest| Reply::bulk(digest.to_string()))
-        .into()
-}
-
-async fn exist(store: LeaseStore, digests: Vec<Option<ScriptDigest>>) -> Answer {
-    let found = store.scripts_exist(&digests).await;
-    let reply = |found: Vec<bool>| {
-        let each = found.into_iter().map(|held| Reply::Integer(i64::from(held)));
-        Reply::Array(each.collect())
-    };
-    found.map_or_else(|error| error.to_reply(), reply).into()
-}
-
-async fn flush(store: LeaseStore) -> Answer {
-    let flushed = store.flush_scripts().await;
-    flushed
-        .map_or_else(|error| error.to_reply(), |()| Reply::OK)
-        .into()
+        Plan::Now(unknown_subcommand("script", subcommand))
+    }
 }
 
 #[cfg(test)]

@@ -5,19 +5,15 @@
 use std::sync::Arc;
 
 use lease_core::limits::TRANSACTION_COMMANDS_MAX;
-use lease_core::machine::{self, Operation, Outcome, Watched};
-use lease_core::redis::{Asked, Call, Change, Look};
-use lease_core::wire::{ErrorWord, Line, Protocol, Reply, Request};
+use lease_core::machine::{Operation, Outcome};
+use lease_core::redis::{RedisCommand, ReplyContext};
+use lease_core::wire::{ErrorWord, Line, Reply, Request};
 
-use super::answer::Answer;
 use super::connection::Connection;
-use super::keys::{Parsed, answered, context};
+use super::keys::{context, reply};
 use super::plan::Plan;
-use super::pubsub::Pubsub;
 use super::table::{Spec, UNQUEUED};
 use super::verb::Part;
-use crate::api::service::{Room, looked, replied};
-use crate::api::store::LeaseStore;
 use crate::runtime::{Tokio, unix_millis};
 
 /// Bytes that one transaction holds until `EXEC`, at the most.
@@ -45,13 +41,8 @@ impl Transaction {
     }
 }
 
-/// One command of a transaction, as `EXEC` finds it.
-enum Step {
-    Told(Reply),
-    Change(Change),
-    Look(Look),
-    Call(Call, Protocol),
-}
+/// One command of a transaction at `EXEC`: a command on keys, or the reply of any other.
+type Step = Result<RedisCommand, Reply>;
 
 impl Connection {
     /// What becomes of a request within a transaction; `None` outside one, or if it is to be served at once.
@@ -161,61 +152,37 @@ impl Connection {
             .iter()
             .map(|(part, request)| self.step(*part, request))
             .collect();
-        if watched.is_empty() && steps.iter().all(|step| matches!(step, Step::Told(_))) {
-            let told = steps.into_iter().map(|step| match step {
-                Step::Told(reply) => reply,
-                Step::Change(_) | Step::Look(_) | Step::Call(..) => Reply::Nil,
-            });
-            return Plan::Now(Reply::Array(told.collect()));
+        if watched.is_empty() && steps.iter().all(Result::is_err) {
+            return Plan::Now(Reply::Array(steps.into_iter().filter_map(Result::err).collect()));
         }
+        let commands = steps.iter().flatten().map(RedisCommand::to_step);
+        let operation = Operation::transaction(watched, commands.collect());
         let (store, pubsub) = (self.store.clone(), Arc::clone(&self.facts.pubsub));
-        Plan::Exec {
-            call: Box::pin(execute(store, pubsub, watched, steps)),
-            before,
-        }
+        let protocol = self.session.protocol;
+        let reply = async move {
+            let Some(mut outcomes) = store.exec(operation).await?.map(Vec::into_iter) else {
+                return Ok(Reply::NilArray);
+            };
+            let context = &mut ReplyContext::new(protocol, unix_millis::<Tokio>());
+            let replies = steps.into_iter().map(|step| match step {
+                Ok(command) => reply(
+                    &pubsub,
+                    &command,
+                    outcomes.next().unwrap_or(Outcome::NotFound),
+                    context,
+                ),
+                Err(reply) => reply,
+            });
+            Ok(Reply::Array(replies.collect()))
+        };
+        let call = Box::pin(async { reply.await.into() });
+        Plan::Exec { call, before }
     }
 
     fn step(&mut self, part: Part, request: &Request) -> Step {
-        let on_keys = match part {
-            Part::Key(verb) => verb,
-            Part::Ask(question) => return Step::Told(self.tell(question, request)),
-        };
-        match self.parse(on_keys, request) {
-            Ok(Parsed::Asked(Asked::Change(change))) => Step::Change(change),
-            Ok(Parsed::Asked(Asked::Look(look))) => Step::Look(look),
-            Ok(Parsed::Call(call)) => Step::Call(call, self.session.protocol),
-            Err(refused) => Step::Told(refused.into()),
+        match part {
+            Part::Key(spec) => self.parse(spec, request).map_err(Reply::from),
+            Part::Ask(question) => Err(self.tell(question, request)),
         }
     }
-}
-
-async fn execute(store: LeaseStore, pubsub: Arc<Pubsub>, watched: Vec<Watched>, steps: Vec<Step>) -> Answer {
-    let commands = steps
-        .iter()
-        .filter_map(|step| match step {
-            Step::Told(_) => None,
-            Step::Change(change) => Some(machine::Step::Key(change.command.clone())),
-            Step::Look(look) => Some(machine::Step::Key(look.command())),
-            Step::Call(call, _) => Some(machine::Step::Call(call.clone())),
-        })
-        .collect();
-    let outcomes = match store.exec(&Operation::transaction(watched, commands)).await {
-        Ok(Some(outcomes)) => outcomes,
-        Ok(None) => return Reply::NilArray.into(),
-        Err(error) => return error.to_reply().into(),
-    };
-    let (mut outcomes, mut room) = (outcomes.into_iter(), Room::whole());
-    let replies = steps.into_iter().map(|step| match step {
-        Step::Told(reply) => reply,
-        Step::Change(change) => answered(&pubsub, &change, outcomes.next().unwrap_or(Outcome::NotFound)),
-        Step::Call(call, protocol) => {
-            let reply = replied(Ok(outcomes.next().unwrap_or(Outcome::NotFound)), call.spec());
-            reply.map_or_else(|error| error.to_reply(), call.reply_format(protocol))
-        }
-        Step::Look(look) => {
-            let outcome = outcomes.next().unwrap_or(Outcome::NotFound);
-            looked(&look, outcome, unix_millis::<Tokio>(), &mut room)
-        }
-    });
-    Reply::Array(replies.collect()).into()
 }

@@ -19,7 +19,6 @@ use super::*;
 use crate::node::clock::ClusterClock;
 use crate::node::events::Events;
 use crate::node::forward::{Attempt, Barrier, Change, Forwarded, Outcomes};
-use crate::node::orphans::IfUndelivered;
 use crate::node::replica::{LeaseApplier, Replica};
 use crate::raft::leadership::Role as RaftRole;
 use crate::raft::node::{NodeConfig, RaftNode, Storage};
@@ -228,12 +227,12 @@ impl Follower {
             expiry: SetExpiry::In(Ttl::from_millis(60_000).unwrap()),
             condition: SetCondition::IfAbsent,
         });
-        let request = Request::new(&set, IfUndelivered::Release(key(name))).unwrap();
+        let request = Request::new(&set.into()).unwrap();
         self.proposer.propose::<Tokio>(request).await
     }
 
     async fn propose(&self, command: Command) -> Result<Outcome, StoreError> {
-        let request = Request::new(&command, IfUndelivered::Keep).unwrap();
+        let request = Request::new(&command.into()).unwrap();
         self.proposer.propose::<Tokio>(request).await
     }
 
@@ -346,7 +345,7 @@ async fn a_grant_whose_caller_left_while_nobody_knew_is_released() {
 async fn commands_that_are_sent_again_keep_their_order() {
     let others = Others::losing([Lost::TheRequest, Lost::TheAnswer]);
     let follower = Follower::of(Arc::clone(&others)).await;
-    let delete = Request::new(&Command::Delete { key: key("L") }, IfUndelivered::Keep).unwrap();
+    let delete = Request::new(&Command::Delete { key: key("L") }.into()).unwrap();
     let (set, deleted, set_again) = futures_util::join!(
         follower.set_if_absent("L", "a"),
         follower.proposer.propose::<Tokio>(delete),
@@ -369,7 +368,7 @@ async fn more_bytes_than_there_is_room_for_wait_at_their_callers_and_are_surely_
             expiry: SetExpiry::Never,
             condition: SetCondition::Always,
         });
-        Request::new(&set, IfUndelivered::Keep).unwrap()
+        Request::new(&set.into()).unwrap()
     };
     let calls = (0..6).map(|_| follower.proposer.propose::<Tokio>(large()));
     let outcomes = futures_util::future::join_all(calls).await;

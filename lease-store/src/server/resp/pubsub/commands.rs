@@ -56,19 +56,19 @@ impl Connection {
         });
         let replies = replies.collect();
         self.forget_idle_subscriber();
-        Plan::Told(replies)
+        Plan::Replies(replies)
     }
 
     fn leave(&mut self, topic: Topic, word: &'static str, request: &Request) -> Plan {
         let mut names: Vec<SharedBytes> = request.args().skip(1).map(SharedBytes::from).collect();
         let Some(subscriber) = &mut self.session.subscriber else {
-            return Plan::Told(left_nothing(word, &names, 0));
+            return Plan::Replies(left_nothing(word, &names, 0));
         };
         if names.is_empty() {
             names = subscriber.names(topic);
         }
         if names.is_empty() {
-            return Plan::Told(left_nothing(word, &names, subscriber.count()));
+            return Plan::Replies(left_nothing(word, &names, subscriber.count()));
         }
         let replies = names.iter().map(|name| {
             subscriber.remove(topic, name);
@@ -76,7 +76,7 @@ impl Connection {
         });
         let replies = replies.collect();
         self.forget_idle_subscriber();
-        Plan::Told(replies)
+        Plan::Replies(replies)
     }
 
     fn forget_idle_subscriber(&mut self) {
