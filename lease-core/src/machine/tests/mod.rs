@@ -26,7 +26,6 @@ mod queueing;
 mod quotas;
 mod redis;
 mod remains;
-mod replies;
 mod requesting;
 mod script_additions;
 mod script_budget;

@@ -3,9 +3,9 @@
 mod conditions;
 mod sets;
 
+use super::{Asked, Context, KeyVerb, ask, matches, read_pattern};
 use crate::limits::{PATTERN_BYTES_MAX, PATTERN_TEXT_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::machine::{Command, Found, LeaseMachine, Outcome};
-use crate::redis::{Asked, Context, KeyVerb, ask, matches, read_pattern};
 use crate::types::{Database, OwnerId, Timestamp};
 use crate::wire::{ErrorWord, Protocol, Reply};
 

@@ -12,3 +12,6 @@ pub use crate::wire::redis::{
     Arity, Context, KeyVerb, Keys, Spec, matches, read_integer, read_pattern, searched_bytes, shown,
     syntax_error, wrong_arity,
 };
+
+#[cfg(test)]
+mod tests;
