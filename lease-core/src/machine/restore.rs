@@ -61,16 +61,8 @@ impl LeaseMachine {
     /// # Errors
     /// [`SnapshotError`]. Partially decoded state is discarded.
     pub fn decode_with_secret(input: &mut impl Read, secret: u64) -> Result<Self, SnapshotError> {
-        read_format(input)?;
         let mut frame = Vec::new();
-        let header: Header = read_item(input, &mut frame)?;
-        if header.version > MachineVersion::LATEST {
-            let known = MachineVersion::LATEST;
-            return Err(SnapshotError::UnsupportedVersion {
-                found: header.version,
-                known,
-            });
-        }
+        let header = read_header(input, &mut frame)?;
         let mut state = State::new(secret);
         let mut items: u64 = 0;
         let (mut last, mut quotas) = (None, Vec::new());
@@ -237,7 +229,7 @@ impl State {
     }
 }
 
-fn read_format(input: &mut impl Read) -> Result<(), SnapshotError> {
+fn read_header(input: &mut impl Read, frame: &mut Vec<u8>) -> Result<Header, SnapshotError> {
     let mut start = [0; MAGIC.len() + 1];
     input.read_exact(&mut start).map_err(SnapshotError::Read)?;
     let [magic @ .., found] = start;
@@ -250,7 +242,12 @@ fn read_format(input: &mut impl Read) -> Result<(), SnapshotError> {
             known: FORMAT,
         }));
     }
-    Ok(())
+    let header: Header = read_item(input, frame)?;
+    let (found, known) = (header.version, MachineVersion::LATEST);
+    if found > known {
+        return Err(SnapshotError::UnsupportedVersion { found, known });
+    }
+    Ok(header)
 }
 
 /// Allocates only for bytes that are present, so a corrupt length costs no memory.

@@ -197,11 +197,7 @@ impl<R: Rt> Store<R> {
                     let at = proven.max(machine.now());
                     let is_due = |key: &&LeaseKey| machine.get(key).is_some_and(|lease| lease.deadline <= at);
                     let due = Vec::from_iter(keys.iter().filter(is_due).take(KEYS_PER_CHANGE_MAX).cloned());
-                    if due.is_empty() {
-                        Ok(read(machine, at))
-                    } else {
-                        Err(due)
-                    }
+                    due.is_empty().then(|| read(machine, at)).ok_or(due)
                 });
                 let due = match attempt {
                     Ok(result) => return Ok(result),

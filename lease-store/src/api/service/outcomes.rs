@@ -1,4 +1,4 @@
-//! Converts the state machine's outcomes into the replies of the `LEASE.*` commands that write.
+//! Converts the state machine's outcomes into the replies of the commands that write, apart from those on keys.
 
 use lease_core::machine::{EndReason, Holder, LockGrant, Outcome};
 use lease_core::wire::{
@@ -128,5 +128,12 @@ pub(crate) fn forced(outcome: Outcome) -> Result<ForceReply, CallError> {
         Outcome::Released { token } => Ok(ForceReply::Released { token }),
         Outcome::NotFound => Ok(ForceReply::NotHeld),
         other => Err(unexpected("LEASE.FORCE", other)),
+    }
+}
+
+pub(crate) fn flushed(outcome: Outcome) -> Result<(), CallError> {
+    match outcome {
+        Outcome::Done => Ok(()),
+        other => Err(unexpected("SCRIPT FLUSH", other)),
     }
 }

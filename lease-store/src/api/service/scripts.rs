@@ -15,7 +15,7 @@ use lease_core::machine::{
 use lease_core::script::{Program, ScriptDigest, ScriptReply};
 use sha1::{Digest as _, Sha1};
 
-use super::{CallError, unexpected};
+use super::{CallError, outcomes, unexpected};
 use crate::api::store::Store;
 use crate::runtime::Rt;
 
@@ -247,10 +247,7 @@ impl<R: Rt> Store<R> {
     /// # Cancel safety
     /// If the future is dropped, the command may or may not be applied. Retrying is safe.
     pub async fn flush_scripts(&self) -> Result<(), CallError> {
-        match self.commit(Command::FlushScripts).await? {
-            Outcome::Done => Ok(()),
-            other => Err(unexpected("SCRIPT FLUSH", other)),
-        }
+        outcomes::flushed(self.commit(Command::FlushScripts).await?)
     }
 
     /// Returns the number of scripts cached on this node.

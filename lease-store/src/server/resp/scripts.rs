@@ -1,7 +1,7 @@
 //! `EVAL`, `EVALSHA`, their read-only forms, and `SCRIPT`.
 
 use lease_core::SharedBytes;
-use lease_core::machine::{Command, Outcome, ScriptAccess};
+use lease_core::machine::{Command, ScriptAccess};
 use lease_core::redis::read_integer;
 use lease_core::script::ScriptDigest;
 use lease_core::wire::{ErrorWord, Reply, Request};
@@ -9,7 +9,7 @@ use lease_core::wire::{ErrorWord, Reply, Request};
 use super::connection::Connection;
 use super::plan::Plan;
 use super::verb::{unknown_subcommand, wrong_arity};
-use crate::api::service::{Attempt, CallError, NamedScript, ScriptCall, unexpected};
+use crate::api::service::{Attempt, CallError, NamedScript, ScriptCall, outcomes};
 use crate::node::proposer;
 use crate::server::access::User;
 
@@ -131,9 +131,8 @@ pub(super) fn script(connection: &Connection, request: &Request) -> Plan {
             return Plan::Now(Reply::error(ErrorWord::Err, text));
         }
         let request = proposer::Request::new(&Command::FlushScripts.into());
-        Plan::write(request, |_, outcome| match outcome? {
-            Outcome::Done => Ok(Reply::OK),
-            other => Err(unexpected("SCRIPT FLUSH", other)),
+        Plan::write(request, |_, outcome| {
+            outcomes::flushed(outcome?).map(|()| Reply::OK)
         })
     } else {
         Plan::Now(unknown_subcommand("script", subcommand))
