@@ -3,9 +3,10 @@
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use anyhow::{Context as _, Error, Result, anyhow, bail};
 use bytes::Bytes;
 use clap::Args;
 use http_body_util::BodyExt as _;
@@ -18,7 +19,6 @@ use lease_core::text;
 use lease_tls::{Client, Roots, Stream};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use thiserror::Error;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -28,6 +28,7 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 /// How long a node may say nothing. It answers within a dozen seconds, unless it was told to wait.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 const PASSWORD_FILE_BYTES_MAX: u64 = 64 * 1_024;
+const CUT_OFF: &str = "the response was cut off, so the request may have been applied (check with `lease-store cluster status`)";
 
 /// Admin API connection options.
 #[derive(Debug, Clone, Args)]
@@ -41,48 +42,6 @@ pub(crate) struct AdminArgs {
     /// CA bundle (PEM) for an https:// address [default: the system trust store]
     #[arg(long, env = "LEASE_STORE_TLS_CA", value_name = "FILE")]
     pub(crate) tls_ca: Option<PathBuf>,
-}
-
-/// Why a node did not do what it was asked.
-#[derive(Debug, Error)]
-pub(crate) enum AskError {
-    #[error("--admin must be http://HOST:PORT or https://HOST:PORT, not {given:?}")]
-    Url { given: String },
-    #[error("--admin must not contain credentials or a query; use --password-file")]
-    Credentials,
-    #[error("the node requires a password; pass it with --password-file")]
-    NoPassword,
-    #[error("TLS handshake with {at} failed")]
-    Handshake {
-        at: String,
-        #[source]
-        source: io::Error,
-    },
-    #[error("cannot read the password file {}", path.display())]
-    Password {
-        path: PathBuf,
-        #[source]
-        source: io::Error,
-    },
-    #[error(transparent)]
-    Tls(#[from] lease_store::TlsError),
-    #[error("no node answers at {at} (check that it is running, or choose another with --admin)")]
-    Unreachable {
-        at: String,
-        #[source]
-        source: io::Error,
-    },
-    #[error(
-        "the response was cut off, so the request may have been applied (check with `lease-store cluster status`)"
-    )]
-    CutOff(#[source] io::Error),
-    /// In the node's own words, which say what to do.
-    #[error("{detail}")]
-    Refused { detail: String },
-    #[error(
-        "unexpected response from {at}; check that it is the admin port of a compatible lease-store, and whether it needs https://"
-    )]
-    Strange { at: String },
 }
 
 /// A response whose body is still to be read.
@@ -106,19 +65,17 @@ impl AdminArgs {
         path: &str,
         body: Option<&str>,
         wait: Duration,
-    ) -> Result<T, AskError> {
+    ) -> Result<T> {
         let patience = SILENCE_MAX.saturating_add(wait);
         self.request(path, body, patience).await?.json().await
     }
 
     /// Requests `path` without reading the body of a successful response. `patience` limits each wait for the node.
-    pub(crate) async fn request(
-        &self,
-        path: &str,
-        body: Option<&str>,
-        patience: Duration,
-    ) -> Result<Answer, AskError> {
-        let mut passwords = self.passwords()?.into_iter();
+    pub(crate) async fn request(&self, path: &str, body: Option<&str>, patience: Duration) -> Result<Answer> {
+        let passwords = self.password_file.as_deref().map(|path| {
+            passwords(path).with_context(|| format!("cannot read the password file {}", path.display()))
+        });
+        let mut passwords = passwords.transpose()?.into_iter().flatten();
         let mut answer = self.send(path, body, patience, passwords.next()).await?;
         if answer.response.status() == StatusCode::UNAUTHORIZED
             && let Some(literal) = passwords.next()
@@ -126,13 +83,13 @@ impl AdminArgs {
             answer = self.send(path, body, patience, Some(literal)).await?;
         }
         if answer.response.status() == StatusCode::UNAUTHORIZED && self.password_file.is_none() {
-            return Err(AskError::NoPassword);
+            bail!("the node requires a password; pass it with --password-file");
         }
         if answer.response.status().is_success() {
             return Ok(answer);
         }
         let Problem { detail } = answer.json().await?;
-        Err(AskError::Refused { detail })
+        Err(Error::msg(detail))
     }
 
     async fn send(
@@ -141,7 +98,7 @@ impl AdminArgs {
         body: Option<&str>,
         patience: Duration,
         authorization: Option<HeaderValue>,
-    ) -> Result<Answer, AskError> {
+    ) -> Result<Answer> {
         let (at, socket, address) = self.connect(patience).await?;
         let mut request = match body {
             Some(_) => Request::post(path).header(CONTENT_TYPE, "application/json"),
@@ -156,25 +113,25 @@ impl AdminArgs {
             .header(ACCEPT, "application/json")
             .body(body.unwrap_or_default().to_owned())
             .map_err(|_| self.invalid_url())?;
-        let (mut sender, driver) = http1::handshake(TokioIo::new(socket)).await.map_err(cut_off)?;
+        let (mut sender, driver) = http1::handshake(TokioIo::new(socket)).await.context(CUT_OFF)?;
         let mut connection = JoinSet::new();
         connection.spawn(driver);
         let response = timeout(patience, sender.send_request(request)).await;
-        match response.map_err(io::Error::from).map_err(AskError::CutOff)? {
+        match response.map_err(io::Error::from).context(CUT_OFF)? {
             Ok(response) => Ok(Answer {
                 at,
                 response,
                 patience,
                 _connection: connection,
             }),
-            Err(error) if error.is_parse() || error.is_incomplete_message() => Err(AskError::Strange { at }),
-            Err(error) => Err(cut_off(error)),
+            Err(error) if error.is_parse() || error.is_incomplete_message() => Err(unexpected_response(&at)),
+            Err(error) => Err(error).context(CUT_OFF),
         }
     }
 
-    async fn connect(&self, patience: Duration) -> Result<(String, Stream<TcpStream>, SocketAddr), AskError> {
+    async fn connect(&self, patience: Duration) -> Result<(String, Stream<TcpStream>, SocketAddr)> {
         if self.admin.contains(['@', '?']) {
-            return Err(AskError::Credentials);
+            bail!("--admin must not contain credentials or a query; use --password-file");
         }
         let encrypted = self.admin.strip_prefix("https://");
         let plain = || self.admin.strip_prefix("http://").unwrap_or(&self.admin);
@@ -183,102 +140,81 @@ impl AdminArgs {
         if place.contains('/') || !place.contains(':') {
             return Err(self.invalid_url());
         }
-        let unreachable = |source| AskError::Unreachable {
-            at: place.to_owned(),
-            source,
+        let (socket, address) = dial(place).await.with_context(|| {
+            format!("no node answers at {place} (check that it is running, or choose another with --admin)")
+        })?;
+        let socket = match encrypted {
+            Some(_) => self.encrypt(place, socket, patience).await?,
+            None => Stream::Plain(socket),
         };
-        let mut last = io::Error::new(
-            io::ErrorKind::NotFound,
-            "the host name did not resolve to an address",
-        );
-        for address in lookup_host(place).await.map_err(unreachable)? {
-            let connected = timeout(CONNECT_WITHIN, TcpStream::connect(address)).await;
-            match connected.map_err(io::Error::from).flatten() {
-                Ok(socket) => {
-                    let socket = match encrypted {
-                        Some(_) => self.encrypt(place, socket, patience).await?,
-                        None => Stream::Plain(socket),
-                    };
-                    return Ok((place.to_owned(), socket, address));
-                }
-                Err(error) => last = error,
-            }
-        }
-        Err(unreachable(last))
+        Ok((place.to_owned(), socket, address))
     }
 
-    fn invalid_url(&self) -> AskError {
-        let given = self.admin.clone();
-        AskError::Url { given }
+    fn invalid_url(&self) -> Error {
+        let given = &self.admin;
+        anyhow!("--admin must be http://HOST:PORT or https://HOST:PORT, not {given:?}")
     }
 
-    async fn encrypt(
-        &self,
-        place: &str,
-        socket: TcpStream,
-        patience: Duration,
-    ) -> Result<Stream<TcpStream>, AskError> {
+    async fn encrypt(&self, place: &str, socket: TcpStream, patience: Duration) -> Result<Stream<TcpStream>> {
         let roots = self.tls_ca.clone().map_or(Roots::System, Roots::File);
         let host = place.rsplit_once(':').map_or(place, |(host, _)| host);
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let client = Client::open(&roots)?;
         let connected = timeout(patience, client.connect(host, socket)).await;
-        connected
-            .map_err(io::Error::from)
-            .flatten()
-            .map_err(|source| AskError::Handshake {
-                at: place.to_owned(),
-                source,
-            })
+        let connected = connected.map_err(io::Error::from).flatten();
+        connected.with_context(|| format!("TLS handshake with {place} failed"))
     }
+}
 
-    /// The file's line of text, then its literal content if that differs: a server may count padding as part of the password.
-    fn passwords(&self) -> Result<Vec<HeaderValue>, AskError> {
-        let Some(path) = &self.password_file else {
-            return Ok(Vec::new());
-        };
-        let unreadable = |source| AskError::Password {
-            path: path.clone(),
-            source,
-        };
-        let mut bytes = Vec::new();
-        File::open(path)
-            .and_then(|file| file.take(PASSWORD_FILE_BYTES_MAX).read_to_end(&mut bytes))
-            .map_err(unreadable)?;
-        let text = text::secret(&bytes);
-        let forms = text.iter().map(String::as_bytes).chain([bytes.trim_ascii_end()]);
-        let mut forms: Vec<_> = forms
-            .filter_map(|form| HeaderValue::from_bytes(&[b"Bearer ", form].concat()).ok())
-            .collect();
-        forms.dedup();
-        if forms.is_empty() {
-            let control = || io::Error::other("the password has control characters, which HTTP cannot carry");
-            return Err(unreadable(text.err().map_or_else(control, Into::into)));
+/// Connects to the first address of `place` that accepts.
+async fn dial(place: &str) -> Result<(TcpStream, SocketAddr)> {
+    let mut last = anyhow!("the host name did not resolve to an address");
+    for address in lookup_host(place).await? {
+        let connected = timeout(CONNECT_WITHIN, TcpStream::connect(address)).await;
+        match connected.map_err(io::Error::from).flatten() {
+            Ok(socket) => return Ok((socket, address)),
+            Err(error) => last = error.into(),
         }
-        Ok(forms)
     }
+    Err(last)
+}
+
+/// The file's line of text, then its literal content if that differs: a server may count padding as part of the password.
+fn passwords(path: &Path) -> io::Result<Vec<HeaderValue>> {
+    let (file, mut bytes) = (File::open(path)?, Vec::new());
+    file.take(PASSWORD_FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+    let text = text::secret(&bytes);
+    let forms = text.iter().map(String::as_bytes).chain([bytes.trim_ascii_end()]);
+    let mut forms: Vec<_> = forms
+        .filter_map(|form| HeaderValue::from_bytes(&[b"Bearer ", form].concat()).ok())
+        .collect();
+    forms.dedup();
+    if forms.is_empty() {
+        let control = || io::Error::other("the password has control characters, which HTTP cannot carry");
+        return Err(text.err().map_or_else(control, Into::into));
+    }
+    Ok(forms)
 }
 
 impl Answer {
     /// Returns the next piece of the body, or `None` at its end.
     pub(crate) async fn next_piece(&mut self) -> io::Result<Option<Bytes>> {
         let frame = timeout(self.patience, self.response.body_mut().frame()).await;
-        let frame = frame
-            .map_err(io::Error::from)?
-            .transpose()
-            .map_err(io::Error::other)?;
+        let frame = frame?.transpose().map_err(io::Error::other)?;
         Ok(frame.and_then(|frame| frame.into_data().ok()))
     }
 
-    async fn json<T: DeserializeOwned>(mut self) -> Result<T, AskError> {
+    async fn json<T: DeserializeOwned>(mut self) -> Result<T> {
         let mut body = Vec::new();
-        while let Some(piece) = self.next_piece().await.map_err(AskError::CutOff)? {
+        while let Some(piece) = self.next_piece().await.context(CUT_OFF)? {
             body.extend_from_slice(&piece);
         }
-        serde_json::from_slice(&body).map_err(|_| AskError::Strange { at: self.at })
+        serde_json::from_slice(&body).map_err(|_| unexpected_response(&self.at))
     }
 }
 
-fn cut_off(error: hyper::Error) -> AskError {
-    AskError::CutOff(io::Error::other(error))
+pub(crate) fn unexpected_response(at: &str) -> Error {
+    anyhow!(
+        "unexpected response from {at}; check that it is the admin port of a compatible lease-store, and whether it needs https://"
+    )
 }

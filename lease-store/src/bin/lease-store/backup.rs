@@ -6,15 +6,12 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use anyhow::{Context as _, Result};
 use clap::Args;
 use lease_core::limits::ISSUED_TOKEN_MAX;
-use lease_store::{
-    BackupError, BackupSummary, DEFAULT_NODE, HoldOff, RestoreConfig, RestoreError, TokenFloor, restore,
-    verify,
-};
-use thiserror::Error;
+use lease_store::{BackupSummary, DEFAULT_NODE, HoldOff, RestoreConfig, TokenFloor, restore, verify};
 
-use crate::admin_client::{AdminArgs, Answer, AskError};
+use crate::admin_client::{AdminArgs, Answer};
 use crate::cluster::Shown;
 use crate::duration;
 
@@ -57,74 +54,53 @@ pub(crate) struct RestoreArgs {
     token_floor: Option<u64>,
 }
 
-/// Why there is no backup, or no new store.
-#[derive(Debug, Error)]
-pub(crate) enum BackupCommandError {
-    #[error(transparent)]
-    Ask(#[from] AskError),
-    #[error("the download of the backup was cut off and nothing was saved (check the node, and try again)")]
-    Download(#[source] io::Error),
-    #[error("cannot write the backup {}", path.display())]
-    Write {
-        path: PathBuf,
-        #[source]
-        source: io::Error,
-    },
-    #[error(transparent)]
-    Backup(#[from] BackupError),
-    #[error(transparent)]
-    Restore(#[from] RestoreError),
-}
-
-/// Has a node send its state, checks what has come, and only then gives it its name.
-pub(crate) async fn back_up(args: &BackupArgs) -> Result<Shown, BackupCommandError> {
+/// Downloads a backup under a temporary name, verifies it, and then renames it.
+pub(crate) async fn back_up(args: &BackupArgs) -> Result<Shown> {
     let mut unfinished = args.file.clone().into_os_string();
     unfinished.push(".unfinished");
     let unfinished = PathBuf::from(unfinished);
-    let write = |source| BackupCommandError::Write {
-        path: args.file.clone(),
-        source,
-    };
+    let cannot_write = || format!("cannot write the backup {}", args.file.display());
     let answer = args.admin.request("/v1/backup", Some("{}"), PIECE_WITHIN).await?;
     // A file left by an interrupted backup would keep its permissions.
     let _ = fs::remove_file(&unfinished);
-    let taken = download(answer, &unfinished, write)
-        .await
-        .and_then(|()| Ok(verify(&unfinished)?));
+    let taken = download(answer, &unfinished, cannot_write).await;
     let summary = taken.inspect_err(|_| {
         // The reason that is returned says more than a second failure.
         let _ = fs::remove_file(&unfinished);
     })?;
     fs::rename(&unfinished, &args.file)
         .and_then(|()| sync_folder_of(&args.file))
-        .map_err(write)?;
+        .with_context(cannot_write)?;
     Ok(shown(&args.file, &summary))
 }
 
 async fn download(
     mut answer: Answer,
     path: &Path,
-    write: impl Fn(io::Error) -> BackupCommandError,
-) -> Result<(), BackupCommandError> {
+    cannot_write: impl Fn() -> String,
+) -> Result<BackupSummary> {
+    let cut_off =
+        "the download of the backup was cut off and nothing was saved (check the node, and try again)";
     let created = File::options()
         .write(true)
         .create_new(true)
         .mode(0o600)
         .open(path);
-    let mut file = created.map_err(&write)?;
-    while let Some(piece) = answer.next_piece().await.map_err(BackupCommandError::Download)? {
-        file.write_all(&piece).map_err(&write)?;
+    let mut file = created.with_context(&cannot_write)?;
+    while let Some(piece) = answer.next_piece().await.context(cut_off)? {
+        file.write_all(&piece).with_context(&cannot_write)?;
     }
-    file.sync_all().map_err(write)
+    file.sync_all().with_context(cannot_write)?;
+    Ok(verify(path)?)
 }
 
 /// Reads a backup to its end.
-pub(crate) fn check(args: &VerifyArgs) -> Result<Shown, BackupCommandError> {
+pub(crate) fn check(args: &VerifyArgs) -> Result<Shown> {
     Ok(shown(&args.file, &verify(&args.file)?))
 }
 
 /// Makes a new data directory from a backup.
-pub(crate) async fn start_anew(args: RestoreArgs) -> Result<Shown, BackupCommandError> {
+pub(crate) async fn start_anew(args: RestoreArgs) -> Result<Shown> {
     let directory = args.data_dir;
     let config = RestoreConfig {
         directory: directory.clone(),

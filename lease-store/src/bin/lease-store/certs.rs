@@ -6,11 +6,11 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use anyhow::{Context as _, Result, bail};
 use clap::Args;
-use lease_store::{Rt as _, TlsError, Tokio};
+use lease_store::{Rt as _, Tokio};
 use lease_tls::issue::{Issuer, Times};
 use lease_tls::node_name;
-use thiserror::Error;
 
 use crate::cluster::Shown;
 
@@ -39,38 +39,11 @@ pub(crate) struct CertsArgs {
     days: u32,
 }
 
-/// Why there are no certificates.
-#[derive(Debug, Error)]
-pub(crate) enum CertsError {
-    #[error("{} already exists; use --node ID to issue a certificate from this CA, or another --dir", .0.display())]
-    Exists(PathBuf),
-    #[error("cannot load the CA from {} (if its key is lost, replace the CA: see docs/operate/runbooks.md)", path.display())]
-    Load {
-        path: PathBuf,
-        #[source]
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
-    #[error("cannot write to {}", directory.display())]
-    Write {
-        directory: PathBuf,
-        #[source]
-        source: io::Error,
-    },
-    #[error(transparent)]
-    Tls(#[from] TlsError),
-}
-
-/// Makes them, and gives what to say about them.
-///
-/// # Errors
-/// [`CertsError`]. Some of them may have been written.
-pub(crate) fn make(args: &CertsArgs) -> Result<Shown, CertsError> {
+/// Writes the certificates. After an error, some of them may exist.
+pub(crate) fn make(args: &CertsArgs) -> Result<Shown> {
     let directory = &args.dir;
     let authority = directory.join("ca.pem");
-    let cannot = |source| CertsError::Write {
-        directory: directory.clone(),
-        source,
-    };
+    let cannot = || format!("cannot write to {}", directory.display());
     let lasting = DAY.saturating_mul(args.days);
     let times = Times::beginning(Tokio::wall_clock(), lasting);
     let issue = |issuer: &Issuer, node| {
@@ -79,11 +52,14 @@ pub(crate) fn make(args: &CertsArgs) -> Result<Shown, CertsError> {
         issuer
             .issue(names)?
             .write(directory, &format!("node-{node}"))
-            .map_err(cannot)
+            .with_context(cannot)
     };
     let key = directory.join(CA_KEY);
     if let Some(node) = args.node {
-        let issuer = load(&key, times).map_err(|source| CertsError::Load { path: key, source })?;
+        let issuer = load(&key, times).with_context(|| {
+            let key = key.display();
+            format!("cannot load the CA from {key} (if its key is lost, replace the CA: see docs/operate/runbooks.md)")
+        })?;
         let files = issue(&issuer, node)?;
         let output = format!(
             "wrote {} and {}\n",
@@ -92,14 +68,12 @@ pub(crate) fn make(args: &CertsArgs) -> Result<Shown, CertsError> {
         );
         return Ok(Shown { output, note: None });
     }
-    if authority.exists() {
-        return Err(CertsError::Exists(authority));
-    }
-    if key.exists() {
-        return Err(CertsError::Exists(key));
+    if let Some(file) = [&authority, &key].into_iter().find(|file| file.exists()) {
+        let file = file.display();
+        bail!("{file} already exists; use --node ID to issue a certificate from this CA, or another --dir");
     }
     let issuer = Issuer::new(times)?;
-    fs::create_dir_all(directory).map_err(cannot)?;
+    fs::create_dir_all(directory).with_context(cannot)?;
     for node in 1..=args.nodes {
         issue(&issuer, node)?;
     }
@@ -108,10 +82,10 @@ pub(crate) fn make(args: &CertsArgs) -> Result<Shown, CertsError> {
         .recursive(true)
         .mode(0o700)
         .create(private)
-        .map_err(cannot)?;
-    write_new(&key, &issuer.key(), 0o600).map_err(cannot)?;
+        .with_context(cannot)?;
+    write_new(&key, &issuer.key(), 0o600).with_context(cannot)?;
     // Last: whoever finds it finds the others too.
-    write_new(&authority, &issuer.certificate(), 0o666).map_err(cannot)?;
+    write_new(&authority, &issuer.certificate(), 0o666).with_context(cannot)?;
     let (at, nodes, days) = (directory.display(), args.nodes, args.days);
     let output = format!(
         "wrote ca.pem, and node-N.pem and node-N.key for nodes 1 to {nodes}, to {at}; valid for {days} days.\n\
@@ -123,7 +97,7 @@ pub(crate) fn make(args: &CertsArgs) -> Result<Shown, CertsError> {
     Ok(Shown { output, note: None })
 }
 
-fn load(key: &Path, times: Times) -> Result<Issuer, Box<dyn std::error::Error + Send + Sync>> {
+fn load(key: &Path, times: Times) -> Result<Issuer> {
     let bytes = fs::read(key)?;
     Ok(Issuer::from_key(&lease_core::text::decode(&bytes)?, times)?)
 }

@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::admin_client::{AdminArgs, AskError};
+use crate::admin_client::{AdminArgs, unexpected_response};
 use crate::duration;
 
 #[derive(Debug, Args)]
@@ -111,14 +111,13 @@ pub(crate) struct Shown {
     pub(crate) note: Option<String>,
 }
 
-/// Does what was asked for.
-///
-/// # Errors
-/// [`AskError`] says why not, mostly in the words of the node that was asked.
-pub(crate) async fn run(args: ClusterArgs) -> Result<Shown, AskError> {
+/// Sends the request, and formats the state of the cluster in its response.
+pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<Shown> {
+    let mut extra_wait = Duration::ZERO;
     let (asked, path, body) = match &args.action {
         Action::Status(asked) => (asked, "/v1/cluster", None),
         Action::Add { node, wait, asked } => {
+            extra_wait = *wait;
             let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
             let body = json!({"node": node.id, "address": node.address, "wait_ms": wait_ms});
             (asked, "/v1/cluster/add", Some(body))
@@ -130,18 +129,9 @@ pub(crate) async fn run(args: ClusterArgs) -> Result<Shown, AskError> {
         Action::Remove { node, asked } => (asked, "/v1/cluster/remove", Some(json!({"node": node}))),
         Action::Transfer { to, asked } => (asked, "/v1/cluster/transfer", Some(json!({"to": to}))),
     };
-    let wait = match &args.action {
-        Action::Add { wait, .. } => *wait,
-        Action::Status(_) | Action::Update { .. } | Action::Remove { .. } | Action::Transfer { .. } => {
-            Duration::ZERO
-        }
-    };
     let body = body.map(|body| body.to_string());
-    let answer: Value = asked.admin.ask(path, body.as_deref(), wait).await?;
-    let strange = |_| AskError::Strange {
-        at: asked.admin.admin.clone(),
-    };
-    let cluster = Cluster::deserialize(&answer).map_err(strange)?;
+    let answer: Value = asked.admin.ask(path, body.as_deref(), extra_wait).await?;
+    let cluster = Cluster::deserialize(&answer).map_err(|_| unexpected_response(&asked.admin.admin))?;
     Ok(Shown {
         output: if asked.json {
             format!("{answer:#}\n")

@@ -1,17 +1,15 @@
-//! The settings file: TOML, whose keys are the options without their dashes in front, and a section for the cluster.
+//! The settings file: TOML whose keys are the names of the flags, with a section for the cluster.
 //!
-//! A key that is not known is refused with its line and the nearest one that is: a setting that is silently not there
-//! would be found out too late.
+//! An unknown key is an error that names its line and the nearest known key, so a typo cannot silently drop a setting.
 
-use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroU64;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
-use lease_store::{ClusterConfig, ClusterConfigError};
-use thiserror::Error;
+use anyhow::{Context as _, anyhow};
+use lease_store::ClusterConfig;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -21,124 +19,87 @@ use crate::settings::Settings;
 /// The section of a node of a cluster.
 const CLUSTER: &str = "cluster";
 
-/// All keys: the section, none for the ones that stand first in the file, and the name.
-const KEYS: [(Option<&str>, &str); 35] = [
-    (None, "data-dir"),
-    (None, "memory"),
-    (None, "listen"),
-    (None, "admin"),
-    (None, "advertise"),
-    (None, "sentinel-name"),
-    (None, "sentinel-listen"),
-    (None, "password-file"),
-    (None, "users-file"),
-    (None, "quotas-file"),
-    (None, "tls-cert"),
-    (None, "tls-key"),
-    (None, "tls-ca"),
-    (None, "peer-tls-cert"),
-    (None, "peer-tls-key"),
-    (None, "peer-tls-ca"),
-    (None, "insecure"),
-    (None, "token-floor"),
-    (None, "max-connections"),
-    (None, "auth-timeout"),
-    (None, "max-leases"),
-    (None, "max-state-bytes"),
-    (None, "max-waiters"),
-    (None, "max-waiters-per-name"),
-    (None, "max-request-ids"),
-    (None, "max-value"),
-    (None, "databases"),
-    (None, "allow-flush"),
-    (None, "workers"),
-    (Some(CLUSTER), "node-id"),
-    (Some(CLUSTER), "peer-listen"),
-    (Some(CLUSTER), "members"),
-    (Some(CLUSTER), "join"),
-    (Some(CLUSTER), "heartbeat-interval"),
-    (Some(CLUSTER), "election-timeout"),
-];
+/// Declares the keys of the file, each as `SECTION, NAME => FIELD = PARSER`. The parser is a method of [`Entry`].
+macro_rules! keys {
+    ($($section:expr, $name:literal => $($field:ident).+ = $parser:ident($($wanted:literal)?);)+) => {
+        /// The section and name of each key.
+        const KEYS: &[(Option<&str>, &str)] = &[$(($section, $name)),+];
 
-/// A settings file that cannot be used.
-#[derive(Debug, Error)]
-pub(crate) enum ConfigFileError {
-    #[error("cannot read the configuration file {}", path.display())]
-    Read {
-        path: PathBuf,
-        #[source]
-        source: std::io::Error,
-    },
-    #[error("{}:{line}: {problem}", path.display())]
-    Line {
-        path: PathBuf,
-        line: usize,
-        problem: Problem,
-    },
-}
-
-/// What is wrong in one line.
-#[derive(Debug, PartialEq, Eq, Error)]
-pub(crate) enum Problem {
-    #[error("not TOML: {0}")]
-    Syntax(String),
-    #[error("unknown key {key:?}; the nearest one is {nearest}")]
-    UnknownKey { key: String, nearest: Key },
-    #[error("{key} must be {wanted}, not {found}")]
-    Value {
-        key: String,
-        wanted: &'static str,
-        found: String,
-    },
-    #[error(transparent)]
-    Cluster(#[from] ClusterConfigError),
-}
-
-/// A key as a message names it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Key {
-    section: Option<&'static str>,
-    name: &'static str,
-}
-
-impl fmt::Display for Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}", self.name)?;
-        match self.section {
-            Some(section) => write!(f, " in [{section}]"),
-            None => Ok(()),
+        /// Parses the value of a key that is in [`KEYS`] into its field.
+        fn set(settings: &mut Settings, entry: &Entry<'_>) -> Result<(), Located> {
+            match entry.key {
+                $($name => settings.$($field).+ = Some(entry.$parser($($wanted)?)?),)+
+                other => unreachable!("{other} is not in KEYS"),
+            }
+            Ok(())
         }
-    }
+
+        /// Takes from `file` whatever `settings` leaves unset.
+        pub(crate) fn fill_unset(mut settings: Settings, file: Settings) -> Settings {
+            $(settings.$($field).+ = settings.$($field).+.or(file.$($field).+);)+
+            settings
+        }
+    };
 }
 
-/// A problem and the offset of the byte where it stands.
-#[derive(Debug, PartialEq, Eq)]
+keys! {
+    None, "data-dir" => data_dir = parsed("a path");
+    None, "memory" => memory = switch();
+    None, "listen" => listen = address();
+    None, "admin" => admin = address();
+    None, "advertise" => advertise = parsed("a quoted \"host:port\"");
+    None, "sentinel-name" => sentinel_name = parsed("a quoted ASCII name without spaces");
+    None, "sentinel-listen" => sentinel_listen = address();
+    None, "password-file" => password_file = parsed("a path");
+    None, "users-file" => users_file = parsed("a path");
+    None, "quotas-file" => quotas_file = parsed("a path");
+    None, "tls-cert" => tls.tls_cert = parsed("a path");
+    None, "tls-key" => tls.tls_key = parsed("a path");
+    None, "tls-ca" => tls.tls_ca = parsed("a path");
+    None, "peer-tls-cert" => tls.peer_tls_cert = parsed("a path");
+    None, "peer-tls-key" => tls.peer_tls_key = parsed("a path");
+    None, "peer-tls-ca" => tls.peer_tls_ca = parsed("a path");
+    None, "insecure" => insecure = switch();
+    None, "token-floor" => token_floor = number();
+    None, "max-connections" => max_connections = number();
+    None, "auth-timeout" => auth_timeout = duration();
+    None, "max-leases" => limits.max_leases = positive();
+    None, "max-state-bytes" => limits.max_state_bytes = positive();
+    None, "max-waiters" => limits.max_waiters = positive();
+    None, "max-waiters-per-name" => limits.max_waiters_per_name = positive();
+    None, "max-request-ids" => limits.max_request_ids = positive();
+    None, "max-value" => max_value = number();
+    None, "databases" => databases = number();
+    None, "allow-flush" => allow_flush = switch();
+    None, "workers" => workers = number();
+    Some(CLUSTER), "node-id" => node_id = number();
+    Some(CLUSTER), "peer-listen" => peer_listen = address();
+    Some(CLUSTER), "members" => cluster = members();
+    Some(CLUSTER), "join" => join = switch();
+    Some(CLUSTER), "heartbeat-interval" => heartbeat_interval = duration();
+    Some(CLUSTER), "election-timeout" => election_timeout = duration();
+}
+
+/// An error at a byte offset of the file.
+#[derive(Debug)]
 struct Located {
     offset: usize,
-    problem: Problem,
+    problem: String,
 }
 
-/// What a settings file says.
-///
-/// # Errors
-/// It cannot be read, or a line of it cannot be used.
-pub(crate) fn read(path: &Path) -> Result<Settings, ConfigFileError> {
+/// Reads a settings file.
+pub(crate) fn read(path: &Path) -> anyhow::Result<Settings> {
     let text = std::fs::read(path).and_then(|bytes| Ok(lease_core::text::decode(&bytes)?));
-    let text = text.map_err(|source| ConfigFileError::Read {
-        path: path.to_owned(),
-        source,
-    })?;
-    parse(&text).map_err(|Located { offset, problem }| ConfigFileError::Line {
-        path: path.to_owned(),
-        line: line_of(&text, offset),
-        problem,
-    })
+    let path = path.display();
+    let text = text.with_context(|| format!("cannot read the configuration file {path}"))?;
+    parse(&text)
+        .map_err(|Located { offset, problem }| anyhow!("{path}:{}: {problem}", line_of(&text, offset)))
 }
 
 fn parse(text: &str) -> Result<Settings, Located> {
     let table = DeTable::parse(text).map_err(|error| Located {
         offset: error.span().map_or(0, |span| span.start),
-        problem: Problem::Syntax(error.message().to_owned()),
+        problem: format!("not TOML: {}", error.message()),
     })?;
     let mut settings = Settings::default();
     take_all(table.get_ref(), None, &mut settings)?;
@@ -156,14 +117,14 @@ fn take_all(table: &DeTable<'_>, section: Option<&str>, settings: &mut Settings)
                     entry.must_be("a section: [cluster] with \"node-id\", \"peer-listen\" and \"members\"")
                 );
             }
-            _ if KEYS.contains(&(section, name)) => entry.take(settings)?,
+            _ if KEYS.contains(&(section, name)) => set(settings, &entry)?,
             _ => {
                 return Err(Located {
                     offset: key.span().start,
-                    problem: Problem::UnknownKey {
-                        key: name.to_owned(),
-                        nearest: nearest(section, name),
-                    },
+                    problem: format!(
+                        "unknown key {name:?}; the nearest one is {}",
+                        nearest(section, name)
+                    ),
                 });
             }
         }
@@ -178,50 +139,6 @@ struct Entry<'a> {
 }
 
 impl Entry<'_> {
-    fn take(&self, settings: &mut Settings) -> Result<(), Located> {
-        match self.key {
-            "data-dir" => settings.data_dir = Some(self.parsed("a path")?),
-            "memory" => settings.memory = Some(self.switch()?),
-            "listen" => settings.listen = Some(self.address()?),
-            "admin" => settings.admin = Some(self.address()?),
-            "advertise" => settings.advertise = Some(self.parsed("a quoted \"host:port\"")?),
-            "sentinel-name" => {
-                settings.sentinel_name = Some(self.parsed("a quoted ASCII name without spaces")?)
-            }
-            "sentinel-listen" => settings.sentinel_listen = Some(self.address()?),
-            "password-file" => settings.password_file = Some(self.parsed("a path")?),
-            "users-file" => settings.users_file = Some(self.parsed("a path")?),
-            "quotas-file" => settings.quotas_file = Some(self.parsed("a path")?),
-            "tls-cert" => settings.tls.tls_cert = Some(self.parsed("a path")?),
-            "tls-key" => settings.tls.tls_key = Some(self.parsed("a path")?),
-            "tls-ca" => settings.tls.tls_ca = Some(self.parsed("a path")?),
-            "peer-tls-cert" => settings.tls.peer_tls_cert = Some(self.parsed("a path")?),
-            "peer-tls-key" => settings.tls.peer_tls_key = Some(self.parsed("a path")?),
-            "peer-tls-ca" => settings.tls.peer_tls_ca = Some(self.parsed("a path")?),
-            "insecure" => settings.insecure = Some(self.switch()?),
-            "allow-flush" => settings.allow_flush = Some(self.switch()?),
-            "token-floor" => settings.token_floor = Some(self.number()?),
-            "max-connections" => settings.max_connections = Some(self.number()?),
-            "auth-timeout" => settings.auth_timeout = Some(self.duration()?),
-            "max-leases" => settings.limits.max_leases = Some(self.positive()?),
-            "max-state-bytes" => settings.limits.max_state_bytes = Some(self.positive()?),
-            "max-waiters" => settings.limits.max_waiters = Some(self.positive()?),
-            "max-waiters-per-name" => settings.limits.max_waiters_per_name = Some(self.positive()?),
-            "max-request-ids" => settings.limits.max_request_ids = Some(self.positive()?),
-            "max-value" => settings.max_value = Some(self.number()?),
-            "databases" => settings.databases = Some(self.number()?),
-            "workers" => settings.workers = Some(self.number()?),
-            "node-id" => settings.node_id = Some(self.number()?),
-            "peer-listen" => settings.peer_listen = Some(self.address()?),
-            "join" => settings.join = Some(self.switch()?),
-            "heartbeat-interval" => settings.heartbeat_interval = Some(self.duration()?),
-            "election-timeout" => settings.election_timeout = Some(self.duration()?),
-            "members" => settings.cluster = Some(self.members()?),
-            other => unreachable!("{other} is in KEYS and has no place"),
-        }
-        Ok(())
-    }
-
     fn parsed<T: FromStr>(&self, wanted: &'static str) -> Result<T, Located> {
         let text = self.value.get_ref().as_str().filter(|text| !text.is_empty());
         text.and_then(|text| text.parse().ok())
@@ -272,18 +189,15 @@ impl Entry<'_> {
         }
         // Where to listen is another key's to say.
         let anywhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        ClusterConfig::new(members, anywhere).map_err(|error| self.located(error.into()))
+        ClusterConfig::new(members, anywhere).map_err(|error| self.located(error.to_string()))
     }
 
     fn must_be(&self, wanted: &'static str) -> Located {
-        self.located(Problem::Value {
-            key: self.key.to_owned(),
-            wanted,
-            found: shown(self.value.get_ref()),
-        })
+        let (key, found) = (self.key, shown(self.value.get_ref()));
+        self.located(format!("{key} must be {wanted}, not {found}"))
     }
 
-    fn located(&self, problem: Problem) -> Located {
+    fn located(&self, problem: String) -> Located {
         Located {
             offset: self.value.span().start,
             problem,
@@ -302,30 +216,14 @@ fn shown(value: &DeValue<'_>) -> String {
     }
 }
 
-/// The key that is meant, most likely. One of another section is meant when it has the same name.
-fn nearest(section: Option<&str>, name: &str) -> Key {
-    let asked: String = name.to_lowercase().replace('_', "-");
-    let far = |(of, known): &(Option<&str>, &str)| (distance(&asked, known), *of != section);
-    let nearest = KEYS.iter().min_by_key(|key| far(key)).copied();
-    let (section, name) = nearest.unwrap_or_default();
-    Key { section, name }
-}
-
-/// Letters to change, add or leave out to make one word of the other (Levenshtein).
-fn distance(one: &str, other: &str) -> usize {
-    let other: Vec<char> = other.chars().collect();
-    let mut row: Vec<usize> = (0..=other.len()).collect();
-    for (index, letter) in one.chars().enumerate() {
-        let mut next = vec![index.saturating_add(1)];
-        let pairs = row.iter().zip(row.iter().skip(1)).zip(&other);
-        for ((before, above), second) in pairs {
-            let changed = before.saturating_add(usize::from(letter != *second));
-            let added = next.last().map_or(changed, |left| left.saturating_add(1));
-            next.push(changed.min(added).min(above.saturating_add(1)));
-        }
-        row = next;
+/// Names the known key with the smallest edit distance. A tie goes to the same section.
+fn nearest(section: Option<&str>, name: &str) -> String {
+    let asked = name.to_lowercase().replace('_', "-");
+    let far = |(of, known): &(Option<&str>, &str)| (strsim::levenshtein(&asked, known), *of != section);
+    match KEYS.iter().copied().min_by_key(far).unwrap_or_default() {
+        (Some(section), name) => format!("{name:?} in [{section}]"),
+        (None, name) => format!("{name:?}"),
     }
-    row.last().copied().unwrap_or_default()
 }
 
 fn line_of(text: &str, offset: usize) -> usize {
@@ -344,7 +242,7 @@ mod tests {
 
     fn refused(text: &str) -> (usize, String) {
         let Located { offset, problem } = parse(text).unwrap_err();
-        (line_of(text, offset), problem.to_string())
+        (line_of(text, offset), problem)
     }
 
     #[test]

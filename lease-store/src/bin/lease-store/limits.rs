@@ -31,17 +31,6 @@ pub(crate) struct LimitSettings {
 }
 
 impl LimitSettings {
-    /// Fills in missing values from a source of lower priority.
-    pub(crate) fn or(self, other: Self) -> Self {
-        Self {
-            max_leases: self.max_leases.or(other.max_leases),
-            max_state_bytes: self.max_state_bytes.or(other.max_state_bytes),
-            max_waiters: self.max_waiters.or(other.max_waiters),
-            max_waiters_per_name: self.max_waiters_per_name.or(other.max_waiters_per_name),
-            max_request_ids: self.max_request_ids.or(other.max_request_ids),
-        }
-    }
-
     pub(crate) fn resolve(self) -> LimitOverrides {
         let mut limits = LimitOverrides::default();
         limits.leases_max = self.max_leases.map(NonZeroU64::get);

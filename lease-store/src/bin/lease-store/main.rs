@@ -15,20 +15,19 @@ mod tls_settings;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::string::FromUtf8Error;
 use std::time::Duration;
 
+use anyhow::{Context as _, Result};
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use clap_complete::Shell;
+use futures_util::future::OptionFuture;
 use lease_store::{Server, ServerError};
-use thiserror::Error;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use self::backup::{BackupArgs, RestoreArgs, VerifyArgs};
 use self::certs::CertsArgs;
 use self::cluster::{ClusterArgs, Shown};
-use self::config_file::ConfigFileError;
-use self::settings::{Keeps, Resolved, Settings, SettingsError};
+use self::settings::{Resolved, Settings};
 
 /// How long a failed node may take to shut down.
 const FAILED_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -73,25 +72,12 @@ struct ServeArgs {
     settings: Settings,
 }
 
-/// Why the server does not start with what it was told.
-#[derive(Debug, Error)]
-enum SetupError {
-    #[error(transparent)]
-    File(#[from] ConfigFileError),
-    #[error(transparent)]
-    Settings(#[from] SettingsError),
-    #[error("cannot start the runtime")]
-    Runtime(#[source] io::Error),
-}
-
 impl ServeArgs {
-    /// The options and the environment first, then the file, then the defaults.
-    fn resolve(self) -> Result<Resolved, SetupError> {
-        let file = match &self.config {
-            Some(path) => config_file::read(path)?,
-            None => Settings::default(),
-        };
-        Ok(self.settings.over(file)?.resolve()?)
+    /// Resolves the settings and serves until the server stops.
+    fn run(self) -> Result<()> {
+        let file = self.config.as_deref().map(config_file::read).transpose()?;
+        let resolved = self.settings.over(file.unwrap_or_default())?.resolve()?;
+        Ok(runtime(resolved.workers)?.block_on(serve(resolved))?)
     }
 }
 
@@ -110,27 +96,14 @@ fn main() -> ExitCode {
     };
     let _serving = lease_process::serve();
     allocator::purge_in_background();
-    let set_up = args.resolve().and_then(|resolved| {
-        let runtime = runtime(resolved.workers).map_err(SetupError::Runtime)?;
-        Ok((resolved, runtime))
-    });
-    let served = match set_up {
-        Ok((resolved, runtime)) => runtime.block_on(serve(resolved)),
-        Err(error) => {
-            tracing::error!("{}", lease_core::error_chain(&error));
-            return ExitCode::FAILURE;
-        }
-    };
-    match served {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            tracing::error!("{}", lease_core::error_chain(&error));
-            ExitCode::FAILURE
-        }
+    if let Err(error) = args.run() {
+        tracing::error!("{error:#}");
+        return ExitCode::FAILURE;
     }
+    ExitCode::SUCCESS
 }
 
-fn completions(shell: Shell) -> Result<Shown, FromUtf8Error> {
+fn completions(shell: Shell) -> Result<Shown> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "lease-store", &mut script);
     // For bash, clap_complete 4.6 spells a program's hyphen in two ways, and no subcommand completes.
@@ -138,28 +111,21 @@ fn completions(shell: Shell) -> Result<Shown, FromUtf8Error> {
     Ok(Shown { output, note: None })
 }
 
-fn run<E: std::error::Error>(command: impl Future<Output = Result<Shown, E>>) -> ExitCode {
-    match runtime(1) {
-        Ok(runtime) => show(runtime.block_on(command)),
-        Err(error) => show(Err(SetupError::Runtime(error))),
-    }
+fn run(command: impl Future<Output = Result<Shown>>) -> ExitCode {
+    show(runtime(1).and_then(|runtime| runtime.block_on(command)))
 }
 
-/// Shows what a command gave: its result on standard output, the rest beside it.
-fn show<E: std::error::Error>(done: Result<Shown, E>) -> ExitCode {
-    let printed = done
-        .map_err(|error| lease_core::error_chain(&error))
-        .and_then(
-            |Shown { output, note }| match io::stdout().write_all(output.as_bytes()) {
-                Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(format!(
-                    "the command succeeded, but its output could not be written: {error}"
-                )),
-                _ => Ok(note),
-            },
-        );
+/// Prints a command's result to standard output, and its note or error to standard error.
+fn show(done: Result<Shown>) -> ExitCode {
+    let printed = done.and_then(|shown| match io::stdout().write_all(shown.output.as_bytes()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            Err(error).context("the command succeeded, but its output could not be written")
+        }
+        _ => Ok(shown.note),
+    });
     let (note, code) = match printed {
         Ok(note) => (note, ExitCode::SUCCESS),
-        Err(error) => (Some(format!("lease-store: {error}")), ExitCode::FAILURE),
+        Err(error) => (Some(format!("lease-store: {error:#}")), ExitCode::FAILURE),
     };
     if let Some(note) = note {
         let _ = writeln!(io::stderr(), "{note}");
@@ -167,27 +133,26 @@ fn show<E: std::error::Error>(done: Result<Shown, E>) -> ExitCode {
     code
 }
 
-fn runtime(workers: u16) -> io::Result<tokio::runtime::Runtime> {
-    if workers == 1 {
-        return tokio::runtime::Builder::new_current_thread().enable_all().build();
-    }
-    tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(usize::from(workers))
-        .enable_all()
-        .build()
+fn runtime(workers: u16) -> Result<tokio::runtime::Runtime> {
+    let mut builder = match workers {
+        1 => tokio::runtime::Builder::new_current_thread(),
+        _ => tokio::runtime::Builder::new_multi_thread(),
+    };
+    builder.worker_threads(usize::from(workers)).enable_all();
+    builder.build().context("cannot start the runtime")
 }
 
 async fn serve(resolved: Resolved) -> Result<(), ServerError> {
-    if resolved.keeps == Keeps::Nothing {
+    if resolved.in_memory {
         tracing::warn!("--memory: all leases, tokens and request ids are lost on restart");
     }
     // Before anything serves, so that no signal finds nobody listening.
-    let mut signals = Signals::new();
+    let mut stop = std::pin::pin!(stop_signal());
     let mut hangup = listen(SignalKind::hangup());
     let server = tokio::select! {
         biased;
         // A node of a cluster may wait for the others for long.
-        name = signals.next() => {
+        name = &mut stop => {
             tracing::info!(signal = name, "stopping during startup");
             return Ok(());
         }
@@ -206,49 +171,31 @@ async fn serve(resolved: Resolved) -> Result<(), ServerError> {
                 let _ = server.shutdown().await;
                 return Err(failed);
             }
-            name = signals.next() => {
+            name = &mut stop => {
                 tracing::info!(signal = name, "stopping");
                 return server.shutdown().await;
             }
-            () = received(hangup.as_mut()) => server.reload(),
+            Some(_) = OptionFuture::from(hangup.as_mut().map(Signal::recv)) => server.reload(),
         }
     }
 }
 
-/// SIGINT and SIGTERM.
-struct Signals {
-    interrupt: Option<tokio::signal::unix::Signal>,
-    terminate: Option<tokio::signal::unix::Signal>,
-}
-
-impl Signals {
-    fn new() -> Self {
-        Self {
-            interrupt: listen(SignalKind::interrupt()),
-            terminate: listen(SignalKind::terminate()),
-        }
-    }
-
-    async fn next(&mut self) -> &'static str {
+/// Installs the handlers for SIGINT and SIGTERM at once. The future returns the name of the first signal.
+fn stop_signal() -> impl Future<Output = &'static str> {
+    let mut interrupt = listen(SignalKind::interrupt());
+    let mut terminate = listen(SignalKind::terminate());
+    async move {
         tokio::select! {
             biased;
-            () = received(self.interrupt.as_mut()) => "SIGINT",
-            () = received(self.terminate.as_mut()) => "SIGTERM",
+            Some(_) = OptionFuture::from(interrupt.as_mut().map(Signal::recv)) => "SIGINT",
+            Some(_) = OptionFuture::from(terminate.as_mut().map(Signal::recv)) => "SIGTERM",
+            else => std::future::pending().await,
         }
     }
 }
 
-fn listen(kind: SignalKind) -> Option<tokio::signal::unix::Signal> {
+fn listen(kind: SignalKind) -> Option<Signal> {
     signal(kind)
         .inspect_err(|error| tracing::warn!(%error, "cannot install a signal handler"))
         .ok()
-}
-
-async fn received(signal: Option<&mut tokio::signal::unix::Signal>) {
-    match signal {
-        Some(signal) => {
-            signal.recv().await;
-        }
-        None => std::future::pending().await,
-    }
 }

@@ -6,22 +6,20 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
-use lease_core::limits::{ISSUED_TOKEN_MAX, VALUE_BYTES_DEFAULT};
+use lease_core::limits::ISSUED_TOKEN_MAX;
 use lease_store::{
     ClusterConfig, DEFAULT_NODE, Exposure, Flushing, HostPort, RaftTimeouts, RaftTimeoutsError,
     SentinelConfig, ServerConfig, ServiceName, SnapshotCadence, StoreConfig, TokenFloor,
 };
 use thiserror::Error;
 
-use crate::duration;
 use crate::limits::LimitSettings;
 use crate::tls_settings::{TlsSettings, TlsSettingsError};
+use crate::{config_file, duration};
 
 const DATA_DIR_DEFAULT: &str = "./lease-data";
 const LISTEN_DEFAULT: SocketAddr = loopback(7420);
 const ADMIN_DEFAULT: SocketAddr = loopback(7421);
-const CONNECTIONS_DEFAULT: usize = 10_000;
-const DATABASES_DEFAULT: u8 = 16;
 const WORKERS_DEFAULT: u16 = 1;
 /// Threads that serve, at the most: far beyond what the one log behind them can use.
 const WORKERS_MAX: u16 = 256;
@@ -128,14 +126,7 @@ pub(crate) struct Settings {
 pub(crate) struct Resolved {
     pub(crate) config: ServerConfig,
     pub(crate) workers: u16,
-    pub(crate) keeps: Keeps,
-}
-
-/// Whether a restart finds what was there.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Keeps {
-    Everything,
-    Nothing,
+    pub(crate) in_memory: bool,
 }
 
 /// Settings that do not go together, or lie outside their range.
@@ -166,49 +157,18 @@ pub(crate) enum SettingsError {
 }
 
 impl Settings {
-    /// These, and beneath them what another source says. Where everything is kept is one setting with two names: a
-    /// directory that is named here beats `memory` there, and the other way round.
+    /// Fills unset values from the settings file. `data_dir` and `memory` are one choice: either of them overrides both
+    /// in the file.
     ///
     /// # Errors
-    /// One of the two sources says both.
-    pub(crate) fn over(self, beneath: Self) -> Result<Self, SettingsError> {
+    /// One source sets both.
+    pub(crate) fn over(self, mut file: Self) -> Result<Self, SettingsError> {
         self.check_storage()?;
-        beneath.check_storage()?;
-        let (data_dir, memory) = match (self.data_dir, self.memory) {
-            (None, None) => (beneath.data_dir, beneath.memory),
-            (None, Some(false)) => (beneath.data_dir, Some(false)),
-            said => said,
-        };
-        Ok(Self {
-            data_dir,
-            memory,
-            listen: self.listen.or(beneath.listen),
-            admin: self.admin.or(beneath.admin),
-            advertise: self.advertise.or(beneath.advertise),
-            sentinel_name: self.sentinel_name.or(beneath.sentinel_name),
-            sentinel_listen: self.sentinel_listen.or(beneath.sentinel_listen),
-            node_id: self.node_id.or(beneath.node_id),
-            cluster: self.cluster.or(beneath.cluster),
-            peer_listen: self.peer_listen.or(beneath.peer_listen),
-            join: self.join.or(beneath.join),
-            heartbeat_interval: self.heartbeat_interval.or(beneath.heartbeat_interval),
-            election_timeout: self.election_timeout.or(beneath.election_timeout),
-            password_file: self.password_file.or(beneath.password_file),
-            users_file: self.users_file.or(beneath.users_file),
-            quotas_file: self.quotas_file.or(beneath.quotas_file),
-            tls: self.tls.over(beneath.tls),
-            insecure: self.insecure.or(beneath.insecure),
-            token_floor: self.token_floor.or(beneath.token_floor),
-            max_connections: self.max_connections.or(beneath.max_connections),
-            auth_timeout: self.auth_timeout.or(beneath.auth_timeout),
-            limits: self.limits.or(beneath.limits),
-            max_value: self.max_value.or(beneath.max_value),
-            databases: self.databases.or(beneath.databases),
-            allow_flush: self.allow_flush.or(beneath.allow_flush),
-            workers: self.workers.or(beneath.workers),
-            snapshot_after: self.snapshot_after.or(beneath.snapshot_after),
-            entries_kept: self.entries_kept.or(beneath.entries_kept),
-        })
+        file.check_storage()?;
+        if self.data_dir.is_some() || self.memory == Some(true) {
+            (file.data_dir, file.memory) = (None, None);
+        }
+        Ok(config_file::fill_unset(self, file))
     }
 
     /// What the server starts with: defaults stand where nothing was said.
@@ -217,7 +177,12 @@ impl Settings {
     /// Settings that do not go together, or lie outside their range.
     pub(crate) fn resolve(self) -> Result<Resolved, SettingsError> {
         self.check_storage()?;
-        let (keeps, store) = self.storage();
+        let in_memory = self.memory == Some(true);
+        let store = match &self.data_dir {
+            Some(directory) => StoreConfig::in_directory(directory),
+            None if in_memory => StoreConfig::in_memory(),
+            None => StoreConfig::in_directory(DATA_DIR_DEFAULT),
+        };
         let store = store.raft_timeouts(self.timeouts()?).sentinel(self.sentinel());
         let joins = self.join == Some(true);
         let store = match (self.cluster, self.peer_listen) {
@@ -263,29 +228,20 @@ impl Settings {
         config.password_file = self.password_file;
         config.users_file = self.users_file;
         config.quotas_file = self.quotas_file;
-        config.exposure = match self.insecure {
-            Some(true) => Exposure::Insecure,
-            Some(false) | None => Exposure::Protected,
-        };
-        config.connections_max = self.max_connections.unwrap_or(CONNECTIONS_DEFAULT);
-        config.max_value = self.max_value.unwrap_or(VALUE_BYTES_DEFAULT);
-        config.databases = self.databases.unwrap_or(DATABASES_DEFAULT);
+        if self.insecure == Some(true) {
+            config.exposure = Exposure::Insecure;
+        }
+        config.connections_max = self.max_connections.unwrap_or(config.connections_max);
+        config.max_value = self.max_value.unwrap_or(config.max_value);
+        config.databases = self.databases.unwrap_or(config.databases);
         if self.allow_flush == Some(true) {
             config.flushing = Flushing::Allowed;
         }
         Ok(Resolved {
             config,
             workers,
-            keeps,
+            in_memory,
         })
-    }
-
-    fn storage(&self) -> (Keeps, StoreConfig) {
-        if self.memory == Some(true) {
-            return (Keeps::Nothing, StoreConfig::in_memory());
-        }
-        let directory = self.data_dir.clone().unwrap_or_else(|| DATA_DIR_DEFAULT.into());
-        (Keeps::Everything, StoreConfig::in_directory(directory))
     }
 
     fn sentinel(&self) -> SentinelConfig {
@@ -363,7 +319,7 @@ mod tests {
             ..Settings::default()
         };
         let kept = merged(not_in_memory, in_memory()).resolve().unwrap();
-        assert_eq!(kept.keeps, Keeps::Everything);
+        assert!(!kept.in_memory);
         let mut both = in_directory("a");
         both.memory = Some(true);
         assert_eq!(

@@ -42,18 +42,6 @@ pub(crate) enum TlsSettingsError {
 }
 
 impl TlsSettings {
-    /// Fills unset options from `beneath`.
-    pub(crate) fn over(self, beneath: Self) -> Self {
-        Self {
-            tls_cert: self.tls_cert.or(beneath.tls_cert),
-            tls_key: self.tls_key.or(beneath.tls_key),
-            tls_ca: self.tls_ca.or(beneath.tls_ca),
-            peer_tls_cert: self.peer_tls_cert.or(beneath.peer_tls_cert),
-            peer_tls_key: self.peer_tls_key.or(beneath.peer_tls_key),
-            peer_tls_ca: self.peer_tls_ca.or(beneath.peer_tls_ca),
-        }
-    }
-
     /// Returns the files for clients and for peers.
     pub(crate) fn resolve(
         self,
