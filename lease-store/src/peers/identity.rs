@@ -9,15 +9,9 @@ use thiserror::Error;
 pub struct PeerIdentity {
     node: u64,
     cluster: Arc<OnceLock<u64>>,
-    door: Door,
+    /// Whether the node joins the cluster of the first peer that calls it.
+    is_waiting: bool,
     tls: Option<lease_tls::Node>,
-}
-
-/// Whether the peers of a cluster may make a node one of theirs by calling it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Door {
-    Closed,
-    Open,
 }
 
 /// A cluster id mismatch. A node belongs to one cluster permanently.
@@ -37,7 +31,7 @@ impl PeerIdentity {
         Self {
             node,
             cluster: Arc::default(),
-            door: Door::Closed,
+            is_waiting: false,
             tls: None,
         }
     }
@@ -46,7 +40,7 @@ impl PeerIdentity {
     #[must_use]
     pub fn waiting(node: u64) -> Self {
         Self {
-            door: Door::Open,
+            is_waiting: true,
             ..Self::new(node)
         }
     }
@@ -55,10 +49,8 @@ impl PeerIdentity {
     #[must_use]
     pub fn in_cluster(node: u64, cluster: u64) -> Self {
         Self {
-            node,
             cluster: Arc::new(OnceLock::from(cluster)),
-            door: Door::Closed,
-            tls: None,
+            ..Self::new(node)
         }
     }
 
@@ -89,7 +81,7 @@ impl PeerIdentity {
 
     /// A peer of `cluster` calls this node by its id: it was added there, if it waits for that.
     pub(super) fn called_from(&self, cluster: u64) {
-        if self.door == Door::Open {
+        if self.is_waiting {
             self.cluster.get_or_init(|| cluster);
         }
     }

@@ -250,11 +250,7 @@ impl Welcome {
             NO_PEER => return Err(HandshakeRefusal::NoPeer),
             BUSY => return Err(HandshakeRefusal::Busy),
             VERSION => return Err(HandshakeRefusal::Version { ours, theirs }),
-            CERTIFICATE => {
-                return Err(HandshakeRefusal::Certificate {
-                    node: identity.node(),
-                });
-            }
+            CERTIFICATE => return Err(HandshakeRefusal::Certificate { node: hello.from }),
             _ => {}
         }
         if self.node == identity.node() {
@@ -308,11 +304,8 @@ pub(super) async fn call<S: AsyncRead + AsyncWrite + Unpin>(
     };
     stream.write_all(&hello.encode()).await?;
     stream.flush().await?;
-    let fields = read_fields(stream).await?;
-    let judged = match Welcome::decode(&fields) {
-        Some(welcome) => welcome.judge(identity, &hello, lane),
-        None => Err(HandshakeRefusal::NoPeer),
-    };
+    let welcome = Welcome::decode(&read_fields(stream).await?).ok_or(HandshakeRefusal::NoPeer);
+    let judged = welcome.and_then(|welcome| welcome.judge(identity, &hello, lane));
     judged.map_err(HandshakeError::Refused)
 }
 
@@ -325,15 +318,9 @@ pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
     shown: Option<&Shown>,
     room: Room,
 ) -> Result<Caller, HandshakeError> {
-    let heard = read_fields(stream).await;
-    let judged = match heard {
-        Ok(fields) => match Hello::decode(&fields) {
-            Some(hello) => hello.judge(identity, shown, room),
-            None => Err(HandshakeRefusal::NoPeer),
-        },
-        // Whoever does not even begin right is told nothing.
-        Err(error) => return Err(error),
-    };
+    // A caller that does not send a valid envelope gets no reply.
+    let hello = Hello::decode(&read_fields(stream).await?).ok_or(HandshakeRefusal::NoPeer);
+    let judged = hello.and_then(|hello| hello.judge(identity, shown, room));
     let (verdict, version) = match &judged {
         Ok(caller) => (ACCEPTED, caller.version),
         Err(refusal) => (verdict(*refusal), 0),

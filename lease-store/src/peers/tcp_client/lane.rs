@@ -37,63 +37,43 @@ const UNRESOLVED: &str = "its host name does not resolve";
 
 /// The task of one lane.
 pub(super) struct LaneTask {
-    identity: PeerIdentity,
-    to: u64,
-    lane: Lane,
+    pub(super) identity: PeerIdentity,
+    pub(super) to: u64,
+    pub(super) lane: Lane,
     /// In order of preference.
-    endpoints: Vec<Arc<Endpoint>>,
-    overdue: Arc<Notify>,
-    slow_link: SlowLink,
-    failed_in_a_row: u32,
+    pub(super) endpoints: Vec<Arc<Endpoint>>,
+    pub(super) overdue: Arc<Notify>,
+    pub(super) slow_link: SlowLink,
+    pub(super) failed_in_a_row: u32,
     /// What was last said in the log, so that it is said once.
-    told: Option<NotSent>,
+    pub(super) told: Option<NotSent>,
 }
 
 impl LaneTask {
-    pub(super) fn new(
-        identity: PeerIdentity,
-        (to, lane): (u64, Lane),
-        endpoints: Vec<Arc<Endpoint>>,
-        overdue: Arc<Notify>,
-        slow_link: SlowLink,
-    ) -> Self {
-        Self {
-            identity,
-            to,
-            lane,
-            endpoints,
-            overdue,
-            slow_link,
-            failed_in_a_row: 0,
-            told: None,
-        }
-    }
-
     pub(super) async fn run(mut self, mut inbox: mpsc::Receiver<Call>) {
         while let Some(first) = inbox.recv().await {
-            match self.connect().await {
-                Ok(stream) => {
-                    self.tell_connected();
-                    let session = Session::new(self.to, self.lane, Arc::clone(&self.overdue));
-                    let ended = session.run(stream, first, &mut inbox, &mut self.slow_link).await;
-                    tracing::debug!(peer = self.to, lane = %self.lane, ?ended, "peer connection closed");
-                    match ended {
-                        Ended::Stopped => break,
-                        Ended::Useful => self.failed_in_a_row = 0,
-                        // It was taken and dropped at once: no better than none.
-                        Ended::Useless => {
-                            self.pause(
-                                &mut inbox,
-                                None,
-                                &NotSent::unreachable("it closed the connection"),
-                            )
-                            .await
-                        }
-                    }
-                }
+            let stream = match self.connect().await {
+                Ok(stream) => stream,
                 Err(reason) => {
                     self.tell_failed(&reason);
-                    self.pause(&mut inbox, Some(first), &reason).await;
+                    self.fail(first, &reason);
+                    self.pause(&mut inbox, &reason).await;
+                    continue;
+                }
+            };
+            if self.told.take().is_some() {
+                tracing::info!(peer = self.to, lane = %self.lane, "peer is reachable again");
+            }
+            let session = Session::new(self.to, self.lane, Arc::clone(&self.overdue));
+            let ended = session.run(stream, first, &mut inbox, &mut self.slow_link).await;
+            tracing::debug!(peer = self.to, lane = %self.lane, ?ended, "peer connection closed");
+            match ended {
+                Ended::Stopped => break,
+                Ended::Useful => self.failed_in_a_row = 0,
+                // A connection that was accepted and closed at once counts as a failed attempt.
+                Ended::Useless => {
+                    let reason = NotSent::unreachable("it closed the connection");
+                    self.pause(&mut inbox, &reason).await;
                 }
             }
         }
@@ -166,12 +146,9 @@ impl LaneTask {
         }
     }
 
-    /// Fails `first` and all that come until it is time for the next attempt.
-    async fn pause(&mut self, inbox: &mut mpsc::Receiver<Call>, first: Option<Call>, reason: &NotSent) {
+    /// Fails all calls until it is time for the next attempt.
+    async fn pause(&mut self, inbox: &mut mpsc::Receiver<Call>, reason: &NotSent) {
         self.failed_in_a_row = self.failed_in_a_row.saturating_add(1);
-        if let Some(first) = first {
-            self.fail(first, reason);
-        }
         let until = Tokio::now() + pause_after(self.failed_in_a_row, reason, Tokio::random_u64());
         while let Ok(Some(call)) = Tokio::timeout_at(until, inbox.recv()).await {
             self.fail(call, reason);
@@ -179,15 +156,9 @@ impl LaneTask {
     }
 
     fn fail(&self, call: Call, reason: &NotSent) {
-        if call.ticket.give_up() {
+        if call.ticket.claim() {
             // A caller that is gone needs no answer.
             let _ = call.reply.send(Err(PeerError::not_sent(self.to, reason.clone())));
-        }
-    }
-
-    fn tell_connected(&mut self) {
-        if self.told.take().is_some() {
-            tracing::info!(peer = self.to, lane = %self.lane, "peer is reachable again");
         }
     }
 

@@ -20,7 +20,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use self::endpoint::Endpoint;
 use self::lane::LaneTask;
 use self::slow_link::SlowLink;
-use self::ticket::{Answer, Call, Ticket};
+use self::ticket::{Call, Ticket};
 use super::identity::PeerIdentity;
 use super::transport::{Kind, Lane, NotSent, PeerError, PeerTransport};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
@@ -60,26 +60,16 @@ struct LaneHandle {
     overdue: Arc<Notify>,
 }
 
-/// A call that a lane has taken.
-struct Handed {
-    overdue: Arc<Notify>,
-    ticket: Arc<Ticket>,
-    answer: oneshot::Receiver<Answer>,
-}
-
 impl TcpPeers {
     /// The peers at these addresses (`host:port`), called as `identity`. Nothing is connected before the first call.
     #[must_use]
     pub fn new(identity: PeerIdentity, addresses: BTreeMap<u64, String>) -> Self {
         let peers = addresses.into_iter().map(|(id, address)| {
-            let configured = Some(Endpoint::new(identity.node(), &address));
-            (
-                id,
-                Peer {
-                    configured,
-                    ..Peer::default()
-                },
-            )
+            let peer = Peer {
+                configured: Some(Endpoint::new(identity.node(), &address)),
+                ..Peer::default()
+            };
+            (id, peer)
         });
         let peers = Mutex::new(Some(peers.collect()));
         Self {
@@ -119,13 +109,16 @@ impl TcpPeers {
             mailbox,
             overdue: Arc::clone(&overdue),
         };
-        let task = LaneTask::new(
-            self.shared.identity.clone(),
-            (to, lane),
-            peer.member.iter().chain(&peer.configured).cloned().collect(),
+        let task = LaneTask {
+            identity: self.shared.identity.clone(),
+            to,
+            lane,
+            endpoints: peer.member.iter().chain(&peer.configured).cloned().collect(),
             overdue,
-            SlowLink::new(to, limit),
-        );
+            slow_link: SlowLink::new(to, limit),
+            failed_in_a_row: 0,
+            told: None,
+        };
         // It ends with its mailbox, and nobody waits for it: what it has not sent by then is not sent.
         drop(Tokio::spawn_on(self.shared.identity.node(), task.run(inbox)));
         peer.lanes.insert(lane, handle.clone());
@@ -137,27 +130,16 @@ impl TcpPeers {
         self.shared.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn hand_over(&self, to: u64, lane: Lane, kind: Kind, body: Bytes) -> Result<Handed, NotSent> {
-        let (bytes, max) = (body.len(), lane.call_bytes_max());
+    /// Queues a call, and returns its lane's [`LaneHandle::overdue`].
+    fn enqueue(&self, to: u64, lane: Lane, call: Call) -> Result<Arc<Notify>, NotSent> {
+        let (bytes, max) = (call.body.len(), lane.call_bytes_max());
         if bytes > max {
             return Err(NotSent::TooLong { bytes, max });
         }
         let handle = self.lane(to, lane)?;
-        let (reply, answer) = oneshot::channel();
-        let ticket = Arc::new(Ticket::default());
-        let call = Call {
-            kind,
-            body,
-            ticket: Arc::clone(&ticket),
-            reply,
-        };
         match handle.mailbox.try_send(call) {
             // The mailbox is not held while the answer is waited for: it closes when the transport stops.
-            Ok(()) => Ok(Handed {
-                overdue: handle.overdue,
-                ticket,
-                answer,
-            }),
+            Ok(()) => Ok(handle.overdue),
             Err(mpsc::error::TrySendError::Full(_)) => Err(NotSent::QueueFull),
             Err(mpsc::error::TrySendError::Closed(_)) => Err(NotSent::Stopped),
         }
@@ -174,17 +156,21 @@ impl PeerTransport for TcpPeers {
         within: Duration,
     ) -> Result<Bytes, PeerError> {
         let not_sent = |reason| PeerError::not_sent(to, reason);
-        let Handed {
-            overdue,
-            ticket,
-            answer,
-        } = self.hand_over(to, lane, kind, body).map_err(not_sent)?;
+        let (reply, answer) = oneshot::channel();
+        let ticket = Arc::new(Ticket::default());
+        let call = Call {
+            kind,
+            body,
+            ticket: Arc::clone(&ticket),
+            reply,
+        };
+        let overdue = self.enqueue(to, lane, call).map_err(not_sent)?;
         match Tokio::timeout(within, answer).await {
             Ok(Ok(answer)) => answer,
             // The task of the lane is gone, and what it held.
-            Ok(Err(_)) if ticket.give_up() => Err(not_sent(NotSent::Stopped)),
+            Ok(Err(_)) if ticket.claim() => Err(not_sent(NotSent::Stopped)),
             Ok(Err(_)) => Err(PeerError::Broken { to }),
-            Err(_) if ticket.give_up() => Err(not_sent(NotSent::NoTime)),
+            Err(_) if ticket.claim() => Err(not_sent(NotSent::NoTime)),
             Err(_) => {
                 overdue.notify_one();
                 Err(PeerError::NoAnswer { to, within })

@@ -62,13 +62,6 @@ struct Calls {
     answers: u64,
 }
 
-/// What ended a session.
-enum End {
-    Stopped,
-    Idle,
-    Broken,
-}
-
 impl Session {
     pub(super) fn new(to: u64, lane: Lane, overdue: Arc<Notify>) -> Self {
         let calls = Mutex::default();
@@ -90,30 +83,26 @@ impl Session {
     ) -> Ended {
         let (read, write) = tokio::io::split(stream);
         let frames = FrameReader::new(read, self.lane.answer_bytes_max());
-        let end = tokio::select! {
+        let closed = tokio::select! {
             biased;
-            () = self.watch_silence() => End::Broken,
-            read = self.read_answers(frames, slow_link) => self.tell_read(read),
-            end = self.write_calls(FrameWriter::new(write), first, inbox) => end,
-        };
-        let answered = self.lock().answers > 0;
-        self.fail_all();
-        match end {
-            End::Stopped => Ended::Stopped,
-            End::Idle => Ended::Useful,
-            End::Broken if answered => Ended::Useful,
-            End::Broken => Ended::Useless,
-        }
-    }
-
-    fn tell_read(&self, read: Result<(), FrameError>) -> End {
-        match read {
-            Ok(()) => tracing::debug!(peer = self.to, lane = %self.lane, "peer closed the connection"),
-            Err(error) => {
-                tracing::warn!(peer = self.to, lane = %self.lane, %error, "peer connection failed");
+            () = self.watch_silence() => None,
+            read = self.read_answers(frames, slow_link) => {
+                match read {
+                    Ok(()) => tracing::debug!(peer = self.to, lane = %self.lane, "peer closed the connection"),
+                    Err(error) => tracing::warn!(peer = self.to, lane = %self.lane, %error, "peer connection failed"),
+                }
+                None
             }
+            closed = self.write_calls(FrameWriter::new(write), first, inbox) => closed,
+        };
+        let calls = std::mem::take(&mut *self.lock());
+        for (_, reply) in calls.unanswered.into_values() {
+            let _ = reply.send(Err(PeerError::Broken { to: self.to }));
         }
-        End::Broken
+        closed.unwrap_or(match calls.answers {
+            0 => Ended::Useless,
+            _ => Ended::Useful,
+        })
     }
 
     /// Returns once an overdue call shows that the peer has said nothing for too long.
@@ -162,20 +151,21 @@ impl Session {
         }
     }
 
+    /// Returns why this side closes the connection, or `None` if a write failed.
     async fn write_calls(
         &self,
         mut frames: FrameWriter<impl AsyncWrite + Unpin + Send>,
         first: Call,
         inbox: &mut mpsc::Receiver<Call>,
-    ) -> End {
+    ) -> Option<Ended> {
         let mut next = Some(first);
         loop {
             let call = match next.take() {
                 Some(call) => call,
                 None => match Tokio::timeout(IDLE_MAX, inbox.recv()).await {
                     Ok(Some(call)) => call,
-                    Ok(None) => return End::Stopped,
-                    Err(_) if self.lock().unanswered.is_empty() => return End::Idle,
+                    Ok(None) => return Some(Ended::Stopped),
+                    Err(_) if self.lock().unanswered.is_empty() => return Some(Ended::Useful),
                     Err(_) => continue,
                 },
             };
@@ -185,10 +175,7 @@ impl Session {
             let within =
                 WRITE_WITHIN + Duration::from_millis(frame.body.len() as u64 / WRITE_BYTES_PER_MS_MIN);
             let written = Tokio::timeout(within, self.write(&mut frames, &frame, inbox));
-            match written.await {
-                Ok(Ok(())) => {}
-                Ok(Err(_)) | Err(_) => return End::Broken,
-            }
+            written.await.ok()?.ok()?;
         }
     }
 
@@ -231,13 +218,6 @@ impl Session {
             tag: call.kind.code(),
             body: call.body,
         })
-    }
-
-    fn fail_all(&self) {
-        let unanswered = std::mem::take(&mut self.lock().unanswered);
-        for (_, reply) in unanswered.into_values() {
-            let _ = reply.send(Err(PeerError::Broken { to: self.to }));
-        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Calls> {

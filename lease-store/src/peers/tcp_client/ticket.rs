@@ -1,7 +1,7 @@
 //! One call on its way, and whether it has left: who gives up first decides, and both know.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -22,32 +22,18 @@ pub(super) struct Call {
 impl Call {
     /// Whether it is to be sent now; if so, it counts as sent. One whose caller has gone is not.
     pub(super) fn sends(&self) -> bool {
-        !self.reply.is_closed() && self.ticket.mark_sent()
+        !self.reply.is_closed() && self.ticket.claim()
     }
 }
 
-/// Shared by the caller and the lane.
+/// Decides the race between sending a call and cancelling it: only the side that claims the ticket may act.
 #[derive(Debug, Default)]
-pub(super) struct Ticket(AtomicU8);
-
-const WAITING: u8 = 0;
-const SENT: u8 = 1;
-const GIVEN_UP: u8 = 2;
+pub(super) struct Ticket(AtomicBool);
 
 impl Ticket {
-    /// Gives the call up unless it was sent; answers whether it was not, and now never will be.
-    pub(super) fn give_up(&self) -> bool {
-        self.leave(GIVEN_UP)
-    }
-
-    fn mark_sent(&self) -> bool {
-        self.leave(SENT)
-    }
-
-    fn leave(&self, to: u8) -> bool {
-        self.0
-            .compare_exchange(WAITING, to, Ordering::AcqRel, Ordering::Acquire)
-            .is_ok()
+    /// Returns `true` to the first caller only.
+    pub(super) fn claim(&self) -> bool {
+        !self.0.swap(true, Ordering::AcqRel)
     }
 }
 
@@ -55,18 +41,7 @@ impl Ticket {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_call_that_was_given_up_is_not_sent_and_one_that_was_sent_not_given_up() {
-        let ticket = Ticket::default();
-        assert!(ticket.give_up());
-        assert!(!ticket.mark_sent());
-        let ticket = Ticket::default();
-        assert!(ticket.mark_sent());
-        assert!(!ticket.give_up());
-    }
-
-    #[test]
-    fn a_call_whose_caller_is_gone_is_not_sent() {
+    fn call() -> (Call, oneshot::Receiver<Answer>) {
         let (reply, answer) = oneshot::channel();
         let call = Call {
             kind: Kind::Request,
@@ -74,6 +49,22 @@ mod tests {
             ticket: Arc::default(),
             reply,
         };
+        (call, answer)
+    }
+
+    #[test]
+    fn a_call_that_was_given_up_is_not_sent_and_one_that_was_sent_not_given_up() {
+        let (given_up, _answer) = call();
+        assert!(given_up.ticket.claim());
+        assert!(!given_up.sends());
+        let (sent, _answer) = call();
+        assert!(sent.sends());
+        assert!(!sent.ticket.claim());
+    }
+
+    #[test]
+    fn a_call_whose_caller_is_gone_is_not_sent() {
+        let (call, answer) = call();
         drop(answer);
         assert!(!call.sends());
     }

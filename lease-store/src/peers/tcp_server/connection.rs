@@ -70,25 +70,15 @@ impl<H: PeerHandler> Connection<H> {
         let Some(introduced) = introduced.transpose() else {
             return;
         };
+        let address = self.address;
         let (caller, stream) = match introduced {
             Ok(Ok(introduced)) => introduced,
-            Ok(Err(HandshakeError::Io(error))) if error.kind() == io::ErrorKind::InvalidData => {
-                tracing::warn!(address = %self.address, %error, "peer connection rejected: TLS handshake failed");
-                return;
-            }
-            Ok(Err(HandshakeError::Refused(refusal))) => return self.tell_refused(refusal),
-            Ok(Err(HandshakeError::Io(error))) => {
-                tracing::debug!(address = %self.address, %error, "peer disconnected during the handshake");
-                return;
-            }
-            Err(_) => {
-                tracing::warn!(address = %self.address, "peer handshake timed out");
-                return;
-            }
+            Ok(Err(error)) => return log_failed_handshake(address, error),
+            Err(_) => return tracing::warn!(%address, "peer handshake timed out"),
         };
         let Caller { from, lane, version } = caller;
         tracing::debug!(peer = from, %lane, version, "peer connected");
-        let (number, replaced) = self.known.enter(from, lane);
+        let replaced = self.known.enter(from, lane);
         let ended = tokio::select! {
             biased;
             _ = stop.changed() => Ok(()),
@@ -97,7 +87,6 @@ impl<H: PeerHandler> Connection<H> {
                 ended
             }
         };
-        self.known.leave(from, lane, number);
         match ended {
             Ok(()) => tracing::debug!(peer = from, %lane, "peer disconnected"),
             Err(error) => tracing::warn!(peer = from, %lane, %error, "inbound peer connection failed"),
@@ -175,36 +164,33 @@ impl<H: PeerHandler> Connection<H> {
             }
             None => Err(Refusal::Unserved),
         };
-        let answer = match result {
-            Ok(body) if body.len() <= lane.answer_bytes_max() => Frame {
-                id,
-                tag: ANSWERED,
-                body,
-            },
+        let (tag, body) = match result {
+            Ok(body) if body.len() <= lane.answer_bytes_max() => (ANSWERED, body),
             Ok(body) => {
                 tracing::error!(peer = from, %lane, bytes = body.len(), "peer response is too large to send");
-                refused(id, Refusal::Other)
+                (Refusal::Other.code(), Bytes::new())
             }
-            Err(refusal) => refused(id, refusal),
+            Err(refusal) => (refusal.code(), Bytes::new()),
         };
+        let answer = Frame { id, tag, body };
         Served { bytes, answer }
-    }
-
-    fn tell_refused(&self, refusal: HandshakeRefusal) {
-        let address = self.address;
-        if refusal == HandshakeRefusal::Busy {
-            tracing::warn!(%address, "too many peer connections");
-        } else {
-            tracing::warn!(%address, %refusal, "peer connection rejected: invalid handshake");
-        }
     }
 }
 
-fn refused(id: u64, refusal: Refusal) -> Frame {
-    Frame {
-        id,
-        tag: refusal.code(),
-        body: Bytes::new(),
+fn log_failed_handshake(address: SocketAddr, error: HandshakeError) {
+    match error {
+        HandshakeError::Io(error) if error.kind() == io::ErrorKind::InvalidData => {
+            tracing::warn!(%address, %error, "peer connection rejected: TLS handshake failed");
+        }
+        HandshakeError::Io(error) => {
+            tracing::debug!(%address, %error, "peer disconnected during the handshake")
+        }
+        HandshakeError::Refused(HandshakeRefusal::Busy) => {
+            tracing::warn!(%address, "too many peer connections")
+        }
+        HandshakeError::Refused(refusal) => {
+            tracing::warn!(%address, %refusal, "peer connection rejected: invalid handshake");
+        }
     }
 }
 

@@ -9,7 +9,7 @@ mod connection;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -125,40 +125,17 @@ fn tell_panic(ended: Result<(), <Tokio as AsyncRuntime>::JoinError>) {
 
 /// The connection of each peer and lane. A newer one ends the older: the peer has given that up, or does not know it.
 #[derive(Debug, Default)]
-struct Known {
-    current: Mutex<Current>,
-}
-
-#[derive(Debug, Default)]
-struct Current {
-    next_number: u64,
-    connections: BTreeMap<(u64, Lane), (u64, oneshot::Sender<()>)>,
-}
+struct Known(Mutex<BTreeMap<(u64, Lane), oneshot::Sender<()>>>);
 
 impl Known {
-    /// Makes a connection the current one; what is returned tells when it is so no longer.
-    fn enter(&self, from: u64, lane: Lane) -> (u64, oneshot::Receiver<()>) {
+    /// Makes a connection the current one until the receiver is dropped. The receiver completes if it is replaced.
+    fn enter(&self, from: u64, lane: Lane) -> oneshot::Receiver<()> {
         let (replace, replaced) = oneshot::channel();
-        let mut current = self.lock();
-        let number = current.next_number;
-        current.next_number = number.saturating_add(1);
-        // Dropping its sender tells the older one.
-        drop(current.connections.insert((from, lane), (number, replace)));
-        (number, replaced)
-    }
-
-    /// Forgets a connection, unless a newer one is there.
-    fn leave(&self, from: u64, lane: Lane, number: u64) {
-        let mut current = self.lock();
-        let connection = current.connections.get(&(from, lane));
-        if connection.is_some_and(|(current, _)| *current == number) {
-            current.connections.remove(&(from, lane));
-        }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Current> {
-        // No code under this lock can panic half-way through a change.
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+        let mut connections = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        connections.retain(|_, replace| !replace.is_closed());
+        // Dropping the older connection's sender ends it.
+        connections.insert((from, lane), replace);
+        replaced
     }
 }
 
@@ -169,23 +146,24 @@ mod tests {
     #[test]
     fn a_newer_connection_ends_the_older_and_outlives_its_leaving() {
         let known = Known::default();
-        let (first, mut first_replaced) = known.enter(2, Lane::Append);
-        let (_, mut other) = known.enter(2, Lane::Heartbeat);
+        let mut first_replaced = known.enter(2, Lane::Append);
+        let mut other = known.enter(2, Lane::Heartbeat);
         assert!(
             first_replaced
                 .try_recv()
                 .is_err_and(|error| error == oneshot::error::TryRecvError::Empty)
         );
-        let (second, mut second_replaced) = known.enter(2, Lane::Append);
+        let mut second_replaced = known.enter(2, Lane::Append);
         let closed = oneshot::error::TryRecvError::Closed;
-        assert_eq!(first_replaced.try_recv(), Err(closed.clone()));
-        known.leave(2, Lane::Append, first);
+        assert_eq!(first_replaced.try_recv(), Err(closed));
+        drop(first_replaced);
         assert_eq!(
             second_replaced.try_recv(),
             Err(oneshot::error::TryRecvError::Empty)
         );
-        known.leave(2, Lane::Append, second);
-        assert_eq!(second_replaced.try_recv(), Err(closed));
+        drop(second_replaced);
+        let _third = known.enter(3, Lane::Append);
+        assert!(!known.0.lock().unwrap().contains_key(&(2, Lane::Append)));
         assert_eq!(other.try_recv(), Err(oneshot::error::TryRecvError::Empty));
     }
 }
