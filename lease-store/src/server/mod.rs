@@ -336,9 +336,9 @@ impl Server {
             connections: Arc::clone(&connections),
             connections_max,
             permission,
-            tls: tls.clone(),
+            tls,
         };
-        let admin = Admin::bind(config.admin, tls, state).map_err(cannot(config.admin))?;
+        let admin = Admin::bind(config.admin, state).map_err(cannot(config.admin))?;
         let ready = Ready {
             resp: listener.local_addr(),
             admin: admin.local_addr().map_err(cannot(config.admin))?,

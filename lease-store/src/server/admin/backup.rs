@@ -6,35 +6,26 @@
 use std::convert::Infallible;
 use std::io::{self, Write};
 
+use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
-use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::post;
-use axum::{Extension, Router};
 use bytes::{Bytes, BytesMut};
 use futures_util::stream::unfold;
 use tokio::sync::mpsc;
 
-use super::permission::{Permission, required};
 use super::problem::Problem;
 use super::{AdminState, Progress};
 use crate::runtime::{Rt as _, Tokio};
-use crate::server::access::Group;
 
 /// Bytes of one piece.
 const PIECE_BYTES: usize = 64 * 1_024;
 /// Pieces that wait to be sent.
 const PIECES_MAX: usize = 8;
 
-pub(super) fn routes(permission: Permission) -> Router<AdminState> {
-    Router::new()
-        .route("/v1/backup", post(backup))
-        .route_layer(from_fn_with_state((permission, Group::Admin), required))
-}
-
-async fn backup(
+/// `POST /v1/backup`
+pub(super) async fn backup(
     State(state): State<AdminState>,
     Extension(progress): Extension<Progress>,
 ) -> Result<Response, Problem> {
@@ -42,7 +33,8 @@ async fn backup(
     let backup =
         backup.map_err(|error| Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", error))?;
     let (sender, pieces) = mpsc::channel(PIECES_MAX);
-    let written = Tokio::run_blocking(move || backup.write(Pieces::new(sender)));
+    let gathered = BytesMut::with_capacity(PIECE_BYTES);
+    let written = Tokio::run_blocking(move || backup.write(Pieces { sender, gathered }));
     drop(Tokio::spawn_on(0, async move {
         if let Err(error) = written.await.and_then(|written| written) {
             tracing::warn!(%error, "backup did not complete");
@@ -61,13 +53,6 @@ async fn backup(
 struct Pieces {
     sender: mpsc::Sender<Bytes>,
     gathered: BytesMut,
-}
-
-impl Pieces {
-    fn new(sender: mpsc::Sender<Bytes>) -> Self {
-        let gathered = BytesMut::with_capacity(PIECE_BYTES);
-        Self { sender, gathered }
-    }
 }
 
 impl Write for Pieces {

@@ -3,23 +3,20 @@
 use axum::extract::rejection::{JsonRejection, QueryRejection};
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
-use axum::middleware::from_fn_with_state;
-use axum::routing::{get, post};
-use axum::{Extension, Json, Router};
+use axum::{Extension, Json};
 use lease_core::machine::{LeaseInfo, LeaseKey, LeaseMachine};
 use lease_core::wire::{ForceReply, HistoryEntry, LossReason};
 use lease_core::{Database, FenceToken, InvalidValue, LeaseName, SharedBytes, Sharing, Timestamp, limits};
 use serde::{Deserialize, Serialize};
 
 use super::AdminState;
-use super::live::live;
-use super::permission::{Asker, Permission, required};
+use super::permission::Asker;
 use super::problem::Problem;
 use super::text::{hex_unless_text, read_name};
 use crate::api::service::CallError;
 use crate::api::store::LeaseStore;
 use crate::node::error::StoreError;
-use crate::server::access::{Group, audit};
+use crate::server::access::audit;
 
 /// Leases that are told at once at the most: more than anybody reads.
 const LEASES_MAX: usize = 200;
@@ -27,18 +24,6 @@ const LEASES_MAX: usize = 200;
 const LOOKS_MAX: usize = 40;
 /// Events of a lease that are told.
 const EVENTS: u64 = 50;
-
-/// What is held, and by whom, is told to those who may read it.
-pub(super) fn routes(permission: Permission) -> Router<AdminState> {
-    let reading = Router::new()
-        .route("/v1/live", get(live))
-        .route("/v1/history", get(history))
-        .route_layer(from_fn_with_state((permission.clone(), Group::Read), required));
-    let forcing: Router<AdminState> = Router::new()
-        .route("/v1/force", post(force))
-        .route_layer(from_fn_with_state((permission, Group::Force), required));
-    reading.merge(forcing)
-}
 
 /// A lease as it is told.
 #[derive(Debug, Serialize)]
@@ -172,7 +157,7 @@ impl Lease {
 
 /// Which lease a request is about.
 #[derive(Debug, Deserialize)]
-struct Which {
+pub(super) struct Which {
     #[serde(default)]
     database: u64,
     name: Option<String>,
@@ -181,7 +166,7 @@ struct Which {
 
 /// What happened to a lease, as this node remembers it, the newest first.
 #[derive(Debug, Serialize)]
-struct History {
+pub(super) struct History {
     /// The cluster's time, for the events' times to be compared with.
     cluster_ms: u64,
     events: Vec<Event>,
@@ -219,7 +204,7 @@ impl Event {
 }
 
 /// `GET /v1/history?name=N`
-async fn history(
+pub(super) async fn history(
     State(state): State<AdminState>,
     Extension(asker): Extension<Asker>,
     which: Result<Query<Which>, QueryRejection>,
@@ -242,7 +227,7 @@ async fn history(
 /// Which lease is to end, and why.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Force {
+pub(super) struct Force {
     #[serde(default)]
     database: u64,
     name: Option<String>,
@@ -253,7 +238,7 @@ struct Force {
 }
 
 /// `POST /v1/force`
-async fn force(
+pub(super) async fn force(
     State(state): State<AdminState>,
     Extension(asker): Extension<Asker>,
     force: Result<Json<Force>, JsonRejection>,

@@ -62,7 +62,7 @@ pub(crate) struct AdminState {
     pub(crate) connections_max: usize,
     /// What is asked of whoever changes something.
     pub(crate) permission: Permission,
-    /// For the certificate expiry gauge.
+    /// `None` serves plain HTTP.
     pub(crate) tls: Option<Server>,
 }
 
@@ -94,18 +94,13 @@ impl Progress {
 #[derive(Debug)]
 pub(crate) struct Admin {
     socket: TcpListener,
-    tls: Option<Server>,
     state: AdminState,
 }
 
 impl Admin {
-    /// Takes the address; without `tls` it speaks plain HTTP.
-    pub(crate) fn bind(address: SocketAddr, tls: Option<Server>, state: AdminState) -> io::Result<Self> {
-        Ok(Self {
-            socket: connections::listen(address)?,
-            tls,
-            state,
-        })
+    pub(crate) fn bind(address: SocketAddr, state: AdminState) -> io::Result<Self> {
+        let socket = connections::listen(address)?;
+        Ok(Self { socket, state })
     }
 
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -114,7 +109,7 @@ impl Admin {
 
     /// Serves until `stop` is closed or set, and then ends what it has begun, within a second.
     pub(crate) async fn run(self, mut stop: watch::Receiver<()>) {
-        let routes = routes::routes(self.state);
+        let routes = routes::routes(self.state.clone());
         let mut slots = Slots::new(descriptors::for_internal_listener(CONNECTIONS_MAX));
         let mut open = FuturesUnordered::new();
         loop {
@@ -132,7 +127,7 @@ impl Admin {
                         continue;
                     };
                     connections::configure(&socket);
-                    let socket = encrypted(socket, self.tls.clone(), peer);
+                    let socket = encrypted(socket, self.state.tls.clone(), peer);
                     let served = Box::pin(serve(socket, routes.clone(), stop.clone(), Arc::clone(&slot)));
                     open.push(Tokio::spawn_on(0, panics::contained(slot.run(served))));
                 }

@@ -5,8 +5,7 @@
 //! origin that is this address, and a host that is an address or localhost, since any name may be made to point here. The
 //! last one is not asked for where there is a password, which a foreign page does not know.
 //!
-//! Lay [`required`] over every route that changes something, or tells what is nobody else's business, with the group that
-//! it takes: `.route_layer(from_fn_with_state((permission, Group::Admin), required))`.
+//! Every route that changes something or shows private data needs the layer [`required`], which `routes.rs` adds.
 
 use std::net::IpAddr;
 

@@ -4,29 +4,41 @@ use std::sync::atomic::Ordering;
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
+use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{get, post};
 use axum::{Json, Router};
 use serde::Serialize;
 
-use super::{AdminState, backup, dashboard, leases, members};
-use crate::api::store::{LeaseStore, MemberStatus, NodeStatus, Standing};
+use super::permission::required;
+use super::{AdminState, backup, dashboard, health, leases, live, members};
+use crate::api::store::{LeaseStore, MemberStatus, Standing};
 use crate::node::metrics::Gauges;
-use crate::server::admin::health;
+use crate::server::access::Group;
 
-/// The content type of Prometheus's text format.
 const NOT_READY: &str = "no leader: this node has no contact with a quorum, or its disk is stalled\n";
 
 pub(super) fn routes(state: AdminState) -> Router {
+    let requires = |group| from_fn_with_state((state.permission.clone(), group), required);
+    let read = Router::new()
+        .route("/v1/live", get(live::live))
+        .route("/v1/history", get(leases::history));
+    let force = Router::new().route("/v1/force", post(leases::force));
+    let admin = Router::new()
+        .route("/v1/backup", post(backup::backup))
+        .route("/v1/cluster/add", post(members::add))
+        .route("/v1/cluster/update", post(members::update))
+        .route("/v1/cluster/remove", post(members::remove))
+        .route("/v1/cluster/transfer", post(members::transfer));
     Router::new()
         .route("/", get(dashboard::page))
         .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
         .route("/v1/cluster", get(cluster))
-        .merge(members::routes(state.permission.clone()))
-        .merge(backup::routes(state.permission.clone()))
-        .merge(leases::routes(state.permission.clone()))
+        .merge(read.route_layer(requires(Group::Read)))
+        .merge(force.route_layer(requires(Group::Force)))
+        .merge(admin.route_layer(requires(Group::Admin)))
         .with_state(state)
 }
 
@@ -100,49 +112,32 @@ pub(super) async fn cluster(State(state): State<AdminState>) -> Json<Cluster> {
 
 impl Cluster {
     pub(super) fn of(store: &LeaseStore) -> Self {
-        let NodeStatus {
-            node,
-            term,
-            last_index,
-            committed_index,
-            applied_index,
-            snapshot_index,
-            purged_index,
-            change_under_way,
-            members,
-            ..
-        } = store.status();
+        let status = store.status();
+        let members = status.members.into_iter();
         Self {
-            node,
+            node: status.node,
             // Who serves, not who was elected a moment ago.
             leader: store.confirmed_leader(),
-            term,
-            change_under_way,
-            last_index,
-            committed_index,
-            applied_index,
-            snapshot_index,
-            purged_index,
-            members: members.into_iter().map(|it| member(it, last_index)).collect(),
+            term: status.term,
+            change_under_way: status.change_under_way,
+            last_index: status.last_index,
+            committed_index: status.committed_index,
+            applied_index: status.applied_index,
+            snapshot_index: status.snapshot_index,
+            purged_index: status.purged_index,
+            members: members.map(|it| member(it, status.last_index)).collect(),
         }
     }
 }
 
-fn member(
-    MemberStatus {
-        node,
-        address,
-        standing,
-        progress,
-    }: MemberStatus,
-    last_index: Option<u64>,
-) -> Member {
+fn member(status: MemberStatus, last_index: Option<u64>) -> Member {
+    let (address, progress) = (status.address, status.progress);
     let next = |index: Option<u64>| index.map_or(0, |index| index.saturating_add(1));
     let heard_ago = progress.and_then(|progress| progress.heard_ago);
     Member {
-        node,
+        node: status.node,
         address: (!address.is_empty()).then_some(address),
-        role: match standing {
+        role: match status.standing {
             Standing::Voter => "voter",
             Standing::Learner => "learner",
             Standing::Leaving => "leaving",
