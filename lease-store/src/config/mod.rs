@@ -126,12 +126,9 @@ impl FromStr for ClusterConfig {
     /// [`ClusterConfig::listening_at`].
     fn from_str(text: &str) -> Result<Self, ClusterConfigError> {
         let parse = |part: &str| {
-            let (node, address) = part.split_once('=').ok_or_else(|| ClusterConfigError::Form {
-                part: part.to_owned(),
-            })?;
-            let node = node.trim().parse().map_err(|_| ClusterConfigError::Form {
-                part: part.to_owned(),
-            })?;
+            let invalid = || ClusterConfigError::Form { part: part.into() };
+            let (node, address) = part.split_once('=').ok_or_else(invalid)?;
+            let node = node.trim().parse().map_err(|_| invalid())?;
             Ok((node, address.trim().to_owned()))
         };
         let members: Result<Vec<_>, ClusterConfigError> = text.split(',').map(parse).collect();

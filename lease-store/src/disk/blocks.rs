@@ -167,12 +167,7 @@ impl<R: Read> Read for BlockReader<R> {
             }
             self.ended = self.block.is_empty();
         }
-        let rest = self.block.get(self.used..).unwrap_or_default();
-        let count = rest.len().min(into.len());
-        let (now, _later) = rest.split_at(count);
-        if let Some(slot) = into.get_mut(..count) {
-            slot.copy_from_slice(now);
-        }
+        let count = self.block.get(self.used..).unwrap_or_default().read(into)?;
         self.used = self.used.saturating_add(count);
         Ok(count)
     }

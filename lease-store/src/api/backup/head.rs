@@ -1,8 +1,6 @@
 //! What a backup says of itself: lines of text, readable by people too. Lines that are not known are skipped, so a later build
 //! may add some.
 
-use std::fmt::Write as _;
-
 use crate::disk::blocks::Magic;
 
 /// The file's first bytes; its number is that of the format.
@@ -20,10 +18,7 @@ pub(super) struct Head {
 impl Head {
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let Self { taken_at_ms, node } = self;
-        let mut text = String::from("a backup of lease-store\n");
-        // Writing to a string cannot fail.
-        let _ = write!(text, "taken-at-ms {taken_at_ms}\nnode {node}\n");
-        text.into_bytes()
+        format!("a backup of lease-store\ntaken-at-ms {taken_at_ms}\nnode {node}\n").into_bytes()
     }
 
     pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {

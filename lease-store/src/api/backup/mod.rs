@@ -16,7 +16,7 @@ use std::io::{self, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use lease_core::machine::{LeaseMachine, Stats, View};
+use lease_core::machine::{LeaseMachine, View};
 use thiserror::Error;
 
 use self::head::{Head, MAGIC};
@@ -173,15 +173,13 @@ fn decode(from: impl Read, path: &Path) -> Result<(BackupSummary, LeaseMachine),
 }
 
 fn summary(head: &Head, machine: &LeaseMachine) -> BackupSummary {
-    let Stats {
-        leases, last_token, ..
-    } = machine.stats();
+    let stats = machine.stats();
     BackupSummary {
         taken_at: Duration::from_millis(head.taken_at_ms),
         node: head.node,
-        leases,
+        leases: stats.leases,
         endless_leases: machine.endless_leases(),
-        last_token,
+        last_token: stats.last_token,
         longest_ttl: Duration::from_millis(machine.longest_ttl_ms()),
     }
 }

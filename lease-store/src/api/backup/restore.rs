@@ -4,7 +4,7 @@
 //! directory is laid out. That store works in a folder inside the new directory, whose parts move up at the end, what names
 //! the node last: a directory whose restore did not end is refused by every start.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,6 +17,7 @@ use crate::api::start::StartError;
 use crate::api::store::{LeaseStore, Store};
 use crate::config::StoreConfig;
 use crate::config::token_floor::TokenFloor;
+use crate::disk::{private_files, sync_directory};
 use crate::node::error::StoreError;
 use crate::runtime::{Rt, Tokio};
 
@@ -108,31 +109,17 @@ pub enum RestoreError {
 /// # Cancel safety
 /// Not cancel safe: a partly restored directory cannot be started and must be deleted.
 pub async fn restore(backup: &Path, config: RestoreConfig) -> Result<Restored, RestoreError> {
-    let RestoreConfig {
-        directory,
-        node,
-        hold_off,
-        floor,
-    } = config;
-    let file = backup.to_owned();
-    let path = backup.to_owned();
-    let io = |operation, path: &Path| {
-        let path = path.to_owned();
-        move |source| RestoreError::Io {
-            operation,
-            path,
-            source,
-        }
-    };
+    let (file, directory) = (backup.to_owned(), config.directory);
     let read = Tokio::run_blocking(move || read(&file)).await;
-    let (backup, machine) = read.map_err(io("read", &path))??;
-    let hold_off = match hold_off {
+    let (backup, machine) = read.map_err(io_error("read", backup))??;
+    let hold_off = match config.hold_off {
         HoldOff::ByBackup => backup.longest_ttl.min(HOLD_OFF_MAX),
         HoldOff::For(time) => time,
     };
     prepare(&directory)?;
     let draft = directory.join(DRAFT);
-    let store = LeaseStore::start(StoreConfig::in_directory(&draft).node(node).token_floor(floor)).await?;
+    let store = StoreConfig::in_directory(&draft).node(config.node);
+    let store = LeaseStore::start(store.token_floor(config.floor)).await?;
     let hold_off_ms = u64::try_from(hold_off.as_millis()).unwrap_or(u64::MAX);
     let written = write_all(&store, &machine.remains(hold_off_ms)).await;
     let floor = store.stats().last_token;
@@ -140,9 +127,8 @@ pub async fn restore(backup: &Path, config: RestoreConfig) -> Result<Restored, R
     written?;
     let target = directory.clone();
     let moved = Tokio::run_blocking(move || move_up(&draft, &target)).await;
-    moved
-        .and_then(|moved| moved)
-        .map_err(io("put the new store into", &directory))?;
+    let moved = moved.flatten();
+    moved.map_err(io_error("put the new store into", &directory))?;
     Ok(Restored {
         backup,
         hold_off,
@@ -165,24 +151,13 @@ pub(super) async fn write_all<R: Rt>(store: &Store<R>, commands: &[Command]) -> 
 
 /// Makes the directory, or sees that it is empty but for what an earlier restore left.
 fn prepare(directory: &Path) -> Result<(), RestoreError> {
-    let io = |operation| {
-        move |source| RestoreError::Io {
-            operation,
-            path: directory.to_owned(),
-            source,
-        }
-    };
-    crate::disk::private_files::directory()
-        .recursive(true)
-        .create(directory)
-        .map_err(io("create"))?;
+    let io = |operation| io_error(operation, directory);
+    let created = private_files::directory().recursive(true).create(directory);
+    created.map_err(io("create"))?;
     let mut left = false;
     for entry in fs::read_dir(directory).map_err(io("list"))? {
-        let found = entry
-            .map_err(io("list"))?
-            .file_name()
-            .to_string_lossy()
-            .into_owned();
+        let name = entry.map_err(io("list"))?.file_name();
+        let found = name.to_string_lossy().into_owned();
         match found.as_str() {
             LOST_AND_FOUND => {}
             DRAFT => left = true,
@@ -206,8 +181,16 @@ fn move_up(draft: &Path, directory: &Path) -> io::Result<()> {
             fs::rename(draft.join(&name), directory.join(&name))?;
         }
     }
-    File::open(directory)?.sync_all()?;
+    sync_directory(directory)?;
     fs::rename(draft.join(IDENTITY), directory.join(IDENTITY))?;
     fs::remove_dir(draft)?;
-    File::open(directory)?.sync_all()
+    sync_directory(directory)
+}
+
+fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> RestoreError {
+    move |source| RestoreError::Io {
+        operation,
+        path: path.to_owned(),
+        source,
+    }
 }

@@ -98,45 +98,30 @@ impl<R: Rt> Assembly<R> {
         tasks.spawn("failure_detector", failure_detector.run());
         tasks.spawn("controller", keep_members);
         tasks.spawn("leadership", leadership.run());
-        let Self {
-            config,
-            node,
-            shared,
-            forward,
-            directory,
-            peers,
-            ..
-        } = self;
-        let Shared {
-            replica,
-            events,
-            orphans,
-            waiters,
-            metrics,
-        } = shared;
+        let shared = self.shared;
         let supervisor = Supervisor {
-            peers,
-            node: node.clone(),
-            waiters: Arc::clone(&waiters),
-            orphans: Arc::clone(&orphans),
+            peers: self.peers,
+            node: self.node.clone(),
+            waiters: Arc::clone(&shared.waiters),
+            orphans: Arc::clone(&shared.orphans),
             tasks,
         };
         let (supervisor, keep) = supervisor.with_mailbox();
         // The supervisor joins the others; it ends with the last handle, and nobody joins it.
-        drop(R::spawn_on(config.node, keep));
+        drop(R::spawn_on(self.config.node, keep));
         Store::new(Parts {
             proposer,
             reader,
-            replica,
-            waiters,
-            orphans,
-            events,
-            metrics,
-            node,
+            replica: shared.replica,
+            waiters: shared.waiters,
+            orphans: shared.orphans,
+            events: shared.events,
+            metrics: shared.metrics,
+            node: self.node,
             supervisor,
             controller,
-            forward,
-            directory,
+            forward: self.forward,
+            directory: self.directory,
             last_contact: LastContact::default(),
             role,
         })

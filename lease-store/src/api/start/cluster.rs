@@ -1,6 +1,7 @@
 //! A node of a cluster: its peers first, then the cluster's beginning or its own return to it, then Raft.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use tokio::sync::watch;
 
 use super::assemble::{Assembly, Shared};
 use super::peer_handler::NodeHandler;
-use super::{StartError, open_directory};
+use super::{StartError, on_directory};
 use crate::api::store::{LeaseStore, Store};
 use crate::cluster::formation::{Decision, OwnStanding, Stage, Standing, await_agreement, settle};
 use crate::cluster::forward::{OverPeers, RequestHandler};
@@ -31,7 +32,8 @@ pub(super) async fn start(config: StoreConfig, cluster: ClusterConfig) -> Result
     let StorageConfig::Directory(directory) = &config.storage else {
         return Err(StartError::ForgetfulMember);
     };
-    let data_dir = open_directory::<Tokio>(directory, config.node, DataDir::open_or_reassign).await?;
+    let open = move |path: &Path| DataDir::open_or_reassign(path, config.node);
+    let data_dir = on_directory::<Tokio, _>(directory, open).await?;
     let introduction = Introduction::new(&cluster, &data_dir)?;
     let tls = config.peer_tls.as_ref();
     let tls = tls.map(|files| lease_tls::Node::open_as(config.node, &files.identity, &files.authority));
@@ -47,7 +49,6 @@ pub(super) async fn start(config: StoreConfig, cluster: ClusterConfig) -> Result
     let serving = serve(&cluster, identity, peers.clone(), handler).await?;
     let here = Here {
         config,
-        raft: RaftSize::default(),
         data_dir,
         introduction,
         peers,
@@ -75,17 +76,9 @@ pub(super) struct Introduction<R: Rt> {
 /// What is there before Raft runs.
 pub(super) struct Here<R: Rt, T> {
     pub(super) config: StoreConfig,
-    pub(super) raft: RaftSize,
     pub(super) data_dir: DataDir,
     pub(super) introduction: Introduction<R>,
     pub(super) peers: T,
-}
-
-/// How much Raft keeps; the usual where nothing is said.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct RaftSize {
-    pub(super) entries_kept: Option<u64>,
-    pub(super) snapshot_after_bytes: Option<u64>,
 }
 
 /// A node whose Raft runs.
@@ -139,13 +132,7 @@ impl<R: Rt, T: PeerTransport> Here<R, T> {
             self.config.snapshots.after_bytes,
             self.config.snapshots.entries_kept,
         );
-        let RaftSize {
-            entries_kept,
-            snapshot_after_bytes,
-        } = self.raft;
         let config = NodeConfig {
-            entries_kept: entries_kept.unwrap_or(usual.entries_kept),
-            snapshot_after_bytes: snapshot_after_bytes.unwrap_or(usual.snapshot_after_bytes),
             timings: self.config.timeouts.into(),
             ..usual
         };
@@ -206,13 +193,7 @@ impl<R: Rt, T: PeerTransport> Here<R, T> {
 
     async fn note_agreement(&self, cluster: u64) -> Result<(), StartError> {
         let data_dir = self.data_dir.clone();
-        let agreed = R::run_blocking(move || data_dir.agree(cluster)).await;
-        let directory = || self.data_dir.path().to_owned();
-        agreed.map_err(|source| StartError::Open {
-            directory: directory(),
-            source,
-        })??;
-        Ok(())
+        on_directory::<R, _>(self.data_dir.path(), move |_| data_dir.agree(cluster)).await
     }
 
     async fn agree_with_others(&self, cluster: &ClusterConfig) -> Result<Formation, StartError> {
@@ -238,42 +219,25 @@ impl<R: Rt, T: PeerTransport> Here<R, T> {
         // Nobody must still look for an empty cluster when this one has begun.
         await_agreement::<R, _>(own, standing, &self.peers).await?;
         tracing::info!(cluster = format!("{id:016x}"), "forming the cluster");
-        let members = cluster.members.iter();
-        let members: BTreeMap<u64, Member> = members
-            .map(|(node, address)| {
-                (
-                    *node,
-                    Member {
-                        address: address.clone(),
-                    },
-                )
-            })
-            .collect();
-        Ok(Formation::With(members))
+        let members = cluster.members.clone().into_iter();
+        let members = members.map(|(node, address)| (node, Member { address }));
+        Ok(Formation::With(members.collect()))
     }
 }
 
 impl<R: Rt, T: PeerTransport> Joined<R, T> {
     /// Puts the store together, and waits until it serves.
     pub(super) async fn complete(self, serving: PeerServing<R>) -> Result<Store<R>, StartError> {
-        let Self {
-            here,
-            node,
-            schedule,
-            shared,
-            incarnation,
-        } = self;
-        let forward = Arc::new(OverPeers::new(here.peers.clone()));
-        let peers = Some(serving);
+        let Self { here, node, .. } = self;
         let store = Assembly {
             config: here.config,
-            incarnation,
+            incarnation: self.incarnation,
             node: node.clone(),
-            schedule,
-            shared,
-            forward,
+            schedule: self.schedule,
+            shared: self.shared,
+            forward: Arc::new(OverPeers::new(here.peers.clone())),
             directory: Arc::clone(&here.introduction.handler.directory),
-            peers,
+            peers: Some(serving),
         }
         .complete();
         let requests = RequestHandler::new(

@@ -18,7 +18,7 @@ use self::assemble::{Assembly, Shared};
 use crate::api::store::{LeaseStore, Store};
 use crate::cluster::formation::FormationError;
 use crate::config::token_floor::{FloorError, Opened};
-use crate::config::{SnapshotCadence, StorageConfig, StoreConfig};
+use crate::config::{StorageConfig, StoreConfig};
 use crate::node::forward::NobodyElse;
 use crate::peers::OtherCluster;
 use crate::raft::data_dir::{DataDir, DataDirError};
@@ -131,11 +131,8 @@ impl<R: Rt> Store<R> {
         config.floor.at_start::<R>(Opened::Yes)?;
         let (storage, incarnation) = open_storage::<R>(&config).await?;
         let (shared, applier, schedule) = Shared::new(config.node, incarnation);
-        let SnapshotCadence {
-            after_bytes,
-            entries_kept,
-        } = config.snapshots;
-        let raft = NodeConfig::alone(config.node, storage).with_snapshots(after_bytes, entries_kept);
+        let raft = NodeConfig::alone(config.node, storage)
+            .with_snapshots(config.snapshots.after_bytes, config.snapshots.entries_kept);
         let node = RaftNode::start(raft, applier).await?;
         let lead_within = config.lead_within;
         let forward = Arc::new(NobodyElse);
@@ -171,9 +168,7 @@ impl<R: Rt> Store<R> {
         }
         led
     }
-}
 
-impl<R: Rt> Store<R> {
     /// Waits until the membership that is stored names others; for ever, if it does not.
     async fn has_peers(&self) -> Vec<u64> {
         loop {
@@ -190,20 +185,20 @@ async fn open_storage<R: Rt>(config: &StoreConfig) -> Result<(Storage, u64), Sta
     match &config.storage {
         StorageConfig::Memory => Ok((Storage::Memory, FIRST_INCARNATION)),
         StorageConfig::Directory(directory) => {
-            let data_dir = open_directory::<R>(directory, config.node, DataDir::open).await?;
+            let node = config.node;
+            let data_dir = on_directory::<R, _>(directory, move |path| DataDir::open(path, node)).await?;
             let incarnation = data_dir.incarnation();
             Ok((Storage::Directory(data_dir), incarnation))
         }
     }
 }
 
-async fn open_directory<R: Rt>(
+/// Runs a blocking operation on the data directory.
+async fn on_directory<R: Rt, T: Send + 'static>(
     directory: &Path,
-    node: u64,
-    open: fn(&Path, u64) -> Result<DataDir, DataDirError>,
-) -> Result<DataDir, StartError> {
-    let directory = directory.to_owned();
-    let opening = directory.clone();
-    let opened = R::run_blocking(move || open(&opening, node)).await;
-    Ok(opened.map_err(|source| StartError::Open { directory, source })??)
+    operation: impl FnOnce(&Path) -> Result<T, DataDirError> + Send + 'static,
+) -> Result<T, StartError> {
+    let (directory, path) = (directory.to_owned(), directory.to_owned());
+    let done = R::run_blocking(move || operation(&path)).await;
+    Ok(done.map_err(|source| StartError::Open { directory, source })??)
 }

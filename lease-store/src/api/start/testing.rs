@@ -5,9 +5,9 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::StartError;
-use super::cluster::{Here, Introduction, RaftSize};
+use super::cluster::{Here, Introduction};
 use crate::api::store::Store;
-use crate::config::{ClusterConfig, StoreConfig};
+use crate::config::{ClusterConfig, SnapshotCadence, StoreConfig};
 use crate::node::supervisor::PeerServing;
 use crate::peers::testing::MemoryNet;
 use crate::raft::data_dir::DataDir;
@@ -39,11 +39,10 @@ impl<R: Rt> Store<R> {
         net.introduce(introduction.identity.clone());
         net.attach(node, Arc::clone(&introduction.handler));
         let here = Here {
-            config: config.cluster(cluster.clone()),
-            raft: RaftSize {
+            config: config.cluster(cluster.clone()).snapshots(SnapshotCadence {
                 entries_kept: Some(ENTRIES_KEPT),
-                snapshot_after_bytes: Some(SNAPSHOT_AFTER_BYTES),
-            },
+                after_bytes: Some(SNAPSHOT_AFTER_BYTES),
+            }),
             data_dir,
             introduction,
             peers: net.transport(node),

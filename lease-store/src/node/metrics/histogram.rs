@@ -38,20 +38,14 @@ impl Histogram {
 
     /// Each count holds those before it.
     pub(super) fn read(&self) -> Vec<Within> {
-        let bounds = BOUNDS
-            .iter()
-            .map(|&micros| Some(Duration::from_micros(micros).as_secs_f64() * 1_000.0));
-        let counts = self.bounded.iter().chain([&self.longer]);
-        let within = bounds
-            .chain([None])
-            .zip(counts)
-            .scan(0_u64, |sum, (within_ms, count)| {
-                *sum = sum.saturating_add(count.load(Ordering::Relaxed));
-                Some(Within {
-                    within_ms,
-                    count: *sum,
-                })
-            });
+        let millis = |&micros| Duration::from_micros(micros).as_secs_f64() * 1_000.0;
+        let buckets = self.bounded.iter().chain([&self.longer]).enumerate();
+        let mut count = 0_u64;
+        let within = buckets.map(|(index, bucket)| {
+            count = count.saturating_add(bucket.load(Ordering::Relaxed));
+            let within_ms = BOUNDS.get(index).map(millis);
+            Within { within_ms, count }
+        });
         within.collect()
     }
 

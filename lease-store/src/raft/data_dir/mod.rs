@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 pub use self::error::DataDirError;
 use crate::disk::crash_point::CrashPoint;
-use crate::disk::private_files;
+use crate::disk::{private_files, sync_directory};
 
 /// The layout that this build reads and writes.
 const FORMAT: u64 = 1;
@@ -103,12 +103,13 @@ impl DataDir {
         create_durably(dir)?;
         // Relative paths would follow a later change of the working directory.
         let dir = fs::canonicalize(dir).map_err(|source| io_error("resolve", dir, source))?;
-        refuse_foreign(&dir)?;
+        is_used(&dir)?;
         let lock = take_lock(&dir)?;
         // Looked at again, since another process may have made it in between.
-        let (stored, cluster) = match refuse_foreign(&dir)? {
-            Content::Used => read_identity(&dir)?,
-            Content::Unused => create(&dir, node)?,
+        let (stored, cluster) = if is_used(&dir)? {
+            read_identity(&dir)?
+        } else {
+            create(&dir, node)?
         };
         if stored != node {
             let asked = node;
@@ -177,9 +178,7 @@ impl DataDir {
         let Some(text) = self.held.read(CLUSTER)? else {
             return Ok(None);
         };
-        let cluster = field(&text, "cluster").and_then(|value| u64::from_str_radix(value, 16).ok());
-        let path = self.held.dir.join(CLUSTER);
-        cluster.map(Some).ok_or(DataDirError::Damaged { path })
+        number(&self.held.dir.join(CLUSTER), &text, "cluster", 16).map(Some)
     }
 
     /// Remembers the cluster that this node agrees to form with others, durably. It blocks.
@@ -274,16 +273,11 @@ impl Held {
     }
 }
 
-/// What a directory holds before this process touches it.
-enum Content {
-    /// Nothing, or what a crash left of its creation.
-    Unused,
-    Used,
-}
-
-fn refuse_foreign(dir: &Path) -> Result<Content, DataDirError> {
+/// Whether a node has used the directory. An unused one holds at most the remains of an interrupted creation; any other
+/// content is an error.
+fn is_used(dir: &Path) -> Result<bool, DataDirError> {
     if dir.join(IDENTITY).exists() {
-        return Ok(Content::Used);
+        return Ok(true);
     }
     let listed = |source| io_error("list", dir, source);
     for entry in fs::read_dir(dir).map_err(listed)? {
@@ -303,7 +297,7 @@ fn refuse_foreign(dir: &Path) -> Result<Content, DataDirError> {
             return Err(DataDirError::NotOurs { dir, found: name });
         }
     }
-    Ok(Content::Unused)
+    Ok(false)
 }
 
 fn take_lock(dir: &Path) -> Result<File, DataDirError> {
@@ -341,55 +335,43 @@ fn create(dir: &Path, node: u64) -> Result<(u64, u64), DataDirError> {
     for folder in [LOG, SNAPSHOTS] {
         create_durably(&dir.join(folder))?;
     }
-    let mut random = [0; 8];
-    getrandom::fill(&mut random).map_err(|error| {
-        let source = io::Error::other(error.to_string());
-        io_error("generate a cluster id for", dir, source)
-    })?;
-    let cluster = u64::from_le_bytes(random);
+    let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()));
+    let cluster = random.map_err(|source| io_error("generate a cluster id for", dir, source))?;
     // Last, so that a crash before it leaves an unused directory.
-    write_small(
-        dir,
-        IDENTITY,
-        &format!("format {FORMAT}\nnode {node}\ncluster {cluster:016x}\n"),
-    )?;
+    let identity = format!("format {FORMAT}\nnode {node}\ncluster {cluster:016x}\n");
+    write_small(dir, IDENTITY, &identity)?;
     Ok((node, cluster))
 }
 
 fn read_identity(dir: &Path) -> Result<(u64, u64), DataDirError> {
     let text = read_small(dir, IDENTITY)?;
-    let damaged = || DataDirError::Damaged {
-        path: dir.join(IDENTITY),
-    };
-    let found = field(&text, "format")
-        .and_then(|value| value.parse().ok())
-        .ok_or_else(damaged)?;
+    let number = |name, radix| number(&dir.join(IDENTITY), &text, name, radix);
+    let found = number("format", 10)?;
     if found != FORMAT {
         let dir = dir.to_owned();
         return Err(DataDirError::OtherFormat { dir, found });
     }
-    let node = field(&text, "node").and_then(|value| value.parse().ok());
-    let cluster = field(&text, "cluster").and_then(|value| u64::from_str_radix(value, 16).ok());
-    node.zip(cluster).ok_or_else(damaged)
+    Ok((number("node", 10)?, number("cluster", 16)?))
 }
 
 fn raise_incarnation(dir: &Path) -> Result<u64, DataDirError> {
-    let before = if dir.join(INCARNATION).exists() {
-        let text = read_small(dir, INCARNATION)?;
-        let count = field(&text, "incarnation").and_then(|value| value.parse::<u64>().ok());
-        count.ok_or_else(|| DataDirError::Damaged {
-            path: dir.join(INCARNATION),
-        })?
+    let path = dir.join(INCARNATION);
+    let before = if path.exists() {
+        number(&path, &read_small(dir, INCARNATION)?, "incarnation", 10)?
     } else if dir.join(MEMBER).exists() {
-        return Err(DataDirError::Missing {
-            path: dir.join(INCARNATION),
-        });
+        return Err(DataDirError::Missing { path });
     } else {
         0
     };
     let incarnation = before.saturating_add(1);
     write_small(dir, INCARNATION, &format!("incarnation {incarnation}\n"))?;
     Ok(incarnation)
+}
+
+/// Reads a numeric field from the `text` of the file at `path`.
+fn number(path: &Path, text: &str, name: &str, radix: u32) -> Result<u64, DataDirError> {
+    let number = field(text, name).and_then(|value| u64::from_str_radix(value, radix).ok());
+    number.ok_or_else(|| DataDirError::Damaged { path: path.into() })
 }
 
 fn field<'text>(text: &'text str, name: &str) -> Option<&'text str> {
@@ -453,8 +435,7 @@ fn create_durably(dir: &Path) -> Result<(), DataDirError> {
 }
 
 fn sync_folder(dir: &Path) -> Result<(), DataDirError> {
-    let synced = File::open(dir).and_then(|folder| folder.sync_all());
-    synced.map_err(|source| io_error("sync", dir, source))
+    sync_directory(dir).map_err(|source| io_error("sync", dir, source))
 }
 
 fn io_error(operation: &'static str, path: &Path, source: io::Error) -> DataDirError {

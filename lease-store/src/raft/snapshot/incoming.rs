@@ -2,11 +2,9 @@
 
 use std::fs::File;
 use std::io::{self, Write as _};
-use std::path::Path;
-use std::sync::Arc;
 
 use super::format::read_head;
-use super::{Draft, Place, SnapshotData, SnapshotError, SnapshotStore};
+use super::{Draft, SnapshotData, SnapshotError, SnapshotStore};
 use crate::disk::crash_point::CrashPoint;
 use crate::raft::types::SnapshotMeta;
 
@@ -28,7 +26,7 @@ pub(in crate::raft) enum IncomingError {
     },
     /// This node's disk failed.
     #[error("it cannot be stored")]
-    Storage(#[source] SnapshotError),
+    Storage(#[from] SnapshotError),
 }
 
 /// A snapshot that is arriving. Everything about it blocks. Dropping it removes what has arrived.
@@ -71,9 +69,12 @@ impl SnapshotStore {
         if bytes > BYTES_MAX {
             return Err(IncomingError::Pieces);
         }
-        let held = match &self.place {
-            Place::Memory => Held::Memory(Vec::new()),
-            Place::Folder(folder) => open(folder, meta).map_err(IncomingError::Storage)?,
+        let held = match &self.folder {
+            None => Held::Memory(Vec::new()),
+            Some(folder) => {
+                let (draft, file) = Draft::create(folder, meta)?;
+                Held::File { draft, file }
+            }
         };
         Ok(Incoming {
             meta: meta.clone(),
@@ -83,12 +84,6 @@ impl SnapshotStore {
             held,
         })
     }
-}
-
-fn open(folder: &Path, meta: &SnapshotMeta) -> Result<Held, SnapshotError> {
-    let draft = Draft::create(folder, meta)?;
-    let file = draft.file()?;
-    Ok(Held::File { draft, file })
 }
 
 impl Incoming {
@@ -105,7 +100,7 @@ impl Incoming {
             Held::Memory(bytes) => bytes.extend_from_slice(piece),
             Held::File { draft, file } => file
                 .write_all(piece)
-                .map_err(|error| IncomingError::Storage(draft.error("write", error)))?,
+                .map_err(|error| draft.error("write", error))?,
         }
         self.sum.update(piece);
         self.received = received;
@@ -126,10 +121,9 @@ impl Incoming {
             return Err(IncomingError::Damaged { reason });
         }
         let (data, draft) = match self.held {
-            Held::Memory(bytes) => (SnapshotData::Memory(Arc::new(bytes)), None),
+            Held::Memory(bytes) => (SnapshotData::Memory(bytes.into()), None),
             Held::File { draft, file } => {
-                file.sync_all()
-                    .map_err(|error| IncomingError::Storage(draft.error("sync", error)))?;
+                file.sync_all().map_err(|error| draft.error("sync", error))?;
                 (SnapshotData::File(draft.path.as_path().into()), Some(draft))
             }
         };
@@ -143,8 +137,7 @@ fn check(data: &SnapshotData, meta: &SnapshotMeta) -> Result<(), IncomingError> 
     let damaged = |error: io::Error| IncomingError::Damaged {
         reason: error.to_string(),
     };
-    let from = data.open().map_err(IncomingError::Storage)?;
-    let (head, mut reader) = read_head(from).map_err(damaged)?;
+    let (head, mut reader) = read_head(data.open()?).map_err(damaged)?;
     if head.meta().ok().as_ref() != Some(meta) {
         let reason = "it covers something else than was announced".to_owned();
         return Err(IncomingError::Damaged { reason });

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use bytes::Bytes;
 use lease_core::Timestamp;
 
 use self::format::{read_head, write_head};
@@ -26,6 +27,7 @@ use super::records::SnapshotRecord;
 use super::types::SnapshotMeta;
 use crate::disk::blocks::BlockReader;
 use crate::disk::crash_point::CrashPoint;
+use crate::disk::{private_files, sync_directory};
 
 /// Snapshots kept at the most.
 const KEPT_MAX: usize = 2;
@@ -33,6 +35,8 @@ const KEPT_MAX: usize = 2;
 /// Bytes of the buffers between a snapshot and its file.
 const BUFFER_BYTES: usize = 256 * 1_024;
 
+/// How errors name a snapshot that has no file.
+const IN_MEMORY: &str = "in memory";
 const SUFFIX: &str = "snapshot";
 const UNFINISHED_SUFFIX: &str = "unfinished";
 
@@ -86,28 +90,28 @@ pub enum SnapshotError {
 #[derive(Debug, Clone)]
 pub(super) enum SnapshotData {
     File(Arc<Path>),
-    Memory(Arc<Vec<u8>>),
+    Memory(Bytes),
 }
 
 impl SnapshotData {
     pub(super) fn name(&self) -> String {
         match self {
             Self::File(path) => path.display().to_string(),
-            Self::Memory(_) => "in memory".to_owned(),
+            Self::Memory(_) => IN_MEMORY.to_owned(),
         }
     }
 
-    fn open(&self) -> Result<Box<dyn Read>, SnapshotError> {
+    fn open(&self) -> Result<Box<dyn Read + Send>, SnapshotError> {
         match self {
             Self::File(path) => {
                 let file = File::open(path).map_err(|error| self.io("open", error))?;
                 Ok(Box::new(BufReader::with_capacity(BUFFER_BYTES, file)))
             }
-            Self::Memory(bytes) => Ok(Box::new(Cursor::new(Shared(Arc::clone(bytes))))),
+            Self::Memory(bytes) => Ok(Box::new(Cursor::new(bytes.clone()))),
         }
     }
 
-    fn begin(&self) -> Result<(SnapshotRecord, BlockReader<Box<dyn Read>>), SnapshotError> {
+    fn begin(&self) -> Result<(SnapshotRecord, BlockReader<Box<dyn Read + Send>>), SnapshotError> {
         read_head(self.open()?).map_err(|error| self.broken(error))
     }
 
@@ -149,19 +153,7 @@ impl SnapshotData {
     }
 
     fn io(&self, operation: &'static str, source: io::Error) -> SnapshotError {
-        SnapshotError::Io {
-            operation,
-            name: self.name(),
-            source,
-        }
-    }
-}
-
-struct Shared(Arc<Vec<u8>>);
-
-impl AsRef<[u8]> for Shared {
-    fn as_ref(&self) -> &[u8] {
-        self.0.as_slice()
+        io_error(operation, self.name(), source)
     }
 }
 
@@ -176,20 +168,15 @@ pub(super) struct StoredSnapshot {
 /// The snapshots of one node.
 #[derive(Debug)]
 pub(super) struct SnapshotStore {
-    place: Place,
+    /// `None` keeps the snapshots in memory.
+    folder: Option<PathBuf>,
     current: Mutex<Option<StoredSnapshot>>,
-}
-
-#[derive(Debug)]
-enum Place {
-    Memory,
-    Folder(PathBuf),
 }
 
 impl SnapshotStore {
     pub(super) fn in_memory() -> Self {
         Self {
-            place: Place::Memory,
+            folder: None,
             current: Mutex::new(None),
         }
     }
@@ -199,11 +186,7 @@ impl SnapshotStore {
     /// # Errors
     /// The folder cannot be read, or the head of the newest snapshot is damaged.
     pub(super) fn in_folder(folder: PathBuf) -> Result<Self, SnapshotError> {
-        let listed = |error| SnapshotError::Io {
-            operation: "list",
-            name: folder.display().to_string(),
-            source: error,
-        };
+        let listed = |error| io_error("list", folder.display(), error);
         for entry in fs::read_dir(&folder).map_err(listed)? {
             let path = entry.map_err(listed)?.path();
             if path.extension().is_some_and(|suffix| suffix == UNFINISHED_SUFFIX) {
@@ -211,15 +194,11 @@ impl SnapshotStore {
             }
         }
         // A process that died behind its rename left a name that is not durable, and the log is purged on its word.
-        File::open(&folder)
-            .and_then(|folder| folder.sync_all())
-            .map_err(listed)?;
-        let current = newest_in(&folder)
-            .map_err(listed)?
-            .map(|path| stored_at(&path))
-            .transpose()?;
+        sync_directory(&folder).map_err(listed)?;
+        let newest = newest_in(&folder).map_err(listed)?;
+        let current = newest.as_deref().map(stored_at).transpose()?;
         Ok(Self {
-            place: Place::Folder(folder),
+            folder: Some(folder),
             current: Mutex::new(current),
         })
     }
@@ -239,15 +218,15 @@ impl SnapshotStore {
         view: &impl SnapshotView,
     ) -> Result<StoredSnapshot, SnapshotError> {
         let head = SnapshotRecord::new(meta, last_stamp);
-        let (data, bytes) = match &self.place {
-            Place::Memory => {
+        let (data, bytes) = match &self.folder {
+            None => {
                 let (bytes, length) =
-                    write_to(Vec::new(), &head, view).map_err(|error| memory_error("write", error))?;
-                (SnapshotData::Memory(Arc::new(bytes)), length)
+                    write_to(Vec::new(), &head, view).map_err(|error| io_error("write", IN_MEMORY, error))?;
+                (SnapshotData::Memory(bytes.into()), length)
             }
-            Place::Folder(folder) => {
-                let draft = Draft::create(folder, meta)?;
-                let file = BufWriter::with_capacity(BUFFER_BYTES, draft.file()?);
+            Some(folder) => {
+                let (draft, file) = Draft::create(folder, meta)?;
+                let file = BufWriter::with_capacity(BUFFER_BYTES, file);
                 let (_, length) = write_to(file, &head, view).map_err(|error| draft.error("write", error))?;
                 CrashPoint::SnapshotWritten.pass();
                 (draft.finish()?, length)
@@ -265,17 +244,16 @@ impl SnapshotStore {
         meta: &SnapshotMeta,
         data: &SnapshotData,
     ) -> Result<(SnapshotRecord, A::State), SnapshotError> {
-        let (held, draft) = match (&self.place, data) {
-            (Place::Folder(folder), SnapshotData::File(path)) if path.parent() == Some(folder) => {
+        let (held, draft) = match (&self.folder, data) {
+            (Some(folder), SnapshotData::File(path)) if path.parent() == Some(folder) => {
                 // One that a peer has sent lies here under a passing name.
                 let received = path.extension().is_some_and(|suffix| suffix == UNFINISHED_SUFFIX);
                 let draft = received.then(|| Draft::at(folder, path.to_path_buf(), meta));
                 (data.clone(), draft)
             }
-            (Place::Memory, _) => (SnapshotData::Memory(Arc::new(read_all(data)?)), None),
-            (Place::Folder(folder), _) => {
-                let draft = Draft::create(folder, meta)?;
-                let mut file = draft.file()?;
+            (None, _) => (SnapshotData::Memory(read_all(data)?.into()), None),
+            (Some(folder), _) => {
+                let (draft, mut file) = Draft::create(folder, meta)?;
                 io::copy(&mut data.open()?, &mut file).map_err(|error| draft.error("copy", error))?;
                 (SnapshotData::File(draft.path.as_path().into()), Some(draft))
             }
@@ -306,7 +284,7 @@ impl SnapshotStore {
             *current = Some(snapshot.clone());
         }
         drop(current);
-        if let Place::Folder(folder) = &self.place {
+        if let Some(folder) = &self.folder {
             clear_old(folder);
         }
         snapshot
@@ -320,12 +298,18 @@ impl SnapshotStore {
 
 /// The newest complete snapshot in a folder.
 pub(super) fn newest_in(folder: &Path) -> io::Result<Option<PathBuf>> {
-    let mut newest = None;
+    Ok(list(folder)?.pop().map(|(_, path)| path))
+}
+
+/// The complete snapshots in a folder with their indexes, oldest first.
+fn list(folder: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
+    let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
-        newest = newest.max(index_of(&path).map(|index| (index, path)));
+        files.extend(index_of(&path).map(|index| (index, path)));
     }
-    Ok(newest.map(|(_, path)| path))
+    files.sort_unstable();
+    Ok(files)
 }
 
 /// A file under a passing name, removed again unless it is finished.
@@ -338,13 +322,13 @@ struct Draft {
 
 impl Draft {
     /// A file of its own, also beside another draft of the same snapshot.
-    fn create(folder: &Path, meta: &SnapshotMeta) -> Result<Self, SnapshotError> {
+    fn create(folder: &Path, meta: &SnapshotMeta) -> Result<(Self, File), SnapshotError> {
         static DRAFTS: AtomicU64 = AtomicU64::new(0);
         let number = DRAFTS.fetch_add(1, Ordering::Relaxed);
         let path = folder.join(format!("{}.{number}.{UNFINISHED_SUFFIX}", name_of(meta)));
         let draft = Self::at(folder, path, meta);
-        crate::disk::private_files::create(&draft.path).map_err(|error| draft.error("create", error))?;
-        Ok(draft)
+        let file = private_files::create(&draft.path).map_err(|error| draft.error("create", error))?;
+        Ok((draft, file))
     }
 
     /// A file that is there, or is about to be.
@@ -357,33 +341,21 @@ impl Draft {
         }
     }
 
-    fn file(&self) -> Result<File, SnapshotError> {
-        File::options()
-            .write(true)
-            .open(&self.path)
-            .map_err(|error| self.error("open", error))
-    }
-
     fn finish(mut self) -> Result<SnapshotData, SnapshotError> {
         let path = self.folder.join(&self.name);
-        self.file()?
-            .sync_all()
-            .map_err(|error| self.error("sync", error))?;
+        let file = private_files::options().open(&self.path);
+        let file = file.map_err(|error| self.error("open", error))?;
+        file.sync_all().map_err(|error| self.error("sync", error))?;
         CrashPoint::SnapshotSynced.pass();
         fs::rename(&self.path, &path).map_err(|error| self.error("rename", error))?;
         self.kept = true;
         CrashPoint::SnapshotRenamed.pass();
-        let synced = File::open(&self.folder).and_then(|folder| folder.sync_all());
-        synced.map_err(|error| self.error("sync the directory of", error))?;
+        sync_directory(&self.folder).map_err(|error| self.error("sync the directory of", error))?;
         Ok(SnapshotData::File(path.into()))
     }
 
     fn error(&self, operation: &'static str, source: io::Error) -> SnapshotError {
-        SnapshotError::Io {
-            operation,
-            name: self.path.display().to_string(),
-            source,
-        }
+        io_error(operation, self.path.display(), source)
     }
 }
 
@@ -446,27 +418,17 @@ fn index_of(path: &Path) -> Option<u64> {
 
 /// Removes all but the newest files. Best effort: one that stays costs only room.
 fn clear_old(folder: &Path) {
-    let Ok(entries) = fs::read_dir(folder) else {
-        return;
-    };
-    let mut files: Vec<(u64, PathBuf)> = entries
-        .filter_map(|entry| {
-            let path = entry.ok()?.path();
-            index_of(&path).map(|index| (index, path))
-        })
-        .collect();
-    files.sort_unstable_by(|a, b| b.cmp(a));
-    for (_, path) in files.into_iter().skip(KEPT_MAX) {
+    for (_, path) in list(folder).unwrap_or_default().into_iter().rev().skip(KEPT_MAX) {
         if let Err(error) = fs::remove_file(&path) {
             tracing::warn!(path = %path.display(), %error, "cannot remove an old snapshot");
         }
     }
 }
 
-fn memory_error(operation: &'static str, source: io::Error) -> SnapshotError {
+fn io_error(operation: &'static str, name: impl ToString, source: io::Error) -> SnapshotError {
     SnapshotError::Io {
         operation,
-        name: "in memory".to_owned(),
+        name: name.to_string(),
         source,
     }
 }
