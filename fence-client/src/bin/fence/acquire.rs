@@ -1,6 +1,7 @@
 //! `fence acquire`: takes a lease for a script that renews and releases it by its token.
 
 use std::ffi::OsString;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
@@ -9,7 +10,7 @@ use serde_json::json;
 
 use crate::connecting::Store;
 use crate::held::say_held;
-use crate::output::{Ended, Failure};
+use crate::output::{Failure, REFUSED};
 
 #[derive(Debug, Args)]
 pub(crate) struct AcquireArgs {
@@ -53,7 +54,7 @@ impl Wanted {
     }
 }
 
-pub(crate) async fn acquire(store: &Store, args: AcquireArgs) -> Result<Ended, Failure> {
+pub(crate) async fn acquire(store: &Store, args: AcquireArgs) -> Result<ExitCode, Failure> {
     let output = store.output();
     let client = store.client()?;
     let mut request = args.wanted.apply(client.lease(args.name.as_encoded_bytes()))?;
@@ -64,7 +65,7 @@ pub(crate) async fn acquire(store: &Store, args: AcquireArgs) -> Result<Ended, F
         Ok(lease) => lease,
         Err(AcquireError::Held { holder }) => {
             say_held(output, &client, &[args.name], &holder).await;
-            return Ok(Ended::Refused);
+            return Ok(ExitCode::from(REFUSED));
         }
         Err(error) => return Err(error.into()),
     };
@@ -79,5 +80,5 @@ pub(crate) async fn acquire(store: &Store, args: AcquireArgs) -> Result<Ended, F
             "remaining_ms": u64::try_from(left.as_millis()).unwrap_or(u64::MAX),
         }),
     )?;
-    Ok(Ended::Done)
+    Ok(ExitCode::SUCCESS)
 }

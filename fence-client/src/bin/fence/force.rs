@@ -1,12 +1,13 @@
 //! `fence force`.
 
 use std::ffi::OsString;
+use std::process::ExitCode;
 
 use clap::Args;
 use serde_json::json;
 
 use crate::connecting::{Store, fence, name};
-use crate::output::{Ended, Failure};
+use crate::output::{Failure, REFUSED};
 
 #[derive(Debug, Args)]
 pub(crate) struct ForceArgs {
@@ -20,7 +21,7 @@ pub(crate) struct ForceArgs {
     token: Option<u64>,
 }
 
-pub(crate) async fn force(store: &Store, args: ForceArgs) -> Result<Ended, Failure> {
+pub(crate) async fn force(store: &Store, args: ForceArgs) -> Result<ExitCode, Failure> {
     let output = store.output();
     let client = store.client()?;
     let reason = args.reason.as_encoded_bytes();
@@ -36,7 +37,7 @@ pub(crate) async fn force(store: &Store, args: ForceArgs) -> Result<Ended, Failu
         Some(token) => {
             let json = json!({"released": true, "token": token.get()});
             output.say(&format!("released the lease with token {token}"), &json)?;
-            Ok(Ended::Done)
+            Ok(ExitCode::SUCCESS)
         }
         None => {
             let words = if args.token.is_some() {
@@ -45,7 +46,7 @@ pub(crate) async fn force(store: &Store, args: ForceArgs) -> Result<Ended, Failu
                 "not held"
             };
             output.say(words, &json!({"released": false}))?;
-            Ok(Ended::Refused)
+            Ok(ExitCode::from(REFUSED))
         }
     }
 }

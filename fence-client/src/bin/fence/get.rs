@@ -1,6 +1,7 @@
 //! `fence get`.
 
 use std::ffi::OsString;
+use std::process::ExitCode;
 
 use clap::Args;
 use fence_client::Reservation;
@@ -8,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::connecting::{Store, name};
 use crate::held::reserved;
-use crate::output::{Ended, Failure, remaining, span};
+use crate::output::{Failure, REFUSED, remaining, span};
 
 #[derive(Debug, Args)]
 pub(crate) struct GetArgs {
@@ -16,7 +17,7 @@ pub(crate) struct GetArgs {
     name: OsString,
 }
 
-pub(crate) async fn get(store: &Store, args: GetArgs) -> Result<Ended, Failure> {
+pub(crate) async fn get(store: &Store, args: GetArgs) -> Result<ExitCode, Failure> {
     let output = store.output();
     let name = name(&args.name)?;
     let client = store.client()?;
@@ -27,7 +28,7 @@ pub(crate) async fn get(store: &Store, args: GetArgs) -> Result<Ended, Failure> 
             output.note(&reserved(&name.to_string(), &owner, waiters), &json);
         }
         output.say("not held", &Value::Null)?;
-        return Ok(Ended::Refused);
+        return Ok(ExitCode::from(REFUSED));
     };
     let metadata = lease.metadata.as_ref().map(ToString::to_string);
     let mut words = format!(
@@ -54,5 +55,5 @@ pub(crate) async fn get(store: &Store, args: GetArgs) -> Result<Ended, Failure> 
             "meta": metadata,
         }),
     )?;
-    Ok(Ended::Done)
+    Ok(ExitCode::SUCCESS)
 }

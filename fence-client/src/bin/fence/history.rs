@@ -1,12 +1,13 @@
 //! `fence history`.
 
 use std::ffi::OsString;
+use std::process::ExitCode;
 
 use clap::Args;
 use serde_json::json;
 
 use crate::connecting::{Store, name};
-use crate::output::{Ended, Failure, span};
+use crate::output::{Failure, REFUSED, span};
 
 #[derive(Debug, Args)]
 pub(crate) struct HistoryArgs {
@@ -18,7 +19,7 @@ pub(crate) struct HistoryArgs {
 }
 
 /// As the node remembers it that answers: each has seen what it applied since it started, of late.
-pub(crate) async fn history(store: &Store, args: HistoryArgs) -> Result<Ended, Failure> {
+pub(crate) async fn history(store: &Store, args: HistoryArgs) -> Result<ExitCode, Failure> {
     let output = store.output();
     let events = store.client()?.history(&name(&args.name)?, args.count).await?;
     let newest = events.first().map_or(0, |event| event.at.as_millis());
@@ -45,8 +46,8 @@ pub(crate) async fn history(store: &Store, args: HistoryArgs) -> Result<Ended, F
         )?;
     }
     Ok(if events.is_empty() {
-        Ended::Refused
+        ExitCode::from(REFUSED)
     } else {
-        Ended::Done
+        ExitCode::SUCCESS
     })
 }

@@ -1,13 +1,14 @@
 //! `fence list`.
 
 use std::ffi::OsString;
+use std::process::ExitCode;
 
 use clap::Args;
 use fence_client::{HoldersReply, Sharing};
 use serde_json::json;
 
 use crate::connecting::Store;
-use crate::output::{Ended, Failure, remaining};
+use crate::output::{Failure, remaining};
 
 /// Leases that are asked for at once: an answer of some 100 KiB.
 const PAGE: u64 = 1_000;
@@ -20,7 +21,7 @@ pub(crate) struct ListArgs {
 }
 
 /// Page by page, a line each: leases that come and go meanwhile may be missing.
-pub(crate) async fn list(store: &Store, args: ListArgs) -> Result<Ended, Failure> {
+pub(crate) async fn list(store: &Store, args: ListArgs) -> Result<ExitCode, Failure> {
     let output = store.output();
     let client = store.client()?;
     let mut cursor = None;
@@ -60,7 +61,7 @@ pub(crate) async fn list(store: &Store, args: ListArgs) -> Result<Ended, Failure
         }
         cursor = page.next;
         if cursor.is_none() {
-            return Ok(Ended::Done);
+            return Ok(ExitCode::SUCCESS);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `fence`: the command-line client, for shell scripts and operators.
 
 mod acquire;
-mod completions;
+mod by_token;
 mod connecting;
 mod force;
 mod get;
@@ -10,19 +10,18 @@ mod history;
 mod list;
 mod lock;
 mod output;
-mod release;
-mod renew;
 mod watch;
 
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, Parser, Subcommand};
+use clap_complete::Shell;
 use lease_process::output::{Log, Writer};
 use tracing_subscriber::EnvFilter;
 
 use crate::connecting::Store;
-use crate::output::{Ended, Failure};
+use crate::output::Failure;
 
 /// Errors, and what a wait is held up by.
 const DEFAULT_LOG: &str = "error,fence_client::lease::acquire=warn";
@@ -54,9 +53,9 @@ enum Command {
     /// Acquire a lease and print its fencing token; extend it with `fence renew`
     Acquire(acquire::AcquireArgs),
     /// Extend a lease by its token
-    Renew(renew::RenewArgs),
+    Renew(by_token::RenewArgs),
     /// Release a lease by its token
-    Release(release::ReleaseArgs),
+    Release(by_token::ReleaseArgs),
     /// Show a lease's owner, token and age
     Get(get::GetArgs),
     /// List held leases
@@ -68,7 +67,10 @@ enum Command {
     /// Stream lease events
     Watch(watch::WatchArgs),
     /// Print a shell completion script
-    Completions(completions::CompletionsArgs),
+    Completions {
+        /// Shell to generate the script for
+        shell: Shell,
+    },
 }
 
 /// Parses the arguments. Usage errors quote the offending argument, so they are produced from a copy without URLs.
@@ -106,21 +108,24 @@ fn main() -> ExitCode {
         Ok(runtime) => runtime.block_on(carry_out(&cli.store, cli.command)),
         Err(error) => Err(error.into()),
     };
-    ended.unwrap_or_else(|error| output::fail(&error, 1)).exit_code()
+    ended.unwrap_or_else(|error| output::fail(&error, 1))
 }
 
-async fn carry_out(store: &Store, command: Command) -> Result<Ended, Failure> {
+async fn carry_out(store: &Store, command: Command) -> Result<ExitCode, Failure> {
     match command {
         Command::Lock(args) => Ok(lock::lock(store, args).await),
         Command::Acquire(args) => acquire::acquire(store, args).await,
-        Command::Renew(args) => renew::renew(store, args).await,
-        Command::Release(args) => release::release(store, args).await,
+        Command::Renew(args) => by_token::renew(store, args).await,
+        Command::Release(args) => by_token::release(store, args).await,
         Command::Get(args) => get::get(store, args).await,
         Command::List(args) => list::list(store, args).await,
         Command::Force(args) => force::force(store, args).await,
         Command::History(args) => history::history(store, args).await,
         Command::Watch(args) => watch::watch(store, args).await,
-        Command::Completions(args) => completions::completions(&args),
+        Command::Completions { shell } => {
+            clap_complete::generate(shell, &mut Cli::command(), "fence", &mut std::io::stdout().lock());
+            Ok(ExitCode::SUCCESS)
+        }
     }
 }
 

@@ -9,6 +9,9 @@ use fence_client::{AcquireError, InvalidValue, RequestError};
 use lease_process::output::Log;
 use serde_json::Value;
 
+/// The exit code if the lease is held by another owner, has ended or is not held.
+pub(crate) const REFUSED: u8 = 3;
+
 /// Why a command could not be carried out.
 pub(crate) type Failure = Box<dyn Error + Send + Sync>;
 
@@ -18,7 +21,7 @@ pub(crate) type Failure = Box<dyn Error + Send + Sync>;
 pub(crate) struct Usage(pub(crate) String);
 
 /// Reports a failure, and returns 2 if the arguments caused it and `code` otherwise.
-pub(crate) fn fail(error: &Failure, code: u8) -> Ended {
+pub(crate) fn fail(error: &Failure, code: u8) -> ExitCode {
     say_error(&**error);
     let is_usage = error.is::<Usage>()
         || error.is::<InvalidValue>()
@@ -27,28 +30,7 @@ pub(crate) fn fail(error: &Failure, code: u8) -> Ended {
             error.downcast_ref(),
             Some(AcquireError::Invalid { .. } | AcquireError::TtlTooShort { .. })
         );
-    Ended::With(if is_usage { 2 } else { code })
-}
-
-/// How a command ended that could be carried out.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ended {
-    /// It was done.
-    Done,
-    /// The answer is no.
-    Refused,
-    /// With the code of a command that was run, or one of `lock`'s own.
-    With(u8),
-}
-
-impl Ended {
-    pub(crate) fn exit_code(self) -> ExitCode {
-        match self {
-            Self::Done => ExitCode::SUCCESS,
-            Self::Refused => ExitCode::from(3),
-            Self::With(code) => ExitCode::from(code),
-        }
-    }
+    ExitCode::from(if is_usage { 2 } else { code })
 }
 
 /// How answers are written.

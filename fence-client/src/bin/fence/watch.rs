@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
@@ -13,7 +14,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::connecting::Store;
-use crate::output::{Ended, Failure, Output};
+use crate::output::{Failure, Output};
 
 /// Between two rounds of all servers while none of them answers.
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(500);
@@ -28,7 +29,7 @@ pub(crate) struct WatchArgs {
 }
 
 /// Goes on until it is interrupted, or has told as many events as were asked for.
-pub(crate) async fn watch(store: &Store, args: WatchArgs) -> Result<Ended, Failure> {
+pub(crate) async fn watch(store: &Store, args: WatchArgs) -> Result<ExitCode, Failure> {
     let output = store.output();
     let mut owners = Owners::new(store.client()?);
     let mut watch = store.watch(&args.name)?;
@@ -52,7 +53,7 @@ pub(crate) async fn watch(store: &Store, args: WatchArgs) -> Result<Ended, Failu
             }
         }
     }
-    Ok(Ended::Done)
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Tries until a server answers, or says that it never will.

@@ -11,6 +11,7 @@ mod terminal;
 
 use std::ffi::OsString;
 use std::io;
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -28,7 +29,7 @@ use self::signals::Signals;
 use crate::acquire::Wanted;
 use crate::connecting::Store;
 use crate::held::say_held;
-use crate::output::{Ended, Failure, Output, Usage, fail};
+use crate::output::{Failure, Output, Usage, fail};
 
 /// As sysexits.h has it: a failure that passes.
 const HELD: u8 = 75;
@@ -127,13 +128,13 @@ impl LockArgs {
 }
 
 /// Has exit codes of its own, since all small ones may be the command's.
-pub(crate) async fn lock(store: &Store, args: LockArgs) -> Ended {
+pub(crate) async fn lock(store: &Store, args: LockArgs) -> ExitCode {
     run(store, args)
         .await
         .unwrap_or_else(|error| fail(&error, FENCE_FAILED))
 }
 
-async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
+async fn run(store: &Store, args: LockArgs) -> Result<ExitCode, Failure> {
     let output = store.output();
     args.check()?;
     let client = store.client()?;
@@ -144,7 +145,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
         biased;
         signal = signals.next() => {
             client.settle(SETTLE).await;
-            return Ok(Ended::With(signals::exit_code(signal.as_raw())));
+            return Ok(ExitCode::from(signals::exit_code(signal.as_raw())));
         }
         acquired = request.acquire_all() => acquired,
     };
@@ -152,7 +153,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
         Ok(lease) => lease,
         Err(AcquireError::Held { holder }) => {
             say_held(output, &client, &args.names, &holder).await;
-            return Ok(Ended::With(HELD));
+            return Ok(ExitCode::from(HELD));
         }
         Err(error) => return Err(error.into()),
     };
@@ -167,7 +168,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
             );
             give_back(&client, &lease, output).await;
             let not_found = error.kind() == io::ErrorKind::NotFound;
-            return Ok(Ended::With(if not_found { NOT_FOUND } else { CANNOT_RUN }));
+            return Ok(ExitCode::from(if not_found { NOT_FOUND } else { CANNOT_RUN }));
         }
     };
     let running = Running::new(group, signals, children, args.term_before, args.kill_after);
@@ -183,7 +184,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
                     &json!({"renewed": false, "reason": reason}),
                 );
             }
-            Ok(Ended::With(code))
+            Ok(ExitCode::from(code))
         }
         Stopped::Lost(Lost { fence, reason, .. }) => {
             let words = format!("{fence} was lost: {reason}; the command was killed");
@@ -193,7 +194,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<Ended, Failure> {
             );
             drop(lease);
             client.settle(SETTLE).await;
-            Ok(Ended::With(LOST))
+            Ok(ExitCode::from(LOST))
         }
     }
 }

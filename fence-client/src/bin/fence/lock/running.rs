@@ -7,6 +7,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use fence_client::{Lost, MultiLease};
+use futures_util::future::OptionFuture;
 use rustix::process::{Signal, kill_current_process_group};
 use tokio::signal::unix::Signal as Stream;
 use tokio::time::{Sleep, sleep};
@@ -40,17 +41,6 @@ pub(super) struct Running {
     status: Option<ExitStatus>,
 }
 
-/// What may happen next.
-enum Event {
-    Lost(Lost),
-    NearlyLost,
-    Asked(Signal),
-    Child,
-    Overdue,
-    Ended(io::Result<ExitStatus>),
-    Gone,
-}
-
 impl Running {
     /// Cannot fail: nobody would end the command.
     pub(super) fn new(
@@ -81,24 +71,35 @@ impl Running {
         // It may have read from the terminal before that was its own.
         self.on_child(lease);
         let lost = loop {
-            match self.next(lease).await {
-                Event::Lost(reason) => {
+            let has_ended = self.status.is_some();
+            let may_warn = !self.term_before.is_zero() && self.kill_at.is_none() && !has_ended;
+            // First the command's exit status, then `None` once its whole group is gone.
+            let exited = async {
+                if has_ended {
+                    self.group.gone().await;
+                    return None;
+                }
+                Some(self.group.ended().await)
+            };
+            tokio::select! {
+                biased;
+                reason = lease.lost() => {
                     self.group.signal(Signal::KILL);
                     break Some(reason);
                 }
-                Event::NearlyLost => self.ask_to_stop(Signal::TERM),
-                Event::Asked(signal) => self.ask_to_stop(signal),
-                Event::Child => self.on_child(lease),
-                Event::Overdue => {
+                signal = self.signals.next() => self.ask_to_stop(signal),
+                () = nearly_lost(lease, self.term_before), if may_warn => self.ask_to_stop(Signal::TERM),
+                _ = self.children.recv() => self.on_child(lease),
+                Some(()) = OptionFuture::from(self.kill_at.as_mut()) => {
                     self.kill_at = None;
                     self.group.signal(Signal::KILL);
                 }
-                Event::Ended(status) => {
+                status = exited => {
+                    let Some(status) = status else { break None };
                     self.status = Some(status?);
                     // What it left behind would go on without the lease.
                     self.ask_to_stop(Signal::TERM);
                 }
-                Event::Gone => break None,
             }
         };
         if self.status.is_none() {
@@ -112,29 +113,6 @@ impl Running {
             Some(reason) => Stopped::Lost(reason),
             None => Stopped::Ended(self.status.map_or(0, code_of)),
         })
-    }
-
-    async fn next(&mut self, lease: &MultiLease) -> Event {
-        let has_ended = self.status.is_some();
-        let may_warn = !self.term_before.is_zero() && self.kill_at.is_none() && !has_ended;
-        // Both look at the same group, one at a time.
-        let over = async {
-            if has_ended {
-                self.group.gone().await;
-                Event::Gone
-            } else {
-                Event::Ended(self.group.ended().await)
-            }
-        };
-        tokio::select! {
-            biased;
-            reason = lease.lost() => Event::Lost(reason),
-            signal = self.signals.next() => Event::Asked(signal),
-            () = nearly_lost(lease, self.term_before), if may_warn => Event::NearlyLost,
-            _ = self.children.recv() => Event::Child,
-            () = overdue(self.kill_at.as_mut()) => Event::Overdue,
-            event = over => event,
-        }
     }
 
     /// Sends a signal that can be answered, and a time by which it must have worked.
@@ -182,13 +160,6 @@ async fn nearly_lost(lease: &MultiLease, left: Duration) {
             return;
         }
         sleep(more).await;
-    }
-}
-
-async fn overdue(at: Option<&mut Pin<Box<Sleep>>>) {
-    match at {
-        Some(at) => at.await,
-        None => std::future::pending().await,
     }
 }
 
