@@ -23,7 +23,7 @@ use crate::transport::Transport;
 use crate::transport::caller::Caller;
 use crate::transport::tcp::Tcp;
 use crate::transport::tcp::failover::Failover;
-use crate::transport::tcp::link::{Dialer, Pacing};
+use crate::transport::tcp::link::Dialer;
 use crate::transport::tcp::password::Password;
 use crate::transport::tcp::socket::Encryption;
 #[cfg(feature = "tls")]
@@ -175,7 +175,8 @@ impl ClientBuilder {
     /// Cancel safe.
     pub async fn connect(self, endpoints: &str) -> Result<FenceClient, ConnectError> {
         let client = self.connect_lazily(endpoints)?;
-        client.reach().await?;
+        let reached = client.core.caller.transport.reach().await;
+        reached.map_err(|source| ConnectError::Unreachable { source })?;
         Ok(client)
     }
 
@@ -185,11 +186,10 @@ impl ClientBuilder {
     /// A setting is invalid, or there is no tokio runtime.
     pub fn connect_lazily(mut self, endpoints: &str) -> Result<FenceClient, ConnectError> {
         within_a_runtime()?;
-        let dialer = self.dialer(endpoints)?;
+        let dialer = Arc::new(self.dialer(endpoints)?);
         let clock = dialer.clock.clone();
-        let pacing = Pacing::Backoff(self.settings.backoff);
-        let dialer = Arc::new(dialer);
-        let tcp = Tcp::new(Arc::clone(&dialer), pacing, self.settings.waits_max.max(1));
+        let waits_max = self.settings.waits_max.max(1);
+        let tcp = Tcp::new(Arc::clone(&dialer), self.settings.backoff, waits_max);
         let events = Events::Tcp(dialer);
         Ok(FenceClient {
             events,
@@ -217,20 +217,14 @@ impl ClientBuilder {
             lookup_timeout: self.settings.operation_timeout,
             failover: Failover::new(endpoints),
             handshake: self.settings.handshake.clone(),
-            encryption: self.encryption()?,
+            #[cfg(feature = "tls")]
+            encryption: Encryption::by(self.settings.authority.as_ref())
+                .map_err(|source| ConnectError::Tls { source })?,
+            #[cfg(not(feature = "tls"))]
+            encryption: Encryption,
             connect_timeout: self.settings.connect_timeout,
             clock: self.clock(),
         })
-    }
-
-    #[cfg(feature = "tls")]
-    fn encryption(&self) -> Result<Encryption, ConnectError> {
-        Encryption::by(self.settings.authority.as_ref()).map_err(|source| ConnectError::Tls { source })
-    }
-
-    #[cfg(not(feature = "tls"))]
-    const fn encryption(&self) -> Result<Encryption, ConnectError> {
-        Ok(Encryption)
     }
 
     /// Creates a client of a store in this process.
@@ -288,7 +282,10 @@ impl ClientBuilder {
             operation_timeout: settings.operation_timeout,
             backoff: settings.backoff,
         };
-        Ok(FenceClient::new(Core::start(settings, caller, clock, owner)))
+        Ok(FenceClient {
+            core: Core::start(settings, caller, clock, owner),
+            events: Events::None,
+        })
     }
 }
 

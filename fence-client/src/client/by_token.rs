@@ -8,9 +8,9 @@ use lease_core::wire::{
 };
 use lease_core::{Fence, Ttl};
 
-use crate::client::{FenceClient, request_error, valid_reason};
+use crate::client::{FenceClient, request_error, valid, valid_reason};
 use crate::error::RequestError;
-use crate::transport::caller::{Earlier, Repeat};
+use crate::transport::caller::Repeat;
 
 impl FenceClient {
     /// Renews a lease by token, for `ttl` from now or, by default, for the TTL it was acquired with.
@@ -24,11 +24,10 @@ impl FenceClient {
     /// # Cancel safety
     /// Not cancel safe: if the future is dropped, the lease may or may not be renewed. Retrying is safe.
     pub async fn renew(&self, fence: &Fence, ttl: Option<Duration>) -> Result<RenewReply, RequestError> {
-        let ttl = ttl.map(Ttl::from_duration).transpose();
         let command = LeaseCommand::Renew(RenewCommand {
             name: fence.resource.clone(),
             token: fence.token,
-            ttl: ttl.map_err(|invalid| RequestError::Invalid { invalid })?,
+            ttl: valid(ttl.map(Ttl::from_duration).transpose())?,
         });
         self.ask(&command, Repeat::Safely, RenewReply::from_reply).await
     }
@@ -46,16 +45,14 @@ impl FenceClient {
             name: fence.resource.clone(),
             token: fence.token,
         };
-        let asked = self
-            .core()
-            .caller
-            .ask(&command, Repeat::Safely, ReleaseReply::from_reply);
+        let caller = &self.core.caller;
+        let asked = caller.ask(&command, Repeat::Safely, ReleaseReply::from_reply);
         let understood = asked.await.map_err(request_error)?;
         Ok(match understood.answer {
             // By an attempt of ours whose answer was lost.
             ReleaseReply::Lost {
                 reason: EndReason::Released,
-            } if understood.earlier == Earlier::MayHaveApplied => ReleaseReply::Released,
+            } if understood.may_have_applied => ReleaseReply::Released,
             answer @ (ReleaseReply::Released | ReleaseReply::Lost { .. }) => answer,
         })
     }
@@ -74,12 +71,10 @@ impl FenceClient {
             reason: valid_reason(reason.as_ref())?,
             token: Some(fence.token),
         };
-        let asked = self
-            .core()
-            .caller
-            .ask(&command, Repeat::Safely, ForceReply::from_reply);
+        let caller = &self.core.caller;
+        let asked = caller.ask(&command, Repeat::Safely, ForceReply::from_reply);
         let understood = asked.await.map_err(request_error)?;
         // An attempt whose answer was lost may have ended it.
-        Ok(understood.answer != ForceReply::NotHeld || understood.earlier == Earlier::MayHaveApplied)
+        Ok(understood.answer != ForceReply::NotHeld || understood.may_have_applied)
     }
 }

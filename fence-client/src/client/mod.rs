@@ -30,17 +30,6 @@ pub struct FenceClient {
 }
 
 impl FenceClient {
-    pub(crate) const fn new(core: Arc<Core>) -> Self {
-        Self {
-            core,
-            events: Events::None,
-        }
-    }
-
-    pub(crate) fn core(&self) -> &Core {
-        &self.core
-    }
-
     /// Connects to `endpoints` (comma-separated `host:port`) with the [`ClientBuilder`] defaults, and returns as soon
     /// as one server responds.
     ///
@@ -280,21 +269,14 @@ impl FenceClient {
         self.core.cleanup.settle(limit).await;
     }
 
-    pub(crate) async fn reach(&self) -> Result<(), ConnectError> {
-        let reached = self.core.caller.transport.reach().await;
-        reached.map_err(|source| ConnectError::Unreachable { source })
-    }
-
     pub(crate) async fn ask<R>(
         &self,
         command: &(impl Clone + Into<Command>),
         repeat: Repeat,
         read: Read<R>,
     ) -> Result<R, RequestError> {
-        match self.core.caller.ask(command, repeat, read).await {
-            Ok(understood) => Ok(understood.answer),
-            Err(failure) => Err(request_error(failure)),
-        }
+        let asked = self.core.caller.ask(command, repeat, read).await;
+        Ok(asked.map_err(request_error)?.answer)
     }
 }
 
@@ -308,15 +290,11 @@ impl fmt::Debug for FenceClient {
 }
 
 pub(crate) fn request_error(failure: Failure) -> RequestError {
-    let Failure {
-        error,
-        may_have_applied,
-    } = failure;
-    match error.refusal() {
-        Some(reply) if !may_have_applied => RequestError::Refused { reply: reply.clone() },
+    match failure.error.refusal() {
+        Some(reply) if !failure.may_have_applied => RequestError::Refused { reply: reply.clone() },
         _ => RequestError::Failed {
-            source: error,
-            may_have_applied,
+            source: failure.error,
+            may_have_applied: failure.may_have_applied,
         },
     }
 }

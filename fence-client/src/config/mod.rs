@@ -79,40 +79,20 @@ impl Settings {
                 max: RATE_ERROR_PPM_MAX,
             });
         }
+        let ms = Duration::from_millis(1);
         if let Some(margin) = self.margin {
-            between(
-                "margin",
-                margin,
-                MARGIN_MIN,
-                "between 1 ms and 1 h (the store has millisecond resolution)",
-            )?;
+            let rule = "between 1 ms and 1 h (the store has millisecond resolution)";
+            between("margin", margin, MARGIN_MIN, rule)?;
         }
-        let some = Duration::from_millis(1);
-        between(
-            "connect_timeout",
-            self.connect_timeout,
-            some,
-            "between 1 ms and 1 h",
-        )?;
-        between(
-            "request_timeout",
-            self.request_timeout,
-            some,
-            "between 1 ms and 1 h",
-        )?;
-        between(
-            "operation_timeout",
-            self.operation_timeout,
-            self.request_timeout,
-            "at least request_timeout and at most 1 h",
-        )?;
-        between("backoff", self.backoff.base, some, "between 1 ms and 1 h")?;
-        between(
-            "backoff_max",
-            self.backoff.cap,
-            self.backoff.base,
-            "at least backoff, and at most 1 h",
-        )?;
+        let positive = |what, value| between(what, value, ms, "between 1 ms and 1 h");
+        positive("connect_timeout", self.connect_timeout)?;
+        positive("request_timeout", self.request_timeout)?;
+        let (operation, request) = (self.operation_timeout, self.request_timeout);
+        let rule = "at least request_timeout and at most 1 h";
+        between("operation_timeout", operation, request, rule)?;
+        positive("backoff", self.backoff.base)?;
+        let rule = "at least backoff, and at most 1 h";
+        between("backoff_max", self.backoff.cap, self.backoff.base, rule)?;
         self.caution(self.default_ttl)
             .map(drop)
             .map_err(|_| ConnectError::Config {

@@ -19,9 +19,9 @@ use crate::runtime::random::random_name;
 use crate::transport::caller::{Attempts, Failure, Read, Repeat};
 use crate::transport::error::CallError;
 use crate::transport::{Command, Lane, Request};
-use crate::watchdog::Caution;
 use crate::watchdog::hold::Hold;
 use crate::watchdog::validity::{Feeding, Terms};
+use crate::watchdog::{Caution, Window};
 
 /// A wait without an answer for this long asks again over a new connection, in the same place of the queue: the
 /// connection may be dead without a word. Below the time that most middle boxes keep a silent connection.
@@ -65,14 +65,6 @@ pub(crate) struct Acquiring {
 enum Owed {
     Nothing,
     Cancel,
-}
-
-/// A grant as it was answered.
-struct Grant {
-    tokens: Vec<LockTokens>,
-    remaining: Duration,
-    waited: Duration,
-    sent: Moment,
 }
 
 impl Acquiring {
@@ -182,7 +174,7 @@ impl Acquiring {
     fn request(&self, wait: Duration, left: Duration) -> (Lane, Request) {
         let timeout = self.core.settings.request_timeout;
         let (lane, patience) = if wait.is_zero() {
-            (Lane::Control, timeout)
+            (Lane::Control, timeout.min(left))
         } else if wait > ASK_AGAIN_AFTER {
             (Lane::Wait, ASK_AGAIN_AFTER)
         } else {
@@ -205,11 +197,6 @@ impl Acquiring {
             (lock.sharing, lock.wait_ms, lock.metadata) = (self.sharing, wait_ms, metadata);
             Command::Lock(lock)
         };
-        let patience = if lane == Lane::Control {
-            patience.min(left)
-        } else {
-            patience
-        };
         (lane, Request::new(command, patience))
     }
 
@@ -227,14 +214,11 @@ impl Acquiring {
                 waited_ms,
                 ..
             } => {
-                let grant = Grant {
-                    tokens: reply.tokens,
-                    // Without a deadline in the store the lease is renewed as it was asked for.
-                    remaining: remaining_ms.map_or(self.ttl.as_duration(), Duration::from_millis),
-                    waited: Duration::from_millis(waited_ms),
-                    sent,
-                };
-                self.on_grant(grant).await
+                // Without a deadline in the store the lease is renewed as it was asked for.
+                let remaining = remaining_ms.map_or(self.ttl.as_duration(), Duration::from_millis);
+                let waited = Duration::from_millis(waited_ms);
+                let window = self.caution.granted(sent, waited, remaining);
+                self.on_grant(&reply.tokens, window).await
             }
             AcquireReply::Held {
                 token,
@@ -263,20 +247,17 @@ impl Acquiring {
         }
     }
 
-    async fn on_grant(&mut self, grant: Grant) -> Result<Vec<Lease>, AcquireError> {
-        let fences = self.names.iter().zip(&grant.tokens);
+    async fn on_grant(&mut self, tokens: &[LockTokens], window: Window) -> Result<Vec<Lease>, AcquireError> {
+        let fences = self.names.iter().zip(tokens);
         let fences = fences.map(|(name, tokens)| (Fence::new(name.clone(), tokens.token), tokens.fence));
-        let window = self.caution.granted(grant.sent, grant.waited, grant.remaining);
         let now = self.core.clock.now();
-        if let Some(LockTokens { token, .. }) =
-            grant.tokens.first().copied().filter(|_| window.deadline <= now)
-        {
+        if let Some(LockTokens { token, .. }) = tokens.first().copied().filter(|_| window.deadline <= now) {
             fences.for_each(|(own, _)| self.core.cleanup.release(own));
             self.owed = Owed::Nothing;
             return Err(AcquireError::AnsweredTooLate { token });
         }
         let maximum_until = self.maximum_hold.map_or(Moment::NEVER, |hold| now.after(hold));
-        let mut leases = Vec::with_capacity(grant.tokens.len());
+        let mut leases = Vec::with_capacity(tokens.len());
         for (own, fencing_token) in Vec::from_iter(fences) {
             let terms = Terms {
                 deadline: window.deadline,
@@ -298,11 +279,8 @@ impl Acquiring {
     }
 
     fn on_failure(&mut self, failure: Failure) -> AcquireError {
-        let Failure {
-            error,
-            may_have_applied,
-        } = failure;
-        if may_have_applied {
+        let error = failure.error;
+        if failure.may_have_applied {
             return AcquireError::Unknown { source: error };
         }
         self.owed = Owed::Nothing;

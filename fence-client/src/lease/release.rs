@@ -7,7 +7,7 @@ use lease_core::wire::{LeaseCommand, LossReason as EndReason, ReleaseReply};
 
 use crate::error::ReleaseError;
 use crate::error::loss::{LossReason, Lost};
-use crate::transport::caller::{Caller, Earlier, Failure, Repeat};
+use crate::transport::caller::{Caller, Failure, Repeat, Understood};
 use crate::watchdog::WatchdogHandle;
 use crate::watchdog::hold::Hold;
 
@@ -55,33 +55,24 @@ impl Releasing {
             .ask_within(&command, Repeat::Safely, ReleaseReply::from_reply, self.budget)
             .await;
         match asked {
-            Ok(understood) => self.on_reply(understood.answer, understood.earlier),
+            Ok(understood) => self.on_reply(understood),
             Err(failure) => self.on_failure(failure),
         }
     }
 
-    fn on_reply(&self, reply: ReleaseReply, earlier: Earlier) -> Result<Released, ReleaseError> {
+    fn on_reply(&self, reply: Understood<ReleaseReply>) -> Result<Released, ReleaseError> {
         self.set_part(Part::Gone);
-        let released = match reply {
-            ReleaseReply::Released => Ok(Released::Now),
-            // By an attempt of ours whose answer was lost.
-            ReleaseReply::Lost {
-                reason: EndReason::Released,
-            } => Ok(match earlier {
-                Earlier::MayHaveApplied => Released::Now,
-                Earlier::NotApplied => Released::Before,
-            }),
-            ReleaseReply::Lost { reason } => Err(reason),
-        };
-        let released = match released {
-            Ok(released) => {
-                self.hold.released();
-                Ok(released)
-            }
-            Err(reason) => {
+        let released = match reply.answer {
+            ReleaseReply::Lost { reason } if reason != EndReason::Released => {
                 self.hold.release_found(reason.clone());
                 let source = Lost::new(self.hold.fence.clone(), LossReason::Ended { reason });
                 Err(ReleaseError::Lost { source })
+            }
+            answer @ (ReleaseReply::Released | ReleaseReply::Lost { .. }) => {
+                self.hold.released();
+                // An earlier attempt whose reply was lost counts as this call.
+                let is_ours = answer == ReleaseReply::Released || reply.may_have_applied;
+                Ok(if is_ours { Released::Now } else { Released::Before })
             }
         };
         self.watchdog.forget(self.hold.id);
@@ -89,13 +80,10 @@ impl Releasing {
     }
 
     fn on_failure(&self, failure: Failure) -> Result<Released, ReleaseError> {
-        let Failure {
-            error,
-            may_have_applied,
-        } = failure;
+        let error = failure.error;
         // Before the phase changes: whoever sees the change may begin anew.
         self.set_part(Part::Open);
-        if may_have_applied || self.hold.is_in_doubt() {
+        if failure.may_have_applied || self.hold.is_in_doubt() {
             self.hold.release_unknown();
             self.watchdog.forget(self.hold.id);
             return Err(ReleaseError::Unknown { source: error });

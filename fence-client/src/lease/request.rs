@@ -189,21 +189,13 @@ impl LeaseRequest {
         if self.core.outage.may_permit() {
             self.on_outage = OnOutage::GiveUp;
         }
-        let (core, name) = (
-            Arc::clone(&self.core),
-            self.names.clone().map(|names| names.first().clone()),
-        );
-        let error = match self.acquire().await {
-            Ok(lease) => return Ok(Authority::Fenced(lease)),
-            Err(error) => error,
-        };
-        match name {
-            Ok(name) if error.is_unavailable() => match core.outage.permit(&name) {
-                Some(permit) => Ok(Authority::Unfenced(permit)),
-                None => Err(error),
-            },
-            _ => Err(error),
-        }
+        let core = Arc::clone(&self.core);
+        let name = self.names.as_ref().ok().map(|names| names.first().clone());
+        self.acquire().await.map(Authority::Fenced).or_else(|error| {
+            let name = name.filter(|_| error.is_unavailable());
+            let permit = name.and_then(|name| core.outage.permit(&name));
+            permit.map(Authority::Unfenced).ok_or(error)
+        })
     }
 }
 

@@ -24,16 +24,7 @@ pub(crate) struct Failure {
 pub(crate) struct Understood<R> {
     pub(crate) answer: R,
     /// Whether an earlier attempt may have been applied.
-    pub(crate) earlier: Earlier,
-}
-
-/// What is known of the attempts before the answered one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Earlier {
-    /// There were none, or none was applied.
-    NotApplied,
-    /// One of them may have been applied.
-    MayHaveApplied,
+    pub(crate) may_have_applied: bool,
 }
 
 /// Which failures another attempt may follow.
@@ -96,8 +87,10 @@ impl Caller {
             let request = Request::new(command.clone(), patience);
             let error = match self.once(Lane::Control, request, read).await {
                 Ok((answer, _)) => {
-                    let earlier = attempts.earlier;
-                    return Ok(Understood { answer, earlier });
+                    return Ok(Understood {
+                        answer,
+                        may_have_applied: attempts.may_have_applied,
+                    });
                 }
                 Err(error) => error,
             };
@@ -115,20 +108,20 @@ pub(crate) struct Attempts {
     failures: u32,
     /// Why the previous attempt could not connect.
     connect_error: Option<CallError>,
-    pub(crate) earlier: Earlier,
+    /// Whether any failed attempt may have been applied.
+    may_have_applied: bool,
 }
 
 impl Attempts {
     /// No attempt yet. The budget is bounded by the configuration.
     pub(crate) fn new(budget: Duration, backoff: Backoff) -> Self {
-        let earlier = Earlier::NotApplied;
         Self {
             budget,
             until: timer_now() + budget,
             backoff,
             failures: 0,
             connect_error: None,
-            earlier,
+            may_have_applied: false,
         }
     }
 
@@ -158,21 +151,14 @@ impl Attempts {
         let error = earlier_cause
             .filter(|_| matches!(error, CallError::NotSent { .. }))
             .unwrap_or(error);
-        let again = error.is_retryable()
-            && match repeat {
-                Repeat::Safely => true,
-                Repeat::IfNotApplied => !error.may_have_applied(),
-            };
-        if error.may_have_applied() {
-            self.earlier = Earlier::MayHaveApplied;
-        }
+        let again = error.is_retryable() && (repeat == Repeat::Safely || !error.may_have_applied());
+        self.may_have_applied |= error.may_have_applied();
         self.failures = self.failures.saturating_add(1);
         let pause = self.backoff.delay(self.failures, jitter());
         if !again || pause >= self.left() {
-            let may_have_applied = self.earlier == Earlier::MayHaveApplied;
             return Err(Failure {
                 error,
-                may_have_applied,
+                may_have_applied: self.may_have_applied,
             });
         }
         tracing::debug!(%error, failures = self.failures, "retrying request");

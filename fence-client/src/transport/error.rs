@@ -89,19 +89,12 @@ impl CallError {
 
     /// What the server refused the request with, if it did and knows that nothing was applied.
     pub(crate) fn refusal(&self) -> Option<&ErrorReply> {
-        let reply = match self {
-            Self::Answer {
-                source: AnswerError::Refused { reply, .. },
-            }
-            | Self::Greeting { reply, .. } => reply,
-            Self::Answer { .. }
-            | Self::Connect { .. }
-            | Self::NotSent { .. }
-            | Self::Withdrawn
-            | Self::NoAnswer { .. }
-            | Self::Broken { .. }
-            | Self::Garbled { .. }
-            | Self::Stopped => return None,
+        let (Self::Greeting { reply, .. }
+        | Self::Answer {
+            source: AnswerError::Refused { reply, .. },
+        }) = self
+        else {
+            return None;
         };
         match reply.word() {
             Some(ErrorWord::ClusterDown | ErrorWord::Unknown) | None => None,

@@ -84,11 +84,7 @@ impl Request {
     /// A request whose command is made now.
     pub(crate) fn new(command: impl Into<Command>, patience: Duration) -> Self {
         let command = command.into();
-        Self {
-            verb: command.verb(),
-            patience,
-            prepare: Box::new(move || Some(command)),
-        }
+        Self::prepared(command.verb(), patience, move || Some(command))
     }
 
     /// A request whose command is made when it leaves, so that what is no longer wanted by then is not sent.

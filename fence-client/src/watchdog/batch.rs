@@ -1,9 +1,9 @@
 //! One renewal of several leases: made when it leaves, so that nothing is renewed that is no longer wanted by then.
 
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::sync::Arc;
 
 use lease_core::wire::{LeaseCommand, LeaseVerb, RenewManyCommand, RenewManyReply, RenewReply};
+use tokio::sync::oneshot;
 
 use crate::runtime::clock::Moment;
 use crate::transport::caller::Caller;
@@ -15,107 +15,47 @@ use crate::watchdog::hold::Hold;
 /// that another attempt fits before the deadline.
 const PATIENCE_PART: u32 = 4;
 
-/// The leases of one request.
-pub(super) struct Batch {
-    holds: Vec<Arc<Hold>>,
-    /// Set when the request leaves: for each lease, whether it was still wanted then.
-    asked: OnceLock<Vec<Asked>>,
-}
+type Holds = Vec<Arc<Hold>>;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Asked {
-    Yes,
-    LeftOut,
-}
-
-/// What came of one batch.
+/// The result of one request.
 pub(super) struct Renewed {
-    pub(super) holds: Vec<Arc<Hold>>,
+    pub(super) holds: Holds,
     pub(super) answer: Result<Answers, CallError>,
 }
 
-/// The answers of a batch.
+/// The replies to one request.
 pub(super) struct Answers {
-    /// When the request left.
+    /// When the request was sent.
     pub(super) sent: Moment,
-    /// The leases that were asked for.
+    /// The leases in the request.
     pub(super) asked: Vec<(Arc<Hold>, RenewReply)>,
-    /// Those that were left out.
-    pub(super) unasked: Vec<Arc<Hold>>,
+    /// The leases that were left out.
+    pub(super) unasked: Holds,
 }
 
-impl Batch {
-    pub(super) const fn new(holds: Vec<Arc<Hold>>) -> Self {
-        Self {
-            holds,
-            asked: OnceLock::new(),
-        }
-    }
+/// Sends one renewal of `holds`, without retries.
+pub(super) async fn renew(holds: Holds, caller: Caller) -> Renewed {
+    let answer = send(holds.clone(), &caller).await;
+    Renewed { holds, answer }
+}
 
-    /// Sends it once and waits for its answer.
-    pub(super) async fn renew(self, caller: Caller) -> Renewed {
-        let patience = self.patience(caller.request_timeout);
-        let batch = Arc::new(self);
-        let leaving = Arc::clone(&batch);
-        let request = Request::prepared(LeaseVerb::RenewMany, patience, move || {
-            leaving.command().map(Into::into)
-        });
-        let answer = match caller.transport.call(Lane::Renewal, request).await {
-            Ok(answered) => RenewManyReply::from_reply(batch.asked_len(), answered.reply)
-                .map(|reply| batch.answers(answered.sent, reply))
-                .map_err(CallError::from),
-            Err(error) => Err(error),
-        };
-        Renewed {
-            holds: batch.holds.clone(),
-            answer,
-        }
-    }
-
-    fn patience(&self, request_timeout: Duration) -> Duration {
-        let shortest = self.holds.iter().map(|hold| hold.ttl.as_duration()).min();
-        let part = shortest.unwrap_or_default().checked_div(PATIENCE_PART);
-        part.unwrap_or_default().min(request_timeout)
-    }
-
-    /// The command, made when it leaves: whoever was released meanwhile is left out.
-    fn command(&self) -> Option<LeaseCommand> {
-        let mut leases = Vec::with_capacity(self.holds.len());
-        let asked = self.holds.iter().map(|hold| {
-            if hold.may_be_renewed() {
-                leases.push((hold.fence.resource.clone(), hold.fence.token));
-                Asked::Yes
-            } else {
-                Asked::LeftOut
-            }
-        });
-        // A request leaves once.
-        let _ = self.asked.set(asked.collect());
-        (!leases.is_empty()).then_some(LeaseCommand::RenewMany(RenewManyCommand { leases }))
-    }
-
-    fn asked(&self) -> &[Asked] {
-        self.asked.get().map(Vec::as_slice).unwrap_or_default()
-    }
-
-    fn asked_len(&self) -> usize {
-        self.asked().iter().filter(|asked| **asked == Asked::Yes).count()
-    }
-
-    fn answers(&self, sent: Moment, reply: RenewManyReply) -> Answers {
-        let mut replies = reply.answers.into_iter();
-        let mut answers = Answers {
-            sent,
-            asked: Vec::new(),
-            unasked: Vec::new(),
-        };
-        for (hold, asked) in self.holds.iter().zip(self.asked()) {
-            let hold = Arc::clone(hold);
-            match asked {
-                Asked::Yes => answers.asked.extend(replies.next().map(|reply| (hold, reply))),
-                Asked::LeftOut => answers.unasked.push(hold),
-            }
-        }
-        answers
-    }
+async fn send(holds: Holds, caller: &Caller) -> Result<Answers, CallError> {
+    let shortest = holds.iter().map(|hold| hold.ttl.as_duration()).min();
+    let patience = (shortest.unwrap_or_default() / PATIENCE_PART).min(caller.request_timeout);
+    let (chosen, mut choice) = oneshot::channel();
+    let request = Request::prepared(LeaseVerb::RenewMany, patience, move || {
+        let (asked, unasked): (Holds, Holds) = holds.into_iter().partition(|hold| hold.may_be_renewed());
+        let fences = asked.iter().map(|hold| &hold.fence);
+        let leases: Vec<_> = fences.map(|it| (it.resource.clone(), it.token)).collect();
+        let _ = chosen.send((asked, unasked));
+        (!leases.is_empty()).then(|| LeaseCommand::RenewMany(RenewManyCommand { leases }).into())
+    });
+    let answered = caller.transport.call(Lane::Renewal, request).await?;
+    let (asked, unasked) = choice.try_recv().unwrap_or_default();
+    let replies = RenewManyReply::from_reply(asked.len(), answered.reply)?;
+    Ok(Answers {
+        sent: answered.sent,
+        asked: asked.into_iter().zip(replies.answers).collect(),
+        unasked,
+    })
 }

@@ -6,11 +6,10 @@
 //!
 //! Best effort, and bounded: past the bound a task is not done, and the lease ends with its time to live.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use lease_core::wire::{CancelReply, LeaseCommand, ReleaseReply};
 use lease_core::{Fence, LeaseName, OwnerId, RequestId};
@@ -26,61 +25,48 @@ const MAILBOX_DEPTH: usize = 4_096;
 const UNDER_WAY_MAX: usize = 64;
 
 enum Message {
-    Release {
-        fence: Fence,
-    },
-    Cancel {
-        name: LeaseName,
-        owner: OwnerId,
-        request: RequestId,
-    },
-    /// Answer once all tasks before this one are done.
-    Settle {
-        reply: oneshot::Sender<()>,
-    },
+    Run(BoxFuture<'static, ()>),
+    /// Reply once all earlier tasks are done.
+    Settle(oneshot::Sender<()>),
 }
 
 /// A handle to the cleanup worker.
 #[derive(Debug, Clone)]
 pub(crate) struct CleanupHandle {
+    caller: Caller,
     mailbox: mpsc::Sender<Message>,
 }
 
 impl CleanupHandle {
     pub(crate) fn spawn(caller: Caller) -> Self {
         let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
-        let cleanup = Cleanup {
-            caller,
-            under_way: FuturesUnordered::new(),
-            settling: Vec::new(),
-        };
-        tasks::spawn(info_span!("cleanup"), cleanup.run(inbox));
-        Self { mailbox }
+        tasks::spawn(info_span!("cleanup"), run(inbox));
+        Self { caller, mailbox }
     }
 
     /// Releases a grant by its token.
     pub(crate) fn release(&self, fence: Fence) {
-        self.send(Message::Release { fence });
+        self.send(release(self.caller.clone(), fence));
     }
 
     /// Gives a request up: ends its wait, or its lease if it was granted.
     pub(crate) fn cancel(&self, name: LeaseName, owner: OwnerId, request: RequestId) {
-        self.send(Message::Cancel { name, owner, request });
+        self.send(cancel(self.caller.clone(), name, owner, request));
     }
 
     /// Waits until all tasks so far are done, at most for `limit`.
     pub(crate) async fn settle(&self, limit: Duration) {
         let (reply, settled) = oneshot::channel();
         let _ = tokio::time::timeout(limit, async {
-            if self.mailbox.send(Message::Settle { reply }).await.is_ok() {
+            if self.mailbox.send(Message::Settle(reply)).await.is_ok() {
                 let _ = settled.await;
             }
         })
         .await;
     }
 
-    fn send(&self, message: Message) {
-        if self.mailbox.try_send(message).is_err() {
+    fn send(&self, task: impl Future<Output = ()> + Send + 'static) {
+        if self.mailbox.try_send(Message::Run(Box::pin(task))).is_err() {
             tracing::warn!(
                 "cannot release lease in the background (too many cleanup tasks, or the runtime has \
                  stopped); it will expire"
@@ -89,52 +75,23 @@ impl CleanupHandle {
     }
 }
 
-type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
-
-struct Cleanup {
-    caller: Caller,
-    under_way: FuturesUnordered<Task>,
-    settling: Vec<oneshot::Sender<()>>,
-}
-
-impl Cleanup {
-    async fn run(mut self, mut inbox: mpsc::Receiver<Message>) {
-        loop {
-            let has_room = self.under_way.len() < UNDER_WAY_MAX && self.settling.is_empty();
-            tokio::select! {
-                biased;
-                Some(()) = self.under_way.next(), if !self.under_way.is_empty() => self.on_done(),
-                message = inbox.recv(), if has_room => match message {
-                    Some(message) => self.on_message(message),
-                    None => break,
-                },
-            }
-        }
-        while self.under_way.next().await.is_some() {}
-    }
-
-    fn on_message(&mut self, message: Message) {
-        let caller = self.caller.clone();
-        match message {
-            Message::Release { fence } => self.under_way.push(Box::pin(release(caller, fence))),
-            Message::Cancel { name, owner, request } => {
-                self.under_way
-                    .push(Box::pin(cancel(caller, name, owner, request)));
-            }
-            Message::Settle { reply } => {
-                self.settling.push(reply);
-                self.on_done();
-            }
+async fn run(mut inbox: mpsc::Receiver<Message>) {
+    let mut running = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            biased;
+            Some(()) = running.next() => {}
+            message = inbox.recv(), if running.len() < UNDER_WAY_MAX => match message {
+                Some(Message::Run(task)) => running.push(task),
+                Some(Message::Settle(reply)) => {
+                    while running.next().await.is_some() {}
+                    let _ = reply.send(());
+                }
+                None => break,
+            },
         }
     }
-
-    fn on_done(&mut self) {
-        if self.under_way.is_empty() {
-            for reply in self.settling.drain(..) {
-                let _ = reply.send(());
-            }
-        }
-    }
+    while running.next().await.is_some() {}
 }
 
 async fn release(caller: Caller, fence: Fence) {

@@ -4,7 +4,8 @@
 //! that was lost never stands again.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::mem::{discriminant, replace};
+use std::sync::Arc;
 use std::time::Duration;
 
 use lease_core::wire::LossReason as EndReason;
@@ -42,6 +43,7 @@ struct State {
     handles: usize,
     /// Nobody renews it or raises its loss any more.
     is_abandoned: bool,
+    renewal_failure: Option<Arc<CallError>>,
 }
 
 /// What became of a confirmed renewal.
@@ -56,13 +58,14 @@ pub(crate) enum Extended {
 }
 
 /// What giving up one handle means.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Left {
     /// Other handles hold on to the lease.
     Shared,
     /// It was the last handle, and the lease may stand in the store: release it.
     Last,
     /// Nothing is left to do.
+    #[default]
     Over,
 }
 
@@ -74,7 +77,6 @@ pub(crate) struct Hold {
     pub(crate) ttl: Ttl,
     clock: Clock,
     state: watch::Sender<State>,
-    renewal_failure: Mutex<Option<Arc<CallError>>>,
 }
 
 impl Hold {
@@ -86,6 +88,7 @@ impl Hold {
             terms,
             handles: 1,
             is_abandoned: false,
+            renewal_failure: None,
         };
         Self {
             id,
@@ -94,8 +97,18 @@ impl Hold {
             ttl,
             clock,
             state: watch::Sender::new(state),
-            renewal_failure: Mutex::new(None),
         }
+    }
+
+    /// Changes the state under its lock, and wakes the waiters if the phase has changed.
+    fn update<T: Default>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let mut result = T::default();
+        self.state.send_if_modified(|state| {
+            let before = discriminant(&state.phase);
+            result = change(state);
+            discriminant(&state.phase) != before
+        });
+        result
     }
 
     /// How long the lease certainly stands from now on, or why it does not. Looks at the clock, and raises the loss
@@ -134,13 +147,11 @@ impl Hold {
     /// Raises the loss of a lease that the watchdog has let go of, or has a failed release raise it. Logs nothing: this
     /// may run while a panic of the logger unwinds.
     pub(crate) fn abandon(&self) {
-        self.state.send_if_modified(|state| {
+        self.update(|state| {
             state.is_abandoned = true;
-            let was_held = state.phase == Phase::Held;
-            if was_held {
+            if state.phase == Phase::Held {
                 state.phase = Phase::Lost(LossReason::WatchdogStopped);
             }
-            was_held
         });
     }
 
@@ -227,33 +238,26 @@ impl Hold {
     /// From now on the work must show progress at least this often.
     pub(crate) fn set_feeding(&self, interval: Duration) {
         let last = self.clock.now();
-        self.state.send_if_modified(|state| {
-            state.terms.feeding = Some(Feeding { interval, last });
-            false
-        });
+        self.update(|state| state.terms.feeding = Some(Feeding { interval, last }));
     }
 
     /// The work shows progress.
     pub(crate) fn feed(&self) {
         let now = self.clock.now();
-        self.state.send_if_modified(|state| {
+        self.update(|state| {
             if let Some(feeding) = &mut state.terms.feeding {
                 feeding.last = now;
             }
-            false
         });
     }
 
     /// One more handle, if the lease stands.
     pub(crate) fn enter(&self) -> Result<(), LossReason> {
         self.check()?;
-        let mut entered = false;
-        self.state.send_if_modified(|state| {
-            if state.phase == Phase::Held {
-                state.handles = state.handles.saturating_add(1);
-                entered = true;
-            }
-            false
+        let entered = self.update(|state| {
+            let is_held = state.phase == Phase::Held;
+            state.handles = state.handles.saturating_add(usize::from(is_held));
+            is_held
         });
         if entered {
             Ok(())
@@ -265,65 +269,46 @@ impl Hold {
     /// One handle is to be released; of the last one, the release begins. The last handle counts until it is dropped,
     /// since its release may fail.
     pub(crate) fn leave(&self) -> Left {
-        let mut left = Left::Over;
-        self.state.send_if_modified(|state| {
-            if state.handles > 1 {
+        self.update(|state| match state.phase {
+            _ if state.handles > 1 => {
                 state.handles = state.handles.saturating_sub(1);
-                left = Left::Shared;
-                return false;
+                Left::Shared
             }
-            match state.phase {
-                Phase::Held | Phase::ReleaseUnknown => {
-                    left = Left::Last;
-                    state.before_release = std::mem::replace(&mut state.phase, Phase::Releasing);
-                    true
-                }
-                Phase::Releasing | Phase::Released | Phase::Lost(_) => false,
+            Phase::Held | Phase::ReleaseUnknown => {
+                state.before_release = replace(&mut state.phase, Phase::Releasing);
+                Left::Last
             }
-        });
-        left
+            Phase::Releasing | Phase::Released | Phase::Lost(_) => Left::Over,
+        })
     }
 
     /// One handle is dropped.
     pub(crate) fn drop_handle(&self) -> Left {
-        let mut left = Left::Shared;
-        self.state.send_if_modified(|state| {
+        self.update(|state| {
             state.handles = state.handles.saturating_sub(1);
-            if state.handles > 0 {
-                return false;
-            }
             match &state.phase {
+                _ if state.handles > 0 => Left::Shared,
                 Phase::Held | Phase::ReleaseUnknown => {
-                    left = Left::Last;
                     state.phase = Phase::Released;
-                    true
+                    Left::Last
                 }
                 // A release that is on its way goes on without the handle.
-                Phase::Releasing | Phase::Released | Phase::Lost(LossReason::Ended { .. }) => {
-                    left = Left::Over;
-                    false
-                }
+                Phase::Releasing | Phase::Released | Phase::Lost(LossReason::Ended { .. }) => Left::Over,
                 // The store counts the lease a little longer than the client does.
-                Phase::Lost(_) => {
-                    left = Left::Last;
-                    false
-                }
+                Phase::Lost(_) => Left::Last,
             }
-        });
-        left
+        })
     }
 
     /// The release failed, and certainly nothing was done: the lease is as before, if anybody still wants it.
     pub(crate) fn release_failed(&self) {
-        self.state.send_if_modified(|state| {
-            let ours = state.phase == Phase::Releasing;
-            if ours {
+        self.update(|state| {
+            if state.phase == Phase::Releasing {
                 state.phase = match state.handles {
                     0 => Phase::Released,
                     _ => state.before_release.clone(),
                 };
             }
-            ours
         });
         self.expire();
     }
@@ -349,12 +334,10 @@ impl Hold {
     }
 
     fn set_after_release(&self, phase: Phase) {
-        self.state.send_if_modified(|state| {
-            let ours = matches!(state.phase, Phase::Releasing | Phase::ReleaseUnknown);
-            if ours {
+        self.update(|state| {
+            if matches!(state.phase, Phase::Releasing | Phase::ReleaseUnknown) {
                 state.phase = phase;
             }
-            ours
         });
     }
 
@@ -409,26 +392,17 @@ impl Hold {
 
     /// Keeps why the last renewal failed.
     pub(crate) fn set_renewal_failure(&self, failure: Option<Arc<CallError>>) {
-        *self
-            .renewal_failure
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = failure;
+        self.update(|state| state.renewal_failure = failure);
     }
 
     /// Why the last renewal failed; `None` if it did not.
     pub(crate) fn renewal_failure(&self) -> Option<Arc<CallError>> {
-        self.renewal_failure
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.state.borrow().renewal_failure.clone()
     }
 
     #[cfg(any(test, feature = "test-util"))]
     pub(crate) fn set_deadline(&self, deadline: Moment) {
-        self.state.send_if_modified(|state| {
-            state.terms.deadline = deadline;
-            false
-        });
+        self.update(|state| state.terms.deadline = deadline);
         self.expire();
     }
 }

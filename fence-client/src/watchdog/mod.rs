@@ -14,13 +14,12 @@ pub(crate) mod validity;
 mod window;
 
 use std::collections::BTreeMap;
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::FuturesUnordered;
 use lease_core::limits::RENEW_MANY_MAX;
 use lease_core::wire::RenewReply;
@@ -34,7 +33,7 @@ use crate::transport::caller::Caller;
 use crate::transport::error::CallError;
 use crate::watchdog::cleanup::CleanupHandle;
 use crate::watchdog::hold::{Extended, Hold};
-use batch::{Answers, Batch, Renewed};
+use batch::{Answers, Renewed};
 
 #[cfg(any(test, feature = "test-util"))]
 pub(crate) use decide::Decision;
@@ -138,13 +137,14 @@ struct Watchdog {
 }
 
 /// A batch on its way.
-type Renewing = Pin<Box<dyn Future<Output = Renewed> + Send>>;
+type Renewing = BoxFuture<'static, Renewed>;
 
 impl Watchdog {
     async fn run(mut self, mut inbox: mpsc::Receiver<Message>) {
         let mut renewing: FuturesUnordered<Renewing> = FuturesUnordered::new();
         loop {
             let wake_at = self.act(&mut renewing);
+            let pause = wake_at.map(|at| self.clock.now().until(at).min(SLEEP_MAX));
             tokio::select! {
                 biased;
                 message = inbox.recv() => match message {
@@ -152,15 +152,8 @@ impl Watchdog {
                     None => break,
                 },
                 Some(renewed) = renewing.next(), if !renewing.is_empty() => self.on_renewed(renewed),
-                () = self.sleep_until(wake_at) => {}
+                Some(()) = OptionFuture::from(pause.map(tokio::time::sleep)) => {}
             }
-        }
-    }
-
-    async fn sleep_until(&self, wake_at: Option<Moment>) {
-        match wake_at {
-            Some(wake_at) => tokio::time::sleep(self.clock.now().until(wake_at).min(SLEEP_MAX)).await,
-            None => std::future::pending().await,
         }
     }
 
@@ -177,13 +170,11 @@ impl Watchdog {
             }
             Message::Forget { id } => self.forget(id),
         }
-        self.gauge.store(self.watched.len(), Ordering::Relaxed);
     }
 
     fn forget(&mut self, id: HoldId) {
         self.roster.remove(id);
         self.watched.remove(&id);
-        self.gauge.store(self.watched.len(), Ordering::Relaxed);
     }
 
     /// Does what is due; gives when to look again.
@@ -213,8 +204,8 @@ impl Watchdog {
 
     fn renew(&self, ids: &[HoldId]) -> Renewing {
         let watched = ids.iter().filter_map(|id| self.watched.get(id));
-        let batch = Batch::new(watched.map(|watched| Arc::clone(&watched.hold)).collect());
-        Box::pin(batch.renew(self.caller.clone()))
+        let holds = watched.map(|watched| Arc::clone(&watched.hold)).collect();
+        Box::pin(batch::renew(holds, self.caller.clone()))
     }
 
     fn on_renewed(&mut self, renewed: Renewed) {

@@ -9,10 +9,11 @@ use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use futures_util::future::OptionFuture;
 use lease_core::wire::{ErrorWord, Reply, ReplyDecodeError, ReplyDecoder};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 use tracing::info_span;
 
 use crate::runtime::clock::{Clock, Moment, timer_now};
@@ -53,9 +54,8 @@ impl Connection {
             decoder,
             clock,
             unsent: BytesMut::new(),
-            taken: 0,
             written: 0,
-            unflushed: Unflushed::None,
+            needs_flush: false,
             waiting: VecDeque::new(),
         };
         tasks::spawn(info_span!("connection"), socket.run(inbox));
@@ -107,20 +107,11 @@ struct Socket<S> {
     decoder: ReplyDecoder,
     clock: Clock,
     unsent: BytesMut,
-    /// Bytes of requests so far, written or not.
-    taken: u64,
     /// Bytes that the socket took.
     written: u64,
     /// Whether some of them may still be in it: TLS gathers.
-    unflushed: Unflushed,
+    needs_flush: bool,
     waiting: VecDeque<Waiting>,
-}
-
-/// Whether a socket may hold back bytes that it took.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Unflushed {
-    Some,
-    None,
 }
 
 /// Why a socket is closed.
@@ -131,26 +122,16 @@ enum End {
     Garbled(ReplyDecodeError),
 }
 
-enum Event {
-    Asked(Option<Envelope>),
-    Wrote(io::Result<usize>),
-    Flushed(io::Result<()>),
-    Read(io::Result<usize>),
-    Overdue,
+impl From<io::Error> for End {
+    fn from(error: io::Error) -> Self {
+        Self::Broken(error.kind())
+    }
 }
 
 impl<S: AsyncRead + AsyncWrite + Send + 'static> Socket<S> {
     async fn run(mut self, mut inbox: mpsc::Receiver<Envelope>) {
         let end = loop {
-            let end = match self.next_event(&mut inbox).await {
-                Event::Asked(Some(envelope)) => self.on_asked(envelope),
-                Event::Asked(None) => Err(End::NotWanted),
-                Event::Wrote(wrote) => self.on_wrote(wrote),
-                Event::Flushed(flushed) => self.on_flushed(flushed),
-                Event::Read(read) => self.on_read(read),
-                Event::Overdue => Err(End::Overdue),
-            };
-            if let Err(end) = end {
+            if let Err(end) = self.step(&mut inbox).await {
                 break end;
             }
         };
@@ -163,73 +144,50 @@ impl<S: AsyncRead + AsyncWrite + Send + 'static> Socket<S> {
         }
     }
 
-    async fn next_event(&mut self, inbox: &mut mpsc::Receiver<Envelope>) -> Event {
+    /// Waits for the next request, write, read or timeout, and handles it.
+    async fn step(&mut self, inbox: &mut mpsc::Receiver<Envelope>) -> Result<(), End> {
         let overdue = self.waiting.iter().map(|waiting| waiting.expires).min();
         let has_room = self.waiting.len() < PIPELINE_MAX && self.unsent.len() < UNSENT_BYTES_MAX;
-        let has_unsent = !self.unsent.is_empty();
-        let flushes = self.unflushed == Unflushed::Some;
-        let mut space = self.decoder.space();
+        let has_output = !self.unsent.is_empty() || self.needs_flush;
+        let read = async { self.reader.read_buf(&mut self.decoder.space()).await };
         tokio::select! {
             biased;
-            () = sleep_until(overdue) => Event::Overdue,
-            envelope = inbox.recv(), if has_room => Event::Asked(envelope),
-            pushed = push(&mut self.writer, &mut self.unsent), if has_unsent || flushes => pushed,
-            read = self.reader.read_buf(&mut space) => Event::Read(read),
+            Some(()) = OptionFuture::from(overdue.map(sleep_until)) => return Err(End::Overdue),
+            envelope = inbox.recv(), if has_room => self.on_asked(envelope.ok_or(End::NotWanted)?),
+            wrote = push(&mut self.writer, &mut self.unsent), if has_output => {
+                let wrote = wrote?;
+                self.written = self.written.saturating_add(wrote as u64);
+                self.needs_flush = wrote > 0;
+            }
+            read = read => self.on_read(read?)?,
         }
+        Ok(())
     }
 
-    fn on_asked(&mut self, envelope: Envelope) -> Result<(), End> {
-        let Envelope {
-            request,
-            expires,
-            reply,
-        } = envelope;
-        if reply.is_closed() || expires <= timer_now() {
-            return Ok(());
+    fn on_asked(&mut self, envelope: Envelope) {
+        let (request, reply) = (envelope.request, envelope.reply);
+        if reply.is_closed() || envelope.expires <= timer_now() {
+            return;
         }
         let patience = request.patience;
         let sent = self.clock.now();
         let Some(command) = request.into_command() else {
             let _ = reply.send(Err(CallError::Withdrawn));
-            return Ok(());
+            return;
         };
-        let before = self.unsent.len();
-        command.encode(&mut self.unsent);
-        let added = self.unsent.len().saturating_sub(before);
-        let starts_at = self.taken;
-        self.taken = self.taken.saturating_add(added as u64);
         self.waiting.push_back(Waiting {
-            starts_at,
+            starts_at: self.written.saturating_add(self.unsent.len() as u64),
             sent,
-            expires,
+            expires: envelope.expires,
             patience,
             reply,
         });
-        Ok(())
+        command.encode(&mut self.unsent);
     }
 
-    fn on_wrote(&mut self, wrote: io::Result<usize>) -> Result<(), End> {
-        match wrote {
-            Ok(0) => Err(End::Broken(io::ErrorKind::WriteZero)),
-            Ok(wrote) => {
-                self.written = self.written.saturating_add(wrote as u64);
-                self.unflushed = Unflushed::Some;
-                Ok(())
-            }
-            Err(error) => Err(End::Broken(error.kind())),
-        }
-    }
-
-    fn on_flushed(&mut self, flushed: io::Result<()>) -> Result<(), End> {
-        self.unflushed = Unflushed::None;
-        flushed.map_err(|error| End::Broken(error.kind()))
-    }
-
-    fn on_read(&mut self, read: io::Result<usize>) -> Result<(), End> {
-        match read {
-            Ok(0) => return Err(End::Broken(io::ErrorKind::UnexpectedEof)),
-            Ok(_) => {}
-            Err(error) => return Err(End::Broken(error.kind())),
+    fn on_read(&mut self, bytes: usize) -> Result<(), End> {
+        if bytes == 0 {
+            return Err(End::Broken(io::ErrorKind::UnexpectedEof));
         }
         while let Some(reply) = self.decoder.next_reply().map_err(End::Garbled)? {
             if matches!(reply, Reply::Push(_)) {
@@ -269,19 +227,14 @@ impl<S: AsyncRead + AsyncWrite + Send + 'static> Socket<S> {
     }
 }
 
-/// Writes some of what waits, or sees to it that all of it leaves. Cancel safe.
-async fn push<S: AsyncWrite>(writer: &mut WriteHalf<S>, unsent: &mut BytesMut) -> Event {
+/// Writes part of `unsent` and returns its length, or flushes and returns 0 if nothing is left. Cancel safe.
+async fn push<S: AsyncWrite>(writer: &mut WriteHalf<S>, unsent: &mut BytesMut) -> io::Result<usize> {
     if unsent.is_empty() {
-        Event::Flushed(writer.flush().await)
-    } else {
-        Event::Wrote(writer.write_buf(unsent).await)
+        return writer.flush().await.map(|()| 0);
     }
-}
-
-async fn sleep_until(at: Option<Instant>) {
-    match at {
-        Some(at) => tokio::time::sleep_until(at).await,
-        None => std::future::pending().await,
+    match writer.write_buf(unsent).await? {
+        0 => Err(io::ErrorKind::WriteZero.into()),
+        wrote => Ok(wrote),
     }
 }
 

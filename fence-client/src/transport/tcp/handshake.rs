@@ -1,6 +1,5 @@
 //! What a connection says first: who the client is, and which database it means.
 
-use std::fmt;
 use std::io;
 
 use bytes::BytesMut;
@@ -14,7 +13,7 @@ use crate::transport::tcp::password::Password;
 const DEFAULT_USER: &str = "default";
 
 /// The first requests of each connection.
-#[derive(Clone, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Handshake {
     pub(crate) user: Option<String>,
     pub(crate) password: Option<Password>,
@@ -24,11 +23,12 @@ pub(crate) struct Handshake {
 }
 
 /// The handshake was not answered with yes.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
 pub(crate) enum HandshakeFailed {
     Refused(ErrorReply),
-    Garbled(ReplyDecodeError),
-    Io(io::Error),
+    Garbled(#[from] ReplyDecodeError),
+    Io(#[from] io::Error),
 }
 
 impl Handshake {
@@ -97,33 +97,20 @@ async fn round_trip<S: AsyncRead + AsyncWrite + Unpin>(
     requests: &[u8],
     mut missing: usize,
 ) -> Result<(), HandshakeFailed> {
-    stream.write_all(requests).await.map_err(HandshakeFailed::Io)?;
-    stream.flush().await.map_err(HandshakeFailed::Io)?;
+    stream.write_all(requests).await?;
+    stream.flush().await?;
     while missing > 0 {
-        match decoder.next_reply().map_err(HandshakeFailed::Garbled)? {
+        match decoder.next_reply()? {
             Some(Reply::Error(reply)) => return Err(HandshakeFailed::Refused(reply)),
             Some(_) => missing = missing.saturating_sub(1),
             None => {
-                let read = stream.read_buf(&mut decoder.space()).await;
-                if read.map_err(HandshakeFailed::Io)? == 0 {
+                if stream.read_buf(&mut decoder.space()).await? == 0 {
                     return Err(HandshakeFailed::Io(io::ErrorKind::UnexpectedEof.into()));
                 }
             }
         }
     }
     Ok(())
-}
-
-/// Without the password.
-impl fmt::Debug for Handshake {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Handshake")
-            .field("user", &self.user)
-            .field("password", &self.password.as_ref().map(|_| "..."))
-            .field("database", &self.database)
-            .field("subscription", &self.subscription)
-            .finish()
-    }
 }
 
 #[cfg(test)]

@@ -29,75 +29,48 @@ const LOOK_EVERY: Duration = Duration::from_secs(10);
 /// silence after which a cluster strikes the waits of a node.
 const LOOK_EVERY_WAITING: Duration = Duration::from_secs(2);
 
-/// Ends the health probe when it is dropped.
-#[derive(Debug)]
-pub(crate) struct HealthProbeHandle {
-    _stop: oneshot::Sender<()>,
-}
-
-impl HealthProbeHandle {
-    /// Looks from now on; `None` with a single endpoint, since there is nowhere else to go.
-    pub(crate) fn spawn(dialer: &Arc<Dialer>) -> Option<Self> {
-        if dialer.failover.len() < 2 {
-            return None;
-        }
-        let (stop, stopped) = oneshot::channel();
-        let health_probe = HealthProbe {
-            dialer: Arc::clone(dialer),
-        };
-        tasks::spawn(info_span!("health_probe"), health_probe.run(stopped));
-        Some(Self { _stop: stop })
+/// Probes until the result is dropped. With a single endpoint there is nowhere else to go, so nothing is started.
+pub(super) fn spawn(dialer: Arc<Dialer>) -> Option<oneshot::Sender<()>> {
+    if dialer.failover.len() < 2 {
+        return None;
     }
-}
-
-struct HealthProbe {
-    dialer: Arc<Dialer>,
-}
-
-impl HealthProbe {
-    async fn run(self, stopped: oneshot::Receiver<()>) {
-        let looking = async {
-            loop {
-                join_all((0..self.dialer.failover.len()).map(|index| self.look_at(index))).await;
-                self.pause().await;
-            }
-        };
+    let (stop, stopped) = oneshot::channel();
+    tasks::spawn(info_span!("health_probe"), async move {
         tokio::select! {
             biased;
             _ = stopped => {}
-            () = looking => {}
+            () = run(&dialer) => {}
         }
-    }
+    });
+    Some(stop)
+}
 
-    async fn pause(&self) {
+async fn run(dialer: &Dialer) {
+    loop {
+        join_all((0..dialer.failover.len()).map(|index| probe(dialer, index))).await;
         let waiting = async {
-            self.dialer.failover.has_waits().await;
+            dialer.failover.has_waits().await;
             sleep(LOOK_EVERY_WAITING).await;
         };
-        tokio::select! {
-            biased;
-            () = waiting => {}
-            () = sleep(LOOK_EVERY) => {}
-        }
+        let _elapsed = timeout(LOOK_EVERY, waiting).await;
     }
+}
 
-    async fn look_at(&self, index: usize) {
-        let asked = timeout(self.dialer.connect_timeout, self.ask(index)).await;
-        match asked {
-            Ok(Ok(reply)) => self.dialer.failover.told(index, reply),
-            // It answers, and gives no hint: an older version, or one that wants a password.
-            Ok(Err(CallError::Answer { .. } | CallError::Greeting { .. } | CallError::Garbled { .. })) => {}
-            // A slow lookup says nothing about the server.
-            Err(_) if !self.dialer.is_resolved(index) => {}
-            Ok(Err(_)) | Err(_) => self.dialer.failover.found_silent(index),
-        }
+async fn probe(dialer: &Dialer, index: usize) {
+    match timeout(dialer.connect_timeout, ask_for_leader(dialer, index)).await {
+        Ok(Ok(reply)) => dialer.failover.told(index, reply),
+        // The server is alive but gives no hint: it is an older version, or wants a password.
+        Ok(Err(CallError::Answer { .. } | CallError::Greeting { .. } | CallError::Garbled { .. })) => {}
+        // A slow lookup says nothing about the server.
+        Err(_) if !dialer.is_resolved(index) => {}
+        Ok(Err(_)) | Err(_) => dialer.failover.found_silent(index),
     }
+}
 
-    async fn ask(&self, index: usize) -> Result<LeaderReply, CallError> {
-        let patience = self.dialer.connect_timeout;
-        let connection = self.dialer.dial_one(index).await?;
-        let request = Request::new(LeaseCommand::Leader, patience);
-        let answered = connection.call(request, timer_now() + patience).await?;
-        Ok(LeaderReply::from_reply(answered.reply)?)
-    }
+async fn ask_for_leader(dialer: &Dialer, index: usize) -> Result<LeaderReply, CallError> {
+    let patience = dialer.connect_timeout;
+    let connection = dialer.dial_one(index).await?;
+    let request = Request::new(LeaseCommand::Leader, patience);
+    let answered = connection.call(request, timer_now() + patience).await?;
+    Ok(LeaderReply::from_reply(answered.reply)?)
 }

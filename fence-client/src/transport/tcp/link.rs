@@ -138,18 +138,18 @@ impl Dialer {
         };
         let addresses = resolver.resolve(REFRESH_WITHIN, self.lookup_timeout).await;
         let addresses = addresses.map_err(failed)?;
-        let dialled = timeout(self.connect_timeout, async {
+        let greeting = timeout(self.connect_timeout, async {
             let stream = TcpStream::connect(addresses.as_slice()).await?;
             stream.set_nodelay(true)?;
             let mut stream = self.encryption.of(stream, &endpoint.host).await?;
-            Ok((self.handshake.exchange(&mut stream).await, stream))
+            let decoder = self.handshake.exchange(&mut stream).await?;
+            Ok(Greeted { stream, decoder })
         });
-        let (greeted, stream) = match dialled.await {
-            Ok(dialled) => dialled.map_err(failed)?,
-            Err(_) => return Err(failed(io::ErrorKind::TimedOut.into())),
-        };
-        match greeted {
-            Ok(decoder) => Ok(Greeted { stream, decoder }),
+        match greeting
+            .await
+            .map_err(|_| failed(io::ErrorKind::TimedOut.into()))?
+        {
+            Ok(greeted) => Ok(greeted),
             Err(HandshakeFailed::Io(error)) => Err(failed(error)),
             Err(HandshakeFailed::Garbled(source)) => {
                 Err(failed(io::Error::new(io::ErrorKind::InvalidData, source)))
@@ -170,20 +170,12 @@ fn cannot_serve(reply: &Reply) -> bool {
     matches!(error.word(), Some(ErrorWord::ClusterDown | ErrorWord::Unknown))
 }
 
-/// Who sees to it that a server that is down is not dialled all the time.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Pacing {
-    /// The link: it waits longer after each failure.
-    Backoff(Backoff),
-    /// Its caller, who has a schedule of its own.
-    ByCaller,
-}
-
 /// One connection at a time.
 #[derive(Debug)]
 pub(crate) struct Link {
     dialer: Arc<Dialer>,
-    pacing: Pacing,
+    /// The delay before dialling again after a failure. `None` leaves it to the caller.
+    backoff: Option<Backoff>,
     state: Mutex<State>,
 }
 
@@ -195,10 +187,10 @@ struct State {
 }
 
 impl Link {
-    pub(crate) fn new(dialer: Arc<Dialer>, pacing: Pacing) -> Self {
+    pub(crate) fn new(dialer: Arc<Dialer>, backoff: Option<Backoff>) -> Self {
         Self {
             dialer,
-            pacing,
+            backoff,
             state: Mutex::default(),
         }
     }
@@ -249,10 +241,8 @@ impl Link {
             }
             Err(error) => {
                 state.failures = state.failures.saturating_add(1);
-                state.not_before = match self.pacing {
-                    Pacing::Backoff(backoff) => Some(timer_now() + backoff.delay(state.failures, jitter())),
-                    Pacing::ByCaller => None,
-                };
+                let delay = |backoff: Backoff| timer_now() + backoff.delay(state.failures, jitter());
+                state.not_before = self.backoff.map(delay);
                 Err(error)
             }
         }

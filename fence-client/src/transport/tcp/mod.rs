@@ -14,13 +14,13 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout_at;
 
+use crate::runtime::backoff::Backoff;
 use crate::runtime::clock::timer_now;
 use crate::transport::error::CallError;
-use crate::transport::tcp::health_probe::HealthProbeHandle;
-use crate::transport::tcp::link::{Dialer, Dialled, Link, Pacing};
+use crate::transport::tcp::link::{Dialer, Dialled, Link};
 use crate::transport::{Answered, Call, Lane, Request, Transport};
 
 /// Connections of finished waits that are kept for the next ones.
@@ -32,17 +32,17 @@ pub(crate) struct Tcp {
     control: Link,
     renewal: Link,
     waits: Waits,
-    _health_probe: Option<HealthProbeHandle>,
+    _health_probe: Option<oneshot::Sender<()>>,
 }
 
 impl Tcp {
     /// No connection for requests is made yet. At most `waits_max` acquires wait at once; more queue here.
-    pub(crate) fn new(dialer: Arc<Dialer>, control: Pacing, waits_max: usize) -> Self {
-        let health_probe = HealthProbeHandle::spawn(&dialer);
+    pub(crate) fn new(dialer: Arc<Dialer>, backoff: Backoff, waits_max: usize) -> Self {
+        let health_probe = health_probe::spawn(Arc::clone(&dialer));
         Self {
-            control: Link::new(Arc::clone(&dialer), control),
+            control: Link::new(Arc::clone(&dialer), Some(backoff)),
             // The watchdog has a schedule of its own, which fits the leases.
-            renewal: Link::new(Arc::clone(&dialer), Pacing::ByCaller),
+            renewal: Link::new(Arc::clone(&dialer), None),
             waits: Waits {
                 dialer,
                 permits: Semaphore::new(waits_max),

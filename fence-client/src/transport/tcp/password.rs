@@ -1,5 +1,6 @@
 //! The password that a connection authenticates with.
 
+use std::fmt;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
@@ -11,11 +12,17 @@ const FILE_BYTES_MAX: u64 = 64 * 1_024;
 /// The longest password that a server accepts.
 const PASSWORD_BYTES_MAX: usize = lease_core::limits::UNAUTHENTICATED_BULK_BYTES_MAX;
 
-/// Does not implement `Debug`, so that it cannot be logged.
+/// Its `Debug` output hides the value, so that it cannot be logged.
 #[derive(Clone)]
 pub(crate) struct Password {
     initial: Vec<Vec<u8>>,
     file: Option<PathBuf>,
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        "...".fmt(f)
+    }
 }
 
 impl Password {
