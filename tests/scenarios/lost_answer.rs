@@ -1,14 +1,14 @@
 //! S7: the database commits, and only the answer is lost: the process is killed right after the commit. And the other points
 //! where a worker's process can be killed within its transaction.
 //!
-//! The process is this test binary, asked to run [`child`] alone. Its ledger stops at a named point of its transaction, says so,
+//! Each test runs itself again as that process, in [`child_main`]. Its ledger stops at a named point of its transaction, says so,
 //! and is killed there.
 
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use reward_ledger::testing::Protection;
+use tests::child;
 
 use crate::books::{applied, broken, granted_twice, hold_exactly, replayed};
 use crate::desk::{Home, Opening, Place, Point};
@@ -20,12 +20,9 @@ const STOP_AT: &str = "SCENARIO_CHILD_STOP_AT";
 /// What the child says when it has come there.
 const THERE: &str = "@there";
 
-/// Not a test of its own: what the child runs. Without its environment it does nothing.
-#[test]
-fn child() {
-    let (Ok(home), Ok(stop_at)) = (std::env::var(HOME), std::env::var(STOP_AT)) else {
-        return;
-    };
+/// The worker of [`claimed_and_killed_at`].
+pub(crate) fn child_main() {
+    let (home, stop_at) = (std::env::var(HOME).unwrap(), std::env::var(STOP_AT).unwrap());
     let opening = Opening::usual().at_points(move |point| {
         if format!("{point:?}") == stop_at {
             let mut out = std::io::stdout().lock();
@@ -49,13 +46,9 @@ fn child() {
 /// A process claims the reward in a new ledger, and is killed where that stands at `point`.
 pub(crate) async fn claimed_and_killed_at(point: Point, place: Place) -> Arc<Home> {
     let home = Home::new(place).await;
-    let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "lost_answer::child", "--nocapture", "--test-threads=1"])
+    let mut child = child::command()
         .env(HOME, home.address())
         .env(STOP_AT, format!("{point:?}"))
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
         .spawn()
         .unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines();
@@ -68,6 +61,7 @@ pub(crate) async fn claimed_and_killed_at(point: Point, place: Place) -> Arc<Hom
 
 #[tokio::test]
 async fn s07_after_a_kill_between_commit_and_answer_the_retry_gets_the_first_receipt() {
+    child::run_if_child(child_main);
     for place in Place::DURABLE {
         let home = claimed_and_killed_at(Point::Durable, place).await;
         let ledger = home.open(Opening::usual()).await;
@@ -86,6 +80,7 @@ async fn s07_after_a_kill_between_commit_and_answer_the_retry_gets_the_first_rec
 /// The same, with the lease lost meanwhile: whoever takes over gets the first receipt under its own token.
 #[tokio::test]
 async fn s07_whoever_takes_over_from_the_killed_process_gets_its_receipt() {
+    child::run_if_child(child_main);
     for place in Place::DURABLE {
         let home = claimed_and_killed_at(Point::Durable, place).await;
         let ledger = home.open(Opening::usual()).await;
@@ -100,6 +95,7 @@ async fn s07_whoever_takes_over_from_the_killed_process_gets_its_receipt() {
 /// makes the scenario.
 #[tokio::test]
 async fn s07_after_a_kill_before_the_commit_the_retry_is_the_first_grant() {
+    child::run_if_child(child_main);
     for place in Place::DURABLE {
         for point in [Point::Undecided, Point::Decided] {
             let home = claimed_and_killed_at(point, place).await;
@@ -116,6 +112,7 @@ async fn s07_after_a_kill_before_the_commit_the_retry_is_the_first_grant() {
 /// A kill while the commit is under way is the one whose outcome nobody can foresee.
 #[tokio::test]
 async fn s07_wherever_the_worker_is_killed_the_retry_ends_in_one_whole_grant() {
+    child::run_if_child(child_main);
     for place in Place::DURABLE {
         for point in Point::ALL {
             let home = claimed_and_killed_at(point, place).await;
@@ -131,6 +128,7 @@ async fn s07_wherever_the_worker_is_killed_the_retry_ends_in_one_whole_grant() {
 /// Control: a service that has forgotten its try asks anew, and no key is unique.
 #[tokio::test]
 async fn s07_without_the_unique_key_the_retry_pays_twice() {
+    child::run_if_child(child_main);
     for place in Place::DURABLE {
         let home = claimed_and_killed_at(Point::Durable, place).await;
         let ledger = home.open(Opening::usual().without(Protection::UniqueEvent)).await;

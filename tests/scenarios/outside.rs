@@ -6,11 +6,12 @@ use examples::outside::Switches;
 use reward_ledger::{
     Amended, Doubt, OutboxQuery, PublishPolicy, PublishPolicyBuilder, Published, Publisher, Territory,
 };
+use tests::child;
 use tests::clock::SOON;
 
 use crate::books::{applied, hold_exactly, replayed};
 use crate::desk::{Desk, Opening, Place, Point};
-use crate::lost_answer::claimed_and_killed_at;
+use crate::lost_answer::{child_main, claimed_and_killed_at};
 use crate::outside_server::OutsideServer;
 use crate::stage::{GOLD, PLAYER, claim, fence, gold, quest_9, rank_3};
 
@@ -59,6 +60,7 @@ pub(crate) async fn both_agree(ledger: &Desk, items: &OutsideServer) {
 
 #[tokio::test]
 async fn s09_what_a_worker_had_committed_before_it_died_arrives_all_the_same() {
+    child::run_if_child(child_main);
     for place in Place::DURABLE {
         let home = claimed_and_killed_at(Point::Durable, place).await;
         let items = OutsideServer::of_items().await;
@@ -75,6 +77,7 @@ async fn s09_what_a_worker_had_committed_before_it_died_arrives_all_the_same() {
 /// whoever comes after it the claim is not new.
 #[tokio::test]
 async fn s09_without_the_outbox_the_item_never_arrives() {
+    child::run_if_child(child_main);
     for place in Place::DURABLE {
         let home = claimed_and_killed_at(Point::Durable, place).await;
         let items = OutsideServer::of_items().await;

@@ -1,17 +1,17 @@
 //! A power cut, of a real process: the library of `tests/faults` takes everything that was written and not synced, and ends
 //! the process. Whoever was answered before that must find its receipt.
 //!
-//! The process is this very test binary, asked to run [`child`] alone; it writes what it was answered to its output.
+//! Each test runs itself again as that process, in [`child_main`], which writes what it was answered to its output.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Child;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use reward_ledger::testing::{Protection, Protections};
 use reward_ledger::{Claim, Ledger, OpenError, RewardEventId, SledConfig, SledStore};
-use tests::artifact;
+use tests::{artifact, child};
 
 use crate::books::applied;
 use crate::stage::{fence, in_background};
@@ -27,12 +27,9 @@ const CUT_STATUS: i32 = 86;
 /// Whether a caller in this process was told that the ledger has stopped.
 static HAS_STOPPED: AtomicBool = AtomicBool::new(false);
 
-/// Not a test of its own: what the processes run. Without their environment it does nothing.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn child() {
-    let (Ok(dir), Ok(round)) = (std::env::var(DIR), std::env::var(ROUND)) else {
-        return;
-    };
+#[tokio::main(worker_threads = 2)]
+async fn child_main() {
+    let (dir, round) = (std::env::var(DIR).unwrap(), std::env::var(ROUND).unwrap());
     let protections = match std::env::var(BARRIER).as_deref() {
         Ok("off") => Protections::all_without(Protection::DurabilityBarrier),
         _ => Protections::ALL,
@@ -112,8 +109,7 @@ fn say(words: &str) {
 type Answered = BTreeMap<(i64, String), String>;
 
 fn spawn(dir: &Path, order: &Path, round: u32, barrier: &str) -> Child {
-    Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "power_cut::child", "--nocapture", "--test-threads=1"])
+    child::command()
         .env(DIR, dir)
         .env(ROUND, round.to_string())
         .env(BARRIER, barrier)
@@ -121,9 +117,6 @@ fn spawn(dir: &Path, order: &Path, round: u32, barrier: &str) -> Child {
         .env("FAULTS_UNDER", dir)
         .env("FAULTS_ORDER", order)
         .env("FAULTS_UNSYNCED", "noted")
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
         .spawn()
         .unwrap()
 }
@@ -174,6 +167,7 @@ async fn lost(dir: &Path, answered: &Answered) -> usize {
 
 #[tokio::test]
 async fn l16_whoever_was_answered_finds_its_receipt_after_power_cuts() {
+    child::run_if_child(child_main);
     let dir = tempfile::tempdir().unwrap();
     let mut answered = Answered::new();
     for (round, answers) in [(0, 1), (1, 40), (2, 300), (3, 7), (4, 150)] {
@@ -187,6 +181,7 @@ async fn l16_whoever_was_answered_finds_its_receipt_after_power_cuts() {
 /// Control: answered before the barrier.
 #[tokio::test]
 async fn l16_without_the_barrier_a_power_cut_takes_receipts() {
+    child::run_if_child(child_main);
     let dir = tempfile::tempdir().unwrap();
     let mut answered = Answered::new();
     cut_after(40, dir.path(), 0, "off", &mut answered);
@@ -197,6 +192,7 @@ async fn l16_without_the_barrier_a_power_cut_takes_receipts() {
 /// second one: it stops, and whoever was answered finds its receipt after a power cut.
 #[tokio::test]
 async fn l15_after_a_sync_that_failed_nothing_is_answered_also_when_the_next_would_succeed() {
+    child::run_if_child(child_main);
     let (dir, orders) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let order = orders.path().join("order");
     let mut child = spawn(dir.path(), &order, 0, "on");
@@ -226,6 +222,7 @@ async fn l15_after_a_sync_that_failed_nothing_is_answered_also_when_the_next_wou
 /// Found by the nemesis: sled, dropped after a sync had failed, synced again and panicked.
 #[test]
 fn whichever_sync_of_a_start_fails_the_error_names_the_disk_and_nothing_panics() {
+    child::run_if_child(child_main);
     let (dir, orders) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let order = orders.path().join("order");
     cut_after(20, dir.path(), 0, "on", &mut Answered::new());

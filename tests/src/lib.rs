@@ -9,6 +9,7 @@
 
 pub mod artifact;
 pub mod books;
+pub mod child;
 pub mod clock;
 pub mod effort;
 pub mod fence;
