@@ -31,6 +31,7 @@ mod locks;
 mod note;
 mod orders;
 mod plan;
+mod recovery;
 mod rewards;
 mod run;
 mod scenes;

@@ -14,7 +14,7 @@ use lease_store::{ClusterConfig, MemberChange};
 use super::client::{lease_name, millis, owner_id, ttl_of};
 use super::note::{now, wait_until};
 use super::stage::{NODES, SimStore, Stage, address};
-use super::{failover, late_writes};
+use super::{failover, late_writes, recovery};
 use crate::random::Random;
 
 /// Long enough for an election that is split a few times.
@@ -49,6 +49,10 @@ pub enum Scene {
     FalseAlarms,
     /// Writes queue behind commits that take longer than the stall limit.
     SlowDisks,
+    /// A follower installs a snapshot, and its confirmation is lost.
+    LostSnapshotReply,
+    /// The disk of a restarting node fails while it waits for a leader.
+    DiskFailsDuringStart,
 }
 
 pub(super) async fn act(scene: Scene, stage: &Stage) {
@@ -62,6 +66,8 @@ pub(super) async fn act(scene: Scene, stage: &Stage) {
         Scene::KilledLeader => failover::killed_leader(stage).await,
         Scene::FalseAlarms => failover::false_alarms(stage).await,
         Scene::SlowDisks => late_writes::slow_disks(stage).await,
+        Scene::LostSnapshotReply => recovery::lost_snapshot_reply(stage).await,
+        Scene::DiskFailsDuringStart => recovery::disk_fails_during_start(stage).await,
     }
 }
 
@@ -360,7 +366,7 @@ fn leader(stores: &[(u64, SimStore)]) -> Option<u64> {
     sure.then_some(first)
 }
 
-fn all_alike(stage: &Stage) -> bool {
+pub(super) fn all_alike(stage: &Stage) -> bool {
     let prints: Vec<_> = stage
         .stores()
         .iter()
