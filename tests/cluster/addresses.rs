@@ -4,9 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use tests::clock::wait_until;
+use tests::cluster::{NODES, Trio, free_address, others};
 use tests::proxy::Proxy;
-
-use crate::trio::{NODES, Trio, free_address, others};
 
 fn spawn_by_name(trio: &mut Trio, id: u64, orders: &Path) {
     let members = trio

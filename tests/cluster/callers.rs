@@ -5,8 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 
 use tests::Client;
-
-use crate::trio::Trio;
+use tests::cluster::Trio;
 
 /// Clients at work.
 pub(crate) struct Callers<T> {

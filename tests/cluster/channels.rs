@@ -3,8 +3,7 @@
 use lease_core::wire::Reply;
 use tests::Client;
 use tests::clock::wait_until;
-
-use crate::trio::{NODES, Trio, others};
+use tests::cluster::{NODES, Trio, others};
 
 /// A client that listens to `channels`.
 fn listener(trio: &Trio, id: u64, channels: &str) -> Client {

@@ -7,11 +7,9 @@ use fence_client::{AcquireError, FenceClient, Lease, OwnerId};
 use lease_core::wire::{LeaseVerb, Reply};
 use tests::Client;
 use tests::clock::{now, wait_until};
+use tests::cluster::{NODES, Trio, others};
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
-
-use crate::trio::{NODES, Trio, others};
-use crate::waits::wait_until_waiting;
 
 const TTL: Duration = Duration::from_secs(6);
 /// Longer than a lease stands without a renewal.
@@ -84,10 +82,10 @@ fn a_killed_leader_costs_a_holder_nothing_a_waiter_no_place_and_a_request_under_
     let mut watcher = trio.client(here);
     let waiter = clients.connect("waiter", &all, &TestKit::new());
     let first = clients.ask(&waiter, "job", WAIT);
-    wait_until_waiting(&mut watcher, "job", 1);
+    watcher.wait_for_waiters("job", 1);
     let behind = clients.connect("behind", &trio.resp(here).to_string(), &TestKit::new());
     let second = clients.ask(&behind, "job", WAIT);
-    wait_until_waiting(&mut watcher, "job", 2);
+    watcher.wait_for_waiters("job", 2);
     // Granted by the leader, and it dies before the answer is in.
     let asking = clients.connect("asking", &all, &kit);
     let gate = kit.hold_next_answer(LeaseVerb::Acquire);
@@ -110,7 +108,7 @@ fn a_killed_leader_costs_a_holder_nothing_a_waiter_no_place_and_a_request_under_
         assert!(held.is_valid(), "lost: {:?}", held.renewal_failure());
         (killed_at.elapsed() > HELD_FOR).then_some(())
     });
-    wait_until_waiting(&mut watcher, "job", 2);
+    watcher.wait_for_waiters("job", 2);
     assert_eq!(token_of(&mut watcher, "job"), Some(held.token().get()));
 
     clients.release(&held);
@@ -134,10 +132,10 @@ fn a_wait_at_a_leader_that_stands_still_goes_on_in_its_place_elsewhere() {
     let held = clients.granted(clients.ask(&holder, "job", Duration::ZERO));
     let waiter = clients.connect("waiter", &endpoints(&trio, leader), &TestKit::new());
     let first = clients.ask(&waiter, "job", WAIT);
-    wait_until_waiting(&mut watcher, "job", 1);
+    watcher.wait_for_waiters("job", 1);
     let behind = clients.connect("behind", &trio.resp(there).to_string(), &TestKit::new());
     let second = clients.ask(&behind, "job", WAIT);
-    wait_until_waiting(&mut watcher, "job", 2);
+    watcher.wait_for_waiters("job", 2);
 
     trio.pause(leader);
     let stopped_at = now();
@@ -147,7 +145,7 @@ fn a_wait_at_a_leader_that_stands_still_goes_on_in_its_place_elsewhere() {
         assert!(held.is_valid(), "lost: {:?}", held.renewal_failure());
         (stopped_at.elapsed() > Duration::from_secs(9)).then_some(())
     });
-    wait_until_waiting(&mut watcher, "job", 2);
+    watcher.wait_for_waiters("job", 2);
     clients.release(&held);
     let next = clients.granted(first);
     assert!(!second.is_finished(), "out of turn");

@@ -2,9 +2,9 @@
 
 use tests::Client;
 use tests::clock::wait_until;
+use tests::cluster::{NODES, Trio, others};
 
 use crate::recovery::{OFTEN, index};
-use crate::trio::{NODES, Trio, others};
 
 /// Returns a client that is blocked on the list `queue`.
 fn waiter(trio: &Trio, id: u64) -> Client {

@@ -10,12 +10,12 @@ use std::time::Duration;
 use lease_store::CrashPoint;
 use tempfile::TempDir;
 use tests::clock::{Deadline, SOON, wait_until};
+use tests::cluster::{NODES, Trio, free_address, others};
+use tests::load::Load;
 use tests::{Client, Launch, Node};
 
 use crate::kills::expect_order;
-use crate::load::Load;
 use crate::recovery::{OFTEN, has_all, index};
-use crate::trio::{NODES, Trio, free_address, others};
 
 /// The exit status of a process whose power was cut.
 const CUT: Option<i32> = Some(86);

@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use fence_client::{FenceClient, Lease};
 use tests::clock::{now, wait_until};
+use tests::cluster::{NODES, Trio, others};
+use tests::load::{Load, has_no_outcome};
 use tests::show::show;
 
 use crate::kills::expect_order;
-use crate::load::{Load, has_no_outcome};
-use crate::trio::{NODES, Trio, others};
-use crate::waits::wait_until_waiting;
 
 const CLIENTS: u32 = 9;
 /// Longer than a node takes to answer at the most.
@@ -157,7 +156,7 @@ fn c09_a_holder_on_the_wrong_side_of_a_cut_knows_of_its_loss_before_anybody_else
         let holder = Holder::acquire(&trio, alone, &name, TTL);
         let mut next = trio.client(third);
         next.send(&format!("LEASE.ACQUIRE {name} next 60000 WAIT 60000"));
-        wait_until_waiting(&mut trio.client(third), &name, 1);
+        trio.client(third).wait_for_waiters(&name, 1);
 
         trio.wires().isolate(alone);
         let cut_at = now();

@@ -6,10 +6,9 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tests::Client;
 use tests::clock::now;
+use tests::cluster::{NODES, Trio};
+use tests::load::has_no_outcome;
 use tests::show::show;
-
-use crate::load::has_no_outcome;
-use crate::trio::{NODES, Trio};
 
 /// A node answers after 2 s at the latest; the rest is the machine's, which may be busy.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(6);

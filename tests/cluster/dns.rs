@@ -6,11 +6,11 @@ use std::net::TcpStream;
 use reward_ledger::testing::server::{PostgresServer, execute};
 use tempfile::TempPath;
 use tests::clock::wait_until;
+use tests::cluster::free_address;
 use tests::fence::fence_under;
 use tests::{Launch, Node, artifact, http};
 
 use crate::ledger_health::uri;
-use crate::trio::free_address;
 
 const WORKS: &str = "dns 127.0.0.1";
 const SLOW: &str = "dns slow\ndns 127.0.0.1";
@@ -67,9 +67,7 @@ fn a_held_lease_reconnects_while_dns_fails_or_is_slow() {
         let job = "echo running; while kill -0 $PPID; do sleep 0.1; done";
         let arguments = ["lock", "job", "--ttl", "3s", "--", "sh", "-c", job];
         let lock = fence(&node, &orders, "a.test:PORT", &arguments);
-        wait_until("the job runs", || {
-            lock.stdout().text().contains("running").then_some(())
-        });
+        lock.stdout().wait_for_text("running");
         fs::write(&orders, fault).unwrap();
         let mut client = node.client();
         assert_ne!(client.say("CLIENT KILL TYPE normal"), ":0");

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use lease_core::wire::{GetReply, RenewReply};
 use tests::clock::{now, wait_until};
-
-use crate::load::has_no_outcome;
-use crate::trio::{NODES, Trio, others};
+use tests::cluster::{NODES, Trio, others};
+use tests::load::has_no_outcome;
 
 const ELECTIONS: u32 = 5;
 const TTL: Duration = Duration::from_secs(12);

@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use fence_client::FenceClient;
 use tests::clock::{SOON, now, wait_until};
+use tests::cluster::{NODES, Trio, others};
 use tokio::sync::oneshot;
-
-use crate::trio::{NODES, Trio, others};
-use crate::waits::wait_until_waiting;
 
 const TTL: Duration = Duration::from_secs(6);
 /// How long the lease is held after a kill: longer than it stands without a renewal.
@@ -68,7 +66,7 @@ fn a_lease_of_the_client_outlives_the_leader_that_it_talks_to_and_so_does_a_wait
     let holder = Holder::start(endpoints.clone());
     let token = holder.token();
     let waiter = Holder::start(endpoints);
-    wait_until_waiting(&mut trio.client(second), "job", 1);
+    trio.client(second).wait_for_waiters("job", 1);
 
     // Twice: the second time the clients may be anywhere.
     for _ in 0..2 {

@@ -2,9 +2,7 @@
 
 use lease_core::wire::Reply;
 use tests::Client;
-use tests::clock::{Deadline, SOON};
-
-use crate::trio::{NODES, Trio, others};
+use tests::cluster::{NODES, Trio, others};
 
 #[test]
 fn started_in_any_order_the_nodes_form_one_cluster_and_each_serves_every_command() {
@@ -30,9 +28,7 @@ fn started_in_any_order_the_nodes_form_one_cluster_and_each_serves_every_command
 fn a_node_that_waits_for_the_others_can_be_stopped() {
     let mut trio = Trio::prepare();
     trio.spawn(1);
-    let says = |text: &str| text.contains("waiting for").then_some(());
-    let said = trio.node(1).stderr().wait_for(Deadline::after(SOON), says);
-    assert!(said.is_some(), "{}", trio.node(1).stderr().text());
+    trio.node(1).stderr().wait_for_text("waiting for");
     trio.take(1).stop();
 }
 
@@ -121,9 +117,7 @@ fn while_all_lists_differ_nobody_ends_and_each_says_so_until_they_have_the_same(
         trio.spawn_with_list(id, list);
     }
     for id in NODES {
-        let says = |text: &str| text.contains("a different --cluster list").then_some(());
-        let said = trio.node(id).stderr().wait_for(Deadline::after(SOON), says);
-        assert!(said.is_some(), "{}", trio.node(id).stderr().text());
+        trio.node(id).stderr().wait_for_text("a different --cluster list");
         assert_eq!(trio.node(id).stdout().text(), "", "node {id} serves");
     }
     for id in NODES {
@@ -175,9 +169,7 @@ fn a_node_that_restarts_rejoins_and_one_that_was_wiped_is_refused_with_the_way_o
 fn a_node_alone_waits_for_the_others_and_says_for_whom() {
     let mut trio = Trio::prepare();
     trio.spawn(2);
-    let waits = |text: &str| text.contains("waiting for the other nodes").then_some(());
-    let said = trio.node(2).stderr().wait_for(Deadline::after(SOON), waits);
-    assert!(said.is_some(), "{}", trio.node(2).stderr().text());
+    trio.node(2).stderr().wait_for_text("waiting for the other nodes");
     assert!(trio.node(2).stderr().text().contains("missing=[1, 3]"));
     assert_eq!(trio.node(2).stdout().text(), "", "it does not serve");
 }

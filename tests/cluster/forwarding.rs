@@ -3,10 +3,10 @@
 use lease_core::wire::Reply;
 use tests::Client;
 use tests::clock::wait_until;
+use tests::cluster::{NODES, Trio, others};
 use tests::show::show;
 
 use crate::callers::{Callers, GoesOn};
-use crate::trio::{NODES, Trio, others};
 
 /// Clients of each follower: enough that some of them wait for an answer whenever the leader is killed.
 const CLIENTS: usize = 8;

@@ -5,10 +5,10 @@ use std::time::Duration;
 use rustix::process::Signal;
 use tests::Client;
 use tests::clock::{now, wait_until};
+use tests::cluster::{NODES, Trio, others};
 use tests::show::show;
 
 use crate::callers::{Callers, GoesOn};
-use crate::trio::{NODES, Trio, others};
 
 const CLIENTS: usize = 4;
 const STOPS: usize = 3;

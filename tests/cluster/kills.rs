@@ -6,10 +6,9 @@
 
 use std::time::Duration;
 
+use tests::cluster::{NODES, Trio};
 use tests::history::{Micros, Op, Outcome, Record, check_order};
-
-use crate::load::Load;
-use crate::trio::{NODES, Trio};
+use tests::load::Load;
 
 /// Kills of the leader in a run; `LEASE_TEST_KILLS` for more, and for the published bounds.
 const KILLS: u64 = 5;

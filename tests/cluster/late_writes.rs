@@ -5,11 +5,9 @@ use std::time::{Duration, Instant};
 
 use tests::Client;
 use tests::clock::{now, wait_until};
+use tests::cluster::{NODES, Trio, Wires, others};
 use tests::proxy::Impairment;
 use tests::resp::{encoded, words};
-
-use crate::trio::{NODES, Trio, others};
-use crate::wires::Wires;
 
 /// The client timeout in `docs/start/from-redis.md`.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(1);

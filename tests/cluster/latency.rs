@@ -12,9 +12,9 @@ use std::time::Duration;
 use lease_core::wire::Reply;
 use tests::Client;
 use tests::clock::now;
+use tests::cluster::{NODES, Trio, others};
 
 use crate::kills::number;
-use crate::trio::{NODES, Trio, others};
 
 const CONNECTIONS: usize = 64;
 /// Locks that each connection takes and gives back. `LEASE_TEST_ROUNDS` for more, which are judged then.

@@ -2,11 +2,10 @@
 
 use reward_ledger::testing::server::{PostgresServer, execute};
 use tests::clock::wait_until;
+use tests::cluster::free_address;
 use tests::http;
 use tests::service::Service;
 use tokio::runtime::Runtime;
-
-use crate::trio::free_address;
 
 /// The URI of the database that `url` names, through `host`.
 pub(crate) fn uri(runtime: &Runtime, url: &str, host: &str) -> String {

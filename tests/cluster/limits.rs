@@ -1,9 +1,8 @@
 //! Limits and request id shares are the leader's, whatever the other replicas are configured with.
 
 use tests::clock::wait_until;
+use tests::cluster::{NODES, Trio};
 use tests::http;
-
-use crate::trio::{NODES, Trio};
 
 #[test]
 fn replicas_with_different_settings_enforce_the_leaders_request_id_share() {

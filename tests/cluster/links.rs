@@ -1,10 +1,9 @@
 //! Links between nodes with high latency or low bandwidth.
 
 use tests::clock::{now, wait_until};
+use tests::cluster::{NODES, Trio, others};
 use tests::proxy::Impairment;
 use tests::{Launch, http};
-
-use crate::trio::{NODES, Trio, others};
 
 fn status(trio: &Trio, id: u64, field: &str) -> Option<u64> {
     let body = http::get(trio.node(id).admin(), "/v1/cluster").body;

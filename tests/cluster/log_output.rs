@@ -6,9 +6,8 @@ use std::path::Path;
 
 use rustix::process::Signal;
 use tests::clock::wait_until;
+use tests::cluster::{NODES, Trio, free_address, others};
 use tests::{Client, Launch, http};
-
-use crate::trio::{NODES, Trio, free_address, others};
 
 const FULL_DEVICE: &str = "exec >/dev/full";
 const CLOSED_READER: &str = "mkfifo out; exec 3<>out >out 3<&-";

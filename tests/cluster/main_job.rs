@@ -12,10 +12,9 @@ use reward_ledger::testing::server::{PgBouncer, PostgresServer, installed_or_ski
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tests::clock::{Deadline, SOON, wait_until, wait_within};
+use tests::cluster::{NODES, Trio};
 use tests::service::Service;
 use tests::{Node, artifact, http};
-
-use crate::trio::{NODES, Trio};
 
 /// Takes a player's lease, claims each `EVENT=AMOUNT` and prints the status. At `pause` it stops itself with SIGSTOP.
 const WORKER: &str = r#"

@@ -6,13 +6,13 @@ use fence_client::{FenceClient, Lease};
 use lease_core::wire::Reply;
 use serde_json::Value;
 use tests::clock::wait_until;
+use tests::cluster::{NODES, Trio};
 use tests::http::Request;
 use tests::{Client, Exit, Launch, http, run_command};
 use tokio::task::JoinSet;
 
 use crate::client::runtime;
 use crate::disks::Disks;
-use crate::trio::{NODES, Trio};
 
 const LEASES: usize = 1_000;
 /// Several renewals fit in it, also on a busy machine.
@@ -106,7 +106,7 @@ async fn acquire_all(client: &FenceClient) -> Vec<Lease> {
 fn what_would_stop_the_cluster_is_refused_and_says_what_to_do() {
     let mut trio = Trio::form(NODES);
     let leader = trio.leader();
-    let [silent, other] = crate::trio::others(leader);
+    let [silent, other] = tests::cluster::others(leader);
     let unknown = trio.ask(other, &["remove", "9"]);
     unknown.expect_failure(&["node 9 is not a member", "[1, 2, 3]"]);
     trio.kill(silent);
@@ -134,7 +134,7 @@ fn what_would_stop_the_cluster_is_refused_and_says_what_to_do() {
 fn a_removal_that_is_asked_for_again_finds_itself_done() {
     let trio = Trio::form(NODES);
     let leader = trio.leader();
-    let [gone, other] = crate::trio::others(leader);
+    let [gone, other] = tests::cluster::others(leader);
     for asked in [leader, leader, other] {
         let removed = trio.ask(asked, &["remove", &gone.to_string(), "--json"]);
         assert!(!voters(&done(&removed)).contains(&gone), "{removed:#?}");
@@ -148,7 +148,7 @@ fn a_change_that_is_not_committed_is_not_said_to_be_done() {
     let disks = Disks::new();
     let trio = disks.form();
     let leader = trio.leader();
-    let followers = crate::trio::others(leader);
+    let followers = tests::cluster::others(leader);
     followers.into_iter().for_each(|id| disks.hang(id));
     let add = Request::new("POST", "/v1/cluster/add").json(r#"{"node": 4, "address": "127.0.0.1:1"}"#);
     let ask = || add.send(trio.node(leader).admin()).unwrap();
@@ -172,7 +172,7 @@ fn a_node_that_was_alone_is_joined_by_others_and_keeps_its_leases() {
     add(node.admin(), "2=127.0.0.1:7").expect_failure(&["does not listen for peers", "--peer-listen"]);
     node.stop();
 
-    let [first, second] = [(); 2].map(|()| crate::trio::free_address().to_string());
+    let [first, second] = [(); 2].map(|()| tests::cluster::free_address().to_string());
     let node = alone.clone().args(["--peer-listen", &first]).start();
     let mut joining = Launch::in_directory(&directory.path().join("2"))
         .args(["--node-id", "2", "--join", "--peer-listen", &second])

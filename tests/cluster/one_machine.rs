@@ -4,9 +4,8 @@ use std::net::{SocketAddr, TcpListener};
 use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
+use tests::cluster::{NODES, free_ports};
 use tests::{Client, artifact, launch};
-
-use crate::trio::{NODES, free_ports};
 
 /// From the first port of its first node to the last one of its last node.
 const PORTS: u16 = 23;

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 use lease_core::wire::{RenewReply, Reply};
 use tests::Client;
 use tests::clock::{now, wait_until};
+use tests::cluster::{NODES, Trio, others};
 use tests::history::{Op, Outcome, Record};
+use tests::load::{Load, has_no_outcome};
 use tests::resp::Gone;
 
 use crate::disks::Disks;
-use crate::load::{Load, has_no_outcome};
-use crate::trio::{NODES, Trio, others};
 
 /// Every third client waits longer than the leader stands still: what it says afterwards is heard, and written down.
 const PATIENCE: [Duration; 3] = [

@@ -2,10 +2,9 @@
 
 use tests::Client;
 use tests::clock::wait_until;
+use tests::cluster::{NODES, Trio, others};
 use tests::proxy::Impairment;
 use tests::resp::{encoded, words};
-
-use crate::trio::{NODES, Trio, others};
 
 fn send(client: &mut Client, commands: &[&str]) {
     let bytes = commands.iter().flat_map(|command| encoded(&words(command)));

@@ -4,11 +4,10 @@ use std::time::{Duration, Instant};
 
 use tests::Client;
 use tests::clock::{now, wait_until};
+use tests::cluster::{NODES, Trio, others};
+use tests::load::has_no_outcome;
 use tests::resp::{encoded, words};
 use tests::show::show;
-
-use crate::load::has_no_outcome;
-use crate::trio::{NODES, Trio, others};
 
 /// A node answers after 2 s at the latest; the rest is the machine's, which may be busy.
 const ANSWERED_WITHIN: Duration = Duration::from_millis(2_500);

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use lease_core::wire::LeaderReply;
 use serde_json::Value;
 use tests::clock::{now, wait_until};
+use tests::cluster::{NODES, Trio, others};
 use tests::{Launch, Node, http};
 
 use crate::disks::Disks;
-use crate::trio::{NODES, Trio, others};
 
 const BOUND: Duration = Duration::from_secs(3);
 

@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use lease_core::wire::Reply;
-use tests::clock::{Deadline, SOON, wait_until};
+use tests::clock::wait_until;
+use tests::cluster::{NODES, Trio, others};
 use tests::{Client, http};
-
-use crate::trio::{NODES, Trio, others};
 
 /// Enough for some snapshots of nodes that take one every few entries.
 const LOCKS: usize = 120;
@@ -74,9 +73,7 @@ fn a_follower_that_was_away_for_long_catches_up_by_a_snapshot_and_needs_no_new_w
         let applied = index(&trio, away, "applied_index")?;
         (applied >= snapshot && Some(applied) >= index(&trio, leader, "committed_index")).then_some(())
     });
-    let arrives = |text: &str| text.contains("receiving snapshot").then_some(());
-    let arrived = trio.node(away).stderr().wait_for(Deadline::after(SOON), arrives);
-    assert!(arrived.is_some(), "{}", trio.node(away).stderr().text());
+    trio.node(away).stderr().wait_for_text("receiving snapshot");
 
     // It counts again: without the old leader it is one of two.
     trio.kill(leader);

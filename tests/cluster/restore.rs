@@ -6,11 +6,11 @@ use fence_client::FenceClient;
 use lease_core::{Fence, FenceToken, LeaseName};
 use reward_ledger::{Claim, ClaimOutcome, Ledger, MemoryStore, RewardEventId};
 use tests::clock::wait_until;
+use tests::cluster::{NODES, Trio, free_address, member_arguments};
 use tests::{Launch, Node, run_command};
 use tokio::runtime::Runtime;
 
 use crate::client::runtime;
-use crate::trio::{NODES, Trio, free_address};
 
 const RESOURCE: &str = "lock:reward:player-42";
 const TTL: Duration = Duration::from_secs(2);
@@ -66,7 +66,7 @@ fn c32_after_a_restore_into_new_nodes_new_writers_are_let_in_and_old_ones_are_no
     for rank in 1..=20 {
         books.reward(&client, rank);
     }
-    let follower = crate::trio::others(trio.leader())[0];
+    let follower = tests::cluster::others(trio.leader())[0];
     let taken = run_command(["backup", file, "--admin", &admin(trio.node(follower))]);
     taken.expect_clean();
     let last = (21..=50).map(|rank| books.reward(&client, rank)).last().unwrap();
@@ -100,9 +100,10 @@ fn c32_after_a_restore_into_new_nodes_new_writers_are_let_in_and_old_ones_are_no
 
     // And it grows into a cluster again.
     let [second, third] = [2, 3].map(|id: u64| {
-        let peer = free_address().to_string();
+        let peer = free_address();
         let mut joining = Launch::in_directory(&directory.path().join(id.to_string()))
-            .args(["--node-id", &id.to_string(), "--join", "--peer-listen", &peer])
+            .args(member_arguments(id, peer))
+            .args(["--join"])
             .spawn();
         let named = format!("{id}={peer}");
         run_command([

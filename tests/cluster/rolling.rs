@@ -9,11 +9,11 @@ use std::time::Duration;
 use fence_client::{FenceClient, Lease};
 use tests::Launch;
 use tests::artifact::{old_server_binary, server_binary};
-use tests::clock::{Deadline, SOON, now, wait_until};
+use tests::clock::{SOON, now, wait_until};
+use tests::cluster::{NODES, Trio, free_address};
 use tokio::task::JoinSet;
 
 use crate::client::runtime;
-use crate::trio::{NODES, Trio, free_address};
 
 const WORKERS: usize = 8;
 const HELD: usize = 50;
@@ -143,12 +143,8 @@ fn a_build_that_speaks_no_common_version_is_refused_and_each_side_can_say_why() 
     socket.read_to_end(&mut answer).unwrap();
     // Behind the magic number, the length and the checksum: the verdict, no version, and those that this build speaks.
     assert_eq!(answer.get(14..21), Some(&[1, 0, 0, 1, 0, 1, 0][..]), "{answer:?}");
-    let says = |text: &str| {
-        text.contains("supports versions 1 to 1, the peer 7 to 9")
-            .then_some(())
-    };
-    let said = node.stderr().wait_for(Deadline::after(SOON), says);
-    assert!(said.is_some(), "{}", node.stderr().text());
+    node.stderr()
+        .wait_for_text("supports versions 1 to 1, the peer 7 to 9");
     assert_eq!(node.client().say("SET job me NX PX 60000"), "+OK");
     node.stop();
 }

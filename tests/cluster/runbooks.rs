@@ -8,10 +8,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use tests::clock::wait_until;
+use tests::cluster::free_ports;
 use tests::tunnel::Tunnel;
 use tests::{Client, Node, artifact, launch};
-
-use crate::trio::free_ports;
 
 /// Secrets become directories, and `exec` runs locally. The test starts the pods.
 const KUBECTL: &str = r#"

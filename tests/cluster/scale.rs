@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 
 use lease_core::wire::{AcquireReply, RenewReply, Reply};
 use tests::Client;
-use tests::clock::{SOON, now, wait_until};
+use tests::clock::{SOON, now, wait_until, wait_within};
+use tests::cluster::{NODES, Trio, others};
+use tests::load::has_no_outcome;
 use tests::resp::encoded;
 use tests::show::show;
 
 use crate::kills::number;
-use crate::load::has_no_outcome;
-use crate::trio::{NODES, Trio, others};
 
 /// `LEASE_TEST_LEASES` for more.
 const LEASES: u64 = 2_000;
@@ -94,12 +94,13 @@ impl Fleet {
     /// Renews whatever is due for as long as `condition` does not hold; the longest round.
     fn live_until(&mut self, client: &mut Client, what: &str, condition: impl Fn() -> bool) -> Duration {
         let mut longest = Duration::ZERO;
-        let until = now() + ttl() * 10;
-        while !condition() {
-            assert!(now() < until, "in vain until {what}");
+        wait_within(ttl() * 10, what, || {
+            if condition() {
+                return Some(());
+            }
             longest = longest.max(self.renew_due(client));
-            breathe();
-        }
+            None
+        });
         longest
     }
 
@@ -161,22 +162,13 @@ fn live(trio: &Trio, id: u64) -> usize {
     line.unwrap_or_else(|| panic!("{metrics}")).parse().unwrap()
 }
 
-/// Lets a moment pass.
-fn breathe() {
-    let mut looked = false;
-    wait_until("a moment has passed", || {
-        std::mem::replace(&mut looked, true).then_some(())
-    });
-}
-
 /// From the last renewal on nobody renews: how long after the end of the last one's time all are gone.
 fn freed_after(trio: &Trio, id: u64, fleet: &Fleet) -> Duration {
     let last = fleet.held.iter().map(|held| held.asked_at).max().unwrap();
-    let soon = last + ttl() + SOON;
-    while live(trio, id) > 0 {
-        assert!(now() < soon, "{} leases are still there", live(trio, id));
-        breathe();
-    }
+    let left = (ttl() + SOON).saturating_sub(last.elapsed());
+    wait_within(left, "all leases have expired", || {
+        (live(trio, id) == 0).then_some(())
+    });
     last.elapsed().saturating_sub(ttl())
 }
 

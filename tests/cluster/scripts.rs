@@ -6,10 +6,9 @@ use std::thread;
 
 use lease_core::wire::Reply;
 use tests::clock::{now, wait_until};
+use tests::cluster::{NODES, Trio, others};
 use tests::show::show;
 use tests::{Client, http};
-
-use crate::trio::{NODES, Trio, others};
 
 /// Raises a number that is kept under a key, and keeps the key for long: what is done twice shows.
 const RAISE: &str = "local seen = redis.call('get', KEYS[1]) if not seen then seen = 0 end \

@@ -4,12 +4,10 @@ use std::net::SocketAddr;
 
 use lease_core::wire::Reply;
 use tests::clock::{now, wait_until};
+use tests::cluster::{NODES, Trio, free_address, others};
 use tests::show::show;
 use tests::tunnel::{Certificates, Tunnel};
 use tests::{Client, Launch};
-
-use crate::trio::{NODES, Trio, free_address, others};
-use crate::waits::wait_until_waiting;
 
 const GET_MASTER: &str = "SENTINEL get-master-addr-by-name lease-store";
 /// The password is `test`.
@@ -147,7 +145,7 @@ fn a_partitioned_leader_names_nobody_and_disconnects_its_clients_until_it_is_bac
     let (old, mut idle, mut waiter) = (trio.resp(leader), trio.client(leader), trio.client(leader));
     assert_eq!(idle.say("SET job holder"), "+OK");
     waiter.send("LEASE.ACQUIRE job waiter 60000 WAIT 600000 REQ r");
-    wait_until_waiting(&mut idle, "job", 1);
+    idle.wait_for_waiters("job", 1);
     let [mut inside, mut outside] = [leader, others(leader)[0]].map(|id| subscribe(trio.client(id)));
 
     trio.wires().isolate(leader);

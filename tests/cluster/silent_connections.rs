@@ -5,9 +5,8 @@ use std::net::{SocketAddr, TcpStream};
 
 use lease_core::wire::Reply;
 use tests::clock::{SOON, wait_until};
+use tests::cluster::{NODES, Trio, free_address, others};
 use tests::{Client, Launch, http};
-
-use crate::trio::{NODES, Trio, free_address, others};
 
 fn crowd(address: SocketAddr, count: usize) -> Vec<TcpStream> {
     (0..count).map(|_| TcpStream::connect(address).unwrap()).collect()

@@ -4,9 +4,8 @@ use std::fs;
 
 use lease_core::wire::AcquireReply;
 use tests::clock::wait_until;
+use tests::cluster::{NODES, Trio};
 use tests::{Client, Launch};
-
-use crate::trio::{NODES, Trio};
 
 fn acquire(client: &mut Client, name: &str, ttl_ms: u64) -> u64 {
     wait_until("the lease is granted", || {

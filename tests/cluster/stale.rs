@@ -3,9 +3,8 @@
 use lease_core::wire::{AcquireReply, Reply};
 use tests::Client;
 use tests::clock::wait_until;
-
-use crate::load::has_no_outcome;
-use crate::trio::{NODES, Trio, others};
+use tests::cluster::{NODES, Trio, others};
+use tests::load::has_no_outcome;
 
 const CLIENTS: usize = 50;
 

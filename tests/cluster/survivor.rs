@@ -5,10 +5,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use tests::clock::wait_until;
+use tests::cluster::{NODES, Trio, others};
 use tests::service::Service;
 use tests::{Launch, run_command};
-
-use crate::trio::{NODES, Trio, others};
 
 /// `path` and everything below it.
 fn tree(path: &Path) -> Vec<PathBuf> {

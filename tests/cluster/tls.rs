@@ -7,10 +7,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use lease_tls::issue::{Issuer, Times};
 use tests::clock::wait_until;
+use tests::cluster::{NODES, Trio, free_address};
 use tests::tunnel::{Certificates, Tunnel};
 use tests::{Client, Launch, artifact, http};
-
-use crate::trio::{NODES, Trio, free_address};
 
 const METRIC: &str = "lease_tls_certificate_expiry_timestamp_seconds";
 
@@ -199,9 +198,7 @@ fn both_servers_keep_their_certificate_over_an_expired_one_and_retry_an_unreadab
     let node = launch.args(&files).shell(UNPRIVILEGED).start();
     let launch = Launch::ledger(&address.to_string()).args(files.iter().take(4));
     let ledger = launch.shell(UNPRIVILEGED).spawn();
-    wait_until("the ledger serves", || {
-        ledger.stdout().text().contains("ready").then_some(())
-    });
+    ledger.stdout().wait_for_text("ready");
     // Each scrape is a new handshake.
     let [admin, service] =
         [node.admin(), address].map(|server| Tunnel::to(server, &certificates.authority()));
@@ -214,7 +211,7 @@ fn both_servers_keep_their_certificate_over_an_expired_one_and_retry_an_unreadab
     };
     let expect_logged = |words| {
         for server in [&node, &ledger] {
-            wait_until(words, || server.stderr().text().contains(words).then_some(()));
+            server.stderr().wait_for_text(words);
         }
     };
     install(1_000);

@@ -5,25 +5,7 @@ use std::time::Duration;
 use lease_core::wire::Reply;
 use tests::Client;
 use tests::clock::{now, wait_until};
-
-use crate::trio::{NODES, Trio, others};
-
-/// How many stand in the queue of a lease; nothing if that cannot be said at the moment.
-fn waiting(client: &mut Client, name: &str) -> Option<i64> {
-    match client.call(&format!("LEASE.GET {name}")) {
-        Reply::Array(fields) => match fields.get(4) {
-            Some(Reply::Integer(waiters)) => Some(*waiters),
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
-pub(crate) fn wait_until_waiting(client: &mut Client, name: &str, count: i64) {
-    wait_until(&format!("{count} wait for {name}"), || {
-        (waiting(client, name) == Some(count)).then_some(())
-    });
-}
+use tests::cluster::{NODES, Trio, others};
 
 fn token(client: &mut Client, name: &str, owner: &str) -> i64 {
     match client.call(&format!("LEASE.TOKEN {name} {owner}")) {
@@ -49,7 +31,7 @@ fn queue(trio: &Trio, id: u64, arguments: &str, count: i64, watcher: &mut Client
     let name = arguments.split(' ').next().unwrap();
     let mut client = trio.client(id);
     client.send(&format!("LEASE.ACQUIRE {arguments}"));
-    wait_until_waiting(watcher, name, count);
+    watcher.wait_for_waiters(name, count);
     client
 }
 
@@ -77,11 +59,7 @@ fn c24_a_wait_at_a_follower_outlives_the_leader_and_is_granted_when_the_lease_en
     assert_eq!(token(&mut watcher, "ending", "next"), second);
 
     let holder = token(&mut watcher, "released", "holder");
-    assert_eq!(
-        waiting(&mut watcher, "released"),
-        Some(1),
-        "it still stands there"
-    );
+    assert_eq!(watcher.waiters("released"), Some(1), "it still stands there");
     assert!(
         watcher
             .say(&format!("LEASE.RELEASE released {holder}"))
@@ -109,7 +87,7 @@ fn a_waiter_of_the_killed_leader_comes_back_to_its_place_under_its_request_id() 
     let mut first = trio.client(there);
     first.send("LEASE.ACQUIRE job first 60000 WAIT 60000 REQ r");
     // Its place is kept for as long as its node is not known to be lost; whoever comes back later stands at the end.
-    wait_until_waiting(&mut watcher, "job", 2);
+    watcher.wait_for_waiters("job", 2);
     wait_until("it waits at the other node", || {
         (parked(&trio, there) == 1).then_some(())
     });
@@ -143,7 +121,7 @@ fn c23_a_waiter_whose_node_is_lost_holds_nobody_up() {
     let killed_at = now();
     trio.kill(lost);
     ghost.expect_end();
-    wait_until_waiting(&mut watcher, "job", 1);
+    watcher.wait_for_waiters("job", 1);
     println!(
         "the waiters of a killed node were struck after {:?}",
         killed_at.elapsed()
@@ -163,7 +141,7 @@ fn c23_a_waiter_whose_node_is_lost_holds_nobody_up() {
     trio.kill(here);
     next.expect_end();
     trio.start(here);
-    wait_until_waiting(&mut watcher, "job", 0);
+    watcher.wait_for_waiters("job", 0);
 }
 
 /// The callers that wait at a node.

@@ -1,9 +1,8 @@
 //! `fence watch` when its node is cut off from the cluster but still reachable.
 
 use tests::clock::wait_until;
+use tests::cluster::{Trio, others};
 use tests::fence::fence;
-
-use crate::trio::{Trio, others};
 
 fn moves_on(pick: fn(u64) -> u64) {
     let trio = Trio::form_on_wires();

@@ -7,12 +7,12 @@ use std::time::Duration;
 use examples::outside::Switches;
 use reward_ledger::{
     Amended, Answer, Delivery, DeliveryState, Doubt, MemoryTarget, Mood, OutboxQuery, PublishPolicy,
-    PublishPolicyBuilder, Published, Publisher, Reason, Status, Target, TargetFuture, Territory,
+    PublishPolicyBuilder, Publisher, Reason, Status, Target, TargetFuture, Territory,
 };
-use tests::clock::SOON;
 
 use crate::books::applied;
 use crate::desk::{Desk, Opening, Place, Wall};
+use crate::outside::until;
 use crate::outside_server::OutsideServer;
 use crate::stage::{PLAYER, claim, fence, gold, quest_9, rank_3};
 
@@ -36,13 +36,6 @@ async fn granted(place: Place, wall: &Wall) -> Desk {
 
 fn publish(ledger: &Desk, target: impl Target) -> Publisher {
     ledger.publish(target, policy().build().unwrap(), Territory::everything())
-}
-
-async fn until(publisher: &Publisher, enough: impl FnMut(&Published) -> bool) -> Published {
-    let waited = tokio::time::timeout(SOON, publisher.published_until(enough)).await;
-    waited
-        .unwrap_or_else(|_| panic!("{:?}", publisher.published()))
-        .unwrap()
 }
 
 async fn first_row(ledger: &Desk) -> Delivery {

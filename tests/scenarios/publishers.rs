@@ -7,12 +7,13 @@ use fence_client::FenceClient;
 use lease_store::{LeaseStore, StoreConfig};
 use reward_ledger::{
     Answer, Claim, Clock, Delivery, LeaseGuard, Ledger, MemoryStore, MemoryTarget, Partition, PublishPolicy,
-    Published, Publisher, RewardEventId, Status, Target, TargetFuture, Territory, UnixMillis,
+    Publisher, RewardEventId, Status, Target, TargetFuture, Territory, UnixMillis,
 };
 use tests::clock::SOON;
 
 use crate::books::applied;
 use crate::desk::{Desk, Opening, Place};
+use crate::outside::until;
 use crate::outside_server::OutsideServer;
 use crate::real_time::in_real_time;
 use crate::stage::{GOLD, Stage, fence};
@@ -76,12 +77,6 @@ async fn guard(client: FenceClient, partitions: usize) -> LeaseGuard {
     let held = tokio::time::timeout(SOON, guard.wait_until_held(partitions)).await;
     held.unwrap();
     guard
-}
-
-async fn until(publisher: &Publisher, enough: impl FnMut(&Published) -> bool) {
-    let waited = tokio::time::timeout(SOON, publisher.published_until(enough)).await;
-    let waited = waited.unwrap_or_else(|_| panic!("{:?}", publisher.published()));
-    waited.unwrap();
 }
 
 /// A ledger in memory whose clock is the paused one, and a publisher of A's on it that has done the first reward of everybody.

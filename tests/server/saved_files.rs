@@ -40,10 +40,6 @@ fn with(option: &str, file: &NamedTempFile) -> Launch {
     Launch::in_memory().args([option, path(file)])
 }
 
-fn wait_for_log(node: &Node, words: &str) {
-    wait_until(words, || node.stderr().text().contains(words).then_some(()));
-}
-
 fn list(node: &Node, password: &NamedTempFile) -> Exit {
     fence(node.resp(), ["list", "--password-file", path(password)]).wait()
 }
@@ -118,7 +114,7 @@ fn the_literal_content_of_a_password_file_still_works() {
         assert!(node.client().say("AUTH one").starts_with("-WRONGPASS"));
         list(&node, &file).expect_clean();
         if password.contains(&b'\n') {
-            wait_for_log(&node, &format!("{}: line ", path(&file)));
+            node.stderr().wait_for_text(&format!("{}: line ", path(&file)));
         }
     }
     // The digest of " s3cret": this server accepts only the literal form.
@@ -149,7 +145,7 @@ fn a_rotated_password_takes_effect_and_a_held_lease_survives() {
             path(&file),
         ],
     );
-    wait_for_log(&node, "reloaded credentials");
+    node.stderr().wait_for_text("reloaded credentials");
     assert!(client.say("GET a").starts_with("-NOAUTH"));
     assert!(client.say("AUTH old").starts_with("-WRONGPASS"));
     assert_eq!(client.say("AUTH new"), "+OK");
@@ -162,7 +158,7 @@ fn a_rotated_password_takes_effect_and_a_held_lease_survives() {
     assert_eq!(job.wait().stderr, "");
     assert_eq!(client.say("GET job"), "nil");
     fs::remove_file(&file).unwrap();
-    wait_for_log(&node, "No such file");
+    node.stderr().wait_for_text("No such file");
     assert_eq!(node.client().say("AUTH new"), "+OK");
 }
 
@@ -203,10 +199,11 @@ fn settings_without_effect_are_reported() {
     let node = launch
         .args(["--password-file", path(&password), "--quotas-file", path(&quotas)])
         .start();
-    wait_for_log(&node, &format!("{} is ignored", path(&password)));
-    wait_for_log(&node, ":1: leases is set twice");
-    wait_for_log(&node, ":2: the prefix");
-    wait_for_log(&node, "no effect without --peer-listen");
+    node.stderr()
+        .wait_for_text(&format!("{} is ignored", path(&password)));
+    node.stderr().wait_for_text(":1: leases is set twice");
+    node.stderr().wait_for_text(":2: the prefix");
+    node.stderr().wait_for_text("no effect without --peer-listen");
 }
 
 #[test]

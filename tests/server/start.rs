@@ -3,7 +3,6 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
-use tests::clock::wait_until;
 use tests::{Launch, artifact};
 
 #[test]
@@ -61,7 +60,7 @@ fn serve_as_a_word_does_what_is_done_without_one() {
 fn a_node_without_a_disk_says_that_it_forgets() {
     let node = Launch::in_memory().start();
     let warning = "all leases, tokens and request ids are lost on restart";
-    wait_until(warning, || node.stderr().text().contains(warning).then_some(()));
+    node.stderr().wait_for_text(warning);
     node.stop();
     let both = Launch::in_memory().args(["--data-dir", "x"]).run_to_end();
     both.expect_failure(&["--memory", "--data-dir"]);

@@ -40,7 +40,7 @@ impl Guarded {
     }
 
     pub(super) fn wait_for_log(&self, words: &str) {
-        wait_until(words, || self.node.stderr().text().contains(words).then_some(()));
+        self.node.stderr().wait_for_text(words);
     }
 }
 

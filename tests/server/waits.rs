@@ -13,24 +13,6 @@ fn held(ttl_ms: u64) -> (Node, Client) {
     (node, holder)
 }
 
-/// How many stand in the queue for `a`.
-fn waiting(client: &mut Client) -> Option<i64> {
-    let seen = client.call("LEASE.GET a");
-    match seen {
-        Reply::Array(fields) => match fields.get(4) {
-            Some(Reply::Integer(waiters)) => Some(*waiters),
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
-fn wait_until_waiting(client: &mut Client, count: i64) {
-    wait_until(&format!("{count} wait"), || {
-        (waiting(client) == Some(count)).then_some(())
-    });
-}
-
 fn owner(client: &mut Client) -> String {
     client.say("GET a")
 }
@@ -42,7 +24,7 @@ fn waiters_are_granted_in_the_order_of_their_arrival() {
     for number in 0..3 {
         let mut client = node.client();
         client.send(&format!("LEASE.ACQUIRE a w{number} 60000 WAIT 60000"));
-        wait_until_waiting(&mut holder, number + 1);
+        holder.wait_for_waiters("a", number + 1);
         waiters.push(client);
     }
     for (number, waiter) in waiters.iter_mut().enumerate() {
@@ -78,7 +60,7 @@ fn a_wait_that_ends_is_answered_with_who_holds() {
         answer.starts_with("[\"held\", ") && answer.contains("\"holder\""),
         "{answer}"
     );
-    assert_eq!(waiting(&mut waiter), Some(0));
+    assert_eq!(waiter.waiters("a"), Some(0));
 }
 
 #[test]
@@ -86,12 +68,12 @@ fn a_waiter_whose_connection_is_cut_is_not_granted_and_the_next_is() {
     let (node, mut holder) = held(60_000);
     let mut dead = node.client();
     dead.send("LEASE.ACQUIRE a dead 60000 WAIT 60000");
-    wait_until_waiting(&mut holder, 1);
+    holder.wait_for_waiters("a", 1);
     let mut alive = node.client();
     alive.send("LEASE.ACQUIRE a alive 60000 WAIT 60000");
-    wait_until_waiting(&mut holder, 2);
+    holder.wait_for_waiters("a", 2);
     drop(dead);
-    wait_until_waiting(&mut holder, 1);
+    holder.wait_for_waiters("a", 1);
     assert_eq!(holder.say("DEL a"), ":1");
     assert!(alive.hear().starts_with("[\"granted\", "));
     assert_eq!(owner(&mut holder), "\"alive\"");
@@ -107,15 +89,15 @@ fn a_waiter_with_a_request_id_comes_back_to_its_place() {
     let (node, mut holder) = held(60_000);
     let mut first = node.client();
     first.send("LEASE.ACQUIRE a first 60000 WAIT 60000 REQ r");
-    wait_until_waiting(&mut holder, 1);
+    holder.wait_for_waiters("a", 1);
     let mut second = node.client();
     second.send("LEASE.ACQUIRE a second 60000 WAIT 60000");
-    wait_until_waiting(&mut holder, 2);
+    holder.wait_for_waiters("a", 2);
     drop(first);
     let mut again = node.client();
     again.send("LEASE.ACQUIRE a first 60000 WAIT 60000 REQ r");
     assert_eq!(
-        waiting(&mut holder),
+        holder.waiters("a"),
         Some(2),
         "whether it is back already or its place is kept"
     );
@@ -130,7 +112,7 @@ fn a_wait_moves_to_the_connection_that_asked_last() {
     let (node, mut holder) = held(60_000);
     let mut old = node.client();
     old.send("LEASE.ACQUIRE a me 60000 WAIT 60000 REQ r");
-    wait_until_waiting(&mut holder, 1);
+    holder.wait_for_waiters("a", 1);
     let mut new = node.client();
     new.send("LEASE.ACQUIRE a me 60000 WAIT 60000 REQ r");
     let told = old.hear();
@@ -138,7 +120,7 @@ fn a_wait_moves_to_the_connection_that_asked_last() {
         told.starts_with("-UNKNOWN ") && told.contains("another connection"),
         "{told}"
     );
-    assert_eq!(waiting(&mut holder), Some(1));
+    assert_eq!(holder.waiters("a"), Some(1));
     assert_eq!(holder.say("DEL a"), ":1");
     assert!(new.hear().starts_with("[\"granted\", "));
     assert_eq!(old.say("PING"), "+PONG");
@@ -149,14 +131,14 @@ fn a_wait_can_be_cancelled_from_another_connection() {
     let (node, mut holder) = held(60_000);
     let mut waiter = node.client();
     waiter.send("LEASE.ACQUIRE a me 60000 WAIT 60000 REQ r");
-    wait_until_waiting(&mut holder, 1);
+    holder.wait_for_waiters("a", 1);
     assert_eq!(holder.say("LEASE.CANCEL a me REQ r"), "[\"cancelled\"]");
     assert_eq!(waiter.hear(), "[\"ended\", nil, \"cancelled\"]");
     assert_eq!(
         waiter.say("LEASE.ACQUIRE a me 60000 WAIT 60000 REQ r"),
         "[\"ended\", nil, \"cancelled\"]"
     );
-    assert_eq!(waiting(&mut holder), Some(0));
+    assert_eq!(holder.waiters("a"), Some(0));
 }
 
 #[test]
@@ -225,9 +207,9 @@ fn a_waiter_that_closes_its_sending_half_gives_its_place_up() {
     let (node, mut holder) = held(60_000);
     let mut waiter = node.client();
     waiter.send("LEASE.ACQUIRE a half 60000 WAIT 60000");
-    wait_until_waiting(&mut holder, 1);
+    holder.wait_for_waiters("a", 1);
     waiter.finish_sending();
-    wait_until_waiting(&mut holder, 0);
+    holder.wait_for_waiters("a", 0);
     waiter.expect_end();
     assert_eq!(holder.say("DEL a"), ":1");
     assert_eq!(owner(&mut holder), "nil");

@@ -74,3 +74,15 @@ pub fn wait_within<T>(time: Duration, what: &str, mut condition: impl FnMut() ->
         let _ = nobody.recv_timeout(LOOK_EVERY);
     }
 }
+
+/// As [`wait_until`], for an asynchronous condition.
+pub async fn eventually<T, F: Future<Output = Option<T>>>(what: &str, mut condition: impl FnMut() -> F) -> T {
+    let deadline = Deadline::after(SOON);
+    loop {
+        if let Some(found) = condition().await {
+            return found;
+        }
+        assert!(deadline.left().is_some(), "waited in vain until {what}");
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}

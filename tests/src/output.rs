@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader, Read};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-use crate::clock::Deadline;
+use crate::clock::{Deadline, SOON};
 
 /// Bytes of one stream that are kept at the most; a process that says more than that is broken.
 const BYTES_MAX: usize = 4 * 1_024 * 1_024;
@@ -57,6 +57,13 @@ impl Output {
             let waited = self.shared.changed.wait_timeout(read, left);
             read = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
+    }
+
+    /// Waits until `words` have been written, and panics with the output if they are not within [`SOON`].
+    #[track_caller]
+    pub fn wait_for_text(&self, words: &str) {
+        let found = self.wait_for(Deadline::after(SOON), |text| text.contains(words).then_some(()));
+        assert!(found.is_some(), "no {words:?} in:\n{}", self.text());
     }
 
     /// Waits until the stream ends, and says whether it did before the deadline.

@@ -6,7 +6,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use bytes::BytesMut;
 use lease_core::wire::{Reply, ReplyDecoder, encode_request};
 
-use crate::clock::SOON;
+use crate::clock::{SOON, wait_until};
 use crate::show::show;
 
 /// One read, in bytes.
@@ -170,6 +170,24 @@ impl Client {
     pub fn finish_sending(&self) {
         let shut = self.socket.shutdown(Shutdown::Write);
         assert!(shut.is_ok(), "harness: cannot shut half a socket: {shut:?}");
+    }
+
+    /// The number of waiters for a lease; `None` if it is not held or cannot be read.
+    pub fn waiters(&mut self, name: &str) -> Option<i64> {
+        let Reply::Array(fields) = self.call_args(&["LEASE.GET", name]) else {
+            return None;
+        };
+        match fields.get(4) {
+            Some(Reply::Integer(waiters)) => Some(*waiters),
+            _ => None,
+        }
+    }
+
+    /// Waits until a lease has exactly `count` waiters.
+    pub fn wait_for_waiters(&mut self, name: &str, count: i64) {
+        wait_until(&format!("{count} wait for {name}"), || {
+            (self.waiters(name) == Some(count)).then_some(())
+        });
     }
 
     /// The socket itself.

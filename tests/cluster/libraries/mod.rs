@@ -7,23 +7,20 @@ mod fred;
 mod redis_rs;
 mod rslock;
 
-use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use lease_core::wire::Reply;
 use tests::Launch;
-use tests::clock::{Deadline, SOON, wait_until};
+use tests::clock::{eventually, wait_until};
+use tests::cluster::{NODES, Trio, others};
 use tokio::runtime::Runtime;
-
-use crate::trio::{NODES, Trio, others};
 
 /// Longer than any test takes.
 const LONG: Duration = Duration::from_secs(600);
 /// So short that it runs out while one waits for it.
 const SHORT: Duration = Duration::from_millis(50);
-const LOOK_EVERY: Duration = Duration::from_millis(5);
 
 const RELEASE: &str =
     "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
@@ -42,18 +39,6 @@ fn key() -> String {
 
 fn millis(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap()
-}
-
-/// Looks again and again until there is something.
-async fn eventually<T, F: Future<Output = Option<T>>>(what: &str, mut look: impl FnMut() -> F) -> T {
-    let deadline = Deadline::after(SOON);
-    loop {
-        if let Some(found) = look().await {
-            return found;
-        }
-        assert!(deadline.left().is_some(), "waited in vain until {what}");
-        tokio::time::sleep(LOOK_EVERY).await;
-    }
 }
 
 /// Everything that does not need a leader to die.

@@ -1,7 +1,7 @@
 //! `fence watch`: events as they happen, and a server that goes away meanwhile.
 
 use serde_json::{Value, json};
-use tests::clock::{Deadline, SOON, wait_until};
+use tests::clock::wait_until;
 use tests::fence::fence;
 use tests::launch::Launch;
 use tests::node::Node;
@@ -61,8 +61,7 @@ fn a_lost_connection_is_said_and_the_next_server_is_listened_to() {
     // A cut before the subscription is confirmed would be a failure to connect, not a lost connection.
     let first = acquire(&near, "job");
     run(&near, &format!("release job {first}")).expect_clean();
-    let ended = |text: &str| text.contains("ended").then_some(());
-    assert!(watching.stdout().wait_for(Deadline::after(SOON), ended).is_some());
+    watching.stdout().wait_for_text("ended");
     network.cut();
     wait_for_listener(&far, "PUBSUB NUMSUB lease:job", "[\"lease:job\", :1]");
     let token = acquire(&far, "job");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use fence_client::{FenceClient, Lease};
-use tests::clock::{SOON, wait_until};
+use tests::clock::SOON;
 use tests::fence::fence_under;
 use tests::proxy::Proxy;
 use tests::{Launch, Node};
@@ -34,7 +34,7 @@ fn the_command_is_killed_although_the_loss_cannot_be_logged() {
             let wrapper = [scratch.as_str(), "FENCE_LOG=warn", "sh", "-c", &script];
             let arguments = ["lock", name, "--ttl", "3s", "--", "sh", "-c", JOB];
             let fence = fence_under(&wrapper, server, arguments);
-            wait_until(fault, || fence.stdout().text().contains("running").then_some(()));
+            fence.stdout().wait_for_text("running");
             (fence, directory)
         };
         let running = [start("forced", node.resp()), start("cut", network.address())];

@@ -11,6 +11,7 @@ use serde_json::Value;
 use super::host::Host;
 use super::process::{Process, Subject};
 use super::{Endpoint, ask};
+use crate::cluster::{member_arguments, member_list};
 use crate::http::Request;
 use crate::nemesis::failure::{Failure, Result};
 use crate::nemesis::pace::lock;
@@ -61,12 +62,9 @@ impl Cluster {
             members: Mutex::default(),
             last_id: AtomicU64::new(0),
         };
-        let list = (1..=MEMBERS).zip(&cluster.seats);
-        let list: Vec<_> = list
-            .map(|(id, seat)| format!("{id}={}", seat.peer_address()))
-            .collect();
+        let list = member_list((1..=MEMBERS).zip(cluster.seats.iter().map(|seat| seat.peer_address())));
         for _ in 0..MEMBERS {
-            let member = cluster.prepare(host, &["--cluster", &list.join(",")])?;
+            let member = cluster.prepare(host, &["--cluster", &list])?;
             member.process.start()?;
             cluster.enlist(member);
         }
@@ -85,9 +83,8 @@ impl Cluster {
         command
             .arg("--data-dir")
             .arg(host.directory.join(&name))
-            .arg(format!("--node-id={id}"))
+            .args(member_arguments(id, seat.peers.listen))
             .arg(format!("--listen={}", seat.clients.listen))
-            .arg(format!("--peer-listen={}", seat.peers.listen))
             .arg(format!("--admin={}", seat.admin))
             .args(SNAPSHOTS)
             .args(arguments);

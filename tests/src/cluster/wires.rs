@@ -2,18 +2,18 @@
 
 use std::net::SocketAddr;
 
-use tests::proxy::{Direction, Flow, Impaired, Impairment, Proxy};
-
-use crate::trio::{NODES, others};
+use super::{NODES, others};
+use crate::proxy::{Direction, Flow, Impaired, Impairment, Proxy};
 
 /// The wires between all nodes.
-pub(crate) struct Wires {
+#[derive(Debug)]
+pub struct Wires {
     proxies: Vec<(u64, Proxy)>,
 }
 
 impl Wires {
     /// Before the nodes that listen for their peers at these addresses.
-    pub(crate) fn before(nodes: impl IntoIterator<Item = (u64, SocketAddr)>) -> Self {
+    pub(super) fn before(nodes: impl IntoIterator<Item = (u64, SocketAddr)>) -> Self {
         let before = |(id, address)| (id, Proxy::before_peers_of(address));
         Self {
             proxies: nodes.into_iter().map(before).collect(),
@@ -21,45 +21,47 @@ impl Wires {
     }
 
     /// Where a node's peers are to call it.
-    pub(crate) fn address(&self, id: u64) -> SocketAddr {
+    #[must_use]
+    pub fn address(&self, id: u64) -> SocketAddr {
         self.proxy(id).address()
     }
 
     /// Nothing that `from` sends comes to `to` any more.
-    pub(crate) fn cut(&self, from: u64, to: u64) {
+    pub fn cut(&self, from: u64, to: u64) {
         self.proxy(to).hold_up(from, Direction::ToServer);
         // Its answers.
         self.proxy(from).hold_up(to, Direction::FromServer);
     }
 
     /// Nothing passes between the two.
-    pub(crate) fn cut_pair(&self, one: u64, other: u64) {
+    pub fn cut_pair(&self, one: u64, other: u64) {
         self.cut(one, other);
         self.cut(other, one);
     }
 
     /// Nothing that the node sends comes anywhere.
-    pub(crate) fn silence(&self, id: u64) {
+    pub fn silence(&self, id: u64) {
         for other in others(id) {
             self.cut(id, other);
         }
     }
 
     /// Nothing that is sent to the node arrives.
-    pub(crate) fn deafen(&self, id: u64) {
+    pub fn deafen(&self, id: u64) {
         for other in others(id) {
             self.cut(other, id);
         }
     }
 
     /// The node is alone.
-    pub(crate) fn isolate(&self, id: u64) {
+    pub fn isolate(&self, id: u64) {
         self.silence(id);
         self.deafen(id);
     }
 
     /// Impairs both directions of every link until the result is dropped.
-    pub(crate) fn impair(&self, impairment: Impairment) -> Vec<Impaired> {
+    #[must_use]
+    pub fn impair(&self, impairment: Impairment) -> Vec<Impaired> {
         let flows = [Direction::ToServer, Direction::FromServer].map(|direction| Flow {
             caller: None,
             direction,
@@ -71,14 +73,15 @@ impl Wires {
     }
 
     /// Everything passes again, also what was held up.
-    pub(crate) fn heal(&self) {
+    pub fn heal(&self) {
         for id in NODES {
             self.proxy(id).heal();
         }
     }
 
     /// Packets that were ever held up.
-    pub(crate) fn held_up(&self) -> u64 {
+    #[must_use]
+    pub fn held_up(&self) -> u64 {
         self.proxies.iter().map(|(_, proxy)| proxy.held_up()).sum()
     }
 

@@ -4,41 +4,35 @@
 //! write down what they saw. After each restart every lease is read. At the end the whole history is checked: tokens
 //! in order over all restarts (K1, K8), one token for each request (K7), no lease over before its time (K2, K3).
 
-mod load;
-
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use lease_core::wire::GetReply;
 use tests::history::{Op, Outcome, REQUESTS_REMEMBERED, Record, Rule, check};
+use tests::load::{Load, owner_prefix, seed};
 use tests::random::Random;
 use tests::{Launch, Node};
 
-use self::load::{Load, name_of_process};
-
 const KILLS: usize = 24;
-/// The reader writes as this process; clients count from 1.
-const READER: u32 = 0;
+const CLIENTS: usize = 6;
 
 #[test]
 fn after_any_number_of_kills_everything_acknowledged_is_there() {
     let directory = tempfile::tempdir().unwrap();
-    let seed = Random::seed(20_261_130);
+    let seed = seed();
     let mut random = Random::new(seed);
-    let load = Load::start(seed);
     let mut node = start_at_any_cost(directory.path(), &mut random);
-    load.serve_at(node.resp());
+    let mut load = Load::without_expiry(node.resp(), CLIENTS);
     for kill in 0..KILLS {
-        load.wait_for_answers(random.below(120));
+        load.wait_for_replies(random.below(120));
         // From here the node is gone at no moment that anybody chose.
-        node.kill();
+        kill_under(&load, node);
         node = start_at_any_cost(directory.path(), &mut random);
         read_all(&load, node.resp(), kill);
-        load.serve_at(node.resp());
+        resume(&load, &node);
     }
-    load.wait_for_answers(200);
-    let load = load.stop();
+    load.wait_for_replies(200);
+    load.stop();
     node.stop();
     let node = Launch::in_directory(directory.path()).start();
     read_all(&load, node.resp(), KILLS);
@@ -52,6 +46,17 @@ fn after_any_number_of_kills_everything_acknowledged_is_there() {
         lines(&violations)
     );
     expect_coverage(&records);
+}
+
+/// Kills the node in the middle of requests. The clients then wait for [`resume`].
+fn kill_under(load: &Load, node: Node) {
+    load.redirect(Vec::new());
+    node.kill();
+}
+
+fn resume(load: &Load, node: &Node) {
+    load.mark();
+    load.redirect(vec![node.resp()]);
 }
 
 /// Now and then the node is killed while it starts, too: at once, or when it has said something.
@@ -70,35 +75,16 @@ fn start_at_any_cost(directory: &Path, random: &mut Random) -> Node {
 
 /// Reads every lease that was ever asked for, and writes down who holds it.
 fn read_all(load: &Load, address: SocketAddr, kill: usize) {
-    let mut client = tests::Client::connect(address);
     let owners = owners(&load.history.records());
-    for resource in load.resources() {
-        let call = load.clock.micros();
-        let reply = client.call_args(&["LEASE.GET", &resource]);
-        let returned = load.clock.micros();
-        let seen = GetReply::from_reply(reply).unwrap().lease;
-        let token = seen.as_ref().map(|lease| lease.token.get());
-        if let (Some(lease), Some(token)) = (&seen, token)
-            && let Some(process) = owners.get(&token)
-        {
-            let owner = name_of_process(*process);
+    for (resource, lease) in load.read_all(address) {
+        if let Some(process) = owners.get(&lease.token.get()) {
+            let owner = owner_prefix(*process);
             assert!(
                 lease.owner.as_bytes().starts_with(owner.as_bytes()),
                 "after kill {kill} {resource} is held by {:?} under the token of {owner}",
                 lease.owner
             );
         }
-        load.history.add(Record {
-            process: READER,
-            op: Op::Read,
-            resource,
-            request_id: None,
-            call,
-            returned: Some(returned),
-            outcome: Outcome::Ok,
-            token,
-            ttl_ms: None,
-        });
     }
 }
 
@@ -145,13 +131,12 @@ fn expect_coverage(records: &[Record]) {
 /// The negative control: a store that forgets must turn the same check red.
 #[test]
 fn a_store_that_forgets_at_a_kill_is_seen_by_the_same_check() {
-    let load = Load::start(7);
     let node = Launch::in_memory().start();
-    load.serve_at(node.resp());
-    load.wait_for_answers(100);
-    node.kill();
+    let mut load = Load::without_expiry(node.resp(), CLIENTS);
+    load.wait_for_replies(100);
+    kill_under(&load, node);
     let node = Launch::in_memory().start();
-    let load = load.stop_without_server();
+    load.stop();
     read_all(&load, node.resp(), 1);
     let violations = check(&load.history.records(), REQUESTS_REMEMBERED);
     let forgotten = violations
@@ -168,16 +153,15 @@ fn a_store_that_forgets_at_a_kill_is_seen_by_the_same_check() {
 /// With its counter set back by hand, a store grants tokens again: that is seen, too.
 #[test]
 fn a_token_that_is_granted_again_is_seen_by_the_same_check() {
-    let load = Load::start(7);
     let low = || Launch::in_memory().args(["--token-floor", "0"]).start();
     let node = low();
-    load.serve_at(node.resp());
-    load.wait_for_answers(100);
-    node.kill();
+    let mut load = Load::without_expiry(node.resp(), CLIENTS);
+    load.wait_for_replies(100);
+    kill_under(&load, node);
     let node = low();
-    load.serve_at(node.resp());
-    load.wait_for_answers(100);
-    let load = load.stop();
+    resume(&load, &node);
+    load.wait_for_replies(100);
+    load.stop();
     let violations = check(&load.history.records(), REQUESTS_REMEMBERED);
     let broken = |rule| violations.iter().any(|violation| violation.rule == rule);
     assert!(

@@ -1,34 +1,31 @@
 //! A cluster of three nodes, each in a directory of its own and always on the same addresses. Others may join them.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU16, Ordering};
 
 use rustix::process::Signal;
 use tempfile::TempDir;
-use tests::clock::{Deadline, SOON, wait_until};
-use tests::{Client, Exit, Launch, Node, http, run_command};
 
-use crate::wires::Wires;
+use super::{Wires, free_address, member_arguments, member_list};
+use crate::clock::{Deadline, SOON, wait_until};
+use crate::{Client, Exit, Launch, Node, http, run_command};
 
 /// The nodes.
-pub(crate) const NODES: [u64; 3] = [1, 2, 3];
+pub const NODES: [u64; 3] = [1, 2, 3];
 
-/// Ports below the ones that systems give to outgoing connections: none of those can take the port of a node while it
-/// is down.
-const PORT_MIN: u16 = 10_000;
-const PORTS: u16 = 22_000;
 /// Clusters whose ports were taken in between, at the most.
 const TRIES: usize = 20;
 
 /// Three nodes, of which some may be down.
-pub(crate) struct Trio {
+#[derive(Debug)]
+pub struct Trio {
     directory: TempDir,
     places: Vec<Place>,
     wires: Option<Wires>,
 }
 
 /// Where a node is, and its process.
+#[derive(Debug)]
 struct Place {
     id: u64,
     peer: SocketAddr,
@@ -38,22 +35,25 @@ struct Place {
 
 impl Trio {
     /// Forms a cluster of nodes that start in this order, and waits until all serve.
-    pub(crate) fn form(order: [u64; 3]) -> Self {
+    #[must_use]
+    pub fn form(order: [u64; 3]) -> Self {
         Self::form_from(order, Self::prepare, Self::spawn)
     }
 
     /// As [`Trio::form`], of nodes that `spawn` starts.
-    pub(crate) fn form_by(order: [u64; 3], spawn: impl Fn(&mut Self, u64)) -> Self {
+    pub fn form_by(order: [u64; 3], spawn: impl Fn(&mut Self, u64)) -> Self {
         Self::form_from(order, Self::prepare, spawn)
     }
 
     /// As [`Trio::form`], with wires between the nodes that can be cut.
-    pub(crate) fn form_on_wires() -> Self {
+    #[must_use]
+    pub fn form_on_wires() -> Self {
         Self::form_on_wires_with(&[])
     }
 
     /// As [`Trio::form_on_wires`], with extra arguments for each node.
-    pub(crate) fn form_on_wires_with(arguments: &[&str]) -> Self {
+    #[must_use]
+    pub fn form_on_wires_with(arguments: &[&str]) -> Self {
         let on_wires = || {
             let mut trio = Self::prepare();
             let nodes = trio.places.iter().map(|place| (place.id, place.peer));
@@ -79,7 +79,8 @@ impl Trio {
     }
 
     /// A cluster of which nothing runs yet.
-    pub(crate) fn prepare() -> Self {
+    #[must_use]
+    pub fn prepare() -> Self {
         let places = NODES.map(|id| Place {
             id,
             peer: free_address(),
@@ -87,20 +88,21 @@ impl Trio {
             node: None,
         });
         Self {
-            directory: tempfile::tempdir().unwrap(),
+            directory: tempfile::tempdir().unwrap_or_else(|error| panic!("harness: {error}")),
             places: places.into(),
             wires: None,
         }
     }
 
     /// The wires between the nodes.
-    pub(crate) fn wires(&self) -> &Wires {
+    #[must_use]
+    pub fn wires(&self) -> &Wires {
         let wires = self.wires.as_ref();
         wires.unwrap_or_else(|| panic!("harness: these nodes have no wires"))
     }
 
     /// Starts a new node that waits to be added, and does not wait for it.
-    pub(crate) fn spawn_joining(&mut self, id: u64) {
+    pub fn spawn_joining(&mut self, id: u64) {
         self.places.push(Place {
             id,
             peer: free_address(),
@@ -111,18 +113,19 @@ impl Trio {
     }
 
     /// Where the others reach a node, as it is named when it is added.
-    pub(crate) fn named(&self, id: u64) -> String {
+    #[must_use]
+    pub fn named(&self, id: u64) -> String {
         format!("{id}={}", self.place(id).peer)
     }
 
     /// Sets the peer address for a node's next start.
-    pub(crate) fn relocate(&mut self, id: u64, change: impl FnOnce(SocketAddr) -> SocketAddr) {
+    pub fn relocate(&mut self, id: u64, change: impl FnOnce(SocketAddr) -> SocketAddr) {
         let place = self.place_mut(id);
         place.peer = change(place.peer);
     }
 
     /// Waits until a write through this node succeeds.
-    pub(crate) fn wait_for_write(&self, id: u64) {
+    pub fn wait_for_write(&self, id: u64) {
         let mut client = self.client(id);
         wait_until("a write succeeds", || {
             (client.say("SET probe 1") == "+OK").then_some(())
@@ -130,38 +133,43 @@ impl Trio {
     }
 
     /// Asks a node to change the cluster, by the command line.
-    pub(crate) fn ask(&self, asked: u64, words: &[&str]) -> Exit {
+    #[must_use]
+    pub fn ask(&self, asked: u64, words: &[&str]) -> Exit {
         let admin = format!("http://{}", self.node(asked).admin());
         let words = ["cluster"].iter().chain(words).copied();
         run_command(words.chain(["--admin", &admin]))
     }
 
     /// The list that all nodes are given.
-    pub(crate) fn members(&self) -> String {
+    #[must_use]
+    pub fn members(&self) -> String {
         let called_at = |place: &Place| match &self.wires {
             Some(wires) => wires.address(place.id),
             None => place.peer,
         };
         let first = self.places.iter().filter(|place| NODES.contains(&place.id));
-        let members = first.map(|place| format!("{}={}", place.id, called_at(place)));
-        members.collect::<Vec<_>>().join(",")
+        member_list(first.map(|place| (place.id, called_at(place))))
     }
 
-    pub(crate) fn directory(&self, id: u64) -> PathBuf {
+    /// A node's data directory.
+    #[must_use]
+    pub fn directory(&self, id: u64) -> PathBuf {
         self.directory.path().join(format!("node-{id}"))
     }
 
     /// How a node is started.
-    pub(crate) fn launch(&self, id: u64) -> Launch {
+    #[must_use]
+    pub fn launch(&self, id: u64) -> Launch {
         self.launch_with_list(id, &self.members())
     }
 
-    pub(crate) fn launch_with_list(&self, id: u64, members: &str) -> Launch {
+    /// As [`Trio::launch`], with this member list.
+    #[must_use]
+    pub fn launch_with_list(&self, id: u64, members: &str) -> Launch {
         let place = self.place(id);
-        let (number, peer) = (id.to_string(), place.peer.to_string());
         let launch = Launch::in_directory(&self.directory(id))
             .listen(&place.resp.to_string())
-            .args(["--node-id", &number, "--peer-listen", &peer]);
+            .args(member_arguments(id, place.peer));
         if NODES.contains(&id) {
             launch.args(["--cluster", members])
         } else {
@@ -185,7 +193,7 @@ impl Trio {
             members.collect::<Vec<_>>().join(", "),
         );
         let file = self.directory.path().join(format!("node-{id}.toml"));
-        std::fs::write(&file, settings).unwrap();
+        std::fs::write(&file, settings).unwrap_or_else(|error| panic!("harness: {error}"));
         Launch::from_file(&file)
     }
 
@@ -202,40 +210,41 @@ impl Trio {
     }
 
     /// Starts a node by environment variables, and does not wait for it.
-    pub(crate) fn spawn_by_environment(&mut self, id: u64) {
+    pub fn spawn_by_environment(&mut self, id: u64) {
         let launch = self.launch_by_environment(id);
         self.spawn_as(id, launch);
     }
 
     /// Starts a node by a settings file, and does not wait for it.
-    pub(crate) fn spawn_by_file(&mut self, id: u64) {
+    pub fn spawn_by_file(&mut self, id: u64) {
         let launch = self.launch_by_file(id);
         self.spawn_as(id, launch);
     }
 
     /// Starts a node and does not wait for it.
-    pub(crate) fn spawn(&mut self, id: u64) {
+    pub fn spawn(&mut self, id: u64) {
         self.spawn_with_list(id, &self.members());
     }
 
     /// Starts a node that is given this list, and does not wait for it.
-    pub(crate) fn spawn_with_list(&mut self, id: u64, members: &str) {
+    pub fn spawn_with_list(&mut self, id: u64, members: &str) {
         let launch = self.launch_with_list(id, members);
         self.spawn_as(id, launch);
     }
 
     /// Starts a node like this, and does not wait for it.
-    pub(crate) fn spawn_as(&mut self, id: u64, launch: Launch) {
+    pub fn spawn_as(&mut self, id: u64, launch: Launch) {
         self.place_mut(id).node = Some(launch.spawn());
     }
 
     /// Starts a node and waits until it serves.
-    pub(crate) fn start(&mut self, id: u64) {
+    pub fn start(&mut self, id: u64) {
         self.spawn(id);
         self.wait_until_ready(id);
     }
 
-    pub(crate) fn wait_until_ready(&mut self, id: u64) {
+    /// Waits until a spawned node serves.
+    pub fn wait_until_ready(&mut self, id: u64) {
         let node = self.place_mut(id).node.as_mut();
         node.unwrap_or_else(|| panic!("harness: node {id} does not run"))
             .wait_until_ready();
@@ -252,58 +261,68 @@ impl Trio {
         true
     }
 
-    pub(crate) fn node(&self, id: u64) -> &Node {
+    /// A running node.
+    #[must_use]
+    pub fn node(&self, id: u64) -> &Node {
         let node = self.place(id).node.as_ref();
         node.unwrap_or_else(|| panic!("harness: node {id} does not run"))
     }
 
     /// Takes a node out, to end it.
-    pub(crate) fn take(&mut self, id: u64) -> Node {
+    pub fn take(&mut self, id: u64) -> Node {
         let node = self.place_mut(id).node.take();
         node.unwrap_or_else(|| panic!("harness: node {id} does not run"))
     }
 
     /// Kills a node as a power cut would.
-    pub(crate) fn kill(&mut self, id: u64) {
+    pub fn kill(&mut self, id: u64) {
         self.take(id).kill();
     }
 
     /// Stops a node in the middle of whatever it does, and waits until it stands still.
-    pub(crate) fn pause(&self, id: u64) {
+    pub fn pause(&self, id: u64) {
         self.node(id).signal(Signal::STOP);
         let status = format!("/proc/{}/status", self.node(id).process_id());
         wait_until("the process stands still", || {
             std::fs::read_to_string(&status)
-                .unwrap()
+                .unwrap_or_else(|error| panic!("harness: {status}: {error}"))
                 .contains("State:\tT")
                 .then_some(())
         });
     }
 
     /// Lets a node go on.
-    pub(crate) fn resume(&self, id: u64) {
+    pub fn resume(&self, id: u64) {
         self.node(id).signal(Signal::CONT);
     }
 
-    pub(crate) fn resp(&self, id: u64) -> SocketAddr {
+    /// A node's client address.
+    #[must_use]
+    pub fn resp(&self, id: u64) -> SocketAddr {
         self.place(id).resp
     }
 
-    pub(crate) fn peer_listener(&self, id: u64) -> SocketAddr {
+    /// The address on which a node listens for peers.
+    #[must_use]
+    pub fn peer_listener(&self, id: u64) -> SocketAddr {
         self.place(id).peer
     }
 
     /// Where all of them serve clients, or will again.
-    pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
+    #[must_use]
+    pub fn addresses(&self) -> Vec<SocketAddr> {
         self.places.iter().map(|place| place.resp).collect()
     }
 
-    pub(crate) fn client(&self, id: u64) -> Client {
+    /// A new connection to a node.
+    #[must_use]
+    pub fn client(&self, id: u64) -> Client {
         Client::connect(self.resp(id))
     }
 
     /// The leader of whom all these nodes are sure, one of themselves.
-    pub(crate) fn leader_among(&self, ids: &[u64]) -> u64 {
+    #[expect(clippy::must_use_candidate, reason = "tests also call it only to wait")]
+    pub fn leader_among(&self, ids: &[u64]) -> u64 {
         wait_until("the nodes know one leader", || {
             let mut leaders = ids.iter().map(|id| self.leader_known_to(*id));
             let first = leaders.next().flatten()?;
@@ -312,14 +331,16 @@ impl Trio {
     }
 
     /// The leader of whom all running nodes are sure.
-    pub(crate) fn leader(&self) -> u64 {
+    #[expect(clippy::must_use_candidate, reason = "tests also call it only to wait")]
+    pub fn leader(&self) -> u64 {
         let running = self.places.iter().filter(|place| place.node.is_some());
         self.leader_among(&running.map(|place| place.id).collect::<Vec<_>>())
     }
 
     fn leader_known_to(&self, id: u64) -> Option<u64> {
         let answer = http::get(self.node(id).admin(), "/v1/cluster");
-        let status: serde_json::Value = serde_json::from_str(&answer.body).unwrap();
+        let status: serde_json::Value =
+            serde_json::from_str(&answer.body).unwrap_or_else(|error| panic!("{error}: {}", answer.body));
         status.get("leader")?.as_u64()
     }
 
@@ -335,32 +356,11 @@ impl Trio {
 }
 
 /// The other two.
-pub(crate) fn others(id: u64) -> [u64; 2] {
+#[must_use]
+pub fn others(id: u64) -> [u64; 2] {
     match id {
         1 => [2, 3],
         2 => [1, 3],
         _ => [1, 2],
     }
-}
-
-/// An address of loopback that is free, and was given to nobody else in this process.
-pub(crate) fn free_address() -> SocketAddr {
-    SocketAddr::from(([127, 0, 0, 1], free_ports(1)))
-}
-
-/// The first of so many ports of loopback in a row that are free, and were given to nobody else in this process.
-pub(crate) fn free_ports(count: u16) -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    // Another run at the same time begins elsewhere.
-    let start = u16::try_from(u64::from(std::process::id()) * 97 % u64::from(PORTS)).unwrap_or_default();
-    for _ in 0..PORTS {
-        // One modulus for all counts, or rows would overlap after the wrap. A row may reach a little past the end.
-        let offset = start.wrapping_add(NEXT.fetch_add(count, Ordering::Relaxed)) % PORTS;
-        let first = PORT_MIN + offset;
-        let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-        if (first..first + count).all(is_free) {
-            return first;
-        }
-    }
-    panic!("harness: no {count} ports in a row are free");
 }
