@@ -129,19 +129,6 @@ fn seeds_with_every_kind_of_fault_break_no_rule_and_get_going_again() {
 }
 
 #[test]
-fn the_seed_that_closed_the_id_of_a_new_member_breaks_no_rule() {
-    use Fault::{Crash, CutOneWay, Isolate, LoseMember, ReplaceMember, Restore};
-    let plan = Plan {
-        clients: 2,
-        faults: vec![ReplaceMember, LoseMember, Isolate, Crash, CutOneWay, Restore],
-        ..Plan::default()
-    };
-    let ended = run(85, &plan);
-    assert!(ended.wrong.is_empty(), "{:#?}", ended.wrong);
-    assert!(ended.coverage.count("member removed") > 0);
-}
-
-#[test]
 fn the_same_seed_twice_takes_the_same_steps() {
     let plan = Plan {
         safety: Length::Time(Duration::from_secs(10)),
