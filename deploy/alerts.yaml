@@ -72,7 +72,7 @@ groups:
         expr: increase(lease_requests_rate_limited_total[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses requests over a quota. A library that reads before it renews may lose its lock."
+          summary: "{{ $labels.instance }} refuses requests above a quota's rate. A library that reads before it renews may lose its lock."
       - alert: LeaseStoreConnectionsNearlyFull
         expr: lease_connections / lease_connections_max > 0.8
         for: 1m

@@ -13,7 +13,7 @@ const ENTRY_FIELDS: usize = 5;
 pub struct HoldersReply {
     /// The page.
     pub page: ListReply,
-    /// For each lease of the page, its mode and fencing token, or `None` if it is exclusive.
+    /// For each lease of the page, its mode and fencing token, or `None` if it is exclusive or the server does not say.
     pub shares: Vec<Option<(Sharing, FenceToken)>>,
 }
 
