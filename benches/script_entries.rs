@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use benches::population::{apply, body};
 use benches::samples::millis;
 use benches::stopwatch::Stopwatch;
 use benches::{Error, host};
@@ -109,8 +110,9 @@ fn slowest(text: &str, scripts: usize) -> Result<f64, Error> {
     machine.apply(Timestamp::ZERO, &[Command::RaiseTokenFloor { floor: 0 }])?;
     let mut longest = 0.0_f64;
     for entry in 1..=ENTRIES {
+        let body = body(&commands);
         let watch = Stopwatch::start();
-        let applied = machine.apply(Timestamp::from_millis(entry as u64), &commands)?;
+        let applied = apply(&mut machine, Timestamp::from_millis(entry as u64), body)?;
         longest = longest.max(millis(watch.elapsed()));
         drop(applied);
     }

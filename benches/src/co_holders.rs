@@ -6,7 +6,7 @@ use lease_core::machine::{
 use lease_core::{Database, RequestId, Sharing, Timestamp, Ttl};
 
 use crate::Error;
-use crate::population::{BATCH, name, owner};
+use crate::population::{BATCH, apply, body, name, owner};
 use crate::samples::{Samples, micros};
 use crate::stopwatch::Stopwatch;
 
@@ -76,9 +76,9 @@ impl Side {
     }
 
     fn renew(&mut self, at: Timestamp) -> Result<(), Error> {
-        let commands = Vec::from_iter(self.renewals.by_ref().take(BATCH));
+        let body = body(&Vec::from_iter(self.renewals.by_ref().take(BATCH)));
         let watch = Stopwatch::start();
-        let applied = self.machine.apply(at, &commands)?;
+        let applied = apply(&mut self.machine, at, body)?;
         self.times.push(watch.elapsed());
         let renewed = applied
             .outcomes

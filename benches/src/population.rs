@@ -4,7 +4,9 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use lease_core::machine::codec::{self, EncodedCommand};
-use lease_core::machine::{Acquire, Command, LeaseKey, LeaseMachine, Outcome, ReleaseCause, Renewal};
+use lease_core::machine::{
+    Acquire, Applied, Command, EntryBody, LeaseKey, LeaseMachine, Outcome, ReleaseCause, Renewal,
+};
 use lease_core::{Database, FenceToken, LeaseName, OwnerId, Timestamp, Ttl};
 
 use crate::Error;
@@ -18,6 +20,30 @@ pub const BATCH: usize = 128;
 const TTL_MS_MIN: u64 = 600_000;
 /// How much longer they last at the most where their lengths differ.
 const TTL_MS_SPREAD: u64 = 600_000;
+
+/// Applies a decoded entry as a server does.
+///
+/// # Errors
+/// The entry activates an unsupported version.
+pub fn apply(machine: &mut LeaseMachine, at: Timestamp, body: EntryBody) -> Result<Applied, Error> {
+    let mut entry = machine.begin_entry(at, body)?;
+    loop {
+        if let Some(applied) = machine.continue_entry(&mut entry) {
+            return Ok(applied);
+        }
+    }
+}
+
+/// The entry that holds these commands.
+#[must_use]
+pub fn body(commands: &[Command]) -> EntryBody {
+    let mut body = EntryBody::default();
+    body.operations = commands
+        .iter()
+        .map(|command| (None, command.clone().into()))
+        .collect();
+    body
+}
 
 /// The name of lease `n`, 24 bytes long.
 ///
@@ -208,12 +234,7 @@ impl Population {
         let whole = Stopwatch::start();
         let body = codec::decode_body(&body)?;
         let watch = Stopwatch::start();
-        let mut entry = self.machine.begin_entry(self.at, body)?;
-        let applied = loop {
-            if let Some(applied) = black_box(self.machine.continue_entry(&mut entry)) {
-                break applied;
-            }
-        };
+        let applied = black_box(apply(&mut self.machine, self.at, body)?);
         let apply = watch.elapsed();
         drop(applied.effects);
         let whole = whole.elapsed();
