@@ -5,7 +5,7 @@
 
 use super::engine::Engine;
 use super::frame::{Frame, Replied, count, wrong_type};
-use super::transaction::{Part, too_many_keys};
+use super::transaction::{StepRef, too_many_keys};
 use super::{counters, delete, expiry, hashes, keys, lists, sets, sorted_sets, strings};
 use crate::format::{Call, Command, KeyCommand, Operation, Outcome, Step};
 use crate::limits::KEYS_PER_CHANGE_MAX;
@@ -139,23 +139,23 @@ impl<K: Keyspace> Engine<'_, K> {
             Operation::Command(Command::Key(command)) if command.keys() > KEYS_PER_CHANGE_MAX => {
                 Ok(too_many_keys())
             }
-            Operation::Command(Command::Key(command)) => self.atomically(Part::Key(command)),
+            Operation::Command(Command::Key(command)) => self.atomically(StepRef::Key(command)),
             Operation::Call(call) => self.call(call),
             Operation::Command(Command::Transaction { watched, commands }) => {
-                self.transaction(watched, commands.iter().map(Part::Key))
+                self.transaction(watched, commands.iter().map(StepRef::Key))
             }
             Operation::Transaction { watched, steps } => {
-                self.transaction(watched, steps.iter().map(Part::from))
+                self.transaction(watched, steps.iter().map(StepRef::from))
             }
             _ => return None,
         })
     }
 
     /// Runs one command of a transaction or script.
-    pub(super) fn execute(&mut self, part: Part<'_>) -> Result<Outcome, K::Stop> {
-        let command = match part {
-            Part::Key(command) => command,
-            Part::Call(call) => return self.call(call),
+    pub(super) fn execute(&mut self, step: StepRef<'_>) -> Result<Outcome, K::Stop> {
+        let command = match step {
+            StepRef::Key(command) => command,
+            StepRef::Call(call) => return self.call(call),
         };
         match command {
             KeyCommand::Set(set) => self.set(set),

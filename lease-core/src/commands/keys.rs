@@ -66,7 +66,7 @@ fn token_of(key: Option<&KeyState>, holder: &SharedBytes) -> ScriptReply {
     token.map_or(ScriptReply::Nil, ScriptReply::Integer)
 }
 
-/// `PUBLISH channel message`. Its reply is 0, because subscribers are not part of the state.
+/// `PUBLISH channel message`. Its reply is 0, because subscribers are not step of the state.
 pub(super) fn publish(arguments: Arguments<'_>) -> Parsed {
     let ([channel, message], _) = arguments.split()?;
     arguments.context.check("channel", channel)?;

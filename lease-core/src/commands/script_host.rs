@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use smallvec::SmallVec;
 
-use super::dispatch::{self, ReplyFormat};
+use super::dispatch;
 use super::engine::{Engine, Policy};
-use super::transaction::{Part, too_many_keys};
+use super::transaction::{StepRef, too_many_keys};
 use crate::format::{Outcome, RunScript, ScriptAccess};
 use crate::limits::{KEYS_PER_CHANGE_MAX, SCRIPT_BYTES_PER_ITEM, SCRIPT_GIVEN_ITEMS_MAX, SCRIPT_STEPS_MAX};
 use crate::lua::{Called, Host, ScriptReply, Verb};
@@ -105,19 +105,19 @@ impl<'a, K: Keyspace> ScriptHost<'a, K> {
         if reach.is_some_and(|reach| reach.denies_step(&step).is_some()) {
             return Ok(ScriptReply::error(NO_PERMISSION).into());
         }
-        let part = Part::from(&step);
-        let outcome = if spec.writes() && part.key_count() > KEYS_PER_CHANGE_MAX {
+        let step = StepRef::from(&step);
+        let outcome = if spec.writes() && step.key_count() > KEYS_PER_CHANGE_MAX {
             too_many_keys()
         } else {
-            self.engine.execute(part)?
+            self.engine.execute(step)?
         };
-        let mut walked_bytes = std::mem::take(&mut self.engine.walked_bytes);
-        if let ReplyFormat::Strings(format) = &format {
-            walked_bytes = walked_bytes.saturating_add(format.walked_bytes(&outcome));
-        }
+        let hashed = format.hashed_bytes(&outcome);
         let reply = format
             .reply(outcome, wall_ms.unwrap_or(0))
             .unwrap_or_else(|outcome| failure(&outcome));
+        let walked_bytes = std::mem::take(&mut self.engine.walked_bytes)
+            .saturating_add(hashed)
+            .saturating_add(format.copied_bytes(&reply));
         Ok(Called { reply, walked_bytes })
     }
 
@@ -125,7 +125,7 @@ impl<'a, K: Keyspace> ScriptHost<'a, K> {
     fn time(&self) -> Result<ScriptReply, K::Stop> {
         let Some(wall_ms) = self.engine.keys.wall_ms()? else {
             return Ok(ScriptReply::error(
-                "TRYAGAIN the leader has not put its clock in this log current",
+                "TRYAGAIN the leader has not put its clock in this log entry",
             ));
         };
         let parts = [wall_ms / 1_000, (wall_ms % 1_000).saturating_mul(1_000)];

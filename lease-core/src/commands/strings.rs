@@ -295,15 +295,22 @@ impl Format {
             }
         })
     }
+}
 
-    /// The bytes for which a script is charged. Values that are only read are shared, and cost nothing.
-    pub(super) fn walked_bytes(&self, outcome: &Outcome) -> usize {
+/// The bytes of a reply for which a script is charged. Values that are only read are shared, and cost nothing.
+impl ReplyFormat {
+    pub(super) fn hashed_bytes(&self, outcome: &Outcome) -> usize {
         match (self, outcome) {
-            (Self::Digest, Outcome::Looked(found)) => value_bytes(&Self::Values, found),
-            (Self::Write { get: true, .. } | Self::Range { .. }, _) => match self.reply(outcome) {
-                Some(ScriptReply::Bulk(value)) => value.len(),
-                _ => 0,
-            },
+            (Self::Strings(Format::Digest), Outcome::Looked(found)) => value_bytes(&Format::Values, found),
+            _ => 0,
+        }
+    }
+
+    pub(super) fn copied_bytes(&self, reply: &ScriptReply) -> usize {
+        match (self, reply) {
+            (Self::Strings(Format::Write { .. } | Format::Range { .. }), ScriptReply::Bulk(value)) => {
+                value.len()
+            }
             _ => 0,
         }
     }

@@ -9,12 +9,12 @@ use crate::state::keyspace::Keyspace;
 
 /// A borrowed [`Step`].
 #[derive(Clone, Copy)]
-pub(super) enum Part<'a> {
+pub(super) enum StepRef<'a> {
     Key(&'a KeyCommand),
     Call(&'a Call),
 }
 
-impl<'a> From<&'a Step> for Part<'a> {
+impl<'a> From<&'a Step> for StepRef<'a> {
     fn from(step: &'a Step) -> Self {
         match step {
             Step::Key(command) => Self::Key(command),
@@ -23,7 +23,7 @@ impl<'a> From<&'a Step> for Part<'a> {
     }
 }
 
-impl Part<'_> {
+impl StepRef<'_> {
     pub(super) fn key_count(self) -> usize {
         match self {
             Self::Key(command) => command.keys(),
@@ -34,10 +34,10 @@ impl Part<'_> {
 
 impl<K: Keyspace> Engine<'_, K> {
     /// Runs one command that may change several keys.
-    pub(super) fn atomically(&mut self, part: Part<'_>) -> Result<Outcome, K::Stop> {
-        self.expire_overdue(part)?;
+    pub(super) fn atomically(&mut self, step: StepRef<'_>) -> Result<Outcome, K::Stop> {
+        self.expire_overdue(step)?;
         self.keys.begin_atomic();
-        let outcome = self.execute(part);
+        let outcome = self.execute(step);
         self.keys.end_atomic();
         outcome
     }
@@ -45,11 +45,11 @@ impl<K: Keyspace> Engine<'_, K> {
     pub(super) fn transaction<'p>(
         &mut self,
         watched: &[Watched],
-        parts: impl ExactSizeIterator<Item = Part<'p>> + Clone,
+        steps: impl ExactSizeIterator<Item = StepRef<'p>> + Clone,
     ) -> Result<Outcome, K::Stop> {
-        let keys = parts.clone().map(Part::key_count);
+        let keys = steps.clone().map(StepRef::key_count);
         if keys.fold(watched.len(), usize::saturating_add) > KEYS_PER_CHANGE_MAX
-            || parts.len() > TRANSACTION_COMMANDS_MAX
+            || steps.len() > TRANSACTION_COMMANDS_MAX
         {
             return Ok(too_many_keys());
         }
@@ -60,22 +60,22 @@ impl<K: Keyspace> Engine<'_, K> {
         if !is_unchanged {
             return Ok(Outcome::WatchFailed);
         }
-        parts.clone().try_for_each(|part| self.expire_overdue(part))?;
-        if self.scanned_bytes(parts.clone())? > REPLY_VALUES_BYTES_MAX {
+        steps.clone().try_for_each(|step| self.expire_overdue(step))?;
+        if self.scanned_bytes(steps.clone())? > REPLY_VALUES_BYTES_MAX {
             let max = REPLY_VALUES_BYTES_MAX as u64;
             return Ok(Outcome::Refused(Refusal::TransactionTooLarge { max }));
         }
         self.keys.begin_atomic();
-        let outcomes: Result<_, _> = parts.map(|part| self.execute(part)).collect();
+        let outcomes: Result<_, _> = steps.map(|step| self.execute(step)).collect();
         self.keys.end_atomic();
         outcomes.map(Outcome::Transaction)
     }
 
     /// An upper bound for the members that a transaction visits or returns. It cannot be undone or deferred once it has begun.
-    fn scanned_bytes<'p>(&mut self, parts: impl Iterator<Item = Part<'p>>) -> Result<usize, K::Stop> {
+    fn scanned_bytes<'p>(&mut self, steps: impl Iterator<Item = StepRef<'p>>) -> Result<usize, K::Stop> {
         let (mut scans, mut largest, mut added) = (0_usize, 0_usize, 0_usize);
-        for part in parts {
-            let Part::Call(call) = part else { continue };
+        for step in steps {
+            let StepRef::Call(call) = step else { continue };
             if call.spec().scans() {
                 scans = scans.saturating_add(1);
                 for key in call.each_key() {
@@ -92,12 +92,12 @@ impl<K: Keyspace> Engine<'_, K> {
     }
 
     /// Expires a command's overdue keys beforehand, so that their waiters come first.
-    fn expire_overdue(&mut self, part: Part<'_>) -> Result<(), K::Stop> {
-        match part {
-            Part::Key(command) => command
+    fn expire_overdue(&mut self, step: StepRef<'_>) -> Result<(), K::Stop> {
+        match step {
+            StepRef::Key(command) => command
                 .each_key()
                 .try_for_each(|key| self.keys.get(key).map(drop)),
-            Part::Call(call) => call.each_key().try_for_each(|key| self.keys.get(&key).map(drop)),
+            StepRef::Call(call) => call.each_key().try_for_each(|key| self.keys.get(&key).map(drop)),
         }
     }
 }

@@ -62,7 +62,7 @@ pub(crate) enum Item {
         token: FenceToken,
         key: LeaseKey,
     },
-    /// This lease holds a collection, in position of the owner in its own item.
+    /// This lease holds a collection, in place of the owner in its own item.
     Collection {
         token: FenceToken,
         key: LeaseKey,

@@ -3,6 +3,7 @@
 use super::LeaseMachine;
 use crate::commands::{Engine, Policy};
 use crate::format::{Call, Command, KeyCommand, Operation, Outcome};
+use crate::limits::KEYS_PER_CHANGE_MAX;
 use crate::state::keyspace::Probe;
 use crate::types::{LeaseKey, Timestamp};
 
@@ -12,8 +13,10 @@ impl LeaseMachine {
     #[must_use]
     pub fn probe(&self, at: Timestamp, operation: &Operation) -> Option<Outcome> {
         let mut engine = Engine::new(Probe::new(&self.state, at), Policy::Direct);
-        // The limit on keys protects the log, so it does not apply to a plain read.
-        let outcome = if let Operation::Command(Command::Key(KeyCommand::Look { keys })) = operation {
+        // A plain read is the most frequent probe, and needs only one pass over its keys.
+        let outcome = if let Operation::Command(Command::Key(KeyCommand::Look { keys })) = operation
+            && keys.len() <= KEYS_PER_CHANGE_MAX
+        {
             engine.read(keys)
         } else {
             engine.run(operation)?

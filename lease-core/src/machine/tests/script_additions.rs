@@ -2,8 +2,8 @@
 
 use super::collections::lab;
 use super::scripts::{eval, replied};
-use crate::machine::{Command, Operation, Preview, Reach, RunScript, ScriptAccess, ScriptSource};
-use crate::script::{Program, ScriptDigest};
+use crate::machine::{Command, Operation, Outcome, Preview, Reach, RunScript, ScriptAccess, ScriptSource};
+use crate::script::{Program, ScriptDigest, ScriptReply};
 use crate::types::Timestamp;
 
 #[test]
@@ -25,6 +25,17 @@ fn scripts_read_the_clock_of_their_entry() {
             "{text}"
         );
     }
+}
+
+#[test]
+fn the_error_for_an_entry_without_a_clock_is_the_same_in_every_release() {
+    let script = eval("return redis.pcall('time')", &[], &[]);
+    let applied = lab().machine.apply(Timestamp::ZERO, &[script.into()]).unwrap();
+    let text = "TRYAGAIN the leader has not put its clock in this log entry";
+    assert_eq!(
+        applied.outcomes,
+        [Outcome::Replied(ScriptReply::Error(text.into()))]
+    );
 }
 
 #[test]

@@ -44,7 +44,11 @@ impl<R: Rt> Store<R> {
         if !command.spec().writes() {
             self.require(operation.since()).await?;
             let outcome = self.read(&keys, |machine, at| machine.probe(at, &operation));
-            return Ok(outcome.await?.unwrap_or(Outcome::Done));
+            return match outcome.await? {
+                Some(outcome) => Ok(outcome),
+                // It has more keys than one probe takes.
+                None => self.find(&keys).await.map(Outcome::Looked),
+            };
         }
         let Some(timeout) = command.blocks_for() else {
             return self.execute_operation(operation).await;

@@ -2,6 +2,7 @@
 
 use std::slice;
 
+use lease_core::limits::KEYS_PER_CHANGE_MAX;
 use lease_core::machine::{
     Command, Found, Holder, KeyCommand, LeaseKey, Operation, Outcome, Set, TtlCondition, Watched,
 };
@@ -138,13 +139,19 @@ impl<R: Rt> Store<R> {
     /// # Cancel safety
     /// Cancel safe: the call is read-only.
     pub async fn find(&self, keys: &[LeaseKey]) -> Result<Vec<Found>, CallError> {
-        match self
-            .read(keys, |machine, at| machine.probe_read(at, keys))
-            .await?
-        {
-            Some(Outcome::Looked(found)) => Ok(found),
-            other => Err(unexpected("a key read", other.unwrap_or(Outcome::Done))),
-        }
+        let found = self.read(keys, |machine, at| {
+            let mut all = Vec::with_capacity(keys.len());
+            for keys in keys.chunks(KEYS_PER_CHANGE_MAX) {
+                let Outcome::Looked(found) = machine.probe_read(at, keys)? else {
+                    return None;
+                };
+                all.extend(found);
+            }
+            Some(all)
+        });
+        found.await?.ok_or(CallError::Unexpected {
+            command: "a key read",
+        })
     }
 
     /// The value of a key that holds a string. Linearizable.

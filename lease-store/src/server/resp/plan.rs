@@ -169,12 +169,12 @@ impl Connection {
             Verb::Ask(Question::Client) if client_admin::handles(request) => {
                 client_admin::plan(&mut self.registration, &self.session, request)
             }
-            Verb::Ask(question) => Plan::Now(self.tell(question, request)),
+            Verb::Ask(question) => Plan::Now(self.reply_locally(question, request)),
         }
     }
 
     /// Runs a command that does not involve the store, also within a transaction.
-    pub(super) fn tell(&mut self, question: Question, request: &Request) -> Reply {
+    pub(super) fn reply_locally(&mut self, question: Question, request: &Request) -> Reply {
         match question {
             Question::Auth => auth(&mut self.session, request),
             Question::Hello => hello(&mut self.session, self.facts.mode, request),

@@ -42,7 +42,7 @@ impl Transaction {
 }
 
 /// One command of a transaction at `EXEC`: a command on keys, or the reply of any other.
-type Step = Result<RedisCommand, Reply>;
+type Prepared = Result<RedisCommand, Reply>;
 
 impl Connection {
     /// What becomes of a request within a transaction; `None` outside one, or if it is to be served at once.
@@ -147,10 +147,10 @@ impl Connection {
             return Plan::Now(Reply::error(ErrorWord::ExecAbort, text));
         }
         let before = self.session.mark();
-        let steps: Vec<Step> = transaction
+        let steps: Vec<Prepared> = transaction
             .requests
             .iter()
-            .map(|(part, request)| self.step(*part, request))
+            .map(|(part, request)| self.prepare(*part, request))
             .collect();
         if watched.is_empty() && steps.iter().all(Result::is_err) {
             return Plan::Now(Reply::Array(steps.into_iter().filter_map(Result::err).collect()));
@@ -179,10 +179,10 @@ impl Connection {
         Plan::Exec { call, before }
     }
 
-    fn step(&mut self, part: Part, request: &Request) -> Step {
+    fn prepare(&mut self, part: Part, request: &Request) -> Prepared {
         match part {
             Part::Key(spec) => self.parse(spec, request).map_err(Reply::from),
-            Part::Ask(question) => Err(self.tell(question, request)),
+            Part::Ask(question) => Err(self.reply_locally(question, request)),
         }
     }
 }
