@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use super::decode::{Decoded, Fields, columns, corrupt, part_of};
 use super::lookup::Found;
+use super::payments;
+use super::pool::Pool;
 use super::scan::{Pages, Scan, Source, logged};
-use super::{PostgresConfig, payments};
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::store::{
@@ -20,18 +21,15 @@ const SET_KEYS: &str = "SELECT set_config('reward.order_ids', $1::text[]::text, 
 
 /// Opens the snapshot. Payments of 0.1.0 have no order key, SQL cannot compute it, and an audit cannot write it, so it is
 /// passed in settings of the transaction.
-pub(super) async fn begin(config: Arc<PostgresConfig>) -> Result<Scan, StoreError> {
-    let scan = Scan::begin(config).await?;
-    let orders = scan
-        .link
-        .select(UNKEYED, &[], |row| row.get::<String>())
-        .await
-        .map_err(logged)?;
-    let params = columns!(orders, |it| [it.as_str(), OrderId::canonical_of(it)]);
-    scan.link
-        .rows("index order ids", SET_KEYS, &params)
-        .await
-        .map_err(logged)?;
+pub(super) async fn begin(reads: Arc<Pool>) -> Result<Scan, StoreError> {
+    let scan = Scan::begin(reads).await?;
+    let link = &scan.session.link;
+    let set_keys = async {
+        let orders = link.select(UNKEYED, &[], |row| row.get::<String>()).await?;
+        let params = columns!(orders, |it| [it.as_str(), OrderId::canonical_of(it)]);
+        link.rows("index order ids", SET_KEYS, &params).await
+    };
+    scan.session.watch(set_keys).await.map_err(logged)?;
     Ok(scan)
 }
 

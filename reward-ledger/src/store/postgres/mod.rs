@@ -55,6 +55,8 @@ mod preflight;
 mod queue_tests;
 mod reversals;
 mod scan;
+#[cfg(test)]
+mod scan_tests;
 mod schema;
 #[cfg(test)]
 #[cfg(feature = "sled")]

@@ -190,7 +190,7 @@ impl Store for PostgresStore {
 
     fn inspect(&self) -> StoreFuture<'_, Inspection<'_>> {
         Box::pin(async {
-            let scan = self.spawn(audit::begin(Arc::clone(&self.reads.config))).await?;
+            let scan = self.spawn(audit::begin(Arc::clone(&self.reads))).await?;
             Ok(audit::inspect(scan))
         })
     }
@@ -203,7 +203,7 @@ impl Store for PostgresStore {
         Box::pin(async {
             let _turn = Arc::clone(&self.export).acquire_owned().await.ok();
             self.run(Read, (), |_, ()| Box::pin(async { Ok(()) })).await?;
-            let scan = self.spawn(Scan::begin(Arc::clone(&self.reads.config))).await?;
+            let scan = self.spawn(Scan::begin(Arc::clone(&self.reads))).await?;
             Ok(Box::new(PostgresSnapshot {
                 reading: None,
                 scan,

@@ -1,15 +1,15 @@
 //! Reads whole tables in one snapshot, over a connection of its own.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::PostgresConfig;
 use super::decode::{Decoded, Fields};
 use super::link::{BEGIN_READING, Link};
+use super::pool::{Mode, Pool};
 use super::trouble::{Trouble, describe, failed};
 use crate::error::StoreError;
 use crate::limits::DATABASE_PAGE_ROWS_MAX;
@@ -25,6 +25,13 @@ const SETTINGS: &str = "SET LOCAL statement_timeout = 0; SET LOCAL idle_in_trans
      SELECT set_config(name, 'off', true) FROM pg_settings WHERE name = 'enable_memoize'";
 /// A sequence is read at its current value, so this is at least the highest id in the snapshot.
 pub(super) const LAST_ID: &str = "SELECT last_value - (NOT is_called)::int FROM reward_claim_number";
+const BACKEND: &str = "SELECT pg_backend_pid(), pg_postmaster_start_time(), pg_is_in_recovery()";
+/// Returns a row if that backend is not waiting for its client. Where connections are spread over standbys, another server may
+/// answer, which cannot tell. Another primary means that the first is gone.
+const IS_WORKING: &str = "SELECT WHERE CASE WHEN pg_postmaster_start_time() <> $2 THEN $3 OR pg_is_in_recovery() \
+     ELSE EXISTS (SELECT FROM pg_stat_activity WHERE pid = $1 AND wait_event_type IS DISTINCT FROM 'Client') END";
+/// One failed check proves nothing, because the response may be on its way.
+const FAILED_CHECKS_MAX: u32 = 2;
 
 /// A query, and how its rows are read.
 pub(super) type Source<T> = (String, fn(&mut Fields<'_>) -> Decoded<T>);
@@ -34,10 +41,47 @@ type Fetched<T> = Result<Option<Vec<T>>, Trouble>;
 
 #[derive(Debug)]
 pub(super) struct Scan {
-    pub(super) link: Arc<Link>,
+    pub(super) session: Arc<Session>,
     runtime: Handle,
     cursors: usize,
     pub(super) last_id: ClaimId,
+}
+
+/// The connection of a scan. Its statements have no timeout, since one can take as long as a sort of the whole ledger.
+#[derive(Debug)]
+pub(super) struct Session {
+    pub(super) link: Link,
+    /// The row of [`BACKEND`].
+    backend: Option<(i32, SystemTime, bool)>,
+    reads: Arc<Pool>,
+}
+
+impl Session {
+    /// Waits for a response for as long as another connection sees the server working on this one.
+    pub(super) async fn watch<T>(
+        &self,
+        response: impl Future<Output = Result<T, Trouble>>,
+    ) -> Result<T, Trouble> {
+        tokio::select! {
+            biased;
+            response = response => response,
+            () = Box::pin(self.silence()) => Err(Trouble::timed_out("read the ledger")),
+        }
+    }
+
+    async fn silence(&self) {
+        let mut failed_checks = 0;
+        while failed_checks < FAILED_CHECKS_MAX
+            && let Some(backend) = &self.backend
+        {
+            tokio::time::sleep(self.reads.config.patience()).await;
+            let check = self.reads.run(Mode::Inspect, backend, |link, it| {
+                Box::pin(async move { link.select(IS_WORKING, &[&it.0, &it.1, &it.2], |_| Ok(())).await })
+            });
+            let is_working = check.await.is_ok_and(|rows| !rows.is_empty());
+            failed_checks = if is_working { 0 } else { failed_checks + 1 };
+        }
+    }
 }
 
 /// The rows of some queries. A task reads ahead.
@@ -49,17 +93,19 @@ pub(super) struct Pages<T> {
 }
 
 impl Scan {
-    pub(super) async fn begin(config: Arc<PostgresConfig>) -> Result<Self, StoreError> {
-        let mut link = Link::open(&config).await.map_err(logged)?;
+    pub(super) async fn begin(reads: Arc<Pool>) -> Result<Self, StoreError> {
+        let mut link = Link::open(&reads.config).await.map_err(logged)?;
         link.begin_with(BEGIN_READING, SETTINGS).await.map_err(logged)?;
         let last_id = link
             .select(LAST_ID, &[], |row| row.id())
             .await
             .map_err(logged)?
             .pop();
+        let backend = link.select(BACKEND, &[], |row| Ok((row.get()?, row.get()?, row.get()?)));
+        let backend = backend.await.map_err(logged)?.pop();
         link.set_patience(Duration::MAX);
         Ok(Self {
-            link: Arc::new(link),
+            session: Arc::new(Session { link, backend, reads }),
             runtime: Handle::current(),
             cursors: 0,
             last_id: last_id.unwrap_or(ClaimId::new(0)),
@@ -68,11 +114,11 @@ impl Scan {
 
     pub(super) fn pages<T: Send + 'static>(&mut self, sources: Vec<Source<T>>) -> Pages<T> {
         self.cursors += 1;
-        let (link, name) = (Arc::clone(&self.link), format!("pages_{}", self.cursors));
+        let (session, name) = (Arc::clone(&self.session), format!("pages_{}", self.cursors));
         let (sender, pages) = mpsc::channel(PAGES_AHEAD);
         let mut _reader = JoinSet::new();
         let reader = async move {
-            let end = read_all(&link, &name, sources, &sender).await;
+            let end = read_all(&session, &name, sources, &sender).await;
             let _gone = sender.send(end.map(|()| None)).await;
         };
         _reader.spawn_on(reader, &self.runtime);
@@ -85,25 +131,25 @@ impl Scan {
 }
 
 async fn read_all<T>(
-    link: &Link,
+    session: &Session,
     cursor: &str,
     sources: Vec<Source<T>>,
     pages: &mpsc::Sender<Fetched<T>>,
 ) -> Result<(), Trouble> {
-    let (action, fetch) = (
-        "read the ledger",
-        format!("FETCH {DATABASE_PAGE_ROWS_MAX} FROM {cursor}"),
-    );
+    let (link, action) = (&session.link, "read the ledger");
+    let fetch = format!("FETCH {DATABASE_PAGE_ROWS_MAX} FROM {cursor}");
     for (query, read) in sources {
-        link.run(action, &format!("DECLARE {cursor} NO SCROLL CURSOR FOR {query}"))
-            .await?;
+        let declare = format!("DECLARE {cursor} NO SCROLL CURSOR FOR {query}");
+        session.watch(link.run(action, &declare)).await?;
         let mut is_full = true;
         while is_full {
-            let page = link.select(&fetch, &[], read).await?;
+            let page = session.watch(link.select(&fetch, &[], read)).await?;
             is_full = page.len() == DATABASE_PAGE_ROWS_MAX;
             let _gone = pages.send(Ok(Some(page))).await;
         }
-        link.run(action, &format!("CLOSE {cursor}")).await?;
+        session
+            .watch(link.run(action, &format!("CLOSE {cursor}")))
+            .await?;
     }
     Ok(())
 }
