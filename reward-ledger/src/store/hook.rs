@@ -20,11 +20,6 @@ impl<S> Hook<S> {
         Self(Some(Arc::new(call)))
     }
 
-    #[cfg(feature = "postgres")]
-    pub(super) const fn is_set(&self) -> bool {
-        self.0.is_some()
-    }
-
     pub(super) fn at(&self, stage: S) -> io::Result<()> {
         match &self.0 {
             Some(call) => call(stage),

@@ -115,14 +115,16 @@ async fn send(pool: &Pool, lent: &Lent<'_>, group: &[Job], tries: &mut Tries) ->
     if tries.certainty == Certainty::Unknown {
         pool.at(PostgresStage::BeforeLookUp)?;
     }
-    link.prepare(claims::RECORD).await?;
     let requests = Vec::from_iter(group.iter().map(|job| &job.request));
+    link.prepare(claims::RECORD).await?;
     let begin = link.begin_with(BEGIN, lent.lock_timeout);
-    let record = claims::record(link, &requests, &pool.config);
-    if pool.config.hook().is_set() || group.iter().any(|job| job.batch == Batch::AllOrNothing) {
+    let record = async {
+        pool.at(PostgresStage::BeforeWrites)?;
+        claims::record(link, &requests, &pool.config).await
+    };
+    if !pool.config.pipelines() || group.iter().any(|job| job.batch == Batch::AllOrNothing) {
         // If BEGIN failed, the claims would commit by themselves.
         begin.await?;
-        pool.at(PostgresStage::BeforeWrites)?;
         let decided = record.await?;
         match is_refused(group, &decided) {
             true => link.roll_back().await?,

@@ -37,6 +37,7 @@ pub struct PostgresConfig {
 /// Builds a [`PostgresConfig`].
 #[derive(Clone)]
 #[must_use = "a builder makes nothing until `build`"]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent options")]
 pub struct PostgresConfigBuilder {
     url: String,
     schema: Option<String>,
@@ -48,6 +49,8 @@ pub struct PostgresConfigBuilder {
     #[cfg(any(test, feature = "test-util"))]
     protections: Protections,
     hook: Hook<PostgresStage>,
+    /// Whether `COMMIT` is sent together with the claims.
+    pipelines: bool,
 }
 
 impl PostgresConfig {
@@ -70,6 +73,7 @@ impl PostgresConfig {
             #[cfg(any(test, feature = "test-util"))]
             protections: Protections::ALL,
             hook: Hook::none(),
+            pipelines: true,
         }
     }
 
@@ -118,6 +122,10 @@ impl PostgresConfig {
 
     pub(super) const fn hook(&self) -> &Hook<PostgresStage> {
         &self.options.hook
+    }
+
+    pub(super) const fn pipelines(&self) -> bool {
+        self.options.pipelines
     }
 
     /// Refuses a server that acknowledges commits before they are durable.
@@ -211,12 +219,23 @@ impl PostgresConfigBuilder {
     }
 
     /// Calls `call` at each stage of each transaction. An error drops the connection at that stage.
+    ///
+    /// So that every stage can be observed, the statements of a claim are sent one at a time.
     #[cfg(any(test, feature = "test-util"))]
     pub fn on_stage(
         mut self,
         call: impl Fn(PostgresStage) -> std::io::Result<()> + Send + Sync + 'static,
     ) -> Self {
         self.hook = Hook::calling(call);
+        self.pipelines = false;
+        self
+    }
+
+    /// After [`Self::on_stage`], whether claims are pipelined as in production. The server may then lag behind the stage.
+    #[cfg(test)]
+    #[expect(clippy::fn_params_excessive_bools, reason = "tests run both ways")]
+    pub(super) const fn pipelines(mut self, pipelines: bool) -> Self {
+        self.pipelines = pipelines;
         self
     }
 

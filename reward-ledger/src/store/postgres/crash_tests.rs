@@ -36,6 +36,8 @@ async fn claim_for_ever(url: &str, worker: u64) {
             crash.pass(&stage.to_string());
             Ok(())
         })
+        // Only a worker that waits for each statement can die with its rows written and no COMMIT sent.
+        .pipelines(worker != 1)
         .build()
         .unwrap();
     let ledger = Ledger::open(PostgresStore::open_with(config).await.unwrap());

@@ -164,15 +164,17 @@ pub(super) fn failing(stage: PostgresStage, times: u32) -> impl Fn(PostgresStage
 
 #[tokio::test]
 async fn a_connection_that_is_cut_at_any_stage_is_made_anew_and_the_claim_is_granted_once() {
-    for stage in [
+    let stages = [
         PostgresStage::BeforeTransaction,
         PostgresStage::BeforeWrites,
         PostgresStage::BeforeCommit,
         PostgresStage::AfterCommit,
-    ] {
+    ];
+    for (stage, pipelines) in stages.into_iter().flat_map(|it| [(it, true), (it, false)]) {
         let url = PostgresServer::shared().await.database().await;
         let config = PostgresConfig::builder(&url)
             .on_stage(failing(stage, 2))
+            .pipelines(pipelines)
             .build()
             .unwrap();
         let ledger = Ledger::open(PostgresStore::open_with(config).await.unwrap());
@@ -200,6 +202,7 @@ async fn a_commit_of_which_nothing_can_be_learnt_is_unknown_and_its_retry_gets_t
                 Ok(())
             }
         })
+        .pipelines(true)
         .build()
         .unwrap();
     let cut_off = Ledger::open(PostgresStore::open_with(config).await.unwrap());
@@ -224,6 +227,7 @@ async fn a_server_that_cannot_be_reached_is_unavailable_and_nothing_was_applied(
     let config = PostgresConfig::builder(&url)
         .patience(Duration::from_secs(2))
         .on_stage(failing(PostgresStage::BeforeCommit, u32::MAX))
+        .pipelines(true)
         .build()
         .unwrap();
     let cut_off = Ledger::open(PostgresStore::open_with(config).await.unwrap());
