@@ -116,7 +116,7 @@ async fn send(pool: &Pool, lent: &Lent<'_>, group: &[Job], tries: &mut Tries) ->
         pool.at(PostgresStage::BeforeLookUp)?;
     }
     let requests = Vec::from_iter(group.iter().map(|job| &job.request));
-    link.prepare(claims::RECORD).await?;
+    link.prepare(&claims::statement(&requests)).await?;
     let begin = link.begin_with(BEGIN, lent.lock_timeout);
     let record = async {
         pool.at(PostgresStage::BeforeWrites)?;

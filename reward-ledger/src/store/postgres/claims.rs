@@ -15,14 +15,19 @@ use crate::store::records::fields_of;
 use crate::types::{Claim, ClaimId, PlayerId, Receipt, UnixMillis, Void};
 
 pub(super) const REQUESTS: &str = include_str!("sql/requests.sql");
-pub(super) const RECORD: &str = concat!(
-    "SELECT claim_id, (decision).* FROM reward_claim_many(",
-    include_str!("sql/requests.sql"),
-    ", $16::integer[], $17::bigint, $18::boolean)"
-);
+const ONE_REQUEST: &str = include_str!("sql/request.sql");
 
 /// The outcomes of each request, unless it met a corrupt row.
 pub(super) type Decided = Vec<Decoded<Vec<ClaimOutcome>>>;
+
+/// The statement of [`record`].
+pub(super) fn statement(requests: &[&BatchRequest]) -> String {
+    let is_single = matches!(requests, [request] if request.claims.len() == 1);
+    let array = if is_single { ONE_REQUEST } else { REQUESTS };
+    format!(
+        "SELECT claim_id, (decision).* FROM reward_claim_many({array}, $16::integer[], $17::bigint, $18::boolean)"
+    )
+}
 
 /// Decides and records the claims of all requests in one statement, which is sent at the first poll.
 pub(super) async fn record(
@@ -36,7 +41,7 @@ pub(super) async fn record(
     }
     let forget_before = requests.iter().map(|request| millis(request.forget_before)).max();
     let more: Params<'_> = &[&round_ends(&drafts), &forget_before, &config.allows_fsync_off()];
-    let rows = query(link, "write the claims", RECORD, &drafts, more).await?;
+    let rows = query(link, "write the claims", &statement(requests), &drafts, more).await?;
     let mut rows = rows.iter();
     let outcomes = requests.iter().map(|request| {
         let decided = request.claims.iter().zip(&mut rows);
