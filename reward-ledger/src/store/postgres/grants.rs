@@ -2,7 +2,7 @@
 
 use super::decode::column;
 use super::link::{Link, Params};
-use super::migrations::MIGRATIONS;
+use super::migrations::{MIGRATIONS, Migration};
 use super::{Access, OpenPostgresError, PostgresConfig};
 
 /// Returns one GRANT statement for each object in schema `$1` on which a privilege is missing.
@@ -31,6 +31,11 @@ const HIDDEN: &str = "SELECT format('CREATE POLICY %I ON %I.%I TO %I USING (true
        SELECT FROM pg_policy, unnest(polroles) AS role WHERE polrelid = c.oid AND polpermissive AND polcmd IN ('*', 'r') \
          AND CASE role WHEN 0 THEN true ELSE pg_has_role(role, 'USAGE') END) \
      ORDER BY relname";
+/// Returns a row if schema `$1` lacks one of the functions `$2` and the role does not own the ledger. The role may be unable to
+/// read `reward_migration`.
+const NEEDS_OWNER: &str = "SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
+     WHERE nspname = $1::text AND relname = 'reward_migration' AND NOT pg_has_role(relowner, 'USAGE') \
+       AND NOT $2::text[]::name[] <@ ARRAY(SELECT proname FROM pg_proc WHERE pronamespace = n.oid)";
 
 /// Fails with the grants and policies that the role lacks. Objects of pending migrations are skipped.
 pub(super) async fn check(
@@ -39,10 +44,10 @@ pub(super) async fn check(
     schema: &str,
 ) -> Result<(), OpenPostgresError> {
     let writes = config.access() == Access::ReadWrite;
-    let tables = created("TABLE")
+    let tables = created(MIGRATIONS, "TABLE")
         .chain(["reward_migration"])
         .map(|table| (table, privileges(table)));
-    let sequences = created("SEQUENCE").map(|sequence| (sequence, &["USAGE", "SELECT"][..]));
+    let sequences = created(MIGRATIONS, "SEQUENCE").map(|sequence| (sequence, &["USAGE", "SELECT"][..]));
     let mut wanted: (Vec<&str>, Vec<&str>) = Default::default();
     for (name, all) in tables.chain(sequences) {
         let needed = all
@@ -51,7 +56,7 @@ pub(super) async fn check(
         wanted.extend(needed.map(|privilege| (name, *privilege)));
     }
     // Only older versions call reward_claim_draw, and only applications call the ledger_* functions.
-    let functions: Vec<_> = created("FUNCTION")
+    let functions: Vec<_> = created(MIGRATIONS, "FUNCTION")
         .filter(|name| writes && name.starts_with("reward_") && *name != "reward_claim_draw")
         .collect();
     let params: Params<'_> = &[&schema, &wanted.0, &wanted.1, &functions];
@@ -60,6 +65,17 @@ pub(super) async fn check(
     missing.extend(link.rows(action, HIDDEN, &[&schema, &wanted.0]).await?);
     if missing.is_empty() {
         return Ok(());
+    }
+    // No grant helps a role that cannot apply a pending migration.
+    for migration in MIGRATIONS {
+        let functions = created(&[*migration], "FUNCTION");
+        if !link
+            .rows(action, NEEDS_OWNER, &[&schema, &functions.as_slice()])
+            .await?
+            .is_empty()
+        {
+            return Err(migration.not_allowed("the role does not own them"));
+        }
     }
     let grants = missing
         .iter()
@@ -81,9 +97,9 @@ fn privileges(table: &str) -> &'static [&'static str] {
     }
 }
 
-/// The names of the objects of one kind that the migrations create.
-fn created(kind: &str) -> std::vec::IntoIter<&'static str> {
-    let lines = MIGRATIONS.iter().flat_map(|migration| migration.text.lines());
+/// The names of the objects of one kind that these migrations create.
+fn created(migrations: &[Migration], kind: &str) -> std::vec::IntoIter<&'static str> {
+    let lines = migrations.iter().flat_map(|migration| migration.text.lines());
     let names = lines.filter_map(|line| {
         let rest = line
             .strip_prefix("CREATE ")?

@@ -85,13 +85,7 @@ impl Servers {
                 };
                 for trouble in troubles {
                     may_recover |= !matches!(trouble, Trouble::Refused(_));
-                    let cause = std::error::Error::source(&trouble.into_failure()).map(describe);
-                    causes.push(format!(
-                        "{} port {}: {}",
-                        host.name,
-                        host.port,
-                        cause.unwrap_or_default()
-                    ));
+                    causes.push(format!("{} port {}: {}", host.name, host.port, cause(&trouble)));
                 }
             }
         }
@@ -177,6 +171,16 @@ impl Servers {
             None
         })
     }
+}
+
+/// Why a host was not connected to, without the driver's own prefix.
+fn cause(trouble: &Trouble) -> String {
+    let text = std::error::Error::source(trouble.failure()).map(describe);
+    let text = text
+        .as_deref()
+        .unwrap_or_default()
+        .trim_start_matches("db error: ");
+    text.trim_start_matches("error connecting to server: ").to_owned()
 }
 
 fn driver(info: &Conninfo) -> Result<Config, InvalidConfig> {

@@ -9,6 +9,7 @@ use super::link::{BEGIN, BEGIN_READING, Link};
 use super::open_error::OpenPostgresError;
 use super::trouble::{Trouble, describe, sql_state};
 use super::{PostgresConfig, schema};
+use crate::error::Cause;
 
 /// A step from one shape of the tables to the next. Numbers are never used again, and what was released never changes.
 #[derive(Debug, Clone, Copy)]
@@ -142,18 +143,24 @@ impl Migration {
             SqlState::INVALID_SCHEMA_NAME,
         ];
         let failure = trouble.into_failure();
-        let source = match sql_state(&failure).is_some_and(|code| not_allowed.contains(code)) {
-            true => format!(
-                "it is pending, and this session may not change the schema; run `reward-ledger migrate` on the primary \
-                 as the role that owns the schema and its tables ({})",
-                describe(&failure)
-            ).into(),
-            false => failure.into(),
-        };
+        match sql_state(&failure).is_some_and(|code| not_allowed.contains(code)) {
+            true => self.not_allowed(&describe(&failure)),
+            false => self.error(failure),
+        }
+    }
+
+    pub(super) fn not_allowed(&self, cause: &str) -> OpenPostgresError {
+        self.error(format!(
+            "it is pending, and this session may not change the schema; run `reward-ledger migrate` on the primary \
+             as the role that owns the schema and its tables ({cause})"
+        ))
+    }
+
+    fn error(&self, source: impl Into<Cause>) -> OpenPostgresError {
         OpenPostgresError::Migration {
             version: self.version,
             name: self.name,
-            source,
+            source: source.into(),
         }
     }
 }

@@ -43,6 +43,9 @@ mod lookup;
 mod migration_tests;
 mod migrations;
 mod open_error;
+#[cfg(test)]
+#[cfg(feature = "server")]
+mod open_tests;
 mod operations;
 mod outbox;
 #[cfg(test)]

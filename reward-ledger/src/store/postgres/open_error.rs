@@ -13,10 +13,9 @@ pub enum OpenPostgresError {
     #[error(transparent)]
     Config(#[from] InvalidConfig),
     /// The server is unreachable or refused the session.
-    #[error("could not connect to the database")]
+    #[error(transparent)]
     Connect {
         /// The error from the server or the operating system.
-        #[source]
         source: StorageFailure,
     },
     /// The server acknowledges commits before they are durable.
@@ -65,6 +64,12 @@ pub enum OpenPostgresError {
         schemas.join(", ")
     )]
     OtherLedger {
+        /// The schemas that hold a ledger.
+        schemas: Vec<String>,
+    },
+    /// The command requires an existing ledger, no schema was named, and the role's search path reaches none.
+    #[error("there is no ledger in this role's search path; pass --schema {}", schemas.join(" or "))]
+    LedgerElsewhere {
         /// The schemas that hold a ledger.
         schemas: Vec<String>,
     },

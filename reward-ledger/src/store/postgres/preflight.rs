@@ -12,6 +12,9 @@ const SEQUENCE: &str = "SELECT last_value - (NOT is_called)::int, \
        seqincrement = 1 AND seqcache = 1, name, quote_literal(name) \
      FROM reward_claim_number, pg_sequence, format('%I.reward_claim_number', $1::text) AS name \
      WHERE seqrelid = 'reward_claim_number'::regclass";
+/// Returns the statement that stops every role from creating objects in schema `$1`, if they can.
+const PUBLIC_CREATE: &str = "SELECT format('REVOKE CREATE ON SCHEMA %I FROM PUBLIC', $1::text) \
+     WHERE has_schema_privilege('public', $1::text, 'CREATE')";
 
 /// Leaves the database ready to serve, and returns the ledger's schema.
 pub(super) async fn run(link: &mut Link, config: &PostgresConfig) -> Result<String, OpenPostgresError> {
@@ -42,6 +45,15 @@ pub(super) async fn run(link: &mut Link, config: &PostgresConfig) -> Result<Stri
         .ok_or(OpenPostgresError::NoLedger)?;
     grants::check(link, config, &schema).await?;
     check_sequence(link, &schema).await?;
+    for remedy in link
+        .select(PUBLIC_CREATE, &[&schema], |row| row.get::<String>())
+        .await?
+    {
+        tracing::warn!(
+            "every role can create functions in the ledger's schema, where the ledger would run them with its own \
+             privileges; as the schema's owner, run: {remedy}"
+        );
+    }
     link.roll_back().await?;
     if config.access() == Access::ReadWrite {
         super::payments::fill_order_keys(link).await?;

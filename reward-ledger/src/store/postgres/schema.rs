@@ -30,7 +30,10 @@ pub(super) async fn locate(link: &Link, config: &PostgresConfig) -> Result<Ledge
         }
     }
     if selected.is_none() && !others.is_empty() && !config.names_schema() {
-        return Err(OpenPostgresError::OtherLedger { schemas: others });
+        return Err(match config.may_create() {
+            true => OpenPostgresError::OtherLedger { schemas: others },
+            false => OpenPostgresError::LedgerElsewhere { schemas: others },
+        });
     }
     Ok(Ledgers { selected, others })
 }

@@ -18,7 +18,11 @@ use crate::nemesis::pace::{Pace, lock};
 /// Before a process that ended by itself is started again.
 const RESTART_AFTER: Duration = Duration::from_millis(700);
 /// What a service says that cannot begin because its database is away.
-const DATABASE_AWAY: [&str; 2] = ["could not connect to the database", "could not be applied"];
+const DATABASE_AWAY: [&str; 3] = [
+    "could not connect to the database",
+    " in the database: ",
+    "could not be applied",
+];
 
 /// What an order to the library of `tests/faults` is about. A process has one of each at the most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
