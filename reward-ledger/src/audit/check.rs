@@ -7,12 +7,13 @@ use super::expectations::Matching;
 use super::outside::Comparison;
 use super::spellings::Spellings;
 use super::{Against, AuditReport, OutsideRecords, Violation};
+use crate::store::records::LedgerRow;
 use crate::store::{
-    AttemptEntry, AttemptStanding, ClaimEntry, Entry, LedgerEntry, LedgerLine, Listing, OutboxEntry,
-    PaymentEntry,
+    ArchivedAnswer, ArchivedAttempt, ClaimEntry, Entry, LedgerEntry, OutboxEntry, PaymentEntry,
 };
 use crate::types::{
     Authority, ClaimId, Delivery, DeliveryState, Doubt, FenceState, PaymentAttempt, PaymentStatus, PlayerId,
+    Receipt,
 };
 
 /// Judges rows one at a time and counts.
@@ -101,10 +102,10 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             Entry::Claim(entry) => self.claim(entry),
             Entry::Ledger(entry) => self.ledger(entry),
             Entry::Outbox(entry) => self.outbox(entry),
-            Entry::Attempt(entry) => self.attempt(entry),
+            Entry::Attempt(stored, claim) => self.attempt(stored, claim.as_ref()),
             Entry::Payment(entry) => self.payment(entry),
-            Entry::Unreadable { table, problem } => self.violated(Violation::UnreadableRow {
-                problem: format!("{table:?}: {problem}"),
+            Entry::Unreadable(problem) => self.violated(Violation::UnreadableRow {
+                problem: problem.clone(),
             }),
         }
     }
@@ -138,11 +139,7 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
                 event: entry.event.clone(),
             });
         }
-        let line = LedgerLine {
-            event: receipt.event().as_str().to_owned(),
-            item: receipt.item().as_str().to_owned(),
-            amount: receipt.amount().get(),
-        };
+        let line = LedgerRow::of(receipt);
         match &entry.ledger {
             None => self.violated(Violation::LedgerRowMissing { claim_id }),
             Some(stored) if *stored != line => self.violated(Violation::LedgerRowDiffers { claim_id }),
@@ -268,7 +265,7 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
 
     fn outbox(&mut self, entry: &OutboxEntry) {
         self.report.outbox_rows += 1;
-        if entry.listing == Listing::Wrong {
+        if !entry.is_listed {
             self.violated(Violation::OutboxRowUnlisted { id: entry.id });
         }
         let Some(delivery) = &entry.delivery else {
@@ -420,27 +417,22 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
     }
 
     /// C2 and C3: whoever was answered with a receipt is answered with it again.
-    fn attempt(&mut self, entry: &AttemptEntry) {
+    fn attempt(&mut self, stored: &ArchivedAttempt, claim: Option<&Receipt>) {
         self.report.attempts += 1;
-        let (attempt, player, event) = (&entry.attempt, entry.body.player, &entry.body.event);
-        match (&entry.claim, entry.standing) {
-            (_, AttemptStanding::Refused) | (Some(_), AttemptStanding::RefusedWithReceipt) => {}
-            (None, AttemptStanding::Accepted | AttemptStanding::RefusedWithReceipt) => {
-                self.violated(Violation::AttemptWithoutClaim {
-                    attempt: attempt.clone(),
-                    player,
-                    event: event.clone(),
-                });
-            }
-            (Some(claim), AttemptStanding::Accepted) => {
-                if *claim.item() != entry.body.item || claim.amount() != entry.body.amount {
-                    self.violated(Violation::AttemptDiffers {
-                        attempt: attempt.clone(),
-                        player,
-                        event: event.clone(),
-                    });
-                }
-            }
+        let (attempt, body, answer) = (&stored.attempt, &stored.body, &stored.answer);
+        let differs = |claim: &Receipt| *claim.item() != body.item || claim.amount() != body.amount;
+        if claim.is_none() && answer.has_receipt() {
+            self.violated(Violation::AttemptWithoutClaim {
+                attempt: attempt.clone(),
+                player: body.player,
+                event: body.event.clone(),
+            });
+        } else if claim.is_some_and(differs) && *answer == ArchivedAnswer::Accepted {
+            self.violated(Violation::AttemptDiffers {
+                attempt: attempt.clone(),
+                player: body.player,
+                event: body.event.clone(),
+            });
         }
     }
 

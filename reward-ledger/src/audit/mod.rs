@@ -25,7 +25,7 @@ pub use report::AuditReport;
 pub use violation::Violation;
 
 use crate::error::{StorageFailure, StoreError};
-use crate::store::{Cursor, Entry, Store, TablePages};
+use crate::store::{Entry, Store, TablePages};
 use crate::types::{ClaimId, PlayerId};
 use check::Checker;
 
@@ -55,115 +55,62 @@ pub(crate) async fn audit(
         Err(error) => return Err(error),
     }
     let inspection = store.inspect().await?;
-    let [claims, ledger, others @ ..] = inspection.tables.map(Walk::new);
-    walk_players(claims, ledger, inspection.upto, &mut checker).await?;
-    for mut walk in others {
-        while let Some(entry) = walk.next().await? {
-            checker.entry(&entry);
+    checker.derived_attempts(inspection.derived_attempts);
+    let [mut claims, mut ledger, others @ ..] = inspection.tables.map(|pages| Walk {
+        pages,
+        upto: inspection.upto,
+        unchecked: VecDeque::new(),
+        is_last_page: false,
+    });
+    // Both tables are ordered by player, so each player's sums are compared without keeping any other's.
+    loop {
+        let next = [claims.peek().await?, ledger.peek().await?];
+        let Some(player) = next.into_iter().flatten().map(Entry::player).min() else {
+            break;
+        };
+        let granted = claims.check(player, &mut checker).await?;
+        let held = ledger.check(player, &mut checker).await?;
+        if let Some(player) = player {
+            checker.player(player, granted, held);
         }
-        checker.derived_attempts(walk.derived);
+    }
+    for mut walk in others {
+        walk.check(None, &mut checker).await?;
     }
     Ok(checker.finish())
 }
 
-/// Walks claims and ledger rows side by side, both in the order of players, so that each player's sums are compared
-/// without keeping any other's. Sums leave out what was granted after the audit began.
-async fn walk_players<F: FnMut(&Violation), P: FnMut(u64)>(
-    mut claims: Walk<'_>,
-    mut ledger: Walk<'_>,
-    upto: ClaimId,
-    checker: &mut Checker<'_, F, P>,
-) -> Result<(), StoreError> {
-    loop {
-        let (claimant, holder) = (claims.player(checker).await?, ledger.player(checker).await?);
-        let Some(player) = claimant.into_iter().chain(holder).min() else {
-            return Ok(());
-        };
-        let granted = sum_player(&mut claims, player, upto, checker).await?;
-        let held = sum_player(&mut ledger, player, upto, checker).await?;
-        checker.player(player, granted, held);
-    }
-}
-
-/// Checks the rows of one player and adds up their amounts.
-async fn sum_player<F: FnMut(&Violation), P: FnMut(u64)>(
-    walk: &mut Walk<'_>,
-    player: PlayerId,
-    upto: ClaimId,
-    checker: &mut Checker<'_, F, P>,
-) -> Result<i128, StoreError> {
-    let mut sum = 0_i128;
-    while walk.player(checker).await? == Some(player) {
-        let Some(entry) = walk.next().await? else {
-            break;
-        };
-        checker.entry(&entry);
-        let amounts = match &entry {
-            Entry::Claim(claim) => claim.amounts(),
-            Entry::Ledger(row) => [Some((row.claim_id, row.line.amount)), None],
-            Entry::Outbox(_) | Entry::Attempt(_) | Entry::Payment(_) | Entry::Unreadable { .. } => {
-                [None, None]
-            }
-        };
-        for (_, amount) in amounts.into_iter().flatten().filter(|(id, _)| *id <= upto) {
-            sum = sum.saturating_add(i128::from(amount));
-        }
-    }
-    Ok(sum)
-}
-
 /// Goes through one table, a page at a time.
 struct Walk<'a> {
-    table: Box<dyn TablePages + 'a>,
-    read: VecDeque<Entry>,
-    /// Where the next page starts; `None` after the last.
-    from: Option<Option<Cursor>>,
-    derived: u64,
+    pages: Box<dyn TablePages + 'a>,
+    upto: ClaimId,
+    unchecked: VecDeque<Entry>,
+    is_last_page: bool,
 }
 
-impl<'a> Walk<'a> {
-    fn new(table: Box<dyn TablePages + 'a>) -> Self {
-        Self {
-            table,
-            read: VecDeque::new(),
-            from: Some(None),
-            derived: 0,
+impl Walk<'_> {
+    async fn peek(&mut self) -> Result<Option<&Entry>, StoreError> {
+        while self.unchecked.is_empty() && !self.is_last_page {
+            let (entries, is_last) = self.pages.next().await?;
+            (self.unchecked, self.is_last_page) = (entries.into(), is_last);
         }
+        Ok(self.unchecked.front())
     }
 
-    async fn next(&mut self) -> Result<Option<Entry>, StoreError> {
-        self.fill().await?;
-        Ok(self.read.pop_front())
-    }
-
-    /// Whose the next row is. Rows that do not read back belong to nobody: they are checked and left behind.
-    async fn player<F: FnMut(&Violation), P: FnMut(u64)>(
+    /// Checks rows up to the first of another player, and returns the sum of their amounts. A corrupt row has no player.
+    async fn check(
         &mut self,
-        checker: &mut Checker<'_, F, P>,
-    ) -> Result<Option<PlayerId>, StoreError> {
-        loop {
-            self.fill().await?;
-            match self.read.front().map(Entry::player) {
-                None => return Ok(None),
-                Some(Some(player)) => return Ok(Some(player)),
-                Some(None) => {
-                    if let Some(entry) = self.read.pop_front() {
-                        checker.entry(&entry);
-                    }
-                }
-            }
-        }
-    }
-
-    async fn fill(&mut self) -> Result<(), StoreError> {
-        while self.read.is_empty()
-            && let Some(after) = self.from.take()
+        player: Option<PlayerId>,
+        checker: &mut Checker<'_, impl FnMut(&Violation), impl FnMut(u64)>,
+    ) -> Result<i128, StoreError> {
+        let (mut sum, upto) = (0_i128, self.upto);
+        while let Some(entry) = self.peek().await?
+            && (entry.player().is_none() || entry.player() == player)
         {
-            let page = self.table.page(after).await?;
-            self.derived += page.derived;
-            self.from = page.next.map(Some);
-            self.read = page.entries.into();
+            checker.entry(entry);
+            sum = sum.saturating_add(entry.amount(upto));
+            self.unchecked.pop_front();
         }
-        Ok(())
+        Ok(sum)
     }
 }

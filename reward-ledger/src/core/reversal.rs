@@ -19,6 +19,15 @@ pub enum ReversalOutcome {
     NotFound,
 }
 
+impl ReversalOutcome {
+    pub(crate) fn into_reversal(self) -> Option<Reversal> {
+        match self {
+            Self::Reversed(reversal) | Self::Replayed(reversal) => Some(reversal),
+            Self::NotFound => None,
+        }
+    }
+}
+
 /// The result of voiding an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]

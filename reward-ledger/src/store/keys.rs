@@ -94,7 +94,7 @@ impl Range {
             Self::Voids => vec![b'y'],
             Self::Ledger(None) | Self::StoredLedger => vec![b'l'],
             Self::Ledger(Some(key)) => join(b'l', &[&player(*key)]),
-            Self::Outbox | Self::UnprunedOutbox => vec![b'o'],
+            Self::Outbox => vec![b'o'],
             Self::Attempts | Self::StoredAttempts => vec![b'a'],
             Self::AttemptsOf(attempt) => join(b'a', &[&counted(attempt.as_str())]),
             Self::Payments => vec![b'p'],

@@ -113,7 +113,7 @@ impl RowStore for MemoryStore {
     fn run<T: Send + 'static>(
         &self,
         _weight: usize,
-        job: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
+        job: impl FnOnce(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + 'static,
     ) -> StoreFuture<'_, T> {
         ready(self.write(job))
     }

@@ -10,6 +10,7 @@ pub mod conformance;
 mod golden_tests;
 #[cfg(any(feature = "sled", feature = "postgres"))]
 mod hook;
+mod inspection;
 mod keys;
 mod memory;
 pub(crate) mod outbox_records;
@@ -39,6 +40,10 @@ use std::sync::Arc;
 
 use lease_core::LeaseName;
 
+pub(crate) use self::inspection::{
+    ClaimEntry, Entry, Inspection, LedgerEntry, OutboxEntry, PaymentEntry, TablePages,
+};
+use self::inspection::{ReversalEntry, Table};
 pub use self::memory::MemoryStore;
 #[cfg(all(feature = "postgres", any(test, feature = "test-util")))]
 pub use self::postgres::PostgresStage;
@@ -68,11 +73,11 @@ use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
     SourceVoidOutcome, VoidOutcome,
 };
-use crate::error::{StorageFailure, StoreError};
+use crate::error::{Cause, StorageFailure, StoreError};
 use crate::event_id::RewardEventId;
 use crate::types::{
-    AttemptId, Claim, ClaimBody, ClaimId, Delivery, FenceState, OrderId, PaymentAttempt, PaymentStart,
-    PlayerId, Receipt, Reversal, Settled, SourceVoid, UnixMillis, Void,
+    AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, Receipt, Settled,
+    SourceVoid, UnixMillis, Void,
 };
 
 /// The answer of a store, later.
@@ -256,46 +261,20 @@ pub enum Health {
     Closed,
 }
 
-/// The tables that an audit walks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Table {
-    /// Claims, by player.
-    Claims,
-    /// Ledger rows, by player.
-    Ledger,
-    /// Outbox rows, by claim.
-    Outbox,
-    /// Stored results of claim attempts.
-    Attempts,
-    /// Payment attempts.
-    Payments,
-}
-
-impl Table {
-    /// A row that does not read back is an entry too: an audit names it and goes on.
-    fn entry(self, read: Result<Entry, StorageFailure>) -> Result<Entry, StorageFailure> {
-        match read {
-            Err(failure) if failure.is_of_one_request() => Ok(Entry::Unreadable {
-                table: self,
-                problem: lease_core::error_chain(&failure),
-            }),
-            entry => entry,
-        }
+/// Separates the failure of one request, which becomes the inner error, from a failure of the storage.
+fn split_failure<T>(result: Result<T, StorageFailure>) -> Result<Result<T, StorageFailure>, StorageFailure> {
+    match result {
+        Err(failure) if !failure.is_of_one_request() => Err(failure),
+        result => Ok(result),
     }
 }
 
-/// The tables as an audit reads them.
-#[derive(Debug)]
-pub struct Inspection<'a> {
-    /// Sums leave out later ids, whose rows may not all be seen.
-    pub(crate) upto: ClaimId,
-    /// In the order of [`Table`].
-    pub(crate) tables: [Box<dyn TablePages + 'a>; 5],
-}
-
-pub(crate) trait TablePages: fmt::Debug + Send {
-    /// Returns the next page, with the related rows that an audit checks.
-    fn page(&mut self, after: Option<Cursor>) -> StoreFuture<'_, Page>;
+fn corrupt(record: &'static str, key: impl fmt::Display, source: impl Into<Cause>) -> StorageFailure {
+    StorageFailure::CorruptRow {
+        record,
+        key: key.to_string(),
+        source: source.into(),
+    }
 }
 
 /// An opaque position from which to read the next page.
@@ -326,146 +305,4 @@ impl Cursor {
         let rest = self.0.strip_prefix(range.prefix().as_slice())?;
         (!rest.is_empty()).then(|| Key::decode(&self.0))
     }
-}
-
-/// A page of a table.
-#[derive(Debug)]
-pub(crate) struct Page {
-    pub(crate) entries: Vec<Entry>,
-    /// Rows of the table that no page lists, because they are derived from claims and checked with those.
-    pub(crate) derived: u64,
-    /// Where to go on; `None` at the end.
-    pub(crate) next: Option<Cursor>,
-}
-
-/// One row of a table, joined with the rows that it should match, all read at one moment.
-#[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "only a page of entries is in memory")]
-pub(crate) enum Entry {
-    Claim(ClaimEntry),
-    Ledger(LedgerEntry),
-    Outbox(OutboxEntry),
-    Attempt(AttemptEntry),
-    Payment(Box<PaymentEntry>),
-    /// A row that does not read back.
-    Unreadable {
-        table: Table,
-        problem: String,
-    },
-}
-
-impl Entry {
-    /// The player that the row is kept under, in a table that is ordered by players.
-    pub(crate) const fn player(&self) -> Option<PlayerId> {
-        match self {
-            Self::Claim(entry) => Some(entry.player),
-            Self::Ledger(entry) => Some(entry.player),
-            Self::Outbox(_) | Self::Attempt(_) | Self::Payment(_) | Self::Unreadable { .. } => None,
-        }
-    }
-}
-
-#[derive(Debug)]
-pub(crate) struct ClaimEntry {
-    /// Player and event of the row's key.
-    pub(crate) player: PlayerId,
-    pub(crate) event: RewardEventId,
-    pub(crate) receipt: Receipt,
-    pub(crate) ledger: Option<LedgerLine>,
-    /// Player and event of the outbox row of this claim id.
-    pub(crate) outbox: Option<(PlayerId, String)>,
-    pub(crate) fence: Option<FenceState>,
-    pub(crate) reversal: Option<ReversalEntry>,
-    /// Whether the answer to the attempt that made the claim is stored.
-    pub(crate) has_answer: bool,
-    /// The player to whom its source key is bound.
-    pub(crate) redeemer: Option<PlayerId>,
-    /// When its event was voided, which only an older version can have ignored, or its source key.
-    pub(crate) voided_at: Option<UnixMillis>,
-}
-
-impl ClaimEntry {
-    /// What the claim adds to its player's account, by number: the grant, and its reversal.
-    pub(crate) fn amounts(&self) -> [Option<(ClaimId, i64)>; 2] {
-        let amount = self.receipt.amount().get();
-        let reversed = self.reversal.as_ref();
-        [
-            Some((self.receipt.claim_id(), amount)),
-            reversed.map(|entry| (entry.reversal.id, amount.saturating_neg())),
-        ]
-    }
-}
-
-/// A claim's reversal, with the rows that it should have.
-#[derive(Debug)]
-pub(crate) struct ReversalEntry {
-    pub(crate) reversal: Reversal,
-    pub(crate) ledger: Option<LedgerLine>,
-    /// The claim that the outbox row of the reversal's number takes back.
-    pub(crate) outbox: Option<ClaimId>,
-}
-
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct LedgerLine {
-    pub(crate) event: String,
-    pub(crate) item: String,
-    pub(crate) amount: i64,
-}
-
-#[derive(Debug)]
-pub(crate) struct LedgerEntry {
-    pub(crate) player: PlayerId,
-    pub(crate) claim_id: ClaimId,
-    pub(crate) line: LedgerLine,
-    /// The receipt of this player and event, and the number of its reversal.
-    pub(crate) claim: Option<Receipt>,
-    pub(crate) reversed_by: Option<ClaimId>,
-}
-
-#[derive(Debug)]
-pub(crate) struct OutboxEntry {
-    pub(crate) id: ClaimId,
-    pub(crate) player: PlayerId,
-    pub(crate) event: String,
-    /// The claim that it is about, by the row itself.
-    pub(crate) about: ClaimId,
-    /// What is delivered, where the row has its claim and, if it is a reversal's, its reversal.
-    pub(crate) delivery: Option<Delivery>,
-    /// Of a reversal: the delivery of its grant.
-    pub(crate) grant: Option<Box<Delivery>>,
-    /// Whether publishers find it if it is open, and people if it is dead.
-    pub(crate) listing: Listing,
-}
-
-/// Whether an outbox row is where its state says it should be found.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Listing {
-    Right,
-    Wrong,
-}
-
-#[derive(Debug)]
-pub(crate) struct PaymentEntry {
-    pub(crate) attempt: PaymentAttempt,
-    /// Active attempts of its order, itself included.
-    pub(crate) active: usize,
-    pub(crate) fence: Option<FenceState>,
-}
-
-#[derive(Debug)]
-pub(crate) struct AttemptEntry {
-    pub(crate) attempt: AttemptId,
-    pub(crate) body: ClaimBody,
-    pub(crate) standing: AttemptStanding,
-    /// The receipt of this player and event.
-    pub(crate) claim: Option<Receipt>,
-}
-
-/// How an attempt was answered, as far as an audit cares.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum AttemptStanding {
-    Accepted,
-    /// As stale, and shown what somebody newer had been granted.
-    RefusedWithReceipt,
-    Refused,
 }

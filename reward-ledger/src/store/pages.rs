@@ -1,49 +1,37 @@
 //! Pages of rows for an audit, each row joined with what it should match.
 
-use lease_core::FenceToken;
-
 use super::outbox_records::{OutboxRow, StateRow, SubjectRow};
-use super::records::{AttemptRow, LedgerRow};
+use super::records::LedgerRow;
 use super::rows::Rows;
 use super::schema::{Index, Key, PlayerKey, Range, Row, Tables as _};
 use super::transaction::{
     has_answer, join_delivery, listed_payment, read_fence_state, read_payments, read_redeemer, read_reversal,
     read_void_against,
 };
-use super::{
-    AttemptEntry, ClaimEntry, Cursor, Entry, LedgerEntry, LedgerLine, Listing, OutboxEntry, Page,
-    PaymentEntry, ReversalEntry, Table,
-};
+use super::{ClaimEntry, Cursor, Entry, LedgerEntry, OutboxEntry, PaymentEntry, ReversalEntry, Table};
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
-use crate::types::{AttemptId, ClaimId, Delivery, PlayerId, Receipt};
+use crate::limits::PAGE_ROWS_MAX;
+use crate::types::{ClaimId, Delivery, PlayerId, Receipt};
 
-/// The next page of a table, of at most `rows_max` rows.
+/// The next page of a table, and the cursor of the one after it.
 pub(crate) fn page(
     rows: &dyn Rows,
     table: Table,
     after: Option<&Cursor>,
-    rows_max: usize,
-) -> Result<Page, StorageFailure> {
-    let (range, derived) = match table {
-        Table::Claims => (Range::Claims, 0),
-        Table::Ledger => (Range::Ledger(None), 0),
-        Table::Outbox => (Range::Outbox, 0),
-        Table::Attempts => (
-            Range::StoredAttempts,
-            after.map_or(rows.derived_attempts(), |_| 0),
-        ),
-        Table::Payments => (Range::Payments, 0),
+) -> Result<(Vec<Entry>, Option<Cursor>), StorageFailure> {
+    let range = match table {
+        Table::Claims => Range::Claims,
+        Table::Ledger => Range::Ledger(None),
+        Table::Outbox => Range::Outbox,
+        Table::Attempts => Range::StoredAttempts,
+        Table::Payments => Range::Payments,
     };
     let after = after.and_then(|cursor| cursor.key_in(&range));
-    let found = rows.scan(&range, after.as_ref(), rows_max)?;
-    let next = Cursor::after(&found, rows_max);
+    let found = rows.scan(&range, after.as_ref(), PAGE_ROWS_MAX)?;
+    let next = Cursor::after(&found, PAGE_ROWS_MAX);
     let entries = found.into_iter().map(|row| table.entry(entry(rows, row)));
-    Ok(Page {
-        entries: entries.collect::<Result<_, _>>()?,
-        derived,
-        next,
-    })
+    Ok((entries.collect::<Result<_, _>>()?, next))
 }
 
 type Joined = Result<Entry, StorageFailure>;
@@ -53,7 +41,10 @@ fn entry(rows: &dyn Rows, row: Row) -> Joined {
         Row::Claim(player, event, receipt) => claim(rows, player, event, receipt),
         Row::Ledger(player, id, row) => ledger(rows, player, id, row),
         Row::Outbox(id, row) => outbox(rows, id, row),
-        Row::Attempt(id, token, row) => attempt(rows, id, token, &row),
+        Row::Attempt(id, token, row) => match row.archived(&id, token) {
+            Ok(stored) => Ok(Entry::Attempt(stored, rows.claim(row.player, row.event)?)),
+            Err(source) => Err(Key::Attempt(id, token).corrupt(source)),
+        },
         Row::Payment(..) => payment(rows, &row),
         Row::Head(_)
         | Row::Import(_)
@@ -85,7 +76,7 @@ fn claim(rows: &dyn Rows, player: PlayerKey, event: String, receipt: Receipt) ->
     let fence = fence.transpose()?.flatten();
     let reversal = match read_reversal(rows, &receipt)? {
         Some(reversal) => Some(ReversalEntry {
-            ledger: rows.ledger(reversal.player.key(), reversal.id)?.map(line),
+            ledger: rows.ledger(reversal.player.key(), reversal.id)?,
             outbox: rows.outbox(reversal.id)?.map(|row| row.claim_id(reversal.id)),
             reversal,
         }),
@@ -100,7 +91,7 @@ fn claim(rows: &dyn Rows, player: PlayerKey, event: String, receipt: Receipt) ->
             .map(|void| void.recorded_at),
         has_answer: has_answer(rows, &receipt)?,
         receipt,
-        ledger: ledger.map(line),
+        ledger,
         outbox: outbox.map(|(player, event)| (PlayerId::new(player), event)),
         fence,
     }))
@@ -114,7 +105,7 @@ fn ledger(rows: &dyn Rows, player: PlayerKey, claim_id: ClaimId, row: LedgerRow)
         claim_id,
         claim,
         reversed_by: reversal.transpose()?.flatten().map(|reversal| reversal.id),
-        line: line(row),
+        line: row,
     }))
 }
 
@@ -139,13 +130,13 @@ fn outbox(rows: &dyn Rows, id: ClaimId, row: OutboxRow) -> Joined {
         player: row.player(),
         about,
         delivery,
-        listing: listing(rows, id, &row)?,
+        is_listed: is_listed(rows, id, &row)?,
         event: row.event,
     }))
 }
 
 /// Whether the row is in the indexes that its state puts it in, and in no other.
-fn listing(rows: &dyn Rows, id: ClaimId, row: &OutboxRow) -> Result<Listing, StorageFailure> {
+fn is_listed(rows: &dyn Rows, id: ClaimId, row: &OutboxRow) -> Result<bool, StorageFailure> {
     let has = |entry| Ok::<_, StorageFailure>(rows.get(&Key::Index(entry))?.is_some());
     let (open, dead, due) = (
         has(Index::Open(row.player, id))?,
@@ -153,18 +144,16 @@ fn listing(rows: &dyn Rows, id: ClaimId, row: &OutboxRow) -> Result<Listing, Sto
         row.due(),
     );
     if open != due.is_some() || dead != matches!(row.state, StateRow::Dead { .. }) {
-        return Ok(Listing::Wrong);
+        return Ok(false);
     }
     let Some(due) = due else {
-        return Ok(Listing::Right);
+        return Ok(true);
     };
     let first = rows.scan(&Range::Open(row.player), None, 1)?.pop();
-    let is_found = match first.and_then(|first| first.key().last_id()) {
-        Some(first) if first == id => has(Index::Due(due, row.player))?,
-        Some(first) => first < id,
-        None => false,
-    };
-    Ok(if is_found { Listing::Right } else { Listing::Wrong })
+    match first.and_then(|first| first.key().last_id()) {
+        Some(first) if first == id => has(Index::Due(due, row.player)),
+        first => Ok(first.is_some_and(|first| first < id)),
+    }
 }
 
 fn payment(rows: &dyn Rows, row: &Row) -> Joined {
@@ -179,24 +168,4 @@ fn payment(rows: &dyn Rows, row: &Row) -> Joined {
         active,
         fence,
     })))
-}
-
-fn attempt(rows: &dyn Rows, attempt: AttemptId, token: Option<FenceToken>, row: &AttemptRow) -> Joined {
-    let body = row
-        .body()
-        .map_err(|source| Key::Attempt(attempt.clone(), token).corrupt(source))?;
-    Ok(Entry::Attempt(AttemptEntry {
-        attempt,
-        claim: rows.claim(row.player, row.event.clone())?,
-        body,
-        standing: row.standing(),
-    }))
-}
-
-fn line(row: LedgerRow) -> LedgerLine {
-    LedgerLine {
-        event: row.event,
-        item: row.item,
-        amount: row.amount,
-    }
 }

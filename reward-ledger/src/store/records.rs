@@ -10,7 +10,7 @@ use thiserror::Error;
 
 use super::codec::Record;
 use super::schema::PlayerKey;
-use super::{ArchivedAnswer, ArchivedAttempt, AttemptStanding};
+use super::{ArchivedAnswer, ArchivedAttempt, ArchivedClaim};
 use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::event_id::RewardEventId;
 use crate::types::{
@@ -122,10 +122,10 @@ impl Record for SourceRow {
     const VERSION: u8 = 1;
 }
 
-/// The void of a source key is stored under this player, with [`SOURCE_VOID_PREFIX`] and the key in place of the event.
+/// The void of a source key is stored under this player, with `SOURCE_VOID_PREFIX` and the key in place of the event.
 pub(crate) const SOURCE_VOID_PLAYER: PlayerKey = 0;
 /// No canonical event id starts with this text, because of the space.
-pub(crate) const SOURCE_VOID_PREFIX: &str = "source_key ";
+const SOURCE_VOID_PREFIX: &str = "source_key ";
 
 pub(crate) fn source_void_key(source_key: &str) -> String {
     format!("{SOURCE_VOID_PREFIX}{source_key}")
@@ -145,22 +145,23 @@ impl Record for VoidRow {
 }
 
 impl VoidRow {
-    pub(crate) fn of(void: &Void) -> Self {
-        Self {
+    /// The row with its key.
+    pub(crate) fn keyed(void: &Void) -> (PlayerKey, String, Self) {
+        let row = Self {
             player: void.player.to_string(),
             event: void.event.to_string(),
             at_ms: void.recorded_at.get(),
             reason: void.reason.to_string(),
-        }
+        };
+        (void.player.key(), void.event.canonical().to_owned(), row)
     }
 
-    /// The row with its key.
-    pub(crate) fn keyed(void: &Void) -> (PlayerKey, String, Self) {
-        (
-            void.player.key(),
-            void.event.canonical().to_owned(),
-            Self::of(void),
-        )
+    /// The void of an event or of a source key, as the text of its `key` says.
+    pub(crate) fn archived(&self, key: &str) -> Result<ArchivedClaim, InvalidField> {
+        match key.strip_prefix(SOURCE_VOID_PREFIX) {
+            Some(source_key) => self.source_void(source_key).map(ArchivedClaim::SourceVoided),
+            None => self.void().map(ArchivedClaim::Voided),
+        }
     }
 
     pub(crate) fn keyed_source(void: &SourceVoid) -> (PlayerKey, String, Self) {
@@ -213,6 +214,17 @@ impl FenceRow {
         Self {
             token,
             last_reset: None,
+        }
+    }
+
+    pub(crate) fn of(state: &FenceState) -> Self {
+        Self {
+            token: state.seen.map_or(0, FenceToken::get),
+            last_reset: state.last_reset.as_ref().map(|reset| ResetRow {
+                from: reset.from.map_or(0, FenceToken::get),
+                at_ms: reset.at.get(),
+                reason: reset.reason.to_string(),
+            }),
         }
     }
 
@@ -277,7 +289,11 @@ impl AttemptRow {
             | ClaimOutcome::Voided(_)
             | ClaimOutcome::SpellingConflict { .. } => return None,
         };
-        Some(Self {
+        Some(Self::new(body, at, answer))
+    }
+
+    fn new(body: &ClaimBody, at: UnixMillis, answer: AnswerRow) -> Self {
+        Self {
             resource: body.resource.as_ref().map(|name| name.as_bytes().to_vec()),
             player: body.player.key(),
             event: body.event.as_str().to_owned(),
@@ -285,7 +301,7 @@ impl AttemptRow {
             amount: body.amount.get(),
             at_ms: at.get(),
             answer,
-        })
+        }
     }
 
     /// The row of the attempt that was granted `receipt`.
@@ -304,25 +320,17 @@ impl AttemptRow {
 
     /// The row of an answer that was exported.
     pub(crate) fn of_archived(archived: &ArchivedAttempt) -> Self {
-        let body = &archived.body;
-        Self {
-            resource: body.resource.as_ref().map(|name| name.as_bytes().to_vec()),
-            player: body.player.key(),
-            event: body.event.as_str().to_owned(),
-            item: body.item.as_str().to_owned(),
-            amount: body.amount.get(),
-            at_ms: archived.at.get(),
-            answer: match &archived.answer {
-                ArchivedAnswer::Accepted => AnswerRow::Accepted,
-                ArchivedAnswer::Stale { seen, receipt } => AnswerRow::Stale {
-                    seen: seen.get(),
-                    receipt: *receipt,
-                },
-                ArchivedAnswer::EventConflict { fields } => AnswerRow::EventConflict {
-                    fields: field_bits(fields),
-                },
+        let answer = match &archived.answer {
+            ArchivedAnswer::Accepted => AnswerRow::Accepted,
+            ArchivedAnswer::Stale { seen, receipt } => AnswerRow::Stale {
+                seen: seen.get(),
+                receipt: *receipt,
             },
-        }
+            ArchivedAnswer::EventConflict { fields } => AnswerRow::EventConflict {
+                fields: field_bits(fields),
+            },
+        };
+        Self::new(&archived.body, archived.at, answer)
     }
 
     /// The answer as an export writes it.
@@ -348,18 +356,6 @@ impl AttemptRow {
             at: UnixMillis::new(self.at_ms),
             answer,
         })
-    }
-
-    /// The answer as far as an audit cares.
-    pub(crate) const fn standing(&self) -> AttemptStanding {
-        match self.answer {
-            AnswerRow::Accepted => AttemptStanding::Accepted,
-            AnswerRow::Stale {
-                receipt: ReceiptShown::Yes,
-                ..
-            } => AttemptStanding::RefusedWithReceipt,
-            AnswerRow::Stale { .. } | AnswerRow::EventConflict { .. } => AttemptStanding::Refused,
-        }
     }
 
     pub(crate) const fn is_refusal(&self) -> bool {

@@ -364,6 +364,14 @@ pub(crate) enum ArchivedAnswer {
     EventConflict { fields: Vec<ClaimField> },
 }
 
+impl ArchivedAnswer {
+    /// Whether the caller was given the event's receipt.
+    pub(crate) fn has_receipt(&self) -> bool {
+        matches!(self, Self::Accepted)
+            || matches!(self, Self::Stale { receipt, .. } if *receipt == ReceiptShown::Yes)
+    }
+}
+
 /// A page of an export.
 #[derive(Debug)]
 pub struct ArchivePage {

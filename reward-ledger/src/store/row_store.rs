@@ -6,14 +6,15 @@ use std::pin::Pin;
 
 use lease_core::LeaseName;
 
+use super::rows::Rows as _;
 use super::transaction::{
     Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt, read_redeemer,
 };
 use super::{
-    AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Deliveries, Health,
-    ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery, Page, PaymentQuery, Payments,
+    AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Deliveries, Entry,
+    Health, ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery, PaymentQuery, Payments,
     PruneRequest, Pruned, Query, Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest,
-    Snapshot, Standing, Store, StoreFuture, Table, TablePages, pages, queries,
+    Snapshot, Standing, Store, StoreFuture, Table, TablePages, pages, queries, split_failure,
 };
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
@@ -21,7 +22,6 @@ use crate::core::{
 };
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
-use crate::limits::PAGE_ROWS_MAX;
 use crate::types::{
     AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, Receipt, Settled,
     SourceVoid, UnixMillis, Void,
@@ -29,18 +29,17 @@ use crate::types::{
 
 /// A store over ordered rows.
 pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
-    /// Runs `job` in a transaction; its answer leaves when all that it rests on is durable. A store may run it more than
-    /// once, and only the last run counts. In a group, it counts as `weight` requests.
+    /// Runs `job` in a transaction, and returns its result once that is durable. In a group, it counts as `weight` requests.
     fn run<T: Send + 'static>(
         &self,
         weight: usize,
-        job: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
+        job: impl FnOnce(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + 'static,
     ) -> StoreFuture<'_, T>;
 
     /// As [`RowStore::run`], but for nobody while an import is unfinished.
     fn serve<T: Send + 'static>(
         &self,
-        job: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
+        job: impl FnOnce(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + 'static,
     ) -> StoreFuture<'_, T> {
         self.run(1, move |transaction| {
             transaction.refuse_unfinished_import()?;
@@ -204,9 +203,12 @@ impl<S: RowStore> Store for S {
             Table::Payments,
         ];
         Box::pin(async move {
+            let counts = self.run(1, |it| Ok((it.last_number(), it.rows().derived_attempts())));
+            let (upto, derived_attempts) = counts.await?;
             Ok(Inspection {
-                upto: self.complete_upto().await?,
-                tables: tables.map(|table| Box::new((self, table)) as Box<dyn TablePages + '_>),
+                upto,
+                derived_attempts,
+                tables: tables.map(|table| Box::new(Pages(self, table, None)) as Box<dyn TablePages + '_>),
             })
         })
     }
@@ -215,11 +217,9 @@ impl<S: RowStore> Store for S {
         self.run(1, move |transaction| {
             let mut lacking = Vec::new();
             for receipt in &receipts {
-                let held = match read_receipt(transaction.rows(), receipt.player(), receipt.event()) {
-                    // The walk through the tables names it.
-                    Err(failure) if failure.is_of_one_request() => None,
-                    held => held?,
-                };
+                // The audit of the tables reports a corrupt claim.
+                let held = read_receipt(transaction.rows(), receipt.player(), receipt.event());
+                let held = split_failure(held)?.unwrap_or(None);
                 if held.as_ref() != Some(receipt) {
                     lacking.push((receipt.clone(), held));
                 }
@@ -263,11 +263,20 @@ impl<S: RowStore> Store for S {
     }
 }
 
-impl<S: RowStore> TablePages for (&S, Table) {
-    fn page(&mut self, after: Option<Cursor>) -> StoreFuture<'_, Page> {
-        let (store, table) = *self;
-        store.run(1, move |transaction| {
-            pages::page(transaction.rows(), table, after.as_ref(), PAGE_ROWS_MAX)
+/// A table of a store, and where its next page starts.
+#[derive(Debug)]
+struct Pages<'a, S>(&'a S, Table, Option<Cursor>);
+
+impl<S: RowStore> TablePages for Pages<'_, S> {
+    fn next(&mut self) -> StoreFuture<'_, (Vec<Entry>, bool)> {
+        let (table, after) = (self.1, self.2.take());
+        let page = self
+            .0
+            .run(1, move |it| pages::page(it.rows(), table, after.as_ref()));
+        Box::pin(async move {
+            let (entries, next) = page.await?;
+            self.2 = next;
+            Ok((entries, self.2.is_none()))
         })
     }
 }

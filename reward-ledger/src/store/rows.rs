@@ -92,10 +92,12 @@ pub(crate) fn merge(base: Vec<Row>, changes: Vec<(Vec<u8>, Option<Row>)>, rows_m
     merged.into_values().flatten().take(rows_max).collect()
 }
 
-/// The rows as they will be once the writes are applied. Overlays can be nested.
+/// The rows as they will be once the writes are applied.
 pub(crate) struct Overlay<'a> {
     base: &'a dyn Rows,
     writes: Writes,
+    /// The key of each write, with the write that it replaced.
+    undo: Vec<(Vec<u8>, Option<Box<Write>>)>,
 }
 
 impl<'a> Overlay<'a> {
@@ -103,15 +105,21 @@ impl<'a> Overlay<'a> {
         Self {
             base,
             writes: Writes::new(),
+            undo: Vec::new(),
         }
     }
 
     pub(crate) fn put(&mut self, row: Row) {
-        self.writes.insert(row.key().encode(), Write::Put(row));
+        self.write(row.key().encode(), Write::Put(row));
     }
 
     pub(crate) fn remove(&mut self, key: Key) {
-        self.writes.insert(key.encode(), Write::Remove(key));
+        self.write(key.encode(), Write::Remove(key));
+    }
+
+    fn write(&mut self, key: Vec<u8>, write: Write) {
+        let replaced = self.writes.insert(key.clone(), write);
+        self.undo.push((key, replaced.map(Box::new)));
     }
 
     /// Adds or removes an index entry.
@@ -126,9 +134,18 @@ impl<'a> Overlay<'a> {
         }
     }
 
-    /// Takes over what an overlay on this one wrote.
-    pub(crate) fn absorb(&mut self, writes: Writes) {
-        self.writes.extend(writes);
+    pub(crate) const fn savepoint(&self) -> usize {
+        self.undo.len()
+    }
+
+    /// Undoes the writes since a savepoint.
+    pub(crate) fn roll_back(&mut self, savepoint: usize) {
+        for (key, replaced) in self.undo.drain(savepoint..).rev() {
+            match replaced {
+                Some(write) => self.writes.insert(key, *write),
+                None => self.writes.remove(&key),
+            };
+        }
     }
 
     pub(crate) fn is_clean(&self) -> bool {

@@ -1,15 +1,20 @@
 //! The decisions about requests that do not depend on how a store keeps its rows.
 
+use lease_core::FenceToken;
+
 use super::records::ImportRow;
 use super::schema::{Index, Key, Range};
 use super::{
-    AmendRequest, Amended, Amendment, Cursor, ImportStart, PaymentQuery, Payments, Query, SettleRequest,
+    AmendRequest, Amended, Amendment, Cursor, ImportStart, LeaseRequest, LeasedRows, PaymentQuery, Payments,
+    Query, ResetRequest, SettleRequest,
 };
 use crate::core::payment::PaymentView;
 use crate::core::reversal::{self, Gate};
 use crate::core::{BatchOutcome, ClaimOutcome, RefusedClaim, delivery};
 use crate::error::StorageFailure;
-use crate::types::{ClaimId, Delivery, DeliveryProgress, PaymentAttempt, Settlement, UnixMillis};
+use crate::types::{
+    ClaimId, Delivery, DeliveryProgress, FenceReset, FenceState, PaymentAttempt, Settlement, UnixMillis,
+};
 
 impl BatchOutcome {
     /// Of an all-or-nothing batch whose claims had these outcomes.
@@ -26,6 +31,41 @@ impl BatchOutcome {
                 .map(|(index, outcome)| RefusedClaim { index, outcome })
                 .collect(),
         )
+    }
+}
+
+impl ResetRequest {
+    /// The state of a fence that was at `from`.
+    pub(super) fn apply(&self, from: Option<FenceToken>) -> FenceState {
+        FenceState::new(self.to, Some(FenceReset::new(from, self.at, self.reason.clone())))
+    }
+}
+
+impl LeaseRequest {
+    /// The row after it is leased, or `None` if it and the player's later rows must wait. A reversal is leased only once its
+    /// `grant` is delivered; if that will not happen, it is closed instead.
+    pub(super) fn apply(&self, row: Delivery, grant: Option<DeliveryProgress>) -> Option<Delivery> {
+        let leased = delivery::lease(&row.progress, &self.owner, self.at, self.until)?;
+        let gate = row
+            .reversal
+            .as_ref()
+            .map(|_| reversal::gate(grant.as_ref(), &leased, self.at));
+        let progress = match gate {
+            Some(Gate::Send) | None => leased,
+            Some(Gate::Wait) => return None,
+            Some(Gate::Close(unsent)) => unsent,
+        };
+        Some(Delivery { progress, ..row })
+    }
+}
+
+impl LeasedRows {
+    /// Adds a result of [`LeaseRequest::apply`].
+    pub(super) fn add(&mut self, row: Delivery) {
+        match row.progress.state().is_open() {
+            true => self.deliveries.push(row),
+            false => self.unsent.push(row),
+        }
     }
 }
 
@@ -90,7 +130,7 @@ impl PaymentView {
     pub(super) fn of(
         same: Option<PaymentAttempt>,
         attempts: Vec<PaymentAttempt>,
-        seen: Option<lease_core::FenceToken>,
+        seen: Option<FenceToken>,
     ) -> Self {
         Self {
             same,

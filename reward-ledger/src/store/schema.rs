@@ -117,8 +117,6 @@ pub(crate) enum Range {
     Ledger(Option<PlayerKey>),
     StoredLedger,
     Outbox,
-    /// May leave out pruned rows.
-    UnprunedOutbox,
     Attempts,
     StoredAttempts,
     AttemptsOf(AttemptId),
@@ -175,11 +173,7 @@ impl Key {
 
     /// The failure of a request that needs this row.
     pub(crate) fn corrupt(&self, cause: impl Into<Cause>) -> StorageFailure {
-        StorageFailure::CorruptRow {
-            record: self.table(),
-            key: self.encode().escape_ascii().to_string(),
-            source: cause.into(),
-        }
+        super::corrupt(self.table(), self.encode().escape_ascii(), cause)
     }
 }
 

@@ -120,7 +120,7 @@ impl RowStore for SimulatedStore {
     fn run<T: Send + 'static>(
         &self,
         _weight: usize,
-        job: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
+        job: impl FnOnce(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + 'static,
     ) -> StoreFuture<'_, T> {
         Box::pin(async move {
             let (answer, barrier) = self.commit(job).map_err(StoreError::of_one_request)?;

@@ -1,12 +1,12 @@
 use super::memory::MemoryRows;
 use super::records::LedgerRow;
 use super::rows::{Overlay, Rows, Writes};
-use super::schema::{Index, Range, Row};
-use super::{MemoryStore, conformance};
+use super::schema::{Index, Key, Range, Row};
+use super::{ClaimRequest, LeaseRequest, MemoryStore, Share, Store as _, conformance};
 use crate::error::{ClaimError, StoreError};
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
-use crate::types::{Claim, ClaimId};
+use crate::types::{Claim, ClaimId, Partition, PlayerId, PublisherId, UnixMillis};
 
 #[tokio::test]
 async fn the_memory_store_passes_the_suite() {
@@ -75,6 +75,12 @@ fn an_overlay_reads_as_the_rows_will() {
         overlay.put(row(id, amount));
     }
     overlay.index(Index::Open(1, ClaimId::new(9)), true);
+    let savepoint = overlay.savepoint();
+    for id in [0, 2, 3, 5, 3] {
+        overlay.put(row(id, -1));
+    }
+    overlay.remove(row(8, 0).key());
+    overlay.roll_back(savepoint);
 
     let expected = vec![
         row(2, 1),
@@ -104,4 +110,38 @@ fn an_overlay_reads_as_the_rows_will() {
     assert_eq!(overlay.get(&row(2, 0).key()).unwrap(), Some(row(2, 1)));
     let writes: Writes = overlay.into_writes();
     assert_eq!(writes.len(), 7);
+}
+
+#[tokio::test]
+async fn players_with_corrupt_outbox_rows_do_not_hide_those_behind_them() {
+    let partition = Partition::of(PlayerId::new(0));
+    let players = (0..).filter(|player| Partition::of(PlayerId::new(*player)) == partition);
+    let (store, at) = (MemoryStore::new(), UnixMillis::new(0));
+    for player in players.take(7) {
+        let claim = Claim::unfenced_builder(player, RewardEventId::parse("a").unwrap(), 1);
+        let request = ClaimRequest {
+            claim: claim.build().unwrap(),
+            at,
+            forget_before: at,
+        };
+        assert!(store.claim(request).await.unwrap().is_accepted());
+    }
+    store.tamper(|rows| {
+        for id in 1..=5 {
+            rows.insert(Key::Outbox(ClaimId::new(id)).encode(), vec![200]);
+        }
+    });
+    let request = LeaseRequest {
+        owner: PublisherId::new("publisher"),
+        shares: vec![Share {
+            partition,
+            guard: None,
+        }],
+        rows_max: 1,
+        at,
+        until: UnixMillis::new(1),
+    };
+    let leased = store.lease_outbox(request).await.unwrap();
+    let ids = Vec::from_iter(leased.deliveries.iter().map(|row| row.id.get()));
+    assert_eq!((ids, leased.unreadable.len()), (vec![6], 5));
 }

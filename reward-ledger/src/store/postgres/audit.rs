@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
-use super::decode::{Decoded, Fields, columns, corrupt, part_of};
+use super::decode::{Decoded, Fields, columns, part_of};
 use super::lookup::Found;
 use super::payments;
 use super::pool::Pool;
 use super::scan::{Pages, Scan, Source, logged};
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
+use crate::store::records::LedgerRow;
 use crate::store::{
-    AttemptEntry, ClaimEntry, Cursor, Entry, Inspection, LedgerEntry, LedgerLine, Listing, OutboxEntry, Page,
-    PaymentEntry, ReversalEntry, StoreFuture, Table, TablePages,
+    ClaimEntry, Entry, Inspection, LedgerEntry, OutboxEntry, PaymentEntry, ReversalEntry, StoreFuture, Table,
+    TablePages, corrupt,
 };
 use crate::types::{ClaimId, OrderId, PlayerId};
 
@@ -53,25 +54,24 @@ pub(super) fn inspect(mut scan: Scan) -> Inspection<'static> {
             Table::Outbox.entry(outbox(row))
         }),
         (include_str!("sql/audit_answers.sql").into(), |row| {
-            Table::Attempts.entry(attempt(row))
+            Table::Attempts.entry(row.answer().and_then(|it| Ok(Entry::Attempt(it, row.receipt()?))))
         }),
         (payments, |row| Table::Payments.entry(payment(row))),
     ];
     Inspection {
         upto: scan.last_id,
+        derived_attempts: 0,
         tables: sources.map(|source| Box::new(scan.pages(vec![source])) as Box<dyn TablePages>),
     }
 }
 
 impl TablePages for Pages<Entry> {
-    fn page(&mut self, after: Option<Cursor>) -> StoreFuture<'_, Page> {
-        Box::pin(async move {
-            let (entries, next) = Self::page(self, after.as_ref()).await?;
-            Ok(Page {
-                entries,
-                derived: 0,
-                next,
-            })
+    fn next(&mut self) -> StoreFuture<'_, (Vec<Entry>, bool)> {
+        Box::pin(async {
+            Ok(self
+                .next_page()
+                .await?
+                .map_or((Vec::new(), true), |page| (page, false)))
         })
     }
 }
@@ -114,12 +114,12 @@ fn claim(row: &mut Fields<'_>) -> Decoded<Entry> {
     }))
 }
 
-fn line(row: &mut Fields<'_>) -> Decoded<Option<LedgerLine>> {
+fn line(row: &mut Fields<'_>) -> Decoded<Option<LedgerRow>> {
     let Some(event) = row.skip_missing(3)? else {
         return Ok(None);
     };
     let (item, amount) = (row.get()?, row.get()?);
-    Ok(Some(LedgerLine { event, item, amount }))
+    Ok(Some(LedgerRow { event, item, amount }))
 }
 
 fn ledger(row: &mut Fields<'_>) -> Decoded<Entry> {
@@ -128,7 +128,7 @@ fn ledger(row: &mut Fields<'_>) -> Decoded<Entry> {
     Ok(Entry::Ledger(LedgerEntry {
         player,
         claim_id,
-        line: LedgerLine { event, item, amount },
+        line: LedgerRow { event, item, amount },
         claim: row.receipt()?,
         reversed_by: row.number()?.map(ClaimId::new),
     }))
@@ -148,23 +148,7 @@ fn outbox(row: &mut Fields<'_>) -> Decoded<Entry> {
         about,
         grant: other.filter(|_| about != id).map(Box::new),
         delivery,
-        listing: if is_in_partition && row.get()? {
-            Listing::Right
-        } else {
-            Listing::Wrong
-        },
-    }))
-}
-
-fn attempt(row: &mut Fields<'_>) -> Decoded<Entry> {
-    let (attempt, _, answer) = row.answer()?;
-    Ok(Entry::Attempt(AttemptEntry {
-        body: answer
-            .body()
-            .map_err(|error| corrupt("attempt", &attempt, error))?,
-        attempt,
-        standing: answer.standing(),
-        claim: row.receipt()?,
+        is_listed: is_in_partition && row.get()?,
     }))
 }
 

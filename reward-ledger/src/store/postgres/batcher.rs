@@ -122,7 +122,7 @@ async fn send(pool: &Pool, lent: &Lent<'_>, group: &[Job], tries: &mut Tries) ->
         pool.at(PostgresStage::BeforeWrites)?;
         claims::record(link, &requests, &pool.config).await
     };
-    if !pool.config.pipelines() || group.iter().any(|job| job.batch == Batch::AllOrNothing) {
+    if !pool.config.options.pipelines || group.iter().any(|job| job.batch == Batch::AllOrNothing) {
         // If BEGIN failed, the claims would commit by themselves.
         begin.await?;
         let decided = record.await?;

@@ -5,12 +5,13 @@ use std::collections::{HashMap, HashSet};
 use tokio_postgres::Row;
 
 use super::PostgresConfig;
-use super::decode::{Decoded, Fields, columns, corrupt, millis, part_of, reversal_of, token_column};
+use super::decode::{Decoded, Fields, columns, millis, part_of, reversal_of, token_column};
 use super::link::{Link, Params};
 use super::trouble::Trouble;
 use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::event_id::RewardEventId;
 use crate::store::BatchRequest;
+use crate::store::corrupt;
 use crate::store::records::fields_of;
 use crate::types::{Claim, ClaimId, PlayerId, Receipt, UnixMillis, Void};
 
@@ -40,7 +41,11 @@ pub(super) async fn record(
         drafts.extend(request.claims.iter().map(|claim| draft(claim, request.at)));
     }
     let forget_before = requests.iter().map(|request| millis(request.forget_before)).max();
-    let more: Params<'_> = &[&round_ends(&drafts), &forget_before, &config.allows_fsync_off()];
+    let more: Params<'_> = &[
+        &round_ends(&drafts),
+        &forget_before,
+        &config.options.allows_fsync_off,
+    ];
     let rows = query(link, "write the claims", &statement(requests), &drafts, more).await?;
     let mut rows = rows.iter();
     let outcomes = requests.iter().map(|request| {

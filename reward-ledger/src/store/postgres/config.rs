@@ -29,9 +29,9 @@ const SCHEMA_BYTES_MAX: usize = 63;
 /// The configuration of a [`PostgresStore`](super::PostgresStore).
 #[derive(Clone)]
 pub struct PostgresConfig {
-    servers: Servers,
-    pooler: Pooler,
-    options: PostgresConfigBuilder,
+    pub(super) servers: Servers,
+    pub(super) pooler: Pooler,
+    pub(super) options: PostgresConfigBuilder,
 }
 
 /// Builds a [`PostgresConfig`].
@@ -41,16 +41,16 @@ pub struct PostgresConfig {
 pub struct PostgresConfigBuilder {
     url: String,
     schema: Option<String>,
-    allows_fsync_off: bool,
+    pub(super) allows_fsync_off: bool,
     /// If set, the ledger must exist and is opened with this access.
     existing: Option<Access>,
-    writers: usize,
-    patience: Duration,
+    pub(super) writers: usize,
+    pub(super) patience: Duration,
     #[cfg(any(test, feature = "test-util"))]
-    protections: Protections,
-    hook: Hook<PostgresStage>,
+    pub(super) protections: Protections,
+    pub(super) hook: Hook<PostgresStage>,
     /// Whether `COMMIT` is sent together with the claims.
-    pipelines: bool,
+    pub(super) pipelines: bool,
 }
 
 impl PostgresConfig {
@@ -77,14 +77,6 @@ impl PostgresConfig {
         }
     }
 
-    pub(super) const fn servers(&self) -> &Servers {
-        &self.servers
-    }
-
-    pub(super) const fn pooler(&self) -> &Pooler {
-        &self.pooler
-    }
-
     pub(super) fn schema(&self) -> Option<&str> {
         self.options.schema.as_deref()
     }
@@ -103,31 +95,6 @@ impl PostgresConfig {
         self.options.existing.is_none()
     }
 
-    pub(super) const fn allows_fsync_off(&self) -> bool {
-        self.options.allows_fsync_off
-    }
-
-    pub(super) const fn writers(&self) -> usize {
-        self.options.writers
-    }
-
-    pub(super) const fn patience(&self) -> Duration {
-        self.options.patience
-    }
-
-    #[cfg(any(test, feature = "test-util"))]
-    pub(super) const fn protections(&self) -> Protections {
-        self.options.protections
-    }
-
-    pub(super) const fn hook(&self) -> &Hook<PostgresStage> {
-        &self.options.hook
-    }
-
-    pub(super) const fn pipelines(&self) -> bool {
-        self.options.pipelines
-    }
-
     /// Refuses a server that acknowledges commits before they are durable.
     pub(super) fn refuse_unsafe(&self, fsync: &str, synchronous_commit: &str) -> Result<(), StorageFailure> {
         let setting = match (fsync, synchronous_commit) {
@@ -144,8 +111,8 @@ impl fmt::Debug for PostgresConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PostgresConfig")
             .field("database", &self.servers.driver.get_dbname())
-            .field("writers", &self.writers())
-            .field("patience", &self.patience())
+            .field("writers", &self.options.writers)
+            .field("patience", &self.options.patience)
             .finish_non_exhaustive()
     }
 }

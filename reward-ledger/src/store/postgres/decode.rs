@@ -1,7 +1,5 @@
 //! Converts between columns and the ledger's types.
 
-use std::fmt::Display;
-
 use lease_core::FenceToken;
 use tokio_postgres::Row;
 use tokio_postgres::types::FromSql;
@@ -9,6 +7,7 @@ use tokio_postgres::types::FromSql;
 use super::trouble::failed;
 use crate::error::{Cause, StorageFailure};
 use crate::store::records::{AnswerRow, AttemptRow, ReceiptShown};
+use crate::store::{ArchivedAttempt, corrupt};
 use crate::types::{
     AttemptId, ClaimId, FenceReset, FenceState, Partition, PlayerId, Reason, Receipt, Reversal, UnixMillis,
 };
@@ -117,7 +116,7 @@ impl<'a> Fields<'a> {
     }
 
     /// An answer with its attempt, as `audit_answers.sql` selects it.
-    pub(super) fn answer(&mut self) -> Decoded<(AttemptId, Option<FenceToken>, AttemptRow)> {
+    pub(super) fn answer(&mut self) -> Decoded<ArchivedAttempt> {
         let (id, token): (&str, _) = (self.get()?, self.token()?);
         let answer = match (
             self.get()?,
@@ -149,7 +148,8 @@ impl<'a> Fields<'a> {
             answer,
         };
         let attempt = AttemptId::new(id).map_err(|error| corrupt("attempt", id, error))?;
-        Ok((attempt, token, row))
+        row.archived(&attempt, token)
+            .map_err(|error| corrupt("attempt", id, error))
     }
 }
 
@@ -169,14 +169,6 @@ pub(super) fn reversal_of(claim: &Receipt, id: ClaimId, recorded_at: UnixMillis,
 /// A column of the type that our own table gives it.
 pub(super) fn column<'a, T: FromSql<'a>>(row: &'a Row, at: usize) -> Decoded<T> {
     row.try_get(at).map_err(|error| failed("read a row", error))
-}
-
-pub(super) fn corrupt(record: &'static str, key: impl Display, source: impl Into<Cause>) -> StorageFailure {
-    StorageFailure::CorruptRow {
-        record,
-        key: key.to_string(),
-        source: source.into(),
-    }
 }
 
 /// A player's partition in a column.

@@ -3,14 +3,13 @@
 use lease_core::LeaseName;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::decode::{Decoded, Fields, INCONSISTENT, corrupt};
+use super::decode::{Decoded, Fields, INCONSISTENT};
 use super::lookup::Found;
 use super::scan::{Pages, Scan, Source};
 use super::{payments, reversals};
 use crate::store::transaction::missing;
 use crate::store::{
-    ArchivePage, ArchiveTable, Archived, ArchivedClaim, ArchivedGrant, AttemptStanding, Cursor, Snapshot,
-    StoreFuture,
+    ArchivePage, ArchiveTable, Archived, ArchivedClaim, ArchivedGrant, Cursor, Snapshot, StoreFuture, corrupt,
 };
 
 const FENCES: &str = "SELECT resource, token, reset_from, reset_at_ms, reset_reason FROM resource_fence \
@@ -99,12 +98,9 @@ fn grant(row: &mut Fields<'_>) -> Decoded<Archived> {
 
 /// An answer, followed by whether its event has a claim.
 pub(super) fn attempt(row: &mut Fields<'_>) -> Decoded<Archived> {
-    let (id, token, answer) = row.answer()?;
-    if answer.standing() != AttemptStanding::Refused && !row.get::<bool>()? {
-        return Err(missing("attempt", id, "claim"));
+    let stored = row.answer()?;
+    if stored.answer.has_receipt() && !row.get::<bool>()? {
+        return Err(missing("attempt", stored.attempt, "claim"));
     }
-    let archived = answer
-        .archived(&id, token)
-        .map_err(|error| corrupt("attempt", &id, error));
-    archived.map(Archived::Attempt)
+    Ok(Archived::Attempt(stored))
 }

@@ -66,6 +66,6 @@ fn a_url_may_ask_for_any_host() {
         ("host=a,b target_session_attrs = any", Any),
     ] {
         let config = PostgresConfig::builder(url).build().unwrap();
-        assert_eq!(config.servers().roles, [wanted], "{url}");
+        assert_eq!(config.servers.roles, [wanted], "{url}");
     }
 }

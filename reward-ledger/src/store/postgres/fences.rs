@@ -6,7 +6,7 @@ use super::decode::{columns, millis, token_column};
 use super::link::{Link, Params};
 use super::trouble::Trouble;
 use crate::store::ResetRequest;
-use crate::types::{FenceReset, FenceState};
+use crate::types::FenceState;
 
 const READ: &str =
     "SELECT token, reset_from, reset_at_ms, reset_reason FROM resource_fence WHERE resource = $1";
@@ -41,19 +41,11 @@ pub(super) async fn raise(
 }
 
 pub(super) async fn reset(link: &Link, request: &ResetRequest) -> Result<FenceState, Trouble> {
-    let ResetRequest {
-        resource,
-        to,
-        at,
-        reason,
-    } = request;
-    let from = raise(link, resource, None).await?;
-    let params: Params<'_> = &[&resource.as_bytes(), &token_column(*to), &millis(*at), &&**reason];
+    let (name, token) = (request.resource.as_bytes(), token_column(request.to));
+    let from = raise(link, &request.resource, None).await?;
+    let params: Params<'_> = &[&name, &token, &millis(request.at), &&*request.reason];
     link.rows("reset a fence", RESET, params).await?;
-    Ok(FenceState::new(
-        *to,
-        Some(FenceReset::new(from, *at, reason.clone())),
-    ))
+    Ok(request.apply(from))
 }
 
 /// Whether each of a publisher's leases is the newest that the ledger knows. Only a new token is written, so that an idle

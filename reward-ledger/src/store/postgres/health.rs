@@ -86,7 +86,6 @@ impl Monitor {
                     open = Some(link);
                     self.succeeded(Source::Probe);
                 }
-                Err(OpenPostgresError::Connect { source }) => self.failed(Source::Probe, &source),
                 Err(error) => self.failed(Source::Probe, &error),
             }
         }

@@ -53,7 +53,7 @@ enum Prepared {
 
 impl Link {
     pub(super) async fn open(config: &PostgresConfig) -> Result<Self, Trouble> {
-        let wait_ms = config.patience().as_millis();
+        let wait_ms = config.options.patience.as_millis();
         // A commit that was not replicated is reported only by a warning. A plan for the actual arrays always looks
         // cheaper than the generic one, so the server would plan every execution again.
         let mut settings = format!(
@@ -64,10 +64,10 @@ impl Link {
             settings.push_str(&format!("; SET LOCAL search_path = {}", schema::quoted(name)));
         }
         Ok(Self {
-            connection: Box::pin(config.servers().connect()).await?,
-            patience: config.patience(),
+            connection: Box::pin(config.servers.connect()).await?,
+            patience: config.options.patience,
             settings,
-            pooler: config.pooler().clone(),
+            pooler: config.pooler.clone(),
             prepared: Mutex::default(),
         })
     }

@@ -1,14 +1,12 @@
 //! Reads claims with their outbox rows and reversals. Every such read is one query, over a subquery that selects the ids.
 
-use super::decode::{
-    Decoded, Fields, INCONSISTENT, columns, corrupt, id_column, millis, signed, token_column,
-};
+use super::decode::{Decoded, Fields, INCONSISTENT, columns, id_column, millis, signed, token_column};
 use super::link::{Link, Params};
 use super::trouble::Trouble;
 use crate::core::delivery;
 use crate::event_id::RewardEventId;
 use crate::store::schema::{Index, Key};
-use crate::store::{ClaimRecord, Cursor, Query, Records};
+use crate::store::{ClaimRecord, Cursor, Query, Records, corrupt};
 use crate::types::{
     ClaimId, Delivery, DeliveryProgress, DeliveryState, Doubt, Note, PlayerId, PublisherId, Reason, Receipt,
     Reversal,

@@ -19,42 +19,24 @@ pub(super) struct Migration {
     pub(super) text: &'static str,
 }
 
+macro_rules! migration {
+    ($version:literal, $name:literal, $file:literal) => {
+        Migration {
+            version: $version,
+            name: $name,
+            text: include_str!(concat!("../../../migrations/", $file)),
+        }
+    };
+}
+
 pub(super) const MIGRATIONS: &[Migration] = &[
-    Migration {
-        version: 1,
-        name: "claims",
-        text: include_str!("../../../migrations/0001_claims.sql"),
-    },
-    Migration {
-        version: 2,
-        name: "outbox heads",
-        text: include_str!("../../../migrations/0002_outbox_heads.sql"),
-    },
-    Migration {
-        version: 3,
-        name: "canonical ids",
-        text: include_str!("../../../migrations/0003_canonical_ids.sql"),
-    },
-    Migration {
-        version: 4,
-        name: "players and purchases",
-        text: include_str!("../../../migrations/0004_players_and_purchases.sql"),
-    },
-    Migration {
-        version: 5,
-        name: "pruned outbox",
-        text: include_str!("../../../migrations/0005_pruned_outbox.sql"),
-    },
-    Migration {
-        version: 6,
-        name: "outbox trigger schema",
-        text: include_str!("../../../migrations/0006_outbox_trigger_schema.sql"),
-    },
-    Migration {
-        version: 7,
-        name: "claim functions",
-        text: include_str!("../../../migrations/0007_claim_functions.sql"),
-    },
+    migration!(1, "claims", "0001_claims.sql"),
+    migration!(2, "outbox heads", "0002_outbox_heads.sql"),
+    migration!(3, "canonical ids", "0003_canonical_ids.sql"),
+    migration!(4, "players and purchases", "0004_players_and_purchases.sql"),
+    migration!(5, "pruned outbox", "0005_pruned_outbox.sql"),
+    migration!(6, "outbox trigger schema", "0006_outbox_trigger_schema.sql"),
+    migration!(7, "claim functions", "0007_claim_functions.sql"),
 ];
 
 /// Taken for as long as tables are changed.
@@ -97,7 +79,7 @@ pub(super) async fn apply(
             .map_err(|trouble| migration.failed(trouble))?;
     }
     link.commit().await?;
-    link.set_patience(config.patience());
+    link.set_patience(config.options.patience);
     for Migration { version, name, .. } in missing {
         tracing::info!(version, name, "applied a migration");
     }

@@ -156,10 +156,10 @@ impl PostgresStore {
 
         let monitor = Arc::new(Monitor::default());
         let pool = |source, size| Arc::new(Pool::new(&config, &monitor, source, size));
-        let claims = pool(Source::Claims, config.writers());
+        let claims = pool(Source::Claims, config.options.writers);
         let (writes, reads) = (pool(Source::Writes, POOL_SIZE), pool(Source::Reads, POOL_SIZE));
         let (mut mailboxes, mut batchers) = (Vec::new(), JoinSet::new());
-        for _ in 0..config.writers() {
+        for _ in 0..config.options.writers {
             let (sender, mailbox) = mpsc::channel(MAILBOX_DEPTH);
             mailboxes.push(sender);
             batchers.spawn(batcher::run(mailbox, Arc::clone(&claims)));
@@ -199,7 +199,7 @@ impl PostgresStore {
             None => claim.event().canonical().as_bytes(),
         });
         let hash = usize::try_from(BuildHasherDefault::<DefaultHasher>::new().hash_one(key) >> 32);
-        let index = hash.unwrap_or(0) % self.reads.config.writers();
+        let index = hash.unwrap_or(0) % self.reads.config.options.writers;
         let mailbox = self.mailboxes().get(index).cloned().ok_or(StoreError::Closed)?;
         let (reply, answer) = oneshot::channel();
         let sent = mailbox

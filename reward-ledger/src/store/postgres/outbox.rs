@@ -8,11 +8,10 @@ use super::link::{Link, Params};
 use super::lookup::Found;
 use super::trouble::{Trouble, failed};
 use crate::core::delivery;
-use crate::core::reversal::{self, Gate};
 use crate::limits::{LEASED_ROWS_OF_PLAYER_MAX, QUERY_ROWS_MAX};
 use crate::store::{
     AmendRequest, Amended, Deliveries, LeaseRequest, LeasedRows, OutboxQuery, PruneRequest, Pruned,
-    SettleRequest,
+    SettleRequest, corrupt,
 };
 use crate::types::{ClaimId, Delivery, DeliveryState, Doubt, Settled, UnixMillis};
 
@@ -67,7 +66,10 @@ pub(super) async fn lease(link: &Link, request: &LeaseRequest) -> Result<LeasedR
         }
         for queue in queues.into_values() {
             match queue.into_iter().collect::<Decoded<Vec<_>>>() {
-                Ok(queue) => lease_queue(queue, request, &mut leased),
+                Ok(queue) => queue
+                    .into_iter()
+                    .map_while(|(row, grant)| request.apply(row, grant.map(|grant| grant.progress)))
+                    .for_each(|row| leased.add(row)),
                 Err(failure) => leased.unreadable.push(failure.to_string()),
             }
         }
@@ -78,25 +80,6 @@ pub(super) async fn lease(link: &Link, request: &LeaseRequest) -> Result<LeasedR
     leased.unsent.sort_by_key(|row| row.id);
     put(link, &[leased.deliveries.as_slice(), &leased.unsent].concat()).await?;
     Ok(leased)
-}
-
-/// Leases a player's rows up to the first that is not due. A reversal is leased only once its grant is delivered; if that
-/// will not happen, it is closed instead.
-fn lease_queue(queue: Vec<(Delivery, Option<Delivery>)>, request: &LeaseRequest, leased: &mut LeasedRows) {
-    for (row, grant) in queue {
-        let Some(progress) = delivery::lease(&row.progress, &request.owner, request.at, request.until) else {
-            return;
-        };
-        let gate = match row.reversal {
-            Some(_) => reversal::gate(grant.as_ref().map(|grant| &grant.progress), &progress, request.at),
-            None => Gate::Send,
-        };
-        match gate {
-            Gate::Send => leased.deliveries.push(Delivery { progress, ..row }),
-            Gate::Wait => return,
-            Gate::Close(progress) => leased.unsent.push(Delivery { progress, ..row }),
-        }
-    }
 }
 
 pub(super) async fn settle(link: &Link, request: &SettleRequest) -> Result<Vec<Settled>, Trouble> {
@@ -159,7 +142,7 @@ pub(super) async fn amend(link: &Link, request: &AmendRequest) -> Result<Amended
         return Ok(Amended::NotFound);
     };
     if is_reversed && row.reversal.is_none() && other.is_none() {
-        return Err(super::decode::corrupt("reversal", row.id, "its outbox row is missing").into());
+        return Err(corrupt("reversal", row.id, "its outbox row is missing").into());
     }
     let front = link
         .select(FRONT, &[&row.receipt.player().key()], |row| row.time())

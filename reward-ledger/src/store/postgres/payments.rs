@@ -2,14 +2,14 @@
 
 use lease_core::{Fence, FenceToken, LeaseName};
 
-use super::decode::{Decoded, Fields, INCONSISTENT, columns, corrupt, millis, signed, token_column};
+use super::decode::{Decoded, Fields, INCONSISTENT, columns, millis, signed, token_column};
 use super::link::{BEGIN, Link, Params};
 use super::trouble::{Trouble, failed};
 use super::{WRITERS_LOCK, fences};
 use crate::core::payment::{self, PaymentDecision, PaymentView};
 use crate::core::{PaymentOutcome, PaymentReport, PaymentWitness, ReportOutcome};
 use crate::store::payment_records::{ContradictionRow, FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
-use crate::store::{PaymentQuery, Payments};
+use crate::store::{PaymentQuery, Payments, corrupt};
 use crate::types::{
     AttemptId, Finding, FoundBy, OrderId, PaymentAttempt, PaymentStart, PaymentStatus, UnixMillis,
 };

@@ -162,7 +162,7 @@ impl Pool {
         let first = format!(
             "{PLANNING}; {LOCK_TIMEOUT}; SELECT pg_advisory_xact_lock{shared}({WRITERS_LOCK}), reward_begin({}); \
              {lock_timeout}; {check}",
-            self.config.allows_fsync_off()
+            self.config.options.allows_fsync_off
         );
         link.begin_with(BEGIN, &first).await?;
         self.at(PostgresStage::BeforeWrites)?;
@@ -278,7 +278,7 @@ impl Pool {
 
     /// A test's hook that fails stands for a connection that is cut.
     pub(super) fn at(&self, stage: PostgresStage) -> Result<(), Trouble> {
-        let passed = self.config.hook().at(stage);
+        let passed = self.config.options.hook.at(stage);
         passed.map_err(|error| Trouble::Lost(failed("pass a stage", error)))
     }
 
@@ -322,7 +322,7 @@ pub(super) struct Tries {
 impl Tries {
     pub(super) fn start(config: &PostgresConfig) -> Self {
         Self {
-            until: monotonic_now() + config.patience(),
+            until: monotonic_now() + config.options.patience,
             backoff: BACKOFF_MIN,
             is_blocked: false,
             certainty: Certainty::NotApplied,

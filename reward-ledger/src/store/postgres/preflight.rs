@@ -18,7 +18,7 @@ const PUBLIC_CREATE: &str = "SELECT format('REVOKE CREATE ON SCHEMA %I FROM PUBL
 
 /// Leaves the database ready to serve, and returns the ledger's schema.
 pub(super) async fn run(link: &mut Link, config: &PostgresConfig) -> Result<String, OpenPostgresError> {
-    config.pooler().detect(link, config).await?;
+    config.pooler.detect(link, config).await?;
     link.begin(BEGIN_READING).await?;
     let ledgers = schema::locate(link, config).await?;
     if ledgers.selected.is_none() && !config.may_create() {

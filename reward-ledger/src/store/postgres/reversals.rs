@@ -2,16 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::decode::{Decoded, Fields, columns, corrupt, id_column, millis, signed};
+use super::decode::{Decoded, Fields, columns, id_column, millis, signed};
 use super::link::Link;
 use super::lookup::Found;
 use super::outbox;
 use super::trouble::Trouble;
 use crate::core::{NextClaim, ReversalOutcome, SourceVoidOutcome, VoidOutcome, delivery, reversal};
-use crate::event_id::RewardEventId;
-use crate::store::records::{SOURCE_VOID_PLAYER, SOURCE_VOID_PREFIX, VoidRow, source_void_key};
+use crate::store::records::{SOURCE_VOID_PLAYER, VoidRow, source_void_key};
 use crate::store::transaction::bundle_events;
-use crate::store::{ArchivedClaim, ReversalRequest};
+use crate::store::{ArchivedClaim, ReversalRequest, corrupt};
 use crate::types::{ClaimId, Delivery, PlayerId, Reason, Receipt, Reversal, SourceVoid, UnixMillis, Void};
 
 pub(super) const VOIDS: &str =
@@ -111,12 +110,10 @@ async fn reverse_all(
 ) -> Result<Vec<Reversal>, Trouble> {
     let wanted = Vec::from_iter(grants.into_iter().map(|found| (Some(found), reason, at)));
     let outcomes = reverse(link, wanted).await?;
-    Ok(Vec::from_iter(outcomes.into_iter().filter_map(
-        |outcome| match outcome {
-            ReversalOutcome::Reversed(reversal) | ReversalOutcome::Replayed(reversal) => Some(reversal),
-            ReversalOutcome::NotFound => None,
-        },
-    )))
+    Ok(outcomes
+        .into_iter()
+        .filter_map(ReversalOutcome::into_reversal)
+        .collect())
 }
 
 pub(super) async fn void(link: &Link, void: &Void) -> Result<VoidOutcome, Trouble> {
@@ -176,25 +173,14 @@ async fn lock_void(
 
 /// A row of [`VOIDS`].
 pub(super) fn read_void(row: &mut Fields<'_>) -> Decoded<ArchivedClaim> {
-    let (key, player, event): (&str, &str, &str) = (row.get()?, row.get()?, row.get()?);
-    let (recorded_at, reason) = row
-        .reason()?
-        .ok_or_else(|| corrupt("void", key, "it has no reason"))?;
-    if let Some(source_key) = key.strip_prefix(SOURCE_VOID_PREFIX).map(str::to_owned) {
-        return Ok(ArchivedClaim::SourceVoided(SourceVoid {
-            source_key,
-            recorded_at,
-            reason,
-        }));
-    }
-    let player = PlayerId::stored(player).map_err(|error| corrupt("void", key, error))?;
-    let event = RewardEventId::stored(event).map_err(|error| corrupt("void", key, error))?;
-    Ok(ArchivedClaim::Voided(Void::new(
-        player,
-        &event,
-        recorded_at,
-        reason,
-    )))
+    let key: &str = row.get()?;
+    let void = VoidRow {
+        player: row.get()?,
+        event: row.get()?,
+        at_ms: row.count()?,
+        reason: row.get()?,
+    };
+    void.archived(key).map_err(|error| corrupt("void", key, error))
 }
 
 /// Stores the voids that are not stored yet.

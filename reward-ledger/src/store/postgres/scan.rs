@@ -74,7 +74,7 @@ impl Session {
         while failed_checks < FAILED_CHECKS_MAX
             && let Some(backend) = &self.backend
         {
-            tokio::time::sleep(self.reads.config.patience()).await;
+            tokio::time::sleep(self.reads.config.options.patience).await;
             let check = self.reads.run(Mode::Inspect, backend, |link, it| {
                 Box::pin(async move { link.select(IS_WORKING, &[&it.0, &it.1, &it.2], |_| Ok(())).await })
             });
@@ -165,18 +165,20 @@ impl<T> Pages<T> {
         &mut self,
         after: Option<&Cursor>,
     ) -> Result<(Vec<T>, Option<Cursor>), StoreError> {
-        loop {
-            let died = || Err(failed("read the ledger", "the reading task ended").into());
-            let page = self.pages.recv().await.unwrap_or_else(died);
-            self.taken += 1;
-            match page.map_err(logged)? {
-                None => return Ok((Vec::new(), None)),
-                Some(rows) if self.taken > position(after) => {
-                    return Ok((rows, Some(Cursor::from_bytes(self.taken.to_be_bytes()))));
-                }
-                Some(_) => {}
+        while let Some(rows) = self.next_page().await? {
+            if self.taken > position(after) {
+                return Ok((rows, Some(Cursor::from_bytes(self.taken.to_be_bytes()))));
             }
         }
+        Ok((Vec::new(), None))
+    }
+
+    /// `None` after the last page.
+    pub(super) async fn next_page(&mut self) -> Result<Option<Vec<T>>, StoreError> {
+        let died = || Err(failed("read the ledger", "the reading task ended").into());
+        let page = self.pages.recv().await.unwrap_or_else(died);
+        self.taken += 1;
+        page.map_err(logged)
     }
 }
 

@@ -13,9 +13,9 @@ const REPLACE_CLAIMS: &str = "DROP INDEX IF EXISTS reward_ledger_once; \
      CREATE TRIGGER replace_claim BEFORE INSERT ON reward_claim FOR EACH ROW EXECUTE FUNCTION replace_claim();";
 
 pub(super) async fn disable_protections(link: &Link, config: &PostgresConfig) -> Result<(), Trouble> {
-    let (check, more) = if !config.protections().are_with(Protection::Fencing) {
+    let (check, more) = if !config.options.protections.are_with(Protection::Fencing) {
         ("f.token > r.token", "")
-    } else if !config.protections().are_with(Protection::UniqueEvent) {
+    } else if !config.options.protections.are_with(Protection::UniqueEvent) {
         ("granted.claim_id IS NOT NULL", REPLACE_CLAIMS)
     } else {
         return Ok(());

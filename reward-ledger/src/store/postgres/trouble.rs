@@ -4,8 +4,8 @@ use std::error::Error;
 
 use tokio_postgres::error::SqlState;
 
-use super::decode::corrupt;
 use crate::error::{Cause, StorageFailure};
+use crate::store::corrupt;
 
 /// Why one try did not answer.
 #[derive(Debug)]

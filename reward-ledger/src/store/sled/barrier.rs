@@ -10,7 +10,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::Stage;
+use super::{Stage, failed};
 use crate::error::StorageFailure;
 
 #[derive(Debug)]
@@ -68,17 +68,11 @@ impl Barrier {
         mut enter: impl FnMut(Stage) -> Result<(), StorageFailure>,
     ) -> Result<(), StorageFailure> {
         enter(Stage::Flushing)?;
-        db.flush().map_err(|source| StorageFailure::Files {
-            action: "flush the database",
-            source: source.into(),
-        })?;
+        db.flush().map_err(failed("flush the database"))?;
         enter(Stage::Syncing)?;
         self.sync_blobs()
             .and_then(|()| self.database.sync_all())
-            .map_err(|source| StorageFailure::Files {
-                action: "sync the database",
-                source: source.into(),
-            })
+            .map_err(failed("sync the database"))
     }
 
     fn sync_blobs(&mut self) -> io::Result<()> {

@@ -1,4 +1,4 @@
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use super::Stage;
@@ -32,12 +32,12 @@ const _: () = assert!(INDEX_KEYS_MAX * (KEY_BYTES_MAX + 24) < SEGMENT_BYTES / 4 
 /// The configuration of a [`SledStore`](super::SledStore).
 #[derive(Debug, Clone)]
 pub struct SledConfig {
-    dir: PathBuf,
-    segment_bytes: usize,
+    pub(super) dir: PathBuf,
+    pub(super) segment_bytes: usize,
     cache_bytes: u64,
-    stuck_after: Duration,
-    protections: Protections,
-    hook: Hook<Stage>,
+    pub(super) stuck_after: Duration,
+    pub(super) protections: Protections,
+    pub(super) hook: Hook<Stage>,
 }
 
 impl SledConfig {
@@ -59,29 +59,9 @@ impl SledConfig {
         }
     }
 
-    pub(super) fn dir(&self) -> &Path {
-        &self.dir
-    }
-
-    pub(super) const fn segment_bytes(&self) -> usize {
-        self.segment_bytes
-    }
-
     /// The size of the cache as sled counts it.
     pub(super) const fn cache_log_bytes(&self) -> u64 {
         self.cache_bytes / MEMORY_PER_LOG_BYTE
-    }
-
-    pub(super) const fn stuck_after(&self) -> Duration {
-        self.stuck_after
-    }
-
-    pub(super) const fn protections(&self) -> Protections {
-        self.protections
-    }
-
-    pub(super) fn hook(&self) -> Hook<Stage> {
-        self.hook.clone()
     }
 }
 

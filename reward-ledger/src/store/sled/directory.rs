@@ -54,7 +54,7 @@ impl Drop for Lock {
 }
 
 pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
-    let dir = config.dir();
+    let dir = config.dir.as_path();
     let database = dir.join(DATABASE);
     create_private(&database).map_err(files(dir, "create the directory"))?;
     let lock = lock(dir)?;
@@ -190,7 +190,7 @@ fn lock(dir: &Path) -> Result<Lock, OpenError> {
 }
 
 fn open_sled(config: &SledConfig, database: &Path) -> Result<::sled::Db, OpenError> {
-    let dir = config.dir();
+    let dir = config.dir.as_path();
     for _ in 1..SLED_LOCK_TRIES {
         match try_open_sled(config, database) {
             Ok(Err(error)) if is_locked(&error) => thread::park_timeout(SLED_LOCK_PAUSE),
@@ -204,7 +204,7 @@ fn open_sled(config: &SledConfig, database: &Path) -> Result<::sled::Db, OpenErr
 fn try_open_sled(config: &SledConfig, database: &Path) -> thread::Result<::sled::Result<::sled::Db>> {
     let sled = ::sled::Config::new()
         .path(database)
-        .segment_size(config.segment_bytes())
+        .segment_size(config.segment_bytes)
         .cache_capacity(config.cache_log_bytes())
         // The writer flushes. A flusher of sled's own would log failed syncs and carry on.
         .flush_every_ms(None)
@@ -264,7 +264,7 @@ fn check_format(dir: &Path, rows: &Tree) -> Result<(), OpenError> {
     }
 }
 
-fn files<E: Into<Cause>>(dir: &Path, action: &'static str) -> impl FnOnce(E) -> OpenError {
+pub(super) fn files<E: Into<Cause>>(dir: &Path, action: &'static str) -> impl FnOnce(E) -> OpenError {
     move |source| OpenError::Files {
         dir: dir.to_owned(),
         action,

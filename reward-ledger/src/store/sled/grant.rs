@@ -4,11 +4,11 @@
 //! outbox row without its player and event.
 
 use crate::error::{Cause, StorageFailure};
-use crate::store::codec;
 use crate::store::outbox_records::OutboxRow;
 use crate::store::records::{AttemptRow, FenceRow, LedgerRow};
 use crate::store::rows::{Write, Writes};
 use crate::store::schema::{Index, Key, Row};
+use crate::store::{codec, corrupt};
 use crate::types::{ClaimId, Receipt};
 
 pub(super) const GRANTS: &[u8] = b"g";
@@ -165,10 +165,6 @@ impl Grant {
                 flags,
             })
         };
-        decode().map_err(|source| StorageFailure::CorruptRow {
-            record: "grant",
-            key: stored_key.escape_ascii().to_string(),
-            source,
-        })
+        decode().map_err(|source| corrupt("grant", stored_key.escape_ascii(), source))
     }
 }

@@ -26,6 +26,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use super::failed;
 use crate::core::{Protection, Protections};
 use crate::error::StorageFailure;
 
@@ -162,10 +163,7 @@ fn newest_segment(db: &::sled::Db, known: ::sled::Lsn) -> ::sled::Lsn {
 }
 
 fn unwritable(source: ::sled::Error) -> StorageFailure {
-    StorageFailure::Files {
-        action: "hold the database's log",
-        source: source.into(),
-    }
+    failed("hold the database's log")(source)
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::job::{Job, Reply, job};
-use super::past;
+use super::past::Exports;
+use super::rows::SledRows;
 use crate::error::{Certainty, StorageFailure, StoreError};
 use crate::limits::GROUP_REQUESTS_MAX;
 use crate::store::Health;
@@ -14,14 +14,27 @@ use crate::store::transaction::Transaction;
 /// Requests that wait at the most: two full groups, one to fill while the other is written. Past that, callers wait.
 pub(super) const MAILBOX_DEPTH: usize = 2 * GROUP_REQUESTS_MAX;
 
-/// What the writer can be asked.
+pub(super) type Reply<T> = oneshot::Sender<Result<T, StoreError>>;
+
+/// What the jobs of one group work on.
+pub(super) struct Group<'a> {
+    pub(super) transaction: Transaction<'a>,
+    /// The rows before the group.
+    pub(super) rows: &'a SledRows,
+    pub(super) exports: &'a mut Exports,
+}
+
+/// Runs a request in its group, or refuses it with an error. It fails only if the storage does.
+pub(super) type Job =
+    Box<dyn FnOnce(Result<&mut Group<'_>, StoreError>) -> Result<Answer, StorageFailure> + Send>;
+
+/// Sends a job's result to its caller.
+pub(super) type Answer = Box<dyn FnOnce()>;
+
 pub(super) enum Message {
-    /// To do a piece of a transaction.
-    Job(Box<dyn Job>),
-    /// Something for an export.
-    Export(past::Asked),
-    /// To let go of everything.
-    Close { reply: Reply<()> },
+    /// A job, and the number of requests that it counts as.
+    Job(Job, usize),
+    Close(Reply<()>),
 }
 
 /// Asks the writer.
@@ -36,16 +49,26 @@ impl WriterHandle {
         Self { mailbox, health }
     }
 
-    /// Has `work` done in a transaction; its answer is durable.
+    /// Runs `work` in the next group, and returns its result once that is durable. Its outer error stops the ledger.
     pub(super) async fn ask<T: Send + 'static>(
         &self,
         weight: usize,
-        work: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
+        work: impl FnOnce(&mut Group<'_>) -> Result<Result<T, StorageFailure>, StorageFailure> + Send + 'static,
     ) -> Result<T, StoreError> {
-        self.send(|reply| Message::Job(job(weight, work, reply))).await
+        let job = |reply: Reply<T>| -> Job {
+            Box::new(move |group| {
+                let result = match group {
+                    Ok(_) if reply.is_closed() => return Ok(Box::new(|| ())),
+                    Ok(group) => work(group)?.map_err(StoreError::of_one_request),
+                    Err(error) => Err(error),
+                };
+                Ok(Box::new(move || drop(reply.send(result))))
+            })
+        };
+        self.send(|reply| Message::Job(job(reply), weight.max(1))).await
     }
 
-    pub(super) async fn send<T>(&self, message: impl FnOnce(Reply<T>) -> Message) -> Result<T, StoreError> {
+    async fn send<T>(&self, message: impl FnOnce(Reply<T>) -> Message) -> Result<T, StoreError> {
         let (reply, mut answer) = oneshot::channel();
         let mut health = self.health.clone();
         tokio::select! {
@@ -66,7 +89,7 @@ impl WriterHandle {
     }
 
     pub(super) async fn close(&self) -> Result<(), StoreError> {
-        match self.send(|reply| Message::Close { reply }).await {
+        match self.send(Message::Close).await {
             Ok(()) | Err(StoreError::Closed) => Ok(()),
             Err(error) => Err(error),
         }
@@ -106,12 +129,8 @@ impl Message {
     /// Answers with an error without having looked at the request.
     pub(super) fn refuse(self, error: StoreError) {
         match self {
-            Self::Job(job) => job.answer(Err(error)),
-            Self::Export(asked) => asked.refuse(error),
-            Self::Close { reply } => {
-                // A caller that is gone needs no answer.
-                let _gone = reply.send(Err(error));
-            }
+            Self::Job(job, _) => job(Err(error)).into_iter().for_each(|answer| answer()),
+            Self::Close(reply) => drop(reply.send(Err(error))),
         }
     }
 }

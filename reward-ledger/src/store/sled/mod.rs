@@ -18,14 +18,12 @@ mod directory;
 #[cfg(all(test, feature = "server"))]
 mod export_tests;
 mod grant;
-mod group;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod growth_tests;
 mod hold;
 mod id_set;
 mod index;
-mod job;
 #[cfg(test)]
 mod layout_tests;
 mod mailbox;
@@ -58,9 +56,8 @@ pub use progress::Stage;
 use super::row_store::RowStore;
 use super::transaction::Transaction;
 use super::{ArchivePage, ArchiveTable, Cursor, Health, Sealed, Snapshot, StoreFuture};
-use crate::error::{OpenError, StorageFailure};
-use mailbox::{Message, WriterHandle};
-use past::{Asked, Reader};
+use crate::error::{Cause, OpenError, StorageFailure};
+use mailbox::WriterHandle;
 
 /// An embedded store that keeps claims in a local sled database, with its own durability barrier.
 ///
@@ -109,15 +106,16 @@ impl SledStore {
 #[derive(Debug)]
 struct SledSnapshot {
     writer: WriterHandle,
-    _reader: Arc<Reader>,
-    /// Let go of last.
-    _turn: Option<OwnedSemaphorePermit>,
+    /// Rows are copied for as long as this exists.
+    _turn: Arc<Option<OwnedSemaphorePermit>>,
 }
 
 impl Snapshot for SledSnapshot {
     fn archive(&mut self, table: ArchiveTable, after: Option<Cursor>) -> StoreFuture<'_, ArchivePage> {
-        let page = move |reply| Message::Export(Asked::Page { table, after, reply });
-        Box::pin(self.writer.send(page))
+        Box::pin(
+            self.writer
+                .ask(1, move |it| it.exports.page(it.rows, table, after.as_ref())),
+        )
     }
 }
 
@@ -127,23 +125,17 @@ impl RowStore for SledStore {
     fn run<T: Send + 'static>(
         &self,
         weight: usize,
-        job: impl Fn(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + Sync + 'static,
+        job: impl FnOnce(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + 'static,
     ) -> StoreFuture<'_, T> {
-        Box::pin(self.writer.ask(weight, job))
+        Box::pin(self.writer.ask(weight, |group| group.transaction.isolate(job)))
     }
 
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {
         Box::pin(async {
-            let turn = Arc::clone(&self.export).acquire_owned().await;
-            let reader = Arc::new(Reader);
-            let known = Arc::downgrade(&reader);
-            let begin = |reply| Message::Export(Asked::Begin { reader: known, reply });
-            self.writer.send(begin).await?;
-            Ok(Box::new(SledSnapshot {
-                writer: self.writer.clone(),
-                _reader: reader,
-                _turn: turn.ok(),
-            }) as Box<dyn Snapshot>)
+            let _turn = Arc::new(Arc::clone(&self.export).acquire_owned().await.ok());
+            let (reader, writer) = (Arc::downgrade(&_turn), self.writer.clone());
+            writer.ask(1, |group| Ok(group.exports.begin(reader))).await?;
+            Ok(Box::new(SledSnapshot { writer, _turn }) as Box<dyn Snapshot>)
         })
     }
 
@@ -157,5 +149,13 @@ impl RowStore for SledStore {
 
     fn close(&self) -> StoreFuture<'_, ()> {
         Box::pin(self.writer.close())
+    }
+}
+
+/// Wraps an error of the files.
+fn failed<E: Into<Cause>>(action: &'static str) -> impl FnOnce(E) -> StorageFailure {
+    move |source| StorageFailure::Files {
+        action,
+        source: source.into(),
     }
 }

@@ -10,15 +10,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Weak;
 
-use super::job::Reply;
+use super::failed;
 use super::rows::SledRows;
 use super::tree::Tree;
-use crate::error::{StorageFailure, StoreError};
+use crate::error::StorageFailure;
 use crate::limits::PAGE_ROWS_MAX;
 use crate::store::rows::{Batch, Rows, Writes, merge};
 use crate::store::schema::{Key, Range, Row};
 use crate::store::transaction::archive;
-use crate::store::{ArchivePage, ArchiveTable, Cursor};
+use crate::store::{ArchivePage, ArchiveTable, Cursor, split_failure};
 
 /// Bytes of the copies that are kept in memory.
 const CACHE_BYTES: u64 = 16 * 1_024 * 1_024;
@@ -27,36 +27,6 @@ const EXPORTED: &[u8] = b"lfcovapy";
 /// Before a copy stands whether there was a row at all.
 const WAS_MISSING: u8 = 0;
 const WAS_THERE: u8 = 1;
-
-/// Whoever reads an export: when it is gone, nothing more is copied.
-#[derive(Debug)]
-pub(super) struct Reader;
-
-/// What an export asks the writer.
-pub(super) enum Asked {
-    /// To keep the ledger as it is now.
-    Begin { reader: Weak<Reader>, reply: Reply<()> },
-    /// The next rows of a table, as they were.
-    Page {
-        table: ArchiveTable,
-        after: Option<Cursor>,
-        reply: Reply<ArchivePage>,
-    },
-}
-
-impl Asked {
-    pub(super) fn refuse(self, error: StoreError) {
-        // A caller that is gone needs no answer.
-        match self {
-            Self::Begin { reply, .. } => {
-                let _gone = reply.send(Err(error));
-            }
-            Self::Page { reply, .. } => {
-                let _gone = reply.send(Err(error));
-            }
-        }
-    }
-}
 
 /// The copies for the export that is under way, if there is one.
 #[derive(Debug)]
@@ -67,27 +37,19 @@ pub(super) struct Exports {
     past: Option<Past>,
 }
 
-/// Whose an error is.
-enum Trouble {
-    /// The export's alone.
-    Export(StorageFailure),
-    Ledger(StorageFailure),
-}
-
 #[derive(Debug)]
 struct Past {
     copies: Tree,
-    reader: Weak<Reader>,
+    /// When it is gone, nothing more is copied.
+    reader: Weak<dyn Send + Sync>,
 }
 
 impl Exports {
     /// For the ledger in `dir`, where no other process is.
     pub(super) fn of(dir: &Path) -> io::Result<Self> {
         let dir = dir.join("exports");
-        match fs::remove_dir_all(&dir) {
-            Ok(()) => {}
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => return Err(error),
+        if dir.try_exists()? {
+            fs::remove_dir_all(&dir)?;
         }
         Ok(Self {
             dir,
@@ -96,50 +58,22 @@ impl Exports {
         })
     }
 
-    /// Answers an export over what all groups before this one have made durable. An error is one of the ledger's own files.
-    pub(super) fn serve(&mut self, asked: Asked, now: &SledRows) -> Result<(), StorageFailure> {
-        match asked {
-            Asked::Begin { reader, reply } => {
-                let begun = self.begin(reader).map_err(StoreError::of_one_request);
-                // A caller that is gone has no reader either.
-                let _gone = reply.send(begun);
-            }
-            Asked::Page { table, after, reply } => {
-                let page = self.page(now, table, after.as_ref());
-                let answer = match page {
-                    Err(Trouble::Ledger(failure)) => return Err(failure),
-                    Err(Trouble::Export(failure)) => Err(StoreError::of_one_request(failure)),
-                    Ok(page) => Ok(page),
-                };
-                let _gone = reply.send(answer);
-            }
-        }
-        Ok(())
-    }
-
-    fn page(
+    /// The next rows of a table, as they were. The inner error ends only the export.
+    pub(super) fn page(
         &self,
         now: &SledRows,
         table: ArchiveTable,
         after: Option<&Cursor>,
-    ) -> Result<ArchivePage, Trouble> {
-        let Some(past) = &self.past else {
-            return Err(Trouble::Export(StorageFailure::Files {
-                action: "continue an export",
-                source: "its snapshot could not be kept; run the export again".into(),
-            }));
+    ) -> Result<Result<ArchivePage, StorageFailure>, StorageFailure> {
+        let Some(Past { copies, .. }) = &self.past else {
+            let cause = "its snapshot could not be kept; run the export again";
+            return Ok(Err(failed("continue an export")(cause)));
         };
-        let rows = AsItWas {
-            copies: &past.copies,
-            now,
-        };
-        archive(&rows, table, after, PAGE_ROWS_MAX).map_err(|failure| match failure.is_of_one_request() {
-            true => Trouble::Export(failure),
-            false => Trouble::Ledger(failure),
-        })
+        split_failure(archive(&AsItWas { copies, now }, table, after, PAGE_ROWS_MAX))
     }
 
-    fn begin(&mut self, reader: Weak<Reader>) -> Result<(), StorageFailure> {
+    /// Keeps the ledger as it is before the current group.
+    pub(super) fn begin(&mut self, reader: Weak<dyn Send + Sync>) -> Result<(), StorageFailure> {
         self.past = None;
         self.begun += 1;
         let copies = ::sled::Config::new()
@@ -150,10 +84,7 @@ impl Exports {
             .use_compression(false)
             .print_profile_on_drop(false)
             .open();
-        let copies = copies.map_err(|source| StorageFailure::Files {
-            action: "make room for an export",
-            source: source.into(),
-        })?;
+        let copies = copies.map_err(failed("make room for an export"))?;
         self.past = Some(Past {
             copies: Tree(copies),
             reader,

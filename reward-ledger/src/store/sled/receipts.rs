@@ -9,6 +9,7 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
 
+use super::failed;
 use crate::error::{Cause, StorageFailure};
 use crate::types::Receipt;
 
@@ -55,10 +56,7 @@ impl Receipts {
 
     pub(super) fn flush(&mut self) -> Result<(), StorageFailure> {
         let written = self.file.write_all(&std::mem::take(&mut self.pending));
-        written.map_err(|source| StorageFailure::Files {
-            action: "write the receipt cache",
-            source: source.into(),
-        })
+        written.map_err(failed("write the receipt cache"))
     }
 
     pub(super) fn get(&self, offset: u64) -> Result<Receipt, StorageFailure> {
@@ -67,10 +65,7 @@ impl Receipts {
         match place.and_then(|place| recent.get_mut(place)) {
             Some(Some((cached, receipt))) if *cached == offset => Ok(receipt.clone()),
             place => {
-                let receipt = self.read(offset).map_err(|source| StorageFailure::Files {
-                    action: "read the receipt cache",
-                    source,
-                })?;
+                let receipt = self.read(offset).map_err(failed("read the receipt cache"))?;
                 place
                     .into_iter()
                     .for_each(|place| *place = Some((offset, receipt.clone())));

@@ -16,6 +16,7 @@ use crate::error::StorageFailure;
 use crate::store::records::FenceRow;
 use crate::store::rows::{Batch, Rows, Write, Writes, merge};
 use crate::store::schema::{Index, Key, Range, Row};
+use crate::store::split_failure;
 use crate::store::transaction::listed_outbox_row;
 use crate::types::{ClaimId, Receipt, UnixMillis};
 
@@ -87,14 +88,9 @@ impl SledRows {
     /// Loads a stored [`Index::Open`] entry. If its row is corrupt, missing or closed, it is due at once, so that publishers
     /// report it.
     pub(super) fn load_open(&mut self, key: &[u8]) -> Result<(), StorageFailure> {
-        let row = match listed_outbox_row(self, &Key::decode(key)) {
-            Err(failure) if failure.is_of_one_request() => None,
-            row => Some(row?.1),
-        };
-        self.stage(
-            key.to_vec(),
-            row.and_then(|row| row.due()).map_or(0, UnixMillis::get),
-        );
+        let row = split_failure(listed_outbox_row(self, &Key::decode(key)))?;
+        let due = row.ok().and_then(|(_, row)| row.due());
+        self.stage(key.to_vec(), due.map_or(0, UnixMillis::get));
         Ok(())
     }
 
@@ -287,7 +283,7 @@ impl Rows for SledRows {
     fn scan(&self, range: &Range, after: Option<&Key>, rows_max: usize) -> Result<Vec<Row>, StorageFailure> {
         let (prefix, from) = (range.prefix(), after.map(Key::encode));
         let mut derived = Vec::new();
-        if matches!(range, Range::Outbox | Range::UnprunedOutbox) {
+        if *range == Range::Outbox {
             let from = from
                 .as_deref()
                 .and_then(|from| from.strip_prefix(prefix.as_slice()));

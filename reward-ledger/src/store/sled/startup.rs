@@ -13,6 +13,7 @@ use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
 use crate::store::rows::Overlay;
 use crate::store::schema::{Index, Key, Row};
+use crate::store::split_failure;
 use crate::store::transaction::{listed_payment, read_first_spelling, read_receipt};
 use crate::types::PlayerId;
 
@@ -42,11 +43,8 @@ pub(super) fn convert(rows: &mut SledRows, barrier: &mut Barrier) -> Result<(), 
         walk(rows, barrier, prefix, |rows, found| {
             let mut changed = Overlay::new(rows);
             for (key, value) in found {
-                match convert(&mut changed, Row::decode(key, value)) {
-                    // A corrupt row stays as it is, and the audit reports it.
-                    Err(failure) if failure.is_of_one_request() => {}
-                    converted => converted?,
-                }
+                // A corrupt row stays as it is, and the audit reports it.
+                let _corrupt = split_failure(convert(&mut changed, Row::decode(key, value)))?;
             }
             rows.apply(changed.into_writes())
         })?;
@@ -95,10 +93,7 @@ fn held<T>(
     let db = rows.db().clone();
     let mut hold = LogHold::new(&db, Protections::ALL);
     hold.begin()?;
-    let done = match work(rows) {
-        Err(failure) if !failure.is_of_one_request() => return Err(failure),
-        done => done,
-    };
+    let done = split_failure(work(rows))?;
     hold.drain()?;
     barrier.wait(&db, |_| Ok(()))?;
     hold.leave();

@@ -2,6 +2,7 @@ use std::ops::Bound;
 
 use ::sled::IVec;
 
+use super::failed;
 use crate::error::StorageFailure;
 use crate::store::rows::{Batch, scan_start};
 
@@ -20,10 +21,7 @@ impl Tree {
                 None => batch.remove(key),
             }
         }
-        self.0.apply_batch(batch).map_err(|source| StorageFailure::Files {
-            action: "write to the database",
-            source: source.into(),
-        })
+        self.0.apply_batch(batch).map_err(failed("write to the database"))
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<IVec>, StorageFailure> {
@@ -48,8 +46,5 @@ impl Tree {
 }
 
 fn unreadable(source: ::sled::Error) -> StorageFailure {
-    StorageFailure::Files {
-        action: "read from the database",
-        source: source.into(),
-    }
+    failed("read from the database")(source)
 }

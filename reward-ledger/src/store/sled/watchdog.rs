@@ -12,9 +12,8 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::Stage;
 use super::progress::Progress;
-use crate::error::StorageFailure;
+use super::{Stage, failed};
 use crate::store::Health;
 
 /// Looks in the time that the writer may be stuck for.
@@ -91,10 +90,7 @@ impl Watchdog {
             .sled
             .global_error()
             .err()
-            .map(|source| StorageFailure::Files {
-                action: "write the database's buffers",
-                source: source.into(),
-            });
+            .map(failed("write the database's buffers"));
         if let Some(failure) = &failure {
             tracing::error!(error = ?failure, "the ledger stopped after a storage error; restart this process");
         }

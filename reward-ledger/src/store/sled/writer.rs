@@ -9,46 +9,37 @@
 //! it, except that a corrupt packed grant prevents opening. Where the files themselves do not read back, also where only one page of the database is damaged, the ledger stops: the
 //! database moves and merges pages while it writes others, so that no group could be sure to pass the damage by.
 
-use std::io;
-use std::mem;
+use std::mem::ManuallyDrop;
+use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread;
 
 use tokio::sync::{mpsc, watch};
 
-use super::directory::{Opened, panic_text};
+use super::directory::{Opened, files, panic_text};
 use super::hold::LogHold;
-use super::job::{Job, Reply};
-use super::mailbox::{MAILBOX_DEPTH, Message, WriterHandle};
-use super::past::{self, Exports};
+use super::mailbox::{Group, Job, MAILBOX_DEPTH, Message, Reply, WriterHandle};
+use super::past::Exports;
 use super::progress::Progress;
 use super::watchdog::Leash;
-use super::{SledConfig, Stage, group, watchdog};
+use super::{SledConfig, Stage, failed, watchdog};
 use crate::core::{Protection, Protections};
 use crate::error::{Certainty, OpenError, StorageFailure, StoreError};
 use crate::limits::GROUP_REQUESTS_MAX;
 use crate::store::Health;
 use crate::store::hook::Hook;
+use crate::store::transaction::Transaction;
 
 struct Writer {
-    database: Database,
+    /// After a storage error or a panic sled must not be dropped: it would flush and sync again.
+    opened: ManuallyDrop<Opened>,
     exports: Exports,
     protections: Protections,
     progress: Arc<Progress>,
     hook: Hook<Stage>,
     health: LastWord,
     _watchdog: Leash,
-}
-
-/// The open directory; let go of only on purpose.
-struct Database(Option<Opened>);
-
-impl Drop for Database {
-    /// After a storage error or a panic sled must not be dropped: it would flush and sync again.
-    fn drop(&mut self) {
-        mem::forget(self.0.take());
-    }
 }
 
 /// Tells everybody when the writer ends in another way than it meant to.
@@ -71,19 +62,17 @@ impl LastWord {
             open
         });
     }
+
+    /// Stops the ledger, and returns the error for the requests that it has not looked at.
+    fn stop(&self, failure: StorageFailure) -> StoreError {
+        let (certainty, failure) = (Certainty::NotApplied, Arc::new(failure));
+        self.end(Health::Stopped(Arc::clone(&failure)));
+        StoreError::Stopped { certainty, failure }
+    }
 }
 
 pub(super) fn spawn(opened: Opened, config: &SledConfig) -> Result<WriterHandle, OpenError> {
-    let no_thread = |source: io::Error| OpenError::Files {
-        dir: config.dir().to_owned(),
-        action: "start a thread for the ledger",
-        source: source.into(),
-    };
-    let no_room = |source: io::Error| OpenError::Files {
-        dir: config.dir().to_owned(),
-        action: "remove temporary export data",
-        source: source.into(),
-    };
+    let no_thread = || files(&config.dir, "start a thread for the ledger");
     let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
     let (health, watched) = watch::channel(Health::Serving);
     let progress = Arc::new(Progress::new());
@@ -91,226 +80,150 @@ pub(super) fn spawn(opened: Opened, config: &SledConfig) -> Result<WriterHandle,
         Arc::clone(&progress),
         health.clone(),
         opened.rows.db(),
-        config.stuck_after(),
+        config.stuck_after,
     )
-    .map_err(no_thread)?;
+    .map_err(no_thread())?;
     let writer = Writer {
-        exports: Exports::of(config.dir()).map_err(no_room)?,
-        database: Database(Some(opened)),
-        protections: config.protections(),
+        exports: Exports::of(&config.dir).map_err(files(&config.dir, "remove temporary export data"))?,
+        opened: ManuallyDrop::new(opened),
+        protections: config.protections,
         progress,
-        hook: config.hook(),
+        hook: config.hook.clone(),
         health: LastWord(health),
         _watchdog: watchdog,
     };
     thread::Builder::new()
         .name("ledger-writer".to_owned())
         .spawn(move || writer.run(inbox))
-        .map_err(no_thread)?;
+        .map_err(no_thread())?;
     Ok(WriterHandle::new(mailbox, watched))
 }
 
 impl Writer {
     fn run(mut self, mut inbox: mpsc::Receiver<Message>) {
-        let ended = self.serve(&mut inbox);
-        match ended {
-            Ok(reply) => self.close(reply, inbox),
-            Err(failure) => self.stop(failure, inbox),
-        }
+        let refusal = match self.serve(&mut inbox) {
+            Ok(reply) => return self.close(reply, inbox),
+            // Nothing is answered any more, and no file is touched again.
+            Err(failure) => {
+                tracing::error!(error = ?failure, "the ledger stopped after a storage error; restart this process");
+                self.health.stop(failure)
+            }
+        };
+        refuse_all(inbox, &refusal);
     }
 
-    /// Serves until it shall close; with it, who waits for that.
+    /// Serves until the store is closed or dropped, and returns who waits for the close.
     fn serve(&mut self, inbox: &mut mpsc::Receiver<Message>) -> Result<Option<Reply<()>>, StorageFailure> {
-        let Some(opened) = &self.database.0 else {
-            return Err(StorageFailure::WriterDied);
-        };
-        let db = opened.rows.db().clone();
+        let db = self.opened.rows.db().clone();
         let mut hold = LogHold::new(&db, self.protections);
         loop {
-            let (group, close) = collect(inbox);
-            if !group.is_empty() {
-                self.on_group(group, &mut hold)?;
+            let (jobs, next) = collect(inbox);
+            if !jobs.is_empty() {
+                self.commit(jobs, &mut hold)?;
             }
-            match close {
-                Close::No => continue,
-                Close::Asked(reply) => {
-                    hold.let_go_of_peg();
-                    return Ok(Some(reply));
-                }
-                Close::Abandoned => {
-                    hold.let_go_of_peg();
-                    return Ok(None);
-                }
+            if let ControlFlow::Break(reply) = next {
+                hold.let_go_of_peg();
+                return Ok(reply);
             }
         }
     }
 
-    /// Decides, writes, makes durable, answers. On an error the answers are dropped: what became of them is unknown.
-    fn on_group(&mut self, group: Group, hold: &mut LogHold<'_>) -> Result<(), StorageFailure> {
-        let (progress, hook) = (Arc::clone(&self.progress), self.hook.clone());
+    /// Decides, writes, syncs and answers a group. After an error the answers are dropped, so their outcome is unknown.
+    fn commit(&mut self, jobs: Vec<Job>, hold: &mut LogHold<'_>) -> Result<(), StorageFailure> {
         let enter = |stage| {
-            progress.enter(stage);
-            hook.at(stage).map_err(|source| StorageFailure::Files {
-                action: "pass a stage",
-                source: source.into(),
-            })
+            self.progress.enter(stage);
+            self.hook.at(stage).map_err(failed("pass a stage"))
         };
-        let Some(opened) = &mut self.database.0 else {
-            return Err(StorageFailure::WriterDied);
-        };
+        let Opened {
+            rows,
+            barrier,
+            witness,
+            ..
+        } = &mut *self.opened;
         enter(Stage::Deciding)?;
         hold.begin()?;
-        for asked in group.exports {
-            self.exports.serve(asked, &opened.rows)?;
-        }
-        let jobs: Vec<_> = group.jobs.into_iter().filter(|job| !job.is_gone()).collect();
-        let decided = group::decide(&opened.rows, self.protections, &jobs)?;
-        let commit = match decided.writes {
-            Some((writes, commit)) => {
-                self.exports.keep(&opened.rows, &writes)?;
-                enter(Stage::Applying)?;
-                opened.rows.apply(writes)?;
-                Some(commit)
-            }
-            None => None,
+        let mut group = Group {
+            transaction: Transaction::begin(&*rows, self.protections)?,
+            rows: &*rows,
+            exports: &mut self.exports,
         };
+        let answers = jobs.into_iter().map(|job| job(Ok(&mut group)));
+        let answers = answers.collect::<Result<Vec<_>, _>>()?;
+        let (writes, commit) = group.transaction.finish().unzip();
+        if let Some(writes) = writes {
+            self.exports.keep(rows, &writes)?;
+            enter(Stage::Applying)?;
+            rows.apply(writes)?;
+        }
         if commit.is_some() || hold.has_new_segment() {
             hold.let_go_of_peg();
             if self.protections.are_with(Protection::DurabilityBarrier) {
-                opened.barrier.wait(opened.rows.db(), &enter)?;
+                barrier.wait(rows.db(), &enter)?;
             }
             hold.passed();
         }
         if let Some(commit) = commit {
             enter(Stage::Answering)?;
-            opened
-                .witness
-                .note(commit)
-                .map_err(|source| StorageFailure::Files {
-                    action: "write the witness",
-                    source: source.into(),
-                })?;
+            witness.note(commit).map_err(failed("write the witness"))?;
         }
-        for (job, answer) in jobs.into_iter().zip(decided.answers) {
-            job.answer(answer.map_err(StoreError::of_one_request));
-        }
+        answers.into_iter().for_each(|answer| answer());
         hold.leave();
-        progress.enter(Stage::Idle);
+        self.progress.enter(Stage::Idle);
         Ok(())
     }
 
-    /// The first storage error: nothing is answered any more, and no file is touched again.
-    fn stop(self, failure: StorageFailure, mut inbox: mpsc::Receiver<Message>) {
-        tracing::error!(error = ?failure, "the ledger stopped after a storage error; restart this process");
-        let failure = Arc::new(failure);
-        self.health.end(Health::Stopped(Arc::clone(&failure)));
-        inbox.close();
-        while let Ok(message) = inbox.try_recv() {
-            message.refuse(StoreError::Stopped {
-                certainty: Certainty::NotApplied,
-                failure: Arc::clone(&failure),
-            });
-        }
-    }
-
-    /// Lets go of the files, then says so.
-    fn close(mut self, reply: Option<Reply<()>>, mut inbox: mpsc::Receiver<Message>) {
+    /// Closes the files, then reports it.
+    fn close(self, reply: Option<Reply<()>>, mut inbox: mpsc::Receiver<Message>) {
         self.progress.enter(Stage::Closing);
         inbox.close();
-        let closed = match self.database.0.take() {
-            Some(opened) => release(opened),
-            None => Ok(()),
-        };
+        let released = release(ManuallyDrop::into_inner(self.opened));
         self.progress.enter(Stage::Idle);
-        let answer = match closed {
-            Ok(()) => {
-                self.health.end(Health::Closed);
-                Ok(())
-            }
-            Err(failure) => {
+        let answer = released
+            .map(|()| self.health.end(Health::Closed))
+            .map_err(|failure| {
                 tracing::error!(error = ?failure, "the ledger did not close cleanly");
-                let failure = Arc::new(failure);
-                self.health.end(Health::Stopped(Arc::clone(&failure)));
-                Err(StoreError::Stopped {
-                    certainty: Certainty::NotApplied,
-                    failure,
-                })
-            }
-        };
-        while let Ok(message) = inbox.try_recv() {
-            message.refuse(StoreError::Closed);
-        }
-        if let Some(reply) = reply {
-            // The caller may have gone; the ledger is closed all the same.
-            let _gone = reply.send(answer);
-        }
+                self.health.stop(failure)
+            });
+        refuse_all(inbox, &StoreError::Closed);
+        let _gone = reply.map(|reply| reply.send(answer));
+    }
+}
+
+fn refuse_all(mut inbox: mpsc::Receiver<Message>, error: &StoreError) {
+    inbox.close();
+    while let Ok(message) = inbox.try_recv() {
+        message.refuse(error.clone());
     }
 }
 
 /// Closes the database; all of it was made durable before it was answered for. sled panics where its last sync fails.
 fn release(opened: Opened) -> Result<(), StorageFailure> {
-    let Opened {
-        rows,
-        barrier,
-        witness,
-        lock,
-    } = opened;
-    let synced = witness.sync();
-    let dropped = catch_unwind(AssertUnwindSafe(|| drop(rows.into_db())));
-    drop(barrier);
-    drop(lock);
-    dropped.map_err(|panic| StorageFailure::Files {
-        action: "close the database",
-        source: panic_text(&*panic).into(),
-    })?;
-    synced.map_err(|source| StorageFailure::Files {
-        action: "sync the witness",
-        source: source.into(),
-    })
+    let synced = opened.witness.sync();
+    let dropped = catch_unwind(AssertUnwindSafe(|| drop(opened.rows.into_db())));
+    drop(opened.barrier);
+    drop(opened.lock);
+    dropped.map_err(|panic| failed("close the database")(panic_text(&*panic)))?;
+    synced.map_err(failed("sync the witness"))
 }
 
-/// Why the writer should close after a group.
-enum Close {
-    No,
-    Asked(Reply<()>),
-    /// The last handle is gone.
-    Abandoned,
-}
-
-/// What is done together.
-#[derive(Default)]
-struct Group {
-    jobs: Vec<Box<dyn Job>>,
-    exports: Vec<past::Asked>,
-}
-
-impl Group {
-    fn is_empty(&self) -> bool {
-        self.jobs.is_empty() && self.exports.is_empty()
-    }
-}
-
-/// Waits for a first request and takes what else is there.
-fn collect(inbox: &mut mpsc::Receiver<Message>) -> (Group, Close) {
-    let mut group = Group::default();
-    let mut weight = 0;
+/// Waits for a job, and takes those behind it. Breaks if the store is closed, or if its last handle is gone.
+fn collect(inbox: &mut mpsc::Receiver<Message>) -> (Vec<Job>, ControlFlow<Option<Reply<()>>>) {
+    let (mut jobs, mut requests) = (Vec::new(), 0);
     let mut next = inbox.blocking_recv();
-    loop {
-        match next {
-            None => return (group, Close::Abandoned),
-            Some(Message::Close { reply }) => return (group, Close::Asked(reply)),
-            Some(Message::Job(job)) => {
-                weight += job.weight();
-                group.jobs.push(job);
-            }
-            Some(Message::Export(asked)) => group.exports.push(asked),
-        }
-        if weight >= GROUP_REQUESTS_MAX {
-            return (group, Close::No);
-        }
-        next = match inbox.try_recv() {
-            Ok(message) => Some(message),
-            Err(_) => return (group, Close::No),
-        };
+    if next.is_none() {
+        return (jobs, ControlFlow::Break(None));
     }
+    while let Some(message) = next {
+        match message {
+            Message::Close(reply) => return (jobs, ControlFlow::Break(Some(reply))),
+            Message::Job(job, weight) => {
+                jobs.push(job);
+                requests += weight;
+            }
+        }
+        next = (requests < GROUP_REQUESTS_MAX)
+            .then(|| inbox.try_recv().ok())
+            .flatten();
+    }
+    (jobs, ControlFlow::Continue(()))
 }

@@ -6,11 +6,11 @@ use super::payments::listed_payment;
 use super::read::read_reversal;
 use crate::error::StorageFailure;
 use crate::store::outbox_records::{OutboxRow, SubjectRow};
-use crate::store::records::{AttemptRow, SOURCE_VOID_PREFIX};
+use crate::store::records::AttemptRow;
 use crate::store::rows::Rows;
 use crate::store::schema::{Key, PlayerKey, Range, Row, Tables as _};
 use crate::store::{
-    ArchivePage, ArchiveTable, Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Cursor,
+    ArchivePage, ArchiveTable, Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Cursor, corrupt,
 };
 use crate::types::{AttemptId, ClaimId, Receipt};
 
@@ -62,13 +62,7 @@ fn export(rows: &dyn Rows, row: &Row) -> Result<Option<Archived>, StorageFailure
         }
         Row::Ledger(player, id, line) => return check_outbox(*id, *player, &line.event),
         Row::Outbox(id, outbox) => return claim(rows, *id, outbox),
-        Row::Void(_, key, void) => {
-            let void = match key.strip_prefix(SOURCE_VOID_PREFIX) {
-                Some(source_key) => void.source_void(source_key).map(ArchivedClaim::SourceVoided),
-                None => void.void().map(ArchivedClaim::Voided),
-            };
-            Archived::Claim(void.map_err(|source| row.key().corrupt(source))?)
-        }
+        Row::Void(_, key, void) => Archived::Claim(void.archived(key).map_err(|it| row.key().corrupt(it))?),
         Row::Attempt(id, token, answer) => Archived::Attempt(attempt(rows, id, *token, answer)?),
         Row::Payment(id, _) => {
             let payment = listed_payment(rows, row)?;
@@ -164,13 +158,9 @@ fn attempt(
 }
 
 /// Names the row by `id`, as an audit does.
-pub(crate) fn missing(record: &'static str, id: impl ToString, what: &str) -> StorageFailure {
+pub(crate) fn missing(record: &'static str, id: impl std::fmt::Display, what: &str) -> StorageFailure {
     let cause = format!(
         "its {what} is missing, so the export would be incomplete; run an audit and restore the rows that it reports"
     );
-    StorageFailure::CorruptRow {
-        record,
-        key: id.to_string(),
-        source: cause.into(),
-    }
+    corrupt(record, id, cause)
 }

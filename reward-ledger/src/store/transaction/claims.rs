@@ -17,7 +17,7 @@ use crate::store::records::{AttemptRow, InvalidRow, LedgerRow, SourceRow};
 use crate::store::rows::Rows;
 use crate::store::schema::{Index, Key, Range, Row, Tables as _};
 use crate::store::{BatchRequest, ReversalRequest};
-use crate::types::{AttemptId, Claim, ClaimId, DeliveryProgress, Receipt, Reversal, UnixMillis};
+use crate::types::{AttemptId, Claim, ClaimId, DeliveryProgress, Reason, Receipt, Reversal, UnixMillis};
 
 impl Transaction<'_> {
     /// Answers one claim.
@@ -61,25 +61,34 @@ impl Transaction<'_> {
 
     /// Answers claims, all of which are granted or nothing is written.
     pub(crate) fn claim_all(&mut self, request: &BatchRequest) -> Result<BatchOutcome, StorageFailure> {
-        let (Ok(outcome) | Err(outcome)) = self.all_or_nothing(|inner| {
-            Ok(match BatchOutcome::of(inner.claim_each(request)?) {
-                accepted @ BatchOutcome::Accepted(_) => Ok(accepted),
-                refused @ BatchOutcome::Refused(_) => Err(refused),
-            })
-        })?;
-        Ok(outcome)
+        self.savepoint(
+            |outcome| matches!(outcome, BatchOutcome::Accepted(_)),
+            |this| this.claim_each(request).map(BatchOutcome::of),
+        )
     }
 
     /// Takes a grant back.
     pub(crate) fn reverse(&mut self, request: &ReversalRequest) -> Result<ReversalOutcome, StorageFailure> {
-        let claim = find_receipt(&self.rows, request.player, &request.event)?;
-        let reversed = match &claim {
-            Some(claim) => read_reversal(&self.rows, claim)?,
-            None => None,
-        };
-        let outcome = reversal::reverse(claim.as_ref(), reversed, &request.reason, self.next(request.at));
-        if let (ReversalOutcome::Reversed(reversal), Some(claim)) = (&outcome, &claim) {
-            self.put_reversal(claim, reversal, &delivery::begin(request.at))?;
+        match find_receipt(&self.rows, request.player, &request.event)? {
+            Some(claim) => self.reverse_grant(&claim, &request.reason, request.at),
+            None => Ok(ReversalOutcome::NotFound),
+        }
+    }
+
+    pub(super) fn reverse_grant(
+        &mut self,
+        claim: &Receipt,
+        reason: &Reason,
+        at: UnixMillis,
+    ) -> Result<ReversalOutcome, StorageFailure> {
+        let outcome = reversal::reverse(
+            Some(claim),
+            read_reversal(&self.rows, claim)?,
+            reason,
+            self.next(at),
+        );
+        if let ReversalOutcome::Reversed(reversal) = &outcome {
+            self.put_reversal(claim, reversal, &delivery::begin(at))?;
         }
         Ok(outcome)
     }
@@ -97,7 +106,7 @@ impl Transaction<'_> {
             reversal.id,
             LedgerRow::of_reversal(claim),
         ));
-        self.insert_outbox(reversal.id, &OutboxRow::of_reversal(claim, progress))?;
+        self.put_outbox(reversal.id, None, &OutboxRow::of_reversal(claim, progress))?;
         self.head.last_claim = self.head.last_claim.max(reversal.id.get());
         Ok(())
     }
@@ -129,7 +138,7 @@ impl Transaction<'_> {
         }
         self.rows
             .put(Row::Ledger(player.key(), claim_id, LedgerRow::of(receipt)));
-        self.insert_outbox(claim_id, &OutboxRow::of_grant(receipt, progress))?;
+        self.put_outbox(claim_id, None, &OutboxRow::of_grant(receipt, progress))?;
         for entry in Index::of_claim(receipt) {
             self.rows.index(entry, true);
         }

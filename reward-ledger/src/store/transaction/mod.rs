@@ -25,10 +25,12 @@ pub(crate) use read::{
 #[cfg(feature = "postgres")]
 pub(crate) use voids::bundle_events;
 
-use super::records::{FenceRow, HeadRow, ImportRow, ResetRow};
+use lease_core::FenceToken;
+
+use super::records::{FenceRow, HeadRow, ImportRow};
 use super::rows::{Overlay, Rows, Writes};
 use super::schema::{Index, Key, Range, Row, Tables as _};
-use super::{ResetRequest, Standing};
+use super::{ResetRequest, Standing, split_failure};
 use crate::core::Protections;
 use crate::error::StorageFailure;
 use crate::limits::PRUNE_ROWS_MAX;
@@ -72,11 +74,8 @@ impl<'a> Transaction<'a> {
         Ok(Standing {
             last: self.last_number(),
             outbox_open: self.head.outbox_open,
-            outbox_oldest: match self.oldest_open() {
-                // The audit reports a corrupt row.
-                Err(failure) if failure.is_of_one_request() => None,
-                oldest => oldest?,
-            },
+            // The audit reports a corrupt row.
+            outbox_oldest: split_failure(self.oldest_open())?.unwrap_or(None),
             outbox_dead: self.head.outbox_dead,
             payments_contradicted: self.rows.scan(&Range::Contradicted, None, usize::MAX)?.len() as u64,
         })
@@ -92,54 +91,36 @@ impl<'a> Transaction<'a> {
         Some((self.rows.into_writes(), self.head.commits))
     }
 
-    /// Does `work` on top of what was done; what it wrote counts only if its answer is good.
-    fn all_or_nothing<T, N>(
+    /// Runs `work`, and undoes its writes unless it succeeds with a result that `keeps` accepts.
+    fn savepoint<T>(
         &mut self,
-        work: impl FnOnce(&mut Transaction<'_>) -> Result<Result<T, N>, StorageFailure>,
-    ) -> Result<Result<T, N>, StorageFailure> {
-        let mut inner = Transaction {
-            rows: Overlay::new(&self.rows),
-            head: self.head,
-            protections: self.protections,
-            forgotten: self.forgotten,
-            import: self.import,
-        };
-        let answer = work(&mut inner)?;
-        if answer.is_ok() {
-            let (head, import) = (inner.head, inner.import);
-            let writes = inner.rows.into_writes();
-            self.head = head;
-            self.import = import;
-            self.rows.absorb(writes);
+        keeps: fn(&T) -> bool,
+        work: impl FnOnce(&mut Self) -> Result<T, StorageFailure>,
+    ) -> Result<T, StorageFailure> {
+        let (savepoint, before) = (self.rows.savepoint(), (self.head, self.forgotten, self.import));
+        let result = work(self);
+        if !result.as_ref().is_ok_and(keeps) {
+            self.rows.roll_back(savepoint);
+            (self.head, self.forgotten, self.import) = before;
         }
-        Ok(answer)
+        result
     }
 
-    /// Does `work` on top of what was done. Trouble of its own undoes it, and nothing else.
-    pub(crate) fn apart<T>(
+    /// Runs `work`. A failure of this request alone undoes it and is the inner error; a storage error is the outer one.
+    pub(crate) fn isolate<T>(
         &mut self,
-        work: impl FnOnce(&mut Transaction<'_>) -> Result<T, StorageFailure>,
+        work: impl FnOnce(&mut Self) -> Result<T, StorageFailure>,
     ) -> Result<Result<T, StorageFailure>, StorageFailure> {
-        self.all_or_nothing(|inner| match work(inner) {
-            Err(failure) if failure.is_of_one_request() => Ok(Err(failure)),
-            done => done.map(Ok),
-        })
+        split_failure(self.savepoint(|_| true, work))
     }
 
     /// Sets a fence as an operator says.
     pub(crate) fn reset_fence(&mut self, request: &ResetRequest) -> Result<FenceState, StorageFailure> {
         let before = self.rows.fence(request.resource.clone())?;
-        let row = FenceRow {
-            token: request.to.map_or(0, |token| token.get()),
-            last_reset: Some(ResetRow {
-                from: before.map_or(0, |row| row.token),
-                at_ms: request.at.get(),
-                reason: request.reason.to_string(),
-            }),
-        };
-        self.rows.put(Row::Fence(request.resource.clone(), row.clone()));
-        row.state()
-            .map_err(|source| Key::Fence(request.resource.clone()).corrupt(source))
+        let state = request.apply(before.and_then(|row| FenceToken::new(row.token).ok()));
+        self.rows
+            .put(Row::Fence(request.resource.clone(), FenceRow::of(&state)));
+        Ok(state)
     }
 
     /// Forgets refused attempts from before `before`; a bounded number, so a backlog goes over several calls.

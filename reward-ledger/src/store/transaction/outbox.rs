@@ -6,14 +6,13 @@
 use super::Transaction;
 use super::read::{join_delivery, listed_outbox_row};
 use crate::core::delivery;
-use crate::core::reversal::{self, Gate};
 use crate::error::StorageFailure;
 use crate::limits::QUERY_ROWS_MAX;
 use crate::store::outbox_records::{OutboxRow, StateRow, SubjectRow};
 use crate::store::rows::Rows;
 use crate::store::schema::{Index, Key, Range, Row, Tables as _};
 use crate::store::{AmendRequest, Amended, PruneRequest, Pruned, SettleRequest};
-use crate::types::{ClaimId, Delivery, DeliveryProgress, PlayerId, Settled, UnixMillis};
+use crate::types::{ClaimId, Delivery, PlayerId, Settled, UnixMillis};
 
 impl Transaction<'_> {
     /// Writes verdicts, each if its epoch is still that of the row.
@@ -28,7 +27,7 @@ impl Transaction<'_> {
                 answers.push(Settled::Superseded);
                 continue;
             };
-            self.change_outbox(settlement.id, &row, &row.with(&next))?;
+            self.put_outbox(settlement.id, Some(&row), &row.with(&next))?;
             answers.push(Settled::Done);
         }
         Ok(answers)
@@ -48,7 +47,7 @@ impl Transaction<'_> {
             request.apply(self.delivery(request.id)?, other, self.first_due(row.player())?);
         for Delivery { id, progress, .. } in changed {
             let (_, row) = listed_outbox_row(&self.rows, &Key::Outbox(id))?;
-            self.change_outbox(id, &row, &row.with(&progress))?;
+            self.put_outbox(id, Some(&row), &row.with(&progress))?;
         }
         Ok(amended)
     }
@@ -64,9 +63,7 @@ impl Transaction<'_> {
     /// Prunes the delivered grants among the next rows.
     pub(crate) fn prune_outbox(&mut self, request: &PruneRequest) -> Result<Pruned, StorageFailure> {
         let after = request.after.map(Key::Outbox);
-        let found = self
-            .rows
-            .scan(&Range::UnprunedOutbox, after.as_ref(), QUERY_ROWS_MAX)?;
+        let found = self.rows.scan(&Range::Outbox, after.as_ref(), QUERY_ROWS_MAX)?;
         let last = found.last().filter(|_| found.len() == QUERY_ROWS_MAX);
         let next = last.map(|row| row.key().claim_id()).transpose()?;
         let mut old = Vec::new();
@@ -103,39 +100,6 @@ impl Transaction<'_> {
         Ok(Some(reversed_at.unwrap_or(delivery.receipt.recorded_at())))
     }
 
-    /// Whether the row may be sent once it has this progress. A grant always may.
-    pub(super) fn gate(
-        &self,
-        row: &OutboxRow,
-        progress: &DeliveryProgress,
-        at: UnixMillis,
-    ) -> Result<Gate, StorageFailure> {
-        let SubjectRow::Reversal { claim_id } = row.subject else {
-            return Ok(Gate::Send);
-        };
-        let grant = self.rows.outbox(ClaimId::new(claim_id))?;
-        Ok(reversal::gate(
-            grant.map(|grant| grant.progress()).as_ref(),
-            progress,
-            at,
-        ))
-    }
-
-    /// A new row. Where it is the player's highest, as all but restored ones are, its place is behind the others.
-    pub(super) fn insert_outbox(&mut self, id: ClaimId, row: &OutboxRow) -> Result<(), StorageFailure> {
-        self.put_outbox(id, None, row)
-    }
-
-    /// A row that moves on.
-    pub(super) fn change_outbox(
-        &mut self,
-        id: ClaimId,
-        before: &OutboxRow,
-        row: &OutboxRow,
-    ) -> Result<(), StorageFailure> {
-        self.put_outbox(id, Some(before), row)
-    }
-
     /// When the first open row of a player is due.
     fn first_due(&self, player: PlayerId) -> Result<Option<UnixMillis>, StorageFailure> {
         let Some(first) = self.rows.scan(&Range::Open(player.key()), None, 1)?.pop() else {
@@ -144,8 +108,8 @@ impl Transaction<'_> {
         Ok(listed_outbox_row(&self.rows, &first.key())?.1.due())
     }
 
-    /// Writes a row and updates its indexes.
-    fn put_outbox(
+    /// Writes a row and updates its indexes. `before` is `None` for a new row.
+    pub(super) fn put_outbox(
         &mut self,
         id: ClaimId,
         before: Option<&OutboxRow>,

@@ -7,7 +7,7 @@ use super::payments::{read_payment, read_payments};
 use super::read::{read_fence_state, read_receipt, read_reversal};
 use crate::core::delivery;
 use crate::error::StorageFailure;
-use crate::store::records::{AttemptRow, FenceRow, ResetRow};
+use crate::store::records::{AttemptRow, FenceRow};
 use crate::store::rows::Rows;
 use crate::store::schema::{Key, Row, Tables as _};
 use crate::store::{Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Restored};
@@ -23,30 +23,28 @@ impl Transaction<'_> {
         archived: &[Archived],
         exported_at: UnixMillis,
     ) -> Result<Restored, StorageFailure> {
-        let answer = self.all_or_nothing(|inner| {
-            for (index, row) in archived.iter().enumerate() {
-                let problem = match row {
-                    Archived::Claim(ArchivedClaim::Granted(claim)) => {
-                        inner.restore_claim(claim, exported_at)?
+        self.savepoint(
+            |restored| *restored == Restored::Done,
+            |this| {
+                for (index, row) in archived.iter().enumerate() {
+                    if let Err(problem) = this.restore_row(row, exported_at)? {
+                        return Ok(Restored::Refused { index, problem });
                     }
-                    Archived::Claim(ArchivedClaim::Voided(void)) => inner.put_void(void).map(Ok)?,
-                    Archived::Claim(ArchivedClaim::SourceVoided(void)) => {
-                        inner.put_source_void(void).map(|_| Ok(()))?
-                    }
-                    Archived::Attempt(attempt) => inner.restore_attempt(attempt)?,
-                    Archived::Payment(payment) => inner.restore_payment(payment)?,
-                    Archived::Fence(resource, state) => inner.restore_fence(resource, state)?,
-                };
-                if let Err(problem) = problem {
-                    return Ok(Err(Restored::Refused { index, problem }));
                 }
-            }
-            Ok(Ok(()))
-        })?;
-        Ok(match answer {
-            Ok(()) => Restored::Done,
-            Err(refused) => refused,
-        })
+                Ok(Restored::Done)
+            },
+        )
+    }
+
+    fn restore_row(&mut self, row: &Archived, exported_at: UnixMillis) -> Result<Problem, StorageFailure> {
+        match row {
+            Archived::Claim(ArchivedClaim::Granted(claim)) => self.restore_claim(claim, exported_at),
+            Archived::Claim(ArchivedClaim::Voided(void)) => self.put_void(void).map(Ok),
+            Archived::Claim(ArchivedClaim::SourceVoided(void)) => self.put_source_void(void).map(|_| Ok(())),
+            Archived::Attempt(attempt) => self.restore_attempt(attempt),
+            Archived::Payment(payment) => self.restore_payment(payment),
+            Archived::Fence(resource, state) => self.restore_fence(resource, state),
+        }
     }
 
     fn restore_claim(
@@ -138,18 +136,9 @@ impl Transaction<'_> {
     /// The higher token wins: a ledger that has moved on since must not forget it.
     fn restore_fence(&mut self, resource: &LeaseName, state: &FenceState) -> Result<Problem, StorageFailure> {
         let there = read_fence_state(&self.rows, resource)?;
-        if there.is_some_and(|there| there.seen >= state.seen) {
-            return Ok(Ok(()));
+        if there.is_none_or(|there| there.seen < state.seen) {
+            self.rows.put(Row::Fence(resource.clone(), FenceRow::of(state)));
         }
-        let row = FenceRow {
-            token: state.seen.map_or(0, |token| token.get()),
-            last_reset: state.last_reset.as_ref().map(|reset| ResetRow {
-                from: reset.from.map_or(0, |token| token.get()),
-                at_ms: reset.at.get(),
-                reason: reset.reason.to_string(),
-            }),
-        };
-        self.rows.put(Row::Fence(resource.clone(), row));
         Ok(Ok(()))
     }
 }

@@ -2,10 +2,9 @@
 
 use super::Transaction;
 use super::read::{read_any_spelling, read_receipt, read_reversal, read_source_void, read_void};
-use crate::core::{ReversalOutcome, SourceVoidOutcome, VoidOutcome, reversal};
+use crate::core::{SourceVoidOutcome, VoidOutcome, reversal};
 use crate::error::StorageFailure;
 use crate::event_id::RewardEventId;
-use crate::store::ReversalRequest;
 use crate::store::records::VoidRow;
 use crate::store::rows::Rows as _;
 use crate::store::schema::{Key, Range, Row, Tables as _};
@@ -108,17 +107,7 @@ impl Transaction<'_> {
     ) -> Result<Vec<Reversal>, StorageFailure> {
         let mut reversals = Vec::new();
         for grant in grants {
-            let request = ReversalRequest {
-                player: grant.player(),
-                event: grant.event().clone(),
-                reason: reason.clone(),
-                at,
-            };
-            if let ReversalOutcome::Reversed(reversal) | ReversalOutcome::Replayed(reversal) =
-                self.reverse(&request)?
-            {
-                reversals.push(reversal);
-            }
+            reversals.extend(self.reverse_grant(grant, reason, at)?.into_reversal());
         }
         Ok(reversals)
     }
