@@ -28,7 +28,7 @@ const HARNESS_FAILED: u8 = 3;
              faults that overlap",
     long_about = None,
     after_help = "Exit codes: 0 passed, 1 the product failed, 2 bad arguments, 3 the harness failed, 4 too little was \
-                  covered, 130 interrupted. It needs Linux and PostgreSQL's server; see docs/internals/testing.md.",
+                  covered, 130 interrupted. It needs Linux and PostgreSQL's server; see tests/README.md.",
     disable_help_subcommand = true
 )]
 struct Arguments {

@@ -1,4 +1,4 @@
-//! The whole system as real processes, under faults that overlap; `docs/internals/testing.md` says what is done and what is checked.
+//! The whole system as real processes, under faults that overlap; `tests/README.md` says what is done and what is checked.
 //!
 //! `system` starts the processes and keeps them running, `workload` is what the workers do and write down, `faults` what
 //! is done to them all. [`run()`] leads through the safety phase and the liveness phase, and `judge` holds what was written

@@ -1,6 +1,6 @@
 //! The whole system in a deterministic simulation: the real machine, actors, Raft and formation, clients with the real
 //! client's decisions, the real ledger and deliveries, faults, and the judge. A seed is a run: the same seed twice gives
-//! the same bytes. `docs/internals/testing.md` tells more.
+//! the same bytes. `tests/README.md` tells more.
 //!
 //! ```text
 //! run ─► stage (processes, disks, wires) ◄─ faults (by seed)
