@@ -33,6 +33,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
+    /// Logs in. The caller must then call [`Connection::check_role`].
     pub(super) async fn open(config: &Config, tls: MakeRustlsConnect, wanted: Role) -> Result<Self, Trouble> {
         let (client, mut socket) = config.connect(tls).await.map_err(not_connected)?;
         let skipped_replication = Arc::new(AtomicBool::new(false));
@@ -47,15 +48,13 @@ impl Connection {
                 }
             }
         });
-        let mut connection = Self {
+        Ok(Self {
             client,
             wanted,
             is_standby: false,
             skipped_replication,
             driver,
-        };
-        connection.check_role().await?;
-        Ok(connection)
+        })
     }
 
     /// Fails unless the server currently has the wanted role.

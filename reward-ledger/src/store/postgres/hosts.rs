@@ -11,12 +11,13 @@ use lease_process::dns::Resolver;
 use tokio::time::timeout;
 use tokio_postgres::Config;
 use tokio_postgres::config::LoadBalanceHosts;
+use tokio_postgres::error::SqlState;
 
 use super::Access;
 use super::connection::{CONNECT, Connection, Role};
 use super::conninfo::{Conninfo, files, invalid};
 use super::tls::Tls;
-use super::trouble::{Trouble, describe, failed};
+use super::trouble::{Trouble, describe, failed, sql_state};
 use crate::error::InvalidConfig;
 
 const DEFAULT_PORT: u16 = 5432;
@@ -29,6 +30,17 @@ const TARGETS: &[(&str, &[Role])] = &[
     ("standby", &[Role::Standby]),
     ("prefer-standby", &[Role::Standby, Role::Any]),
 ];
+/// How PgBouncer says that it is full. All its errors have one SQLSTATE.
+const POOLER_FULL: [&str; 2] = ["no more connections allowed", "query_wait_timeout"];
+
+/// Why no host was connected to.
+#[derive(Debug, thiserror::Error)]
+#[error("{causes}")]
+pub(super) struct ConnectError {
+    causes: String,
+    /// Whether a server is running, but refused the session or has no room for it.
+    pub(super) is_alive: bool,
+}
 
 /// The servers of a connection string, and how to connect to them.
 #[derive(Clone)]
@@ -75,28 +87,27 @@ impl Servers {
 
     /// Connects to the first suitable server. The error has the cause for each host.
     pub(super) async fn connect(&self) -> Result<Connection, Trouble> {
-        let (mut causes, mut may_recover) = (Vec::new(), false);
+        let (mut causes, mut may_recover, mut is_alive) = (Vec::new(), false, false);
         for role in self.roles {
             causes.clear();
             for host in self.ordered(self.hosts.clone()) {
-                let troubles = match self.connect_host(&host, *role).await {
+                let troubles = match self.connect_host(&host, *role, &mut is_alive).await {
                     Ok(connection) => return Ok(connection),
                     Err(troubles) => troubles,
                 };
                 for trouble in troubles {
                     may_recover |= !matches!(trouble, Trouble::Refused(_));
+                    is_alive |= is_refusal(&trouble);
                     causes.push(format!("{} port {}: {}", host.name, host.port, cause(&trouble)));
                 }
             }
         }
         causes.dedup();
-        let failure = failed(
-            CONNECT,
-            match causes.is_empty() {
-                true => "no host is set; name one in the connection string or in PGHOST".to_owned(),
-                false => causes.join("; "),
-            },
-        );
+        let causes = match causes.is_empty() {
+            true => "no host is set; name one in the connection string or in PGHOST".to_owned(),
+            false => causes.join("; "),
+        };
+        let failure = failed(CONNECT, ConnectError { causes, is_alive });
         Err(if may_recover {
             Trouble::Lost(failure)
         } else {
@@ -104,7 +115,13 @@ impl Servers {
         })
     }
 
-    async fn connect_host(&self, host: &Host, role: Role) -> Result<Connection, Vec<Trouble>> {
+    /// Sets `is_queued` if the login succeeds and the first query times out, as it does when a pooler's pool is full.
+    async fn connect_host(
+        &self,
+        host: &Host,
+        role: Role,
+        is_queued: &mut bool,
+    ) -> Result<Connection, Vec<Trouble>> {
         let mut troubles = Vec::new();
         for address in self.resolve(host).await.map_err(|trouble| vec![trouble])? {
             let mut config = self.driver.clone();
@@ -116,11 +133,19 @@ impl Servers {
                 config.password(password);
             }
             for mode in self.tls.modes(address) {
-                let attempt = Connection::open(config.ssl_mode(*mode), self.tls.connector(), role);
-                match timeout(self.timeout, Box::pin(attempt)).await {
+                let mut is_logged_in = false;
+                let attempt = Box::pin(async {
+                    let mut connection =
+                        Connection::open(config.ssl_mode(*mode), self.tls.connector(), role).await?;
+                    is_logged_in = true;
+                    connection.check_role().await.map(|()| connection)
+                });
+                let result = timeout(self.timeout, attempt).await;
+                match result {
                     Ok(Ok(connection)) => return Ok(connection),
                     Ok(Err(trouble)) => troubles.push(trouble),
                     Err(_) => {
+                        *is_queued |= is_logged_in;
                         troubles.push(Trouble::timed_out(CONNECT));
                         break;
                     }
@@ -171,6 +196,12 @@ impl Servers {
             None
         })
     }
+}
+
+fn is_refusal(trouble: &Trouble) -> bool {
+    matches!(trouble, Trouble::Refused(_))
+        || sql_state(trouble.failure()) == Some(&SqlState::TOO_MANY_CONNECTIONS)
+        || POOLER_FULL.iter().any(|text| cause(trouble).contains(text))
 }
 
 /// Why a host was not connected to, without the driver's own prefix.

@@ -1,5 +1,6 @@
 //! Reads whole tables in one snapshot, over a connection of its own.
 
+use std::error::Error;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -8,6 +9,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::decode::{Decoded, Fields};
+use super::hosts::ConnectError;
 use super::link::{BEGIN_READING, Link};
 use super::pool::{Mode, Pool};
 use super::trouble::{Trouble, describe, failed};
@@ -52,12 +54,22 @@ pub(super) struct Scan {
 pub(super) struct Session {
     pub(super) link: Link,
     /// The row of [`BACKEND`].
-    backend: Option<(i32, SystemTime, bool)>,
+    backend: (i32, SystemTime, bool),
     reads: Arc<Pool>,
 }
 
+/// What another connection has found out about a session.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Check {
+    Working,
+    /// The server is unreachable, or not working on the session.
+    Failed(String),
+    /// The server could not be asked, but may be healthy.
+    Inconclusive,
+}
+
 impl Session {
-    /// Waits for a response for as long as another connection sees the server working on this one.
+    /// Waits for a response until other connections show that none will come.
     pub(super) async fn watch<T>(
         &self,
         response: impl Future<Output = Result<T, Trouble>>,
@@ -65,21 +77,49 @@ impl Session {
         tokio::select! {
             biased;
             response = response => response,
-            () = Box::pin(self.silence()) => Err(Trouble::timed_out("read the ledger")),
+            trouble = Box::pin(silence(self.reads.config.options.patience, || self.check())) => Err(trouble),
         }
     }
 
-    async fn silence(&self) {
-        let mut failed_checks = 0;
-        while failed_checks < FAILED_CHECKS_MAX
-            && let Some(backend) = &self.backend
-        {
-            tokio::time::sleep(self.reads.config.options.patience).await;
-            let check = self.reads.run(Mode::Inspect, backend, |link, it| {
-                Box::pin(async move { link.select(IS_WORKING, &[&it.0, &it.1, &it.2], |_| Ok(())).await })
-            });
-            let is_working = check.await.is_ok_and(|rows| !rows.is_empty());
-            failed_checks = if is_working { 0 } else { failed_checks + 1 };
+    /// Of all errors, only a failure to connect counts. A connection that times out is closed, so a later check opens one.
+    pub(super) async fn check(&self) -> Check {
+        let rows = self.reads.run(Mode::Inspect, &self.backend, |link, it| {
+            Box::pin(async move { link.select(IS_WORKING, &[&it.0, &it.1, &it.2], |_| Ok(())).await })
+        });
+        match rows.await {
+            Ok(rows) if rows.is_empty() => Check::Failed("the session is idle or gone".to_owned()),
+            Ok(_) => Check::Working,
+            Err(StoreError::Unavailable { failure, .. }) => {
+                match failure
+                    .source()
+                    .and_then(<dyn Error>::downcast_ref::<ConnectError>)
+                {
+                    Some(error) if !error.is_alive => Check::Failed(describe(&*failure)),
+                    Some(_) | None => Check::Inconclusive,
+                }
+            }
+            // The store is closed, so no later check could end the wait.
+            Err(error) => Check::Failed(describe(&error)),
+        }
+    }
+}
+
+/// Runs `check` after each `pause`, until it has failed [`FAILED_CHECKS_MAX`] times without a success in between.
+pub(super) async fn silence<F: Future<Output = Check>>(
+    pause: Duration,
+    mut check: impl FnMut() -> F,
+) -> Trouble {
+    let mut failed_checks = 0;
+    loop {
+        tokio::time::sleep(pause).await;
+        match check().await {
+            Check::Working => failed_checks = 0,
+            Check::Inconclusive => {}
+            Check::Failed(_) if failed_checks + 1 < FAILED_CHECKS_MAX => failed_checks += 1,
+            Check::Failed(cause) => {
+                let cause = format!("the server did not respond in time; last check: {cause}");
+                return Trouble::Lost(failed("read the ledger", cause));
+            }
         }
     }
 }
@@ -102,7 +142,8 @@ impl Scan {
             .map_err(logged)?
             .pop();
         let backend = link.select(BACKEND, &[], |row| Ok((row.get()?, row.get()?, row.get()?)));
-        let backend = backend.await.map_err(logged)?.pop();
+        let none = || logged(failed("read the ledger", "the server returned no row").into());
+        let backend = backend.await.map_err(logged)?.pop().ok_or_else(none)?;
         link.set_patience(Duration::MAX);
         Ok(Self {
             session: Arc::new(Session { link, backend, reads }),

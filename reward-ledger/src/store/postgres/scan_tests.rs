@@ -1,16 +1,20 @@
 //! An audit or export waits for a server that works, and gives up on one that has gone silent.
 
 use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 
 use super::hazard_tests::until_somebody_waits;
+use super::pool::Tries;
+use super::scan::{Check, Scan, silence};
 use super::tests::ledger;
+use super::trouble::describe;
 use super::{PostgresConfig, PostgresStore};
 use crate::ledger::Ledger;
 use crate::store::{ArchiveTable, Store as _};
-use crate::testing::server::{PostgresServer, connect, execute};
+use crate::testing::server::{PgBouncer, PostgresServer, connect, execute};
 
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Turns a hang into a failure.
@@ -68,4 +72,94 @@ async fn an_audit_outlasts_its_patience_while_the_server_works_on_it() {
         holder.batch_execute("COMMIT").await.unwrap();
     });
     assert!(report.unwrap().is_clean());
+}
+
+/// A store without idle connections for reads, and a scan that waits for its client.
+async fn idle_scan(url: String) -> (PostgresStore, Scan) {
+    let config = PostgresConfig::builder(url).patience(PATIENCE);
+    let store = PostgresStore::open_with(config.build().unwrap()).await.unwrap();
+    let scan = Scan::begin(Arc::clone(&store.reads)).await.unwrap();
+    (store, scan)
+}
+
+#[tokio::test]
+async fn a_check_that_gets_no_connection_to_a_live_server_is_inconclusive() {
+    let server = PostgresServer::shared().await;
+    let role = server.restricted_database().await;
+    let url = server.url(&role);
+    let (store, scan) = idle_scan(server.uri(&role, &role)).await;
+    let alter = async |change: &str| {
+        execute(&url, &format!("ALTER ROLE {role} {change}"))
+            .await
+            .unwrap()
+    };
+
+    let mut checks = Vec::new();
+    for change in ["CONNECTION LIMIT 1", "CONNECTION LIMIT -1 NOLOGIN"] {
+        alter(change).await;
+        checks.push(scan.session.check().await);
+    }
+    alter("LOGIN").await;
+    let mut taken = Vec::new();
+    for _ in 0..super::POOL_SIZE {
+        taken.push(
+            store
+                .reads
+                .take(&mut Tries::start(&store.reads.config))
+                .await
+                .unwrap(),
+        );
+    }
+    checks.push(scan.session.check().await);
+    assert_eq!(checks, vec![Check::Inconclusive; 3]);
+
+    drop(taken);
+    let idle = Check::Failed("the session is idle or gone".to_owned());
+    assert_eq!(scan.session.check().await, idle);
+}
+
+#[tokio::test]
+async fn a_check_is_inconclusive_while_a_pooler_is_full_and_fails_when_it_is_gone() {
+    let server = PostgresServer::shared().await;
+    let Some(pooler) = PgBouncer::start_without_prepared_statements(server).await else {
+        return;
+    };
+    let url = server.database().await;
+    ledger(&url).await.close().await.unwrap();
+    let pooled = pooler.uri("postgres", url.rsplit_once('=').unwrap().1);
+    let (_store, scan) = idle_scan(pooled.clone()).await;
+    // With the scan, they take all three server connections.
+    let holders = [connect(&pooled).await.unwrap(), connect(&pooled).await.unwrap()];
+    for holder in &holders {
+        holder.batch_execute("BEGIN").await.unwrap();
+    }
+    assert_eq!(scan.session.check().await, Check::Inconclusive);
+
+    drop(pooler);
+    let check = scan.session.check().await;
+    assert!(
+        matches!(&check, Check::Failed(cause) if cause.contains("port 6432")),
+        "{check:?}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_two_failed_checks_without_a_success_between_them_end_the_wait() {
+    let failed = |cause: &str| Check::Failed(cause.to_owned());
+    let mut checks = [
+        Check::Inconclusive,
+        Check::Inconclusive,
+        failed("first"),
+        Check::Working,
+        failed("second"),
+        Check::Inconclusive,
+        failed("third"),
+    ]
+    .into_iter();
+    let trouble = silence(PATIENCE, || std::future::ready(checks.next().unwrap())).await;
+    let error = describe(trouble.failure());
+    assert!(
+        error.ends_with("did not respond in time; last check: third"),
+        "{error}"
+    );
 }
