@@ -229,7 +229,7 @@ pub enum StorageFailure {
         source: Cause,
     },
     /// The database was unreachable, timed out or refused a statement.
-    #[error("could not {action} {} the database", if *action == "connect" { "to" } else { "in" })]
+    #[error("could not {action} in the database")]
     Database {
         /// The operation that failed.
         action: &'static str,

@@ -14,7 +14,7 @@ use crate::store::MemoryStore;
 #[cfg(feature = "sled")]
 use crate::store::SledStore;
 #[cfg(feature = "postgres")]
-use crate::store::{PostgresConfig, PostgresStore};
+use crate::store::{OpenPostgresError, PostgresConfig, PostgresStore};
 
 /// The arguments that select a ledger.
 #[derive(Args)]
@@ -65,10 +65,7 @@ fn is_missing(error: &Failure) -> bool {
         #[cfg(feature = "sled")]
         error.is::<NoLedger>(),
         #[cfg(feature = "postgres")]
-        matches!(
-            error.downcast_ref(),
-            Some(crate::store::OpenPostgresError::NoLedger)
-        ),
+        matches!(error.downcast_ref(), Some(OpenPostgresError::NoLedger)),
     ]
     .contains(&true)
 }
@@ -171,7 +168,8 @@ impl StoreArgs {
                 if self.allow_fsync_off {
                     config = config.allow_fsync_off();
                 }
-                Ok(Ledger::builder(PostgresStore::open_with(config.build()?).await?))
+                let store = PostgresStore::open_with(config.build()?).await;
+                Ok(Ledger::builder(store.map_err(OpenPostgresError::concise)?))
             }
             #[cfg(not(feature = "postgres"))]
             StoreAddress::Postgres(_url) => Err("this build has no PostgreSQL store".into()),

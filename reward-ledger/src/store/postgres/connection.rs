@@ -10,7 +10,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::trouble::{Trouble, failed};
 
-pub(super) const CONNECT: &str = "connect";
+pub(super) const CONNECT: &str = "open a session";
 const ROLE: &str = "SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::boolean";
 
 /// The kind of server that `target_session_attrs` selects.

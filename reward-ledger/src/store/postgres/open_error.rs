@@ -13,9 +13,10 @@ pub enum OpenPostgresError {
     #[error(transparent)]
     Config(#[from] InvalidConfig),
     /// The server is unreachable or refused the session.
-    #[error(transparent)]
+    #[error("could not connect to the database")]
     Connect {
         /// The error from the server or the operating system.
+        #[source]
         source: StorageFailure,
     },
     /// The server acknowledges commits before they are durable.
@@ -112,6 +113,18 @@ impl OpenPostgresError {
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         false
+    }
+
+    /// The error for printing with its causes, without a cause that only repeats that no session was opened.
+    #[cfg(feature = "server")]
+    pub(crate) fn concise(self) -> Cause {
+        if let Self::Connect { source } = &self
+            && let StorageFailure::Database { action, source } = source
+            && *action == super::connection::CONNECT
+        {
+            return format!("{self}: {}", lease_core::error_chain(&**source)).into();
+        }
+        self.into()
     }
 }
 

@@ -1,17 +1,30 @@
 //! What opening a database reports.
 
+use std::error::Error as _;
+
 use super::link::Link;
 use super::migrations::{MIGRATIONS, apply};
 use super::tests::ledger;
 use super::{PostgresConfig, PostgresConfigBuilder, PostgresStore};
+use crate::error::StorageFailure;
 use crate::testing::server::{PostgresServer, execute};
 
+/// The error as the command line prints it.
 async fn refusal(config: PostgresConfigBuilder) -> String {
-    lease_core::error_chain(
-        &PostgresStore::open_with(config.build().unwrap())
-            .await
-            .unwrap_err(),
-    )
+    let opened = PostgresStore::open_with(config.build().unwrap()).await;
+    lease_core::error_chain(&*opened.unwrap_err().concise())
+}
+
+#[tokio::test]
+async fn the_source_of_a_connection_error_is_a_storage_failure() {
+    let url = PostgresServer::shared().await.url("absent");
+    let error = PostgresStore::open(url).await.unwrap_err();
+    assert_eq!(error.to_string(), "could not connect to the database");
+    let source = error.source().unwrap().downcast_ref::<StorageFailure>();
+    let Some(StorageFailure::Database { action, .. }) = source else {
+        panic!("{error:?}");
+    };
+    assert_eq!(*action, "open a session");
 }
 
 #[tokio::test]
