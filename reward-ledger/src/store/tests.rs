@@ -2,11 +2,11 @@ use super::memory::MemoryRows;
 use super::records::LedgerRow;
 use super::rows::{Overlay, Rows, Writes};
 use super::schema::{Index, Key, Range, Row};
-use super::{ClaimRequest, LeaseRequest, MemoryStore, Share, Store as _, conformance};
+use super::{ClaimRequest, LeaseRequest, MemoryStore, ReversalRequest, Share, Store as _, conformance};
 use crate::error::{ClaimError, StoreError};
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
-use crate::types::{Claim, ClaimId, Partition, PlayerId, PublisherId, UnixMillis};
+use crate::types::{Claim, ClaimId, Partition, PlayerId, PublisherId, Reason, UnixMillis};
 
 #[tokio::test]
 async fn the_memory_store_passes_the_suite() {
@@ -144,4 +144,39 @@ async fn players_with_corrupt_outbox_rows_do_not_hide_those_behind_them() {
     let leased = store.lease_outbox(request).await.unwrap();
     let ids = Vec::from_iter(leased.deliveries.iter().map(|row| row.id.get()));
     assert_eq!((ids, leased.unreadable.len()), (vec![6], 5));
+}
+
+#[tokio::test]
+async fn a_corrupt_reversal_that_waits_for_its_grant_makes_its_player_unreadable() {
+    let (store, at) = (MemoryStore::new(), UnixMillis::new(0));
+    let (player, event) = (PlayerId::new(1), RewardEventId::parse("a").unwrap());
+    let claim = ClaimRequest {
+        claim: Claim::unfenced_builder(player, event.clone(), 1).build().unwrap(),
+        at,
+        forget_before: at,
+    };
+    assert!(store.claim(claim).await.unwrap().is_accepted());
+    let reversal = ReversalRequest {
+        player,
+        event,
+        reason: Reason::new("refund").unwrap(),
+        at,
+    };
+    assert!(store.reverse(reversal).await.unwrap().into_reversal().is_some());
+    store.tamper(|rows| {
+        rows.insert(Key::Reversal(ClaimId::new(1)).encode(), vec![200]);
+    });
+    let request = LeaseRequest {
+        owner: PublisherId::new("publisher"),
+        shares: vec![Share {
+            partition: Partition::of(player),
+            guard: None,
+        }],
+        rows_max: 10,
+        at,
+        until: UnixMillis::new(1),
+    };
+    let leased = store.lease_outbox(request).await.unwrap();
+    assert_eq!(leased.deliveries, []);
+    assert!(leased.unreadable[0].contains("reversal row"), "{leased:?}");
 }
