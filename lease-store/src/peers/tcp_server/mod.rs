@@ -157,6 +157,7 @@ mod tests {
         let closed = oneshot::error::TryRecvError::Closed;
         assert_eq!(first_replaced.try_recv(), Err(closed));
         drop(first_replaced);
+        let _another = known.enter(4, Lane::Append);
         assert_eq!(
             second_replaced.try_recv(),
             Err(oneshot::error::TryRecvError::Empty)
