@@ -17,6 +17,8 @@ use crate::identity::Identity;
 const BEFORE: Duration = Duration::from_secs(3_600);
 
 /// A certificate authority.
+#[derive(derive_more::Debug)]
+#[debug("Issuer {{ .. }}")]
 pub struct Issuer {
     issuer: CertifiedIssuer<'static, KeyPair>,
     times: Times,
@@ -48,7 +50,8 @@ impl Times {
 }
 
 /// A certificate and its key, as text.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Issued {{ .. }}")]
 pub struct Issued {
     certificate: String,
     key: String,
@@ -127,19 +130,6 @@ impl Issuer {
             certificate: certificate.pem(),
             key: key.serialize_pem(),
         })
-    }
-}
-
-/// Without the key.
-impl std::fmt::Debug for Issued {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Issued").finish_non_exhaustive()
-    }
-}
-
-impl std::fmt::Debug for Issuer {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Issuer").finish_non_exhaustive()
     }
 }
 

@@ -1,6 +1,5 @@
 //! What was read from files, and is read anew when they have changed.
 
-use std::fmt;
 use std::fs::{self, Metadata};
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
@@ -12,9 +11,12 @@ use crate::error::TlsError;
 type Read<T> = Box<dyn Fn(Option<&T>) -> Result<T, TlsError> + Send + Sync>;
 
 /// A value and the files that it was read from.
+#[derive(derive_more::Debug)]
 pub(crate) struct Reloading<T> {
     files: Vec<PathBuf>,
+    #[debug(skip)]
     read: Read<T>,
+    #[debug(skip)]
     current: Mutex<Current<T>>,
 }
 
@@ -75,14 +77,6 @@ impl<T: Clone> Reloading<T> {
             }
         }
         current.value.clone()
-    }
-}
-
-impl<T> fmt::Debug for Reloading<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Reloading")
-            .field("files", &self.files)
-            .finish_non_exhaustive()
     }
 }
 

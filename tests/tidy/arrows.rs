@@ -27,14 +27,19 @@ const ARROWS: [(&str, &str, Option<&str>); 12] = [
 const BY_DEFAULT: [(&str, &str); 1] = [("reward-ledger", "lease-guard")];
 
 /// Everything below lease-core, build-time crates included: each was looked at and does no I/O.
-const BELOW_THE_CORE: [&str; 17] = [
+const BELOW_THE_CORE: [&str; 24] = [
     "bincode",
     "bytes",
+    "convert_case",
+    "derive_more",
+    "derive_more-impl",
     "foldhash",
     "hashbrown",
     "hex",
     "proc-macro2",
     "quote",
+    "rustc_version",
+    "semver",
     "serde",
     "serde_core",
     "serde_derive",
@@ -44,6 +49,8 @@ const BELOW_THE_CORE: [&str; 17] = [
     "thiserror-impl",
     "twox-hash",
     "unicode-ident",
+    "unicode-segmentation",
+    "unicode-xid",
     "unty",
 ];
 

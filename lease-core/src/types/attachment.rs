@@ -1,12 +1,12 @@
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// Associates a waiter with the process that will reply to it.
 ///
 /// A waiter that reconnects gets a new attachment and keeps its queue position. Commands that refer to the old
 /// attachment, such as a late cancel, have no effect.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
+#[display("{node}.{incarnation}.{number}")]
 pub struct Attachment {
     /// The node on which the caller is blocked.
     pub node: u64,
@@ -14,10 +14,4 @@ pub struct Attachment {
     pub incarnation: u64,
     /// The waiter's sequence number within that incarnation.
     pub number: u64,
-}
-
-impl fmt::Display for Attachment {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.node, self.incarnation, self.number)
-    }
 }

@@ -1,12 +1,12 @@
-use std::fmt;
-
+use derive_more::{Display, Into};
 use serde::{Deserialize, Serialize};
 
 use super::invalid::{InvalidValue, check_range};
 use crate::limits::DATABASES_MAX;
 
 /// A numbered namespace, as in Redis `SELECT`. The same name in two databases refers to two leases.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display, Into)]
+#[into(u64)]
 #[serde(try_from = "u64", into = "u64")]
 pub struct Database(u8);
 
@@ -36,17 +36,5 @@ impl TryFrom<u64> for Database {
     type Error = InvalidValue;
     fn try_from(number: u64) -> Result<Self, InvalidValue> {
         Self::new(number)
-    }
-}
-
-impl From<Database> for u64 {
-    fn from(database: Database) -> Self {
-        Self::from(database.0)
-    }
-}
-
-impl fmt::Display for Database {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }

@@ -1,11 +1,11 @@
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use super::{FenceToken, LeaseName};
 
 /// The lease name and token that a writer presents to a protected resource.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
+#[display("{resource}#{token}")]
 pub struct Fence {
     /// The exact name of the lease that issued the token. Tokens for different names are not comparable.
     pub resource: LeaseName,
@@ -18,11 +18,5 @@ impl Fence {
     #[must_use]
     pub const fn new(resource: LeaseName, token: FenceToken) -> Self {
         Self { resource, token }
-    }
-}
-
-impl fmt::Display for Fence {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}#{}", self.resource, self.token)
     }
 }

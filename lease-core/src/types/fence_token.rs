@@ -1,6 +1,6 @@
-use std::fmt;
 use std::str::FromStr;
 
+use derive_more::{Display, Into};
 use serde::{Deserialize, Serialize};
 
 use super::invalid::{InvalidValue, check_range};
@@ -14,7 +14,7 @@ use crate::limits::{FENCE_TOKEN_MAX, ISSUED_TOKEN_MAX};
 /// [`FenceToken::next`].
 ///
 /// Source: M. Kleppmann, "How to do distributed locking" (2016), section "Making the lock safe with fencing".
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display, Into)]
 #[serde(try_from = "u64", into = "u64")]
 pub struct FenceToken(u64);
 
@@ -50,18 +50,6 @@ impl TryFrom<u64> for FenceToken {
     type Error = InvalidValue;
     fn try_from(value: u64) -> Result<Self, InvalidValue> {
         Self::new(value)
-    }
-}
-
-impl From<FenceToken> for u64 {
-    fn from(token: FenceToken) -> Self {
-        token.0
-    }
-}
-
-impl fmt::Display for FenceToken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }
 

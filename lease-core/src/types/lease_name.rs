@@ -1,5 +1,4 @@
-use std::fmt;
-
+use derive_more::{Display, Into};
 use serde::{Deserialize, Serialize};
 
 use super::SharedBytes;
@@ -7,7 +6,10 @@ use super::invalid::{InvalidValue, check_length};
 use crate::limits::{NAME_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// The binary-safe name of a lease, shared by all contenders and the protected resource.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Debug, Display, Into,
+)]
+#[debug("{_0:?}")]
 #[serde(try_from = "SharedBytes", into = "SharedBytes")]
 pub struct LeaseName(SharedBytes);
 
@@ -47,26 +49,8 @@ impl TryFrom<SharedBytes> for LeaseName {
     }
 }
 
-impl From<LeaseName> for SharedBytes {
-    fn from(value: LeaseName) -> Self {
-        value.0
-    }
-}
-
 impl AsRef<[u8]> for LeaseName {
     fn as_ref(&self) -> &[u8] {
         self.as_bytes()
-    }
-}
-
-impl fmt::Display for LeaseName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl fmt::Debug for LeaseName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.0, f)
     }
 }

@@ -1,10 +1,9 @@
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// The version of the state machine's semantics. Only a log entry can raise it, so replicas on different builds cannot
 /// diverge.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
 pub struct MachineVersion(u16);
 
 impl MachineVersion {
@@ -32,11 +31,5 @@ impl MachineVersion {
     #[must_use]
     pub const fn get(self) -> u16 {
         self.0
-    }
-}
-
-impl fmt::Display for MachineVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }

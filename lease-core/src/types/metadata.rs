@@ -1,5 +1,4 @@
-use std::fmt;
-
+use derive_more::{Display, Into};
 use serde::{Deserialize, Serialize};
 
 use super::SharedBytes;
@@ -7,7 +6,10 @@ use super::invalid::{InvalidValue, check_length};
 use crate::limits::METADATA_BYTES_MAX;
 
 /// Binary-safe data that a holder attaches to its lease for others to read, such as a host, build or trace id.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Debug, Display, Into,
+)]
+#[debug("{_0:?}")]
 #[serde(try_from = "SharedBytes", into = "SharedBytes")]
 pub struct Metadata(SharedBytes);
 
@@ -34,23 +36,5 @@ impl TryFrom<SharedBytes> for Metadata {
     fn try_from(bytes: SharedBytes) -> Result<Self, InvalidValue> {
         check_length("metadata", 0, METADATA_BYTES_MAX, bytes.len())?;
         Ok(Self(bytes))
-    }
-}
-
-impl From<Metadata> for SharedBytes {
-    fn from(value: Metadata) -> Self {
-        value.0
-    }
-}
-
-impl fmt::Display for Metadata {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl fmt::Debug for Metadata {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.0, f)
     }
 }

@@ -1,5 +1,4 @@
-use std::fmt;
-
+use derive_more::{Display, Into};
 use serde::{Deserialize, Serialize};
 
 use super::SharedBytes;
@@ -8,7 +7,10 @@ use crate::limits::{OWNER_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// The binary-safe id of a lease holder or requester. Two workers must never share one. For Redis clients, the lock
 /// value is the owner id.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Debug, Display, Into,
+)]
+#[debug("{_0:?}")]
 #[serde(try_from = "SharedBytes", into = "SharedBytes")]
 pub struct OwnerId(SharedBytes);
 
@@ -50,23 +52,5 @@ impl TryFrom<SharedBytes> for OwnerId {
     fn try_from(bytes: SharedBytes) -> Result<Self, InvalidValue> {
         check_length("owner", 0, VALUE_BYTES_MAX, bytes.len())?;
         Ok(Self(bytes))
-    }
-}
-
-impl From<OwnerId> for SharedBytes {
-    fn from(value: OwnerId) -> Self {
-        value.0
-    }
-}
-
-impl fmt::Display for OwnerId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl fmt::Debug for OwnerId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.0, f)
     }
 }

@@ -1,5 +1,4 @@
-use std::fmt;
-
+use derive_more::{Display, Into};
 use serde::{Deserialize, Serialize};
 
 use super::SharedBytes;
@@ -8,7 +7,10 @@ use crate::limits::REQUEST_ID_BYTES_MAX;
 
 /// The binary-safe idempotency key of an acquire: a retry after a lost reply returns the same token. It is scoped by
 /// database, name and owner.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Debug, Display, Into,
+)]
+#[debug("{_0:?}")]
 #[serde(try_from = "SharedBytes", into = "SharedBytes")]
 pub struct RequestId(SharedBytes);
 
@@ -35,23 +37,5 @@ impl TryFrom<SharedBytes> for RequestId {
     fn try_from(bytes: SharedBytes) -> Result<Self, InvalidValue> {
         check_length("request id", 1, REQUEST_ID_BYTES_MAX, bytes.len())?;
         Ok(Self(bytes))
-    }
-}
-
-impl From<RequestId> for SharedBytes {
-    fn from(value: RequestId) -> Self {
-        value.0
-    }
-}
-
-impl fmt::Display for RequestId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl fmt::Debug for RequestId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.0, f)
     }
 }

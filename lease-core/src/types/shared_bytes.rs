@@ -10,7 +10,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 const INLINE_BYTES_MAX: usize = 30;
 
 /// Immutable bytes that are cheap to clone. Short strings are stored inline, and longer ones are shared.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("\"{self}\"")]
 pub struct SharedBytes(Storage);
 
 /// The length decides the variant and the padding is zero, so equal strings have equal storage.
@@ -103,12 +104,6 @@ impl fmt::Display for SharedBytes {
     }
 }
 
-impl fmt::Debug for SharedBytes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "\"{self}\"")
-    }
-}
-
 impl Serialize for SharedBytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_bytes(self.as_slice())
@@ -124,9 +119,6 @@ impl<'de> Deserialize<'de> for SharedBytes {
                 f.write_str("bytes")
             }
             fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<SharedBytes, E> {
-                Ok(SharedBytes::from(bytes))
-            }
-            fn visit_byte_buf<E: de::Error>(self, bytes: Vec<u8>) -> Result<SharedBytes, E> {
                 Ok(SharedBytes::from(bytes))
             }
         }

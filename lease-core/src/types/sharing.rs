@@ -1,10 +1,11 @@
+use derive_more::Into;
 use serde::{Deserialize, Serialize};
 
 use super::invalid::{InvalidValue, check_range};
 use crate::limits::PERMITS_MAX;
 
 /// How a lease shares its name with other holders. A shared lease is one permit of a semaphore without a limit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, Into)]
 #[serde(try_from = "(Option<u32>, u32)", into = "(Option<u32>, u32)")]
 pub struct Sharing {
     limit: Option<u32>,
@@ -50,11 +51,5 @@ impl TryFrom<(Option<u32>, u32)> for Sharing {
             Some(limit) => Self::semaphore(limit, permits),
             None => check_range("permits", 1, 1, permits.into()).map(|()| Self::SHARED),
         }
-    }
-}
-
-impl From<Sharing> for (Option<u32>, u32) {
-    fn from(sharing: Sharing) -> Self {
-        (sharing.limit, sharing.permits)
     }
 }

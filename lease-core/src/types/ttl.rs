@@ -1,14 +1,16 @@
-use std::fmt;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
+use derive_more::{Display, Into};
 use serde::{Deserialize, Serialize};
 
 use super::invalid::{InvalidValue, check_range};
 use crate::limits::TTL_MS_MAX;
 
 /// Time to live of a lease: 1 to 2^63 - 1 milliseconds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display, Into)]
+#[display("{_0} ms")]
+#[into(u64)]
 #[serde(try_from = "u64", into = "u64")]
 pub struct Ttl(NonZeroU64);
 
@@ -47,17 +49,5 @@ impl TryFrom<u64> for Ttl {
     type Error = InvalidValue;
     fn try_from(millis: u64) -> Result<Self, InvalidValue> {
         Self::from_millis(millis)
-    }
-}
-
-impl From<Ttl> for u64 {
-    fn from(ttl: Ttl) -> Self {
-        ttl.0.get()
-    }
-}
-
-impl fmt::Display for Ttl {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ms", self.0)
     }
 }

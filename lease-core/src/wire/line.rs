@@ -1,11 +1,14 @@
-use std::fmt;
-
 use bytes::Bytes;
+use derive_more::Display;
 
 use crate::types::SharedBytes;
 
 /// A single protocol line. It contains no CR or LF, so it cannot inject a second reply.
-#[derive(Clone, PartialEq, Eq, Hash)]
+///
+/// It displays printable characters as they are, and everything else as `\xNN`.
+#[derive(Clone, PartialEq, Eq, Hash, derive_more::Debug, Display)]
+#[display("{}", SharedBytes::from(self.as_bytes()))]
+#[debug("\"{self}\"")]
 pub struct Line(Bytes);
 
 impl Line {
@@ -50,19 +53,6 @@ impl Line {
 impl From<String> for Line {
     fn from(text: String) -> Self {
         Self::new(Bytes::from(text))
-    }
-}
-
-/// Printable characters as they are, everything else as `\xNN`.
-impl fmt::Display for Line {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        SharedBytes::from(self.as_bytes()).fmt(f)
-    }
-}
-
-impl fmt::Debug for Line {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&SharedBytes::from(self.as_bytes()), f)
     }
 }
 

@@ -1,7 +1,8 @@
-use std::fmt;
+use derive_more::Display;
 
 /// The RESP version of a connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Display)]
+#[display("RESP{}", self.number())]
 pub enum Protocol {
     /// The default for new connections.
     #[default]
@@ -28,11 +29,5 @@ impl Protocol {
             Self::Resp2 => 2,
             Self::Resp3 => 3,
         }
-    }
-}
-
-impl fmt::Display for Protocol {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "RESP{}", self.number())
     }
 }

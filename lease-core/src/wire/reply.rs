@@ -1,6 +1,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use derive_more::Display;
 
 use super::{ErrorWord, Line};
 use crate::limits::ERROR_TEXT_BYTES_MAX;
@@ -73,7 +74,8 @@ impl From<ErrorReply> for Reply {
 }
 
 /// An error reply: a machine-readable code and a human-readable message.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug, Display)]
+#[debug("{_0:?}")]
 pub struct ErrorReply(Line);
 
 impl ErrorReply {
@@ -140,18 +142,6 @@ impl ErrorReply {
             text.get(..end).unwrap_or_default(),
             text.get(end.saturating_add(1)..).unwrap_or_default(),
         )
-    }
-}
-
-impl fmt::Display for ErrorReply {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl fmt::Debug for ErrorReply {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }
 

@@ -19,7 +19,9 @@ use crate::peers::{Kind, PeerHandler, Refusal};
 use crate::runtime::Rt;
 
 /// The serving side of Raft's network. It may serve before Raft runs: then it says so. Clones share it.
+#[derive(derive_more::Debug)]
 pub struct RaftService<R: Rt, A: Applier> {
+    #[debug(skip)]
     served: Arc<OnceLock<Served<R, A>>>,
 }
 
@@ -137,11 +139,5 @@ impl<R: Rt, A: Applier> Clone for RaftService<R, A> {
     fn clone(&self) -> Self {
         let served = Arc::clone(&self.served);
         Self { served }
-    }
-}
-
-impl<R: Rt, A: Applier> std::fmt::Debug for RaftService<R, A> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RaftService").finish_non_exhaustive()
     }
 }

@@ -72,6 +72,8 @@ pub(crate) enum Shape {
 }
 
 /// One command on keys.
+#[derive(derive_more::Debug)]
+#[debug("{name}")]
 pub struct Spec {
     verb: Option<V>,
     pub(super) name: &'static str,
@@ -217,12 +219,6 @@ impl PartialEq for Spec {
 }
 
 impl Eq for Spec {}
-
-impl std::fmt::Debug for Spec {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.name)
-    }
-}
 
 /// The length of the longest name in the table.
 const NAME_BYTES_MAX: usize = 16;

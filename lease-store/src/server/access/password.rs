@@ -1,6 +1,5 @@
 //! The password that a listener asks for, as Redis's `requirepass`.
 
-use std::fmt;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
@@ -16,7 +15,8 @@ const PASSWORD_BYTES_MAX: usize = 1_024;
 const FILE_BYTES_MAX: usize = 64 * 1_024;
 
 /// A password. It is never shown.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("Password(..)")]
 pub(crate) struct Password {
     /// The digest of the file's literal content, less one line terminator. Clients may have been given exactly that.
     literal: Sum,
@@ -95,12 +95,6 @@ impl Password {
     /// Compares digests, so that timing does not reveal a matching prefix.
     pub(crate) fn is(&self, shown: &[u8]) -> bool {
         self.has(&sum(shown))
-    }
-}
-
-impl fmt::Debug for Password {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Password(..)")
     }
 }
 
