@@ -42,7 +42,7 @@ pub enum InvalidValue {
     },
 }
 
-pub(super) fn check_length(
+pub(crate) fn check_length(
     what: &'static str,
     min: usize,
     max: usize,

@@ -23,6 +23,7 @@ pub use database::Database;
 pub use fence::Fence;
 pub use fence_token::FenceToken;
 pub use invalid::InvalidValue;
+pub(crate) use invalid::check_length;
 pub use lease_key::LeaseKey;
 pub use lease_name::LeaseName;
 pub use lease_names::LeaseNames;

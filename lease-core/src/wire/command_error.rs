@@ -1,5 +1,3 @@
-use std::fmt;
-
 use thiserror::Error;
 
 use super::{ErrorReply, ErrorWord, LeaseVerb, LockCommand, Reply};
@@ -14,7 +12,7 @@ const QUOTED_BYTES_MAX: usize = 64;
 #[non_exhaustive]
 pub enum CommandError {
     /// The number of arguments is wrong.
-    #[error("wrong number of arguments for '{}' command; use {verb}", Lower(verb.name()))]
+    #[error("wrong number of arguments for '{}' command; use {verb}", verb.name().to_ascii_lowercase())]
     WrongArity {
         /// The command.
         verb: LeaseVerb,
@@ -87,11 +85,6 @@ pub enum CommandError {
 }
 
 impl CommandError {
-    pub(super) fn unknown_option(verb: LeaseVerb, option: &[u8]) -> Self {
-        let option = Self::quoted(option);
-        Self::UnknownOption { verb, option }
-    }
-
     pub(super) fn quoted(text: &[u8]) -> SharedBytes {
         SharedBytes::from(text.get(..QUOTED_BYTES_MAX).unwrap_or(text))
     }
@@ -130,14 +123,5 @@ impl CommandError {
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
         false
-    }
-}
-
-/// A name in small letters, as Redis writes it in this error.
-struct Lower(&'static str);
-
-impl fmt::Display for Lower {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.to_ascii_lowercase())
     }
 }

@@ -45,13 +45,6 @@ pub enum Retry {
     SameRequest,
 }
 
-/// What is known of one error word.
-struct Meaning {
-    text: &'static str,
-    may_have_applied: bool,
-    retry: Retry,
-}
-
 impl ErrorWord {
     /// All error codes.
     pub const ALL: [Self; 14] = [
@@ -71,34 +64,25 @@ impl ErrorWord {
         Self::HoldOff,
     ];
 
-    const fn meaning(self) -> Meaning {
-        let (text, may_have_applied, retry) = match self {
-            Self::Err => ("ERR", false, Retry::Never),
-            Self::ClusterDown => ("CLUSTERDOWN", false, Retry::AfterPause),
-            Self::Unknown => ("UNKNOWN", true, Retry::SameRequest),
-            Self::Limit => ("LIMIT", false, Retry::AfterPause),
-            Self::BadName => ("BADNAME", false, Retry::Never),
-            Self::BadTtl => ("BADTTL", false, Retry::Never),
-            Self::NoPerm => ("NOPERM", false, Retry::Never),
-            Self::NoAuth => ("NOAUTH", false, Retry::Never),
-            Self::WrongPass => ("WRONGPASS", false, Retry::Never),
-            Self::WrongType => ("WRONGTYPE", false, Retry::Never),
-            Self::NoScript => ("NOSCRIPT", false, Retry::Never),
-            Self::NoProto => ("NOPROTO", false, Retry::Never),
-            Self::ExecAbort => ("EXECABORT", false, Retry::Never),
-            Self::HoldOff => ("HOLDOFF", false, Retry::AfterPause),
-        };
-        Meaning {
-            text,
-            may_have_applied,
-            retry,
-        }
-    }
-
     /// Returns the wire representation.
     #[must_use]
     pub const fn text(self) -> &'static str {
-        self.meaning().text
+        match self {
+            Self::Err => "ERR",
+            Self::ClusterDown => "CLUSTERDOWN",
+            Self::Unknown => "UNKNOWN",
+            Self::Limit => "LIMIT",
+            Self::BadName => "BADNAME",
+            Self::BadTtl => "BADTTL",
+            Self::NoPerm => "NOPERM",
+            Self::NoAuth => "NOAUTH",
+            Self::WrongPass => "WRONGPASS",
+            Self::WrongType => "WRONGTYPE",
+            Self::NoScript => "NOSCRIPT",
+            Self::NoProto => "NOPROTO",
+            Self::ExecAbort => "EXECABORT",
+            Self::HoldOff => "HOLDOFF",
+        }
     }
 
     /// Parses an uppercase error code. Returns `None` for an unknown code from a different or newer server.
@@ -110,7 +94,13 @@ impl ErrorWord {
     /// Whether and how to retry a request.
     #[must_use]
     pub const fn retry(self) -> Retry {
-        self.meaning().retry
+        if matches!(self, Self::ClusterDown | Self::Limit | Self::HoldOff) {
+            Retry::AfterPause
+        } else if self.may_have_applied() {
+            Retry::SameRequest
+        } else {
+            Retry::Never
+        }
     }
 
     /// Returns whether retrying the request can succeed.
@@ -122,7 +112,7 @@ impl ErrorWord {
     /// Returns whether the request may have been applied despite the error.
     #[must_use]
     pub const fn may_have_applied(self) -> bool {
-        self.meaning().may_have_applied
+        matches!(self, Self::Unknown)
     }
 }
 

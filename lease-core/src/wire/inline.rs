@@ -33,8 +33,7 @@ fn read_argument<'a>(mut rest: &'a [u8], arena: &mut Vec<u8>) -> Result<&'a [u8]
     loop {
         rest = match rest {
             [] | [b' ' | b'\n' | b'\r' | b'\t', ..] => return Ok(rest),
-            [b'"', quoted @ ..] => return read_double_quoted(quoted, arena),
-            [b'\'', quoted @ ..] => return read_single_quoted(quoted, arena),
+            [quote @ (b'"' | b'\''), quoted @ ..] => return read_quoted(*quote, quoted, arena),
             [byte, after @ ..] => {
                 arena.push(*byte);
                 after
@@ -43,57 +42,39 @@ fn read_argument<'a>(mut rest: &'a [u8], arena: &mut Vec<u8>) -> Result<&'a [u8]
     }
 }
 
-fn read_double_quoted<'a>(mut rest: &'a [u8], arena: &mut Vec<u8>) -> Result<&'a [u8], ProtocolError> {
+/// Reads up to the closing `quote`, which must end the argument. Within single quotes, only the quote can be escaped.
+fn read_quoted<'a>(quote: u8, mut rest: &'a [u8], arena: &mut Vec<u8>) -> Result<&'a [u8], ProtocolError> {
     loop {
-        rest = match rest {
-            [] => return Err(ProtocolError::UnbalancedQuotes),
-            [b'"', after @ ..] => return after_quote(after),
-            [b'\\', b'x', high, low, after @ ..] if let Ok([byte]) = <[u8; 1]>::from_hex([*high, *low]) => {
-                arena.push(byte);
-                after
+        let (byte, after) = match (quote, rest) {
+            (_, []) => return Err(ProtocolError::UnbalancedQuotes),
+            (_, [byte, after @ ..]) if *byte == quote => {
+                let ends_argument = after.first().is_none_or(|next| is_space(*next));
+                return ends_argument
+                    .then_some(after)
+                    .ok_or(ProtocolError::UnbalancedQuotes);
             }
-            [b'\\', escaped, after @ ..] => {
-                arena.push(match escaped {
-                    b'n' => b'\n',
-                    b'r' => b'\r',
-                    b't' => b'\t',
-                    b'b' => 0x08,
-                    b'a' => 0x07,
-                    other => *other,
-                });
-                after
+            (b'"', [b'\\', b'x', high, low, after @ ..])
+                if let Ok([byte]) = <[u8; 1]>::from_hex([*high, *low]) =>
+            {
+                (byte, after)
             }
-            [byte, after @ ..] => {
-                arena.push(*byte);
-                after
-            }
+            (b'"', [b'\\', escaped, after @ ..]) => (unescape(*escaped), after),
+            (b'\'', [b'\\', b'\'', after @ ..]) => (quote, after),
+            (_, [byte, after @ ..]) => (*byte, after),
         };
+        arena.push(byte);
+        rest = after;
     }
 }
 
-fn read_single_quoted<'a>(mut rest: &'a [u8], arena: &mut Vec<u8>) -> Result<&'a [u8], ProtocolError> {
-    loop {
-        rest = match rest {
-            [] => return Err(ProtocolError::UnbalancedQuotes),
-            [b'\'', after @ ..] => return after_quote(after),
-            [b'\\', b'\'', after @ ..] => {
-                arena.push(b'\'');
-                after
-            }
-            [byte, after @ ..] => {
-                arena.push(*byte);
-                after
-            }
-        };
-    }
-}
-
-/// A closing quote is followed by a space or by nothing.
-fn after_quote(rest: &[u8]) -> Result<&[u8], ProtocolError> {
-    match rest {
-        [] => Ok(rest),
-        [next, ..] if is_space(*next) => Ok(rest),
-        _ => Err(ProtocolError::UnbalancedQuotes),
+const fn unescape(byte: u8) -> u8 {
+    match byte {
+        b'n' => b'\n',
+        b'r' => b'\r',
+        b't' => b'\t',
+        b'b' => 0x08,
+        b'a' => 0x07,
+        other => other,
     }
 }
 

@@ -1,5 +1,3 @@
-use std::fmt;
-
 use thiserror::Error;
 
 use super::{ErrorReply, ErrorWord, Reply};
@@ -22,7 +20,7 @@ pub enum ProtocolError {
     #[error("Protocol error: too big mbulk count string")]
     TooBigMultibulkCount,
     /// An argument does not begin with its length.
-    #[error("Protocol error: expected '$', got '{}'", Printed(*got))]
+    #[error("Protocol error: expected '$', got '{}'", printed(*got))]
     ExpectedBulk {
         /// The byte found instead.
         got: u8,
@@ -85,14 +83,10 @@ impl ProtocolError {
 }
 
 /// A byte as it may stand within a line: line breaks as spaces, as in Redis.
-struct Printed(u8);
-
-impl fmt::Display for Printed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            b'\r' | b'\n' => f.write_str(" "),
-            b' '..=b'~' => write!(f, "{}", char::from(self.0)),
-            other => write!(f, "\\x{other:02x}"),
-        }
+fn printed(byte: u8) -> String {
+    match byte {
+        b'\r' | b'\n' => " ".to_owned(),
+        b' '..=b'~' => char::from(byte).to_string(),
+        other => format!("\\x{other:02x}"),
     }
 }

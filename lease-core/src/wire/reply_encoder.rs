@@ -204,8 +204,6 @@ impl Reply {
 fn double_text(value: f64) -> String {
     if value.is_nan() {
         "nan".to_owned()
-    } else if value.is_infinite() {
-        (if value > 0.0 { "inf" } else { "-inf" }).to_owned()
     } else if value == 0.0 || (1e-5..1e17).contains(&value.abs()) {
         value.to_string()
     } else {

@@ -77,7 +77,7 @@ impl Request {
     /// Returns a copy that owns its memory, for keeping the request after the reply.
     #[must_use]
     pub fn copied(&self) -> Self {
-        let mut bytes = Vec::with_capacity(self.args().map(<[u8]>::len).fold(0, usize::saturating_add));
+        let mut bytes = Vec::with_capacity(self.arg_bytes());
         let mut spans = Spans::default();
         for arg in self.args() {
             spans.push(bytes.len(), arg.len());

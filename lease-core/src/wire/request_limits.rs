@@ -28,11 +28,7 @@ impl RequestLimits {
     /// such values plus a megabyte of small ones.
     #[must_use]
     pub const fn for_values(value_bytes_max: usize) -> Self {
-        let value_bytes_max = if value_bytes_max > VALUE_BYTES_MAX {
-            VALUE_BYTES_MAX
-        } else {
-            value_bytes_max
-        };
+        let value_bytes_max = min(value_bytes_max, VALUE_BYTES_MAX);
         let bulk_bytes_max = value_bytes_max.saturating_add(BULK_SLACK_BYTES);
         Self {
             arguments_max: REQUEST_ARGUMENTS_MAX,
@@ -61,11 +57,7 @@ impl RequestLimits {
     /// Maximum length of an inline request or of a count or length line, in bytes. At most 64 KiB, as in Redis.
     #[must_use]
     pub const fn inline_bytes_max(mut self, bytes: usize) -> Self {
-        self.inline_bytes_max = if bytes > INLINE_BYTES_MAX {
-            INLINE_BYTES_MAX
-        } else {
-            bytes
-        };
+        self.inline_bytes_max = min(bytes, INLINE_BYTES_MAX);
         self
     }
 
@@ -73,11 +65,7 @@ impl RequestLimits {
     /// below about twice this size.
     #[must_use]
     pub const fn request_bytes_max(mut self, bytes: usize) -> Self {
-        self.request_bytes_max = if bytes > REQUEST_BYTES_MAX {
-            REQUEST_BYTES_MAX
-        } else {
-            bytes
-        };
+        self.request_bytes_max = min(bytes, REQUEST_BYTES_MAX);
         self
     }
 }
@@ -86,4 +74,9 @@ impl Default for RequestLimits {
     fn default() -> Self {
         Self::for_values(VALUE_BYTES_DEFAULT)
     }
+}
+
+/// `Ord::min` is not `const`.
+const fn min(left: usize, right: usize) -> usize {
+    if left < right { left } else { right }
 }

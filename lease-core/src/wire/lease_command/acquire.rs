@@ -1,7 +1,6 @@
 use std::borrow::Cow;
 
-use super::arguments::{Arguments, decimal, set_once};
-use crate::limits::WAIT_MS_MAX;
+use super::arguments::{Arguments, decimal};
 use crate::types::{LeaseName, Metadata, OwnerId, RequestId, Ttl};
 use crate::wire::CommandError;
 
@@ -25,23 +24,20 @@ pub struct AcquireCommand {
 impl AcquireCommand {
     pub(super) fn read(arguments: &mut Arguments<'_>) -> Result<Self, CommandError> {
         let (name, owner, ttl) = (arguments.name()?, arguments.owner()?, arguments.ttl()?);
-        let (mut wait_ms, mut request, mut metadata) = (None, None, None);
-        while let Some(option) = arguments.option(&["WAIT", "REQ", "META"])? {
-            let verb = arguments.verb();
+        let (mut wait_ms, mut request, mut metadata) = (0, None, None);
+        arguments.options(&["WAIT", "REQ", "META"], |arguments, option| {
             match option {
-                "WAIT" => {
-                    let millis = arguments.number("WAIT in milliseconds", 0, WAIT_MS_MAX)?;
-                    set_once(&mut wait_ms, millis, verb, option)?;
-                }
-                "REQ" => set_once(&mut request, arguments.request_id()?, verb, option)?,
-                _ => set_once(&mut metadata, arguments.metadata()?, verb, option)?,
+                "WAIT" => wait_ms = arguments.wait_ms()?,
+                "REQ" => request = Some(arguments.request_id()?),
+                _ => metadata = Some(arguments.metadata()?),
             }
-        }
+            Ok(())
+        })?;
         Ok(Self {
             name,
             owner,
             ttl,
-            wait_ms: wait_ms.unwrap_or(0),
+            wait_ms,
             request,
             metadata,
         })

@@ -2,8 +2,12 @@
 
 use std::borrow::Cow;
 
-use crate::limits::FENCE_TOKEN_MAX;
-use crate::types::{FenceToken, InvalidValue, LeaseName, Metadata, OwnerId, RequestId, Ttl};
+use smallvec::SmallVec;
+
+use crate::limits::{FENCE_TOKEN_MAX, WAIT_MS_MAX};
+use crate::types::{
+    FenceToken, InvalidValue, LeaseName, Metadata, OwnerId, RequestId, SharedBytes, Ttl, check_length,
+};
 use crate::wire::decimal::parse_u64;
 use crate::wire::{CommandError, LeaseVerb, Request};
 
@@ -22,10 +26,6 @@ impl<'a> Arguments<'a> {
             request,
             taken: 1,
         }
-    }
-
-    pub(super) const fn verb(&self) -> LeaseVerb {
-        self.verb
     }
 
     pub(super) const fn left(&self) -> usize {
@@ -88,43 +88,59 @@ impl<'a> Arguments<'a> {
         Metadata::new(self.required()?).map_err(as_value)
     }
 
+    pub(super) fn wait_ms(&mut self) -> Result<u64, CommandError> {
+        self.number("WAIT in milliseconds", 0, WAIT_MS_MAX)
+    }
+
     pub(super) fn number(&mut self, what: &'static str, min: u64, max: u64) -> Result<u64, CommandError> {
         parse_u64(self.required()?)
             .filter(|number| (min..=max).contains(number))
             .ok_or(CommandError::Number { what, min, max })
     }
 
-    /// The next option, one of `known` in letters of either case; its value follows. `None` at the end.
-    pub(super) fn option(&mut self, known: &[&'static str]) -> Result<Option<&'static str>, CommandError> {
-        let Some(given) = self.next() else {
-            return Ok(None);
-        };
-        let option = known
-            .iter()
-            .copied()
-            .find(|option| given.eq_ignore_ascii_case(option.as_bytes()))
-            .ok_or_else(|| CommandError::unknown_option(self.verb, given))?;
-        if self.left() == 0 {
-            return Err(CommandError::MissingValue {
-                verb: self.verb,
-                option,
-            });
+    /// Reads the remaining arguments as options, each one of `known` in either case. `read_value` takes an option's value.
+    pub(super) fn options(
+        &mut self,
+        known: &[&'static str],
+        mut read_value: impl FnMut(&mut Self, &'static str) -> Result<(), CommandError>,
+    ) -> Result<(), CommandError> {
+        let (verb, mut seen) = (self.verb, SmallVec::<[&str; 4]>::new());
+        while let Some(given) = self.next() {
+            let Some(option) = find_option(known, given) else {
+                let option = CommandError::quoted(given);
+                return Err(CommandError::UnknownOption { verb, option });
+            };
+            if self.left() == 0 {
+                return Err(CommandError::MissingValue { verb, option });
+            }
+            read_value(self, option)?;
+            if seen.contains(&option) {
+                return Err(CommandError::DuplicateOption { verb, option });
+            }
+            seen.push(option);
         }
-        Ok(Some(option))
+        Ok(())
+    }
+
+    /// Like [`Self::options`], for a command that has only one.
+    pub(super) fn option<T>(
+        &mut self,
+        name: &'static str,
+        read_value: fn(&mut Self) -> Result<T, CommandError>,
+    ) -> Result<Option<T>, CommandError> {
+        let mut value = None;
+        self.options(&[name], |this, _| read_value(this).map(|read| value = Some(read)))?;
+        Ok(value)
     }
 }
 
-/// Keeps the value of an option that was not given before.
-pub(super) fn set_once<T>(
-    slot: &mut Option<T>,
-    value: T,
-    verb: LeaseVerb,
-    option: &'static str,
-) -> Result<(), CommandError> {
-    if slot.replace(value).is_some() {
-        return Err(CommandError::DuplicateOption { verb, option });
-    }
-    Ok(())
+pub(super) fn find_option(known: &[&'static str], given: &[u8]) -> Option<&'static str> {
+    let mut known = known.iter().copied();
+    known.find(|option| given.eq_ignore_ascii_case(option.as_bytes()))
+}
+
+pub(super) fn bounded(what: &'static str, bytes: &[u8], max: usize) -> Result<SharedBytes, InvalidValue> {
+    check_length(what, 0, max, bytes.len()).map(|()| SharedBytes::from(bytes))
 }
 
 /// A number as an argument.
@@ -132,6 +148,6 @@ pub(super) fn decimal(number: u64) -> Cow<'static, [u8]> {
     Cow::Owned(number.to_string().into_bytes())
 }
 
-const fn as_value(invalid: InvalidValue) -> CommandError {
+pub(super) const fn as_value(invalid: InvalidValue) -> CommandError {
     CommandError::Value { invalid }
 }

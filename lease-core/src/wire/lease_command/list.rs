@@ -2,9 +2,9 @@ use std::borrow::Cow;
 
 use bytes::BytesMut;
 
-use super::arguments::{Arguments, decimal, set_once};
+use super::arguments::{Arguments, bounded, decimal};
 use crate::limits::{LIST_COUNT_MAX, NAME_BYTES_MAX};
-use crate::types::{InvalidValue, SharedBytes};
+use crate::types::SharedBytes;
 use crate::wire::{CommandError, HoldersReply, ListCursor, encode_request};
 
 /// `LEASE.LIST [PREFIX p] [CURSOR c] [COUNT n]`
@@ -27,24 +27,23 @@ impl ListCommand {
     }
 
     pub(super) fn read(arguments: &mut Arguments<'_>) -> Result<Self, CommandError> {
-        let (mut prefix, mut cursor, mut count) = (None, None, None);
-        while let Some(option) = arguments.option(&["PREFIX", "CURSOR", "COUNT"])? {
-            let verb = arguments.verb();
+        let (mut prefix, mut cursor, mut count) = (SharedBytes::from(""), None, None);
+        arguments.options(&["PREFIX", "CURSOR", "COUNT"], |arguments, option| {
             match option {
-                "PREFIX" => set_once(&mut prefix, read_prefix(arguments)?, verb, option)?,
+                "PREFIX" => {
+                    let bounded = bounded("prefix", arguments.required()?, NAME_BYTES_MAX);
+                    prefix = bounded.map_err(|invalid| CommandError::Name { invalid })?;
+                }
                 "CURSOR" => {
-                    let next = ListCursor::read(arguments.required()?).map_err(|_| CommandError::Cursor)?;
-                    set_once(&mut cursor, next, verb, option)?;
+                    cursor = ListCursor::read(arguments.required()?).map_err(|_| CommandError::Cursor)?
                 }
-                _ => {
-                    let number = arguments.number("COUNT", 1, LIST_COUNT_MAX)?;
-                    set_once(&mut count, number, verb, option)?;
-                }
+                _ => count = Some(arguments.number("COUNT", 1, LIST_COUNT_MAX)?),
             }
-        }
+            Ok(())
+        })?;
         Ok(Self {
-            prefix: prefix.unwrap_or_else(|| SharedBytes::from("")),
-            cursor: cursor.flatten(),
+            prefix,
+            cursor,
             count,
         })
     }
@@ -61,19 +60,4 @@ impl ListCommand {
             out.extend([b"COUNT".as_slice().into(), decimal(count)]);
         }
     }
-}
-
-fn read_prefix(arguments: &mut Arguments<'_>) -> Result<SharedBytes, CommandError> {
-    let prefix = arguments.required()?;
-    if prefix.len() > NAME_BYTES_MAX {
-        return Err(CommandError::Name {
-            invalid: InvalidValue::Length {
-                what: "prefix",
-                min: 0,
-                max: NAME_BYTES_MAX,
-                len: prefix.len(),
-            },
-        });
-    }
-    Ok(SharedBytes::from(prefix))
 }

@@ -2,8 +2,8 @@ use std::borrow::Cow;
 
 use bytes::BytesMut;
 
-use super::arguments::{Arguments, decimal};
-use crate::limits::{LOCK_NAMES_MAX, PERMITS_MAX, WAIT_MS_MAX};
+use super::arguments::{Arguments, as_value, decimal, find_option};
+use crate::limits::{LOCK_NAMES_MAX, PERMITS_MAX};
 use crate::types::{LeaseNames, Metadata, OwnerId, RequestId, Sharing, Ttl};
 use crate::wire::{CommandError, LeaseVerb, Request, encode_request};
 
@@ -76,11 +76,8 @@ impl LockCommand {
         );
         let (mut seen, mut limit, mut permits) = (Vec::new(), None, None);
         while let Some(given) = arguments.next() {
-            let option = OPTIONS
-                .into_iter()
-                .find(|option| given.eq_ignore_ascii_case(option.as_bytes()));
-            let option =
-                option.ok_or_else(|| syntax(format!("unknown option '{}'", CommandError::quoted(given))))?;
+            let unknown = || syntax(format!("unknown option '{}'", CommandError::quoted(given)));
+            let option = find_option(&OPTIONS, given).ok_or_else(unknown)?;
             if seen.contains(&option) {
                 return Err(syntax(format!("{option} is given twice")));
             }
@@ -94,7 +91,7 @@ impl LockCommand {
                 "SHARED" => command.sharing = Some(Sharing::SHARED),
                 "LIMIT" => limit = count()?,
                 "PERMITS" => permits = count()?,
-                "WAIT" => command.wait_ms = arguments.number("WAIT in milliseconds", 0, WAIT_MS_MAX)?,
+                "WAIT" => command.wait_ms = arguments.wait_ms()?,
                 _ => command.metadata = Some(arguments.metadata()?),
             }
         }
@@ -102,7 +99,7 @@ impl LockCommand {
             (Some(_), Some(_)) => return Err(syntax("SHARED and LIMIT exclude each other".to_owned())),
             (Some(limit), None) => {
                 let sharing = Sharing::semaphore(limit, permits.unwrap_or(1));
-                command.sharing = Some(sharing.map_err(|invalid| CommandError::Value { invalid })?);
+                command.sharing = Some(sharing.map_err(as_value)?);
             }
             (None, _) if permits.is_some() => return Err(syntax("PERMITS needs LIMIT".to_owned())),
             (None, _) => {}

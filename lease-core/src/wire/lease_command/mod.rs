@@ -19,8 +19,8 @@ pub use renew::{RenewCommand, RenewManyCommand};
 
 use super::{CommandError, LeaseVerb, Request, encode_request};
 use crate::limits::{HISTORY_COUNT_MAX, REASON_BYTES_MAX};
-use crate::types::{FenceToken, InvalidValue, LeaseName, OwnerId, RequestId, SharedBytes};
-use arguments::{Arguments, decimal, set_once};
+use crate::types::{FenceToken, LeaseName, OwnerId, RequestId, SharedBytes};
+use arguments::{Arguments, as_value, bounded, decimal};
 
 /// A validated `LEASE.*` request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,7 +113,13 @@ impl LeaseCommand {
                 name: arguments.name()?,
                 token: arguments.token()?,
             },
-            LeaseVerb::Cancel => Self::read_cancel(&mut arguments)?,
+            LeaseVerb::Cancel => Self::Cancel {
+                name: arguments.name()?,
+                owner: arguments.owner()?,
+                request: arguments
+                    .option("REQ", Arguments::request_id)?
+                    .ok_or(CommandError::WrongArity { verb })?,
+            },
             LeaseVerb::Get => Self::Get {
                 name: arguments.key()?,
             },
@@ -122,8 +128,16 @@ impl LeaseCommand {
                 name: arguments.name()?,
                 owner: arguments.owner()?,
             },
-            LeaseVerb::Force => Self::read_force(&mut arguments)?,
-            LeaseVerb::History => Self::read_history(&mut arguments)?,
+            LeaseVerb::Force => Self::Force {
+                name: arguments.name()?,
+                reason: bounded("reason", arguments.next().unwrap_or_default(), REASON_BYTES_MAX)
+                    .map_err(as_value)?,
+                token: arguments.option("TOKEN", Arguments::token)?,
+            },
+            LeaseVerb::History => Self::History {
+                name: arguments.name()?,
+                count: arguments.option("COUNT", |value| value.number("COUNT", 1, HISTORY_COUNT_MAX))?,
+            },
             LeaseVerb::Leader => Self::Leader,
         };
         arguments.end()?;
@@ -189,46 +203,5 @@ impl LeaseCommand {
     /// Appends the request in wire format.
     pub fn encode(&self, out: &mut BytesMut) {
         encode_request(&self.to_arguments(), out);
-    }
-
-    fn read_cancel(arguments: &mut Arguments<'_>) -> Result<Self, CommandError> {
-        let (name, owner) = (arguments.name()?, arguments.owner()?);
-        let mut request = None;
-        while let Some(option) = arguments.option(&["REQ"])? {
-            set_once(&mut request, arguments.request_id()?, arguments.verb(), option)?;
-        }
-        let request = request.ok_or_else(|| arguments.wrong_arity())?;
-        Ok(Self::Cancel { name, owner, request })
-    }
-
-    fn read_force(arguments: &mut Arguments<'_>) -> Result<Self, CommandError> {
-        let name = arguments.name()?;
-        let reason = arguments.next().unwrap_or_default();
-        if reason.len() > REASON_BYTES_MAX {
-            return Err(CommandError::Value {
-                invalid: InvalidValue::Length {
-                    what: "reason",
-                    min: 0,
-                    max: REASON_BYTES_MAX,
-                    len: reason.len(),
-                },
-            });
-        }
-        let reason = SharedBytes::from(reason);
-        let mut token = None;
-        while let Some(option) = arguments.option(&["TOKEN"])? {
-            set_once(&mut token, arguments.token()?, arguments.verb(), option)?;
-        }
-        Ok(Self::Force { name, reason, token })
-    }
-
-    fn read_history(arguments: &mut Arguments<'_>) -> Result<Self, CommandError> {
-        let name = arguments.name()?;
-        let mut count = None;
-        while let Some(option) = arguments.option(&["COUNT"])? {
-            let value = arguments.number("COUNT", 1, HISTORY_COUNT_MAX)?;
-            set_once(&mut count, value, arguments.verb(), option)?;
-        }
-        Ok(Self::History { name, count })
     }
 }

@@ -19,11 +19,7 @@ pub struct RenewCommand {
 impl RenewCommand {
     pub(super) fn read(arguments: &mut Arguments<'_>) -> Result<Self, CommandError> {
         let (name, token) = (arguments.name()?, arguments.token()?);
-        let ttl = if arguments.left() > 0 {
-            Some(arguments.ttl()?)
-        } else {
-            None
-        };
+        let ttl = (arguments.left() > 0).then(|| arguments.ttl()).transpose()?;
         Ok(Self { name, token, ttl })
     }
 

@@ -23,7 +23,8 @@ pub(super) struct Fields {
 impl Fields {
     /// The elements of an array.
     pub(super) fn of(verb: LeaseVerb, reply: Reply) -> Result<Self, AnswerError> {
-        match not_refused(verb, reply)? {
+        match reply {
+            Reply::Error(reply) => Err(AnswerError::Refused { verb, reply }),
             Reply::Array(items) => Ok(Self {
                 verb,
                 items: items.into_iter(),
@@ -90,10 +91,7 @@ impl Fields {
     pub(super) fn remaining_ms(&mut self) -> Result<Option<u64>, AnswerError> {
         match self.next()? {
             Reply::Integer(NO_DEADLINE) => Ok(None),
-            Reply::Integer(value) => match u64::try_from(value) {
-                Ok(millis) => Ok(Some(millis)),
-                Err(_) => Err(self.unexpected()),
-            },
+            Reply::Integer(value) => u64::try_from(value).map(Some).map_err(|_| self.unexpected()),
             _ => Err(self.unexpected()),
         }
     }
@@ -113,17 +111,10 @@ impl Fields {
     }
 }
 
-/// The reply, unless it is an error.
-pub(super) fn not_refused(verb: LeaseVerb, reply: Reply) -> Result<Reply, AnswerError> {
-    match reply {
-        Reply::Error(reply) => Err(AnswerError::Refused { verb, reply }),
-        other => Ok(other),
-    }
-}
-
 /// A token; `None` for nil.
 pub(super) fn token_or_nil(verb: LeaseVerb, reply: Reply) -> Result<Option<FenceToken>, AnswerError> {
-    match not_refused(verb, reply)? {
+    match reply {
+        Reply::Error(reply) => Err(AnswerError::Refused { verb, reply }),
         Reply::Nil => Ok(None),
         Reply::Integer(value) => u64::try_from(value)
             .ok()

@@ -41,14 +41,11 @@ pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
             backtrack = Some((tail, rest));
             continue;
         }
-        match (at.is_empty(), rest.split_first()) {
-            (true, None) => return true,
-            (false, Some((byte, after))) => {
-                let (element, tail) = first(at);
-                if element.is(*byte) {
-                    (at, rest) = (tail, after);
-                    continue;
-                }
+        match rest {
+            [] if at.is_empty() => return true,
+            [byte, after @ ..] if let Some(tail) = match_first(at, *byte) => {
+                (at, rest) = (tail, after);
+                continue;
             }
             _ => {}
         }
@@ -70,92 +67,44 @@ pub fn searched_bytes(pattern: &[u8]) -> usize {
     pattern.split(|byte| *byte == b'*').skip(1).map(<[u8]>::len).sum()
 }
 
-/// A pattern element that matches one byte.
-enum Element<'a> {
-    Any,
-    Byte(u8),
-    Class { members: &'a [u8], inside: Inside },
-}
-
-/// Whether a class is negated.
-#[derive(PartialEq, Eq)]
-enum Inside {
-    Members,
-    Others,
-}
-
-/// Splits off the first element of a pattern that is not empty and does not start with `*`.
-fn first(pattern: &[u8]) -> (Element<'_>, &[u8]) {
+/// Matches `byte` against the first element of a pattern that does not start with `*`, and returns the other elements.
+fn match_first(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     match pattern {
-        [b'?', tail @ ..] => (Element::Any, tail),
-        [b'\\', byte, tail @ ..] => (Element::Byte(*byte), tail),
-        [b'[', b'^', class @ ..] => class_of(class, Inside::Others),
-        [b'[', class @ ..] => class_of(class, Inside::Members),
-        [byte, tail @ ..] => (Element::Byte(*byte), tail),
-        [] => (Element::Any, &[]),
+        [] => None,
+        [b'?', tail @ ..] => Some(tail),
+        [b'[', class @ ..] => {
+            let negated = class.strip_prefix(b"^");
+            let (members, tail) = split_class(negated.unwrap_or(class));
+            (is_among(members, byte) == negated.is_none()).then_some(tail)
+        }
+        [b'\\', wanted, tail @ ..] | [wanted, tail @ ..] => (byte == *wanted).then_some(tail),
     }
 }
 
-/// As in Redis, a class that is not closed extends to the end of the pattern.
-fn class_of(class: &[u8], inside: Inside) -> (Element<'_>, &[u8]) {
+/// Splits at the `]` that closes a class. As in Redis, a class that is not closed extends to the end of the pattern.
+fn split_class(class: &[u8]) -> (&[u8], &[u8]) {
     let mut end = 0_usize;
     loop {
         match class.get(end..).unwrap_or_default() {
-            [] => {
-                return (
-                    Element::Class {
-                        members: class,
-                        inside,
-                    },
-                    &[],
-                );
-            }
+            [] => return (class, &[]),
             [b'\\', _, _, ..] => end = end.saturating_add(2),
-            [b']', tail @ ..] => {
-                let members = class.get(..end).unwrap_or_default();
-                return (Element::Class { members, inside }, tail);
-            }
+            [b']', tail @ ..] => return (class.get(..end).unwrap_or_default(), tail),
             _ => end = end.saturating_add(1),
-        }
-    }
-}
-
-impl Element<'_> {
-    fn is(&self, byte: u8) -> bool {
-        match self {
-            Self::Any => true,
-            Self::Byte(wanted) => byte == *wanted,
-            Self::Class { members, inside } => {
-                let among = is_among(members, byte);
-                among == (*inside == Inside::Members)
-            }
         }
     }
 }
 
 fn is_among(mut members: &[u8], byte: u8) -> bool {
     loop {
-        members = match members {
+        let (from, to, rest) = match members {
             [] => return false,
-            [b'\\', member, rest @ ..] => {
-                if *member == byte {
-                    return true;
-                }
-                rest
-            }
-            [low, b'-', high, rest @ ..] => {
-                let (low, high) = if low > high { (high, low) } else { (low, high) };
-                if (*low..=*high).contains(&byte) {
-                    return true;
-                }
-                rest
-            }
-            [member, rest @ ..] => {
-                if *member == byte {
-                    return true;
-                }
-                rest
-            }
+            [b'\\', member, rest @ ..] => (member, member, rest),
+            [from, b'-', to, rest @ ..] => (from, to, rest),
+            [member, rest @ ..] => (member, member, rest),
         };
+        if (from.min(to)..=from.max(to)).contains(&&byte) {
+            return true;
+        }
+        members = rest;
     }
 }
