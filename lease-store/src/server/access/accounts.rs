@@ -101,11 +101,6 @@ impl Login {
     pub(crate) fn user(&self) -> &User {
         &self.user
     }
-
-    /// Whether it may do the same as another.
-    pub(crate) fn is_as(&self, other: &Self) -> bool {
-        self.user == other.user
-    }
 }
 
 #[cfg(test)]

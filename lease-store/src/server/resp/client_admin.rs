@@ -2,16 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::str::FromStr;
 
 use lease_core::redis::{shown, syntax_error};
-use lease_core::wire::{ErrorReply, ErrorWord, Reply, Request};
+use lease_core::wire::{Reply, Request};
 
 use super::answer::Answer;
 use super::plan::Plan;
 use super::registry::{Client, Registration, State};
 use super::session::Session;
-use super::verb::wrong_arity;
+use super::verb::{err, err_quoting, is, lowercase, parse, subcommand, wrong_arity};
 use crate::runtime::{TimeSlice, Tokio};
 
 /// Limits the work per connection of one `CLIENT KILL`.
@@ -26,9 +25,9 @@ pub(super) fn handles(request: &Request) -> bool {
 
 pub(super) fn plan(own: &mut Registration, session: &Session, request: &Request) -> Plan {
     own.update(session);
-    let arguments: Vec<&[u8]> = request.args().skip(2).collect();
-    let planned = match request.arg(1) {
-        Some(word) if is(word, "LIST") => list(own, &arguments),
+    let (subcommand, arguments) = subcommand(request);
+    let planned = match subcommand.as_str() {
+        "list" => list(own, &arguments),
         _ => kill(own, &arguments),
     };
     planned.unwrap_or_else(Plan::Now)
@@ -45,7 +44,7 @@ pub(super) fn describe(client: &Client) -> String {
     };
     let command = match details.command.as_slice() {
         [] => "NULL".to_owned(),
-        command => String::from_utf8_lossy(command).to_ascii_lowercase(),
+        command => lowercase(command),
     };
     format!(
         "id={} addr={} laddr={} name={} age={} idle={} flags={flags} db={} cmd={command} user={} resp={}\n",
@@ -71,7 +70,7 @@ fn list(own: &Registration, arguments: &[&[u8]]) -> Result<Plan, Reply> {
         }
         [option, ids @ ..] if is(option, "ID") && !ids.is_empty() => {
             let ids: Option<BTreeSet<i128>> = ids.iter().map(|id| parse(id)).collect();
-            let ids = ids.ok_or_else(|| Reply::error(ErrorWord::Err, "Invalid client ID"))?;
+            let ids = ids.ok_or_else(|| err("Invalid client ID"))?;
             clients.retain(|client| ids.contains(&client.id.into()));
         }
         _ => return Err(syntax_error().into()),
@@ -95,7 +94,7 @@ fn kill(own: &Registration, arguments: &[&[u8]]) -> Result<Plan, Reply> {
     let mut victims = own.registry.clients();
     victims.retain(|client| filters.iter().all(|filter| filter.matches(client)));
     let reply = match (arguments.len(), victims.len()) {
-        (1, 0) => Reply::error(ErrorWord::Err, "No such client"),
+        (1, 0) => err("No such client"),
         (1, _) => Reply::OK,
         (_, count) => Reply::count(count as u64),
     };
@@ -148,7 +147,7 @@ impl<'a> Filter<'a> {
     fn parse(option: &[u8], value: &'a [u8]) -> Result<Self, Reply> {
         let positive = |name: &str| {
             let number = parse::<u64>(value).filter(|number| *number > 0);
-            number.ok_or_else(|| Reply::error(ErrorWord::Err, format!("{name} should be greater than 0")))
+            number.ok_or_else(|| err(format!("{name} should be greater than 0")))
         };
         Ok(match option.to_ascii_uppercase().as_slice() {
             b"ID" => Self::Id(positive("client-id")?),
@@ -160,10 +159,7 @@ impl<'a> Filter<'a> {
                 b"normal" => Self::Subscribed(false),
                 b"pubsub" => Self::Subscribed(true),
                 b"master" | b"replica" | b"slave" => Self::Replication,
-                _ => {
-                    let parts = [b"Unknown client type '", shown(value, 128), b"'"];
-                    return Err(Reply::Error(ErrorReply::quoting(ErrorWord::Err, &parts)));
-                }
+                _ => return Err(err_quoting(&[b"Unknown client type '", shown(value, 128), b"'"])),
             },
             _ => return Err(syntax_error().into()),
         })
@@ -181,12 +177,4 @@ impl<'a> Filter<'a> {
             Self::Replication => false,
         }
     }
-}
-
-fn is(word: &[u8], name: &str) -> bool {
-    word.eq_ignore_ascii_case(name.as_bytes())
-}
-
-fn parse<T: FromStr>(word: &[u8]) -> Option<T> {
-    std::str::from_utf8(word).ok()?.parse().ok()
 }

@@ -10,6 +10,7 @@ use lease_core::wire::{Reply, Request};
 use super::REDIS_VERSION;
 use super::connection::Connection;
 use super::sentinel::Mode;
+use super::verb::is;
 use crate::runtime::{Rt as _, Tokio};
 
 type Section = (&'static str, fn(&Connection) -> String);
@@ -38,12 +39,7 @@ const SENTINEL: &[Section] = &[
 impl Connection {
     /// `INFO [section ..]`
     pub(super) fn info(&self, request: &Request) -> Reply {
-        let is_asked = |name: &str| {
-            request
-                .args()
-                .skip(1)
-                .any(|arg| arg.eq_ignore_ascii_case(name.as_bytes()))
-        };
+        let is_asked = |name: &str| request.args().skip(1).any(|word| is(word, name));
         let wants_all = request.len() == 1 || ["default", "all", "everything"].into_iter().any(is_asked);
         let sections = match self.facts.mode {
             Mode::Standalone => STANDALONE,

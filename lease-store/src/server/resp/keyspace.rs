@@ -3,12 +3,12 @@
 use lease_core::Database;
 use lease_core::machine::LeaseKey;
 use lease_core::redis::{matches, read_integer, read_pattern, syntax_error};
-use lease_core::wire::{ErrorReply, ErrorWord, Reply, Request};
+use lease_core::wire::{ErrorWord, Reply, Request};
 
 use super::connection::Connection;
 use super::listener::Flushing;
 use super::plan::Plan;
-use crate::api::service::CallError;
+use super::verb::{Verb, err, is, parse};
 use crate::api::store::LeaseStore;
 use crate::runtime::{TimeSlice, Tokio};
 
@@ -24,13 +24,10 @@ pub(super) fn size(connection: &Connection) -> Plan {
 }
 
 /// `KEYS pattern`
-pub(super) fn keys(connection: &Connection, request: &Request) -> Plan {
-    let pattern = match read_pattern(request.arg(1).unwrap_or_default()) {
-        Ok(pattern) => pattern.to_vec(),
-        Err(refused) => return Plan::Now(refused.into()),
-    };
+pub(super) fn keys(connection: &Connection, request: &Request) -> Result<Plan, Reply> {
+    let pattern = read_pattern(request.arg(1).unwrap_or_default())?.to_vec();
     let (store, database) = (connection.store.clone(), connection.session.database);
-    Plan::read(async move {
+    Ok(Plan::read(async move {
         let wanted = |name: &[u8]| matches(&pattern, name);
         let found = store.find_keys(database, wanted, KEYS_ANSWERED_MAX).await?;
         Ok(match found {
@@ -40,17 +37,14 @@ pub(super) fn keys(connection: &Connection, request: &Request) -> Plan {
                 format_args!("more than {KEYS_ANSWERED_MAX} keys match; use SCAN"),
             ),
         })
-    })
+    }))
 }
 
 /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`
-pub(super) fn scan(connection: &Connection, request: &Request) -> Plan {
-    let scan = match read_scan(request) {
-        Ok(scan) => scan,
-        Err(refused) => return Plan::Now(refused.into()),
-    };
+pub(super) fn scan(connection: &Connection, request: &Request) -> Result<Plan, Reply> {
+    let scan = read_scan(request)?;
     let (store, database) = (connection.store.clone(), connection.session.database);
-    Plan::read(async move {
+    Ok(Plan::read(async move {
         let page = store.scan_keys(database, scan.cursor, scan.count).await?;
         let (mut wanted, mut slice) = (Vec::new(), TimeSlice::<Tokio>::begin());
         for lease in &page.leases {
@@ -63,7 +57,7 @@ pub(super) fn scan(connection: &Connection, request: &Request) -> Plan {
             Reply::bulk(page.next_cursor.to_string()),
             Reply::Array(wanted),
         ]))
-    })
+    }))
 }
 
 struct Scan {
@@ -85,42 +79,33 @@ impl Scan {
     }
 }
 
-fn read_scan(request: &Request) -> Result<Scan, ErrorReply> {
-    let cursor = request
-        .arg(1)
-        .and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
+fn read_scan(request: &Request) -> Result<Scan, Reply> {
+    let cursor = request.arg(1).and_then(parse);
     let mut scan = Scan {
-        cursor: cursor.ok_or_else(|| ErrorReply::new(ErrorWord::Err, "invalid cursor"))?,
+        cursor: cursor.ok_or_else(|| err("invalid cursor"))?,
         count: SCAN_COUNT_DEFAULT,
         pattern: None,
         kind: None,
     };
-    let mut at = 2_usize;
-    while let Some(option) = request.arg(at) {
-        let value = request.arg(at.saturating_add(1)).ok_or_else(syntax_error)?;
-        if option.eq_ignore_ascii_case(b"COUNT") {
-            let count = u64::try_from(read_integer(value)?).unwrap_or(0);
-            if count == 0 {
-                return Err(syntax_error());
+    for pair in Vec::from_iter(request.args().skip(2)).chunks(2) {
+        match pair {
+            [option, value] if is(option, "COUNT") => {
+                let count = u64::try_from(read_integer(value)?).ok();
+                scan.count = count.filter(|count| *count > 0).ok_or_else(syntax_error)?;
             }
-            scan.count = count;
-        } else if option.eq_ignore_ascii_case(b"MATCH") {
-            scan.pattern = Some(read_pattern(value)?.to_vec());
-        } else if option.eq_ignore_ascii_case(b"TYPE") {
-            scan.kind = Some(value.to_vec());
-        } else {
-            return Err(syntax_error());
+            [option, value] if is(option, "MATCH") => scan.pattern = Some(read_pattern(value)?.to_vec()),
+            [option, value] if is(option, "TYPE") => scan.kind = Some(value.to_vec()),
+            _ => return Err(syntax_error().into()),
         }
-        at = at.saturating_add(2);
     }
     Ok(scan)
 }
 
 /// `FLUSHDB [ASYNC | SYNC]`, `FLUSHALL [ASYNC | SYNC]`
-pub(super) fn flush(connection: &Connection, which: Databases, request: &Request) -> Plan {
+pub(super) fn flush(connection: &Connection, verb: Verb, request: &Request) -> Plan {
     let mode = request
         .arg(1)
-        .is_none_or(|mode| mode.eq_ignore_ascii_case(b"ASYNC") || mode.eq_ignore_ascii_case(b"SYNC"));
+        .is_none_or(|mode| is(mode, "ASYNC") || is(mode, "SYNC"));
     if request.len() > 2 || !mode {
         return Plan::Now(syntax_error().into());
     }
@@ -128,32 +113,17 @@ pub(super) fn flush(connection: &Connection, which: Databases, request: &Request
         let text = "FLUSHDB and FLUSHALL are disabled; start a test server with --allow-flush to enable them";
         return Plan::Now(Reply::error(ErrorWord::NoPerm, text));
     }
-    let store = connection.store.clone();
-    let (first, last) = match which {
-        Databases::Selected => {
-            let selected = u64::from(connection.session.database.get());
-            (selected, selected)
-        }
-        Databases::All => (0, u64::from(connection.session.databases).saturating_sub(1)),
+    let (store, selected) = (connection.store.clone(), connection.session.database);
+    let all = (0..u64::from(connection.session.databases)).flat_map(Database::new);
+    let databases = if verb == Verb::Flushall {
+        all.collect()
+    } else {
+        vec![selected]
     };
     Plan::read(async move {
-        flush_all(&store, first, last).await?;
-        Ok(Reply::OK)
-    })
-}
-
-/// Which databases a flush empties.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Databases {
-    Selected,
-    All,
-}
-
-async fn flush_all(store: &LeaseStore, first: u64, last: u64) -> Result<(), CallError> {
-    for number in first..=last {
-        if let Ok(database) = Database::new(number) {
+        for database in databases {
             store.flush_database(database).await?;
         }
-    }
-    Ok(())
+        Ok(Reply::OK)
+    })
 }

@@ -3,6 +3,7 @@
 //! Consecutive writes of a pipeline are submitted together, in order, and [`super::keys`] lets reads of keys join them.
 //! Any other read waits for the writes before it. A wait blocks its connection, as Redis's `BLPOP` does.
 
+use std::convert::identity;
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use futures_util::future::BoxFuture;
@@ -15,11 +16,11 @@ use super::client::client;
 use super::connection::Connection;
 use super::hello::{auth, hello};
 use super::keys::Pipeline;
-use super::keyspace::Databases;
+use super::pubsub::Topic::{Channel, Pattern};
 use super::rights::dismissed;
 use super::session::Mark;
 use super::table::{NO_AUTH, SUBSCRIBED, Spec, command};
-use super::verb::{Question, Verb};
+use super::verb::{Question, Verb, err, lowercase};
 use super::{client_admin, keyspace, questions, scripts};
 use crate::api::service::{Attempt, CallError};
 use crate::node::error::StoreError;
@@ -94,7 +95,7 @@ impl Connection {
         if spec.is_err() && is_http(request) {
             let text =
                 "this port speaks RESP, not HTTP: the dashboard and the metrics are at the admin address";
-            return Break(Plan::Last(Reply::error(ErrorWord::Err, text)));
+            return Break(Plan::Last(err(text)));
         }
         if spec.is_ok() {
             request.command().clone_into(&mut self.session.last_command);
@@ -117,12 +118,12 @@ impl Connection {
             Err(refused) => return Break(Plan::Now(refused)),
         };
         if self.is_subscribed_in_resp2() && !spec.has(SUBSCRIBED) {
-            let name = String::from_utf8_lossy(request.command()).to_ascii_lowercase();
+            let name = lowercase(request.command());
             let text = format!(
                 "Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this \
                  context"
             );
-            return Break(Plan::Now(Reply::error(ErrorWord::Err, text)));
+            return Break(Plan::Now(err(text)));
         }
         Continue(spec.verb)
     }
@@ -134,10 +135,10 @@ impl Connection {
             Break(plan) => return plan,
         };
         match verb {
-            Verb::Subscribe => self.subscribe(request),
-            Verb::Psubscribe => self.psubscribe(request),
-            Verb::Unsubscribe => self.unsubscribe(request),
-            Verb::Punsubscribe => self.punsubscribe(request),
+            Verb::Subscribe => self.listen(Channel, "subscribe", request),
+            Verb::Psubscribe => self.listen(Pattern, "psubscribe", request),
+            Verb::Unsubscribe => self.leave(Channel, "unsubscribe", request),
+            Verb::Punsubscribe => self.leave(Pattern, "punsubscribe", request),
             Verb::Multi => self.multi(),
             Verb::Exec => self.exec(),
             Verb::Discard => self.discard(),
@@ -161,11 +162,10 @@ impl Connection {
             },
             Verb::Eval(naming, access) => scripts::eval(self, request, naming, access),
             Verb::Script => scripts::script(self, request),
-            Verb::Keys => keyspace::keys(self, request),
-            Verb::Scan => keyspace::scan(self, request),
+            Verb::Keys => keyspace::keys(self, request).unwrap_or_else(Plan::Now),
+            Verb::Scan => keyspace::scan(self, request).unwrap_or_else(Plan::Now),
             Verb::Dbsize => keyspace::size(self),
-            Verb::Flushdb => keyspace::flush(self, Databases::Selected, request),
-            Verb::Flushall => keyspace::flush(self, Databases::All, request),
+            Verb::Flushdb | Verb::Flushall => keyspace::flush(self, verb, request),
             Verb::Ask(Question::Client) if client_admin::handles(request) => {
                 client_admin::plan(&mut self.registration, &self.session, request)
             }
@@ -177,15 +177,12 @@ impl Connection {
     pub(super) fn reply_locally(&mut self, question: Question, request: &Request) -> Reply {
         match question {
             Question::Auth => auth(&mut self.session, request),
-            Question::Hello => hello(&mut self.session, self.facts.mode, request),
+            Question::Hello => hello(&mut self.session, self.facts.mode, request).unwrap_or_else(identity),
             Question::Client => client(&mut self.registration, &mut self.session, request),
-            Question::Cluster => questions::cluster(),
             Question::Command => command(request),
             Question::Config => questions::config(self.session.databases, request),
-            Question::Function => questions::function(request),
+            Question::Disabled => questions::disabled(request),
             Question::Info => self.info(request),
-            Question::Latency => questions::latency(request),
-            Question::Slowlog => questions::slowlog(request),
             Question::Role => self.role(),
             Question::Sentinel => self.sentinel(request),
             Question::Echo => Reply::bulk(request.arg(1).unwrap_or_default()),
@@ -193,7 +190,7 @@ impl Connection {
             Question::Pubsub => self.pubsub(request),
             Question::Select => {
                 let selected = self.session.select(request.arg(1).unwrap_or_default());
-                selected.map_or_else(|refused| refused, |()| Reply::OK)
+                selected.err().unwrap_or(Reply::OK)
             }
             Question::Time => questions::time(),
             Question::Unwatch => {

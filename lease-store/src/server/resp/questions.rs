@@ -1,16 +1,15 @@
 //! `CONFIG`, `CLUSTER`, `FUNCTION`, `LATENCY`, `SLOWLOG`, `TIME` and `WAIT`: what clients ask on their way, or by habit.
 
 use lease_core::redis::{matches, read_integer};
-use lease_core::wire::{ErrorWord, Reply, Request};
+use lease_core::wire::{Reply, Request};
 
-use super::verb::{unknown_subcommand, wrong_arity};
+use super::verb::{err, is, lowercase, subcommand, unknown_subcommand, wrong_arity};
 use crate::runtime::{Tokio, unix_time};
 
 /// Answers `CONFIG GET pattern ..`: the few names that clients look at, with what is true here.
 pub(super) fn config(databases: u8, request: &Request) -> Reply {
-    let subcommand = request.arg(1).unwrap_or_default();
-    if !subcommand.eq_ignore_ascii_case(b"GET") {
-        return unknown_subcommand("config", subcommand);
+    if !is(request.arg(1).unwrap_or_default(), "GET") {
+        return unknown_subcommand(request);
     }
     if request.len() < 3 {
         return wrong_arity("config|get");
@@ -37,42 +36,18 @@ pub(super) fn config(databases: u8, request: &Request) -> Reply {
     )
 }
 
-/// Answers `CLUSTER ..` as a Redis without a cluster does: any node here takes any command.
-pub(super) fn cluster() -> Reply {
-    Reply::error(ErrorWord::Err, "This instance has cluster support disabled")
-}
-
-/// Answers `FUNCTION ..`: there are none.
-pub(super) fn function(request: &Request) -> Reply {
-    let subcommand = request.arg(1).unwrap_or_default();
-    if subcommand.eq_ignore_ascii_case(b"FLUSH") {
-        Reply::OK
-    } else if subcommand.eq_ignore_ascii_case(b"LIST") {
-        Reply::Array(Vec::new())
-    } else {
-        unknown_subcommand("function", subcommand)
-    }
-}
-
-/// Answers `LATENCY ..` as Redis does with its latency monitor and tracking disabled.
-pub(super) fn latency(request: &Request) -> Reply {
-    let subcommand = request.arg(1).unwrap_or_default();
-    match subcommand.to_ascii_uppercase().as_slice() {
-        b"LATEST" | b"HISTORY" => Reply::Array(Vec::new()),
-        b"HISTOGRAM" => Reply::Map(Vec::new()),
-        b"RESET" => Reply::Integer(0),
-        _ => unknown_subcommand("latency", subcommand),
-    }
-}
-
-/// Answers `SLOWLOG ..` as Redis does with its slow log disabled.
-pub(super) fn slowlog(request: &Request) -> Reply {
-    let subcommand = request.arg(1).unwrap_or_default();
-    match subcommand.to_ascii_uppercase().as_slice() {
-        b"GET" => Reply::Array(Vec::new()),
-        b"LEN" => Reply::Integer(0),
-        b"RESET" => Reply::OK,
-        _ => unknown_subcommand("slowlog", subcommand),
+/// Answers as Redis does without a cluster or functions, and with its latency monitor and slow log disabled.
+pub(super) fn disabled(request: &Request) -> Reply {
+    let (command, (subcommand, _)) = (lowercase(request.command()), subcommand(request));
+    match (command.as_str(), subcommand.as_str()) {
+        ("cluster", _) => err("This instance has cluster support disabled"),
+        ("function", "flush") | ("slowlog", "reset") => Reply::OK,
+        ("function", "list") | ("latency", "latest" | "history") | ("slowlog", "get") => {
+            Reply::Array(Vec::new())
+        }
+        ("latency", "histogram") => Reply::Map(Vec::new()),
+        ("latency", "reset") | ("slowlog", "len") => Reply::Integer(0),
+        _ => unknown_subcommand(request),
     }
 }
 
@@ -89,8 +64,8 @@ pub(super) fn wait(request: &Request) -> Reply {
     let number = |at| read_integer(request.arg(at).unwrap_or_default());
     match (number(1), number(2)) {
         (Ok(_), Ok(millis)) if millis >= 0 => Reply::Integer(0),
-        (Ok(_), Ok(_)) => Reply::error(ErrorWord::Err, "timeout is negative"),
-        (Ok(_), Err(_)) => Reply::error(ErrorWord::Err, "timeout is not an integer or out of range"),
+        (Ok(_), Ok(_)) => err("timeout is negative"),
+        (Ok(_), Err(_)) => err("timeout is not an integer or out of range"),
         (Err(refused), _) => refused.into(),
     }
 }

@@ -6,11 +6,11 @@
 use std::sync::{Mutex, PoisonError};
 
 use lease_core::machine::LeaseMachine;
-use lease_core::redis::read_integer;
 use lease_core::wire::{ErrorWord, LeaseVerb, Reply, Request};
 
 use super::connection::Connection;
 use super::keys::context;
+use super::scripts::declared_keys;
 use super::verb::Verb;
 use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
 use crate::server::quotas::Rate;
@@ -88,14 +88,9 @@ impl Connection {
 
     /// Whether a request changes the expiry of a key or deletes it, or presents the value or member that holds it.
     fn keeps_or_ends(&self, machine: &LeaseMachine, verb: Verb, request: &Request) -> bool {
-        let (first, count) = if let Verb::Eval(..) = verb {
-            let count = request.arg(2).and_then(|count| read_integer(count).ok());
-            (
-                3,
-                count.and_then(|count| usize::try_from(count).ok()).unwrap_or(0),
-            )
-        } else {
-            (1, 1)
+        let (first, count) = match matches!(verb, Verb::Eval(..)) {
+            true => (3, declared_keys(request)),
+            false => (1, 1),
         };
         let keys = request.args().skip(first).take(count);
         let keys = keys.filter_map(|name| context(self).key(name).ok());
@@ -132,13 +127,9 @@ impl Bucket {
         let more = passed_us.saturating_mul(self.rate.per_second);
         level.at = now;
         level.left = level.left.saturating_add(more).min(self.rate.full());
-        match level.left.checked_sub(REQUEST) {
-            Some(left) => {
-                level.left = left;
-                true
-            }
-            None => false,
-        }
+        let left = level.left.checked_sub(REQUEST);
+        level.left = left.unwrap_or(level.left);
+        left.is_some()
     }
 }
 

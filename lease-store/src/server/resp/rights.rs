@@ -2,13 +2,13 @@
 //! for what a script does.
 
 use lease_core::machine::{Beyond, Reach};
-use lease_core::redis::read_integer;
 use lease_core::wire::{ErrorWord, LeaseCommand, LeaseVerb, LockCommand, Reply, Request};
 
 use super::connection::Connection;
+use super::scripts::declared_keys;
 use super::sentinel::{Mode, is_reserved, matches_only_reserved, refuse_publish};
 use super::table::Spec;
-use super::verb::{Question, Verb};
+use super::verb::{Question, Verb, is};
 use crate::server::access::Group;
 
 /// Bytes of a name that an error text repeats.
@@ -96,9 +96,7 @@ impl Connection {
             }
             Verb::Watch | Verb::Reserved => arguments().find(|name| !reach.has_name(name)).map(key),
             Verb::Eval(..) => {
-                let count = read_integer(request.arg(2)?).ok();
-                let count = count.and_then(|count| usize::try_from(count).ok())?;
-                let mut declared = request.args().skip(3).take(count);
+                let mut declared = request.args().skip(3).take(declared_keys(request));
                 declared.find(|name| !reach.has_name(name)).map(key)
             }
             Verb::Subscribe => arguments()
@@ -113,10 +111,7 @@ impl Connection {
                 .map(keys_like),
             Verb::Scan => {
                 let options: Vec<&[u8]> = arguments().skip(1).collect();
-                let is_match = |option: &&[&[u8]]| {
-                    let name = option.first();
-                    name.is_some_and(|name| name.eq_ignore_ascii_case(b"MATCH"))
-                };
+                let is_match = |option: &&[&[u8]]| option.first().is_some_and(|name| is(name, "MATCH"));
                 let pattern = options.chunks(2).rfind(is_match).and_then(<[_]>::last);
                 let pattern = pattern.copied().unwrap_or(b"*");
                 (!reach.has_names_like(pattern)).then(|| keys_like(pattern))
@@ -139,11 +134,7 @@ impl Connection {
 
 /// The group of a command, or of its subcommand where that needs more rights.
 fn group(spec: Spec, request: &Request) -> Option<Group> {
-    let flushes = || {
-        request
-            .arg(1)
-            .is_some_and(|word| word.eq_ignore_ascii_case(b"FLUSH"))
-    };
+    let flushes = || request.arg(1).is_some_and(|word| is(word, "FLUSH"));
     let is_admin = (spec.verb == Verb::Script && flushes())
         || (spec.verb == Verb::Ask(Question::Client) && super::client_admin::handles(request));
     if is_admin { Some(Group::Admin) } else { spec.group }

@@ -4,11 +4,11 @@ use lease_core::SharedBytes;
 use lease_core::machine::{Command, ScriptAccess};
 use lease_core::redis::read_integer;
 use lease_core::script::ScriptDigest;
-use lease_core::wire::{ErrorWord, Reply, Request};
+use lease_core::wire::{Reply, Request};
 
 use super::connection::Connection;
 use super::plan::Plan;
-use super::verb::{unknown_subcommand, wrong_arity};
+use super::verb::{err, is, subcommand, unknown_subcommand, wrong_subcommand_arity};
 use crate::api::service::{Attempt, CallError, NamedScript, ScriptCall, outcomes};
 use crate::node::proposer;
 use crate::server::access::User;
@@ -82,13 +82,18 @@ pub(super) fn eval(
     Plan::read(async move { Ok(store.attempt(attempt).await?.into()) })
 }
 
+/// The `numkeys` of a script call, or 0 if it is invalid.
+pub(super) fn declared_keys(request: &Request) -> usize {
+    let count = request.arg(2).and_then(|count| read_integer(count).ok());
+    count.and_then(|count| usize::try_from(count).ok()).unwrap_or(0)
+}
+
 fn read_call(connection: &Connection, request: &Request) -> Result<ScriptCall, Reply> {
-    let refused = |text| Reply::error(ErrorWord::Err, text);
-    let count = read_integer(request.arg(2).unwrap_or_default()).map_err(Reply::Error)?;
-    let count = usize::try_from(count).map_err(|_| refused("Number of keys can't be negative"))?;
+    let count = read_integer(request.arg(2).unwrap_or_default())?;
+    let count = usize::try_from(count).map_err(|_| err("Number of keys can't be negative"))?;
     let mut keys: Vec<SharedBytes> = request.args().skip(3).map(SharedBytes::from).collect();
     if count > keys.len() {
-        return Err(refused("Number of keys can't be greater than number of args"));
+        return Err(err("Number of keys can't be greater than number of args"));
     }
     let arguments = keys.split_off(count);
     Ok(ScriptCall {
@@ -104,38 +109,29 @@ fn read_call(connection: &Connection, request: &Request) -> Result<ScriptCall, R
 /// `SCRIPT LOAD script`, `SCRIPT EXISTS digest ..`, `SCRIPT FLUSH [ASYNC | SYNC]`
 pub(super) fn script(connection: &Connection, request: &Request) -> Plan {
     let store = connection.store.clone();
-    let subcommand = request.arg(1).unwrap_or_default();
-    let is = |name: &[u8]| subcommand.eq_ignore_ascii_case(name);
-    let arguments = request.len().saturating_sub(2);
-    if is(b"LOAD") {
-        if arguments != 1 {
-            return Plan::Now(wrong_arity("script|load"));
+    let (subcommand, arguments) = subcommand(request);
+    let is_mode = |word: &&[u8]| is(word, "SYNC") || is(word, "ASYNC");
+    match (subcommand.as_str(), arguments.as_slice()) {
+        ("load", [text]) => {
+            let text = SharedBytes::from(*text);
+            Plan::read(async move { Ok(Reply::bulk(store.load_script(&text).await?.to_string())) })
         }
-        let text = SharedBytes::from(request.arg(2).unwrap_or_default());
-        Plan::read(async move { Ok(Reply::bulk(store.load_script(&text).await?.to_string())) })
-    } else if is(b"EXISTS") {
-        if arguments == 0 {
-            return Plan::Now(wrong_arity("script|exists"));
+        ("exists", [_, ..]) => {
+            let digests: Vec<_> = arguments.into_iter().map(ScriptDigest::parse).collect();
+            Plan::read(async move {
+                let found = store.scripts_exist(&digests).await?.into_iter();
+                Ok(Reply::Array(found.map(i64::from).map(Reply::Integer).collect()))
+            })
         }
-        let digests: Vec<_> = request.args().skip(2).map(ScriptDigest::parse).collect();
-        Plan::read(async move {
-            let found = store.scripts_exist(&digests).await?.into_iter();
-            Ok(Reply::Array(
-                found.map(|is_cached| Reply::Integer(is_cached.into())).collect(),
-            ))
-        })
-    } else if is(b"FLUSH") {
-        let mode = request.arg(2).unwrap_or(b"SYNC");
-        if arguments > 1 || !(mode.eq_ignore_ascii_case(b"SYNC") || mode.eq_ignore_ascii_case(b"ASYNC")) {
-            let text = "SCRIPT FLUSH only support SYNC|ASYNC option";
-            return Plan::Now(Reply::error(ErrorWord::Err, text));
+        ("load" | "exists", _) => Plan::Now(wrong_subcommand_arity(request)),
+        ("flush", [] | [_]) if arguments.iter().all(is_mode) => {
+            let request = proposer::Request::new(&Command::FlushScripts.into());
+            Plan::write(request, |_, outcome| {
+                outcomes::flushed(outcome?).map(|()| Reply::OK)
+            })
         }
-        let request = proposer::Request::new(&Command::FlushScripts.into());
-        Plan::write(request, |_, outcome| {
-            outcomes::flushed(outcome?).map(|()| Reply::OK)
-        })
-    } else {
-        Plan::Now(unknown_subcommand("script", subcommand))
+        ("flush", _) => Plan::Now(err("SCRIPT FLUSH only support SYNC|ASYNC option")),
+        _ => Plan::Now(unknown_subcommand(request)),
     }
 }
 

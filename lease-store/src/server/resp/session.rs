@@ -6,6 +6,7 @@ use lease_core::wire::{Access, ErrorWord, Protocol, Reply};
 
 use super::pubsub::Subscriber;
 use super::transaction::Transaction;
+use super::verb::err;
 use crate::server::access::{Accounts, Login, User};
 use lease_core::redis::read_integer;
 
@@ -105,19 +106,17 @@ impl Session {
     pub(super) fn authenticate(&mut self, user: Option<&[u8]>, shown: &[u8]) -> Result<(), Reply> {
         if user.is_none() && self.accounts.anonymous().is_some() {
             // Redis has a default user that any password fits; naming it is fine, a bare password is a mistake.
-            return Err(Reply::error(
-                ErrorWord::Err,
+            return Err(err(
                 "AUTH <password> called without any password configured for the default user. Are you sure your \
                  configuration is correct?",
             ));
         }
-        match self.accounts.login(user, shown) {
-            None => Err(wrong_password()),
-            login => {
-                self.become_user(login);
-                Ok(())
-            }
-        }
+        let Some(login) = self.accounts.login(user, shown) else {
+            let text = "invalid username-password pair or user is disabled.";
+            return Err(Reply::error(ErrorWord::WrongPass, text));
+        };
+        self.become_user(Some(login));
+        Ok(())
     }
 
     /// Who it is; `None` before it has said so.
@@ -128,12 +127,7 @@ impl Session {
     /// Takes over what has changed about its user. A transaction that was begun before is not done.
     pub(super) fn renew(&mut self) -> Standing {
         let renewed = self.accounts.renewed(self.login.as_ref());
-        let is_same = match (&self.login, &renewed) {
-            (Some(before), Some(now)) => before.is_as(now),
-            (None, None) => true,
-            _ => false,
-        };
-        if is_same {
+        if self.user() == renewed.as_ref().map(Login::user) {
             return Standing::Same;
         }
         if let Some(transaction) = &mut self.transaction {
@@ -162,9 +156,9 @@ impl Session {
         if i32::try_from(number).is_err() {
             let (min, max) = (i32::MIN, i32::MAX);
             let text = format!("value is out of range, value must between {min} and {max}");
-            return Err(Reply::error(ErrorWord::Err, text));
+            return Err(err(text));
         }
-        let out_of_range = || Reply::error(ErrorWord::Err, "DB index is out of range");
+        let out_of_range = || err("DB index is out of range");
         let number = u64::try_from(number).map_err(|_| out_of_range())?;
         if number >= u64::from(self.databases) {
             return Err(out_of_range());
@@ -179,8 +173,7 @@ impl Session {
     /// The reply that refuses it.
     pub(super) fn set_name(&mut self, name: &[u8]) -> Result<(), Reply> {
         if name.len() > CLIENT_NAME_BYTES_MAX || !name.iter().all(u8::is_ascii_graphic) {
-            return Err(Reply::error(
-                ErrorWord::Err,
+            return Err(err(
                 "Client names cannot contain spaces, newlines or special characters.",
             ));
         }
@@ -194,11 +187,4 @@ const fn access(login: Option<&Login>) -> Access {
         Some(_) => Access::Authenticated,
         None => Access::Unauthenticated,
     }
-}
-
-fn wrong_password() -> Reply {
-    Reply::error(
-        ErrorWord::WrongPass,
-        "invalid username-password pair or user is disabled.",
-    )
 }

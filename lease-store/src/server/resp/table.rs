@@ -6,7 +6,7 @@ use lease_core::redis::{self, Arity, Keys};
 use lease_core::wire::{LeaseVerb, Reply, Request};
 
 use super::scripts::Naming::{Digest, Text};
-use super::verb::{Question as Q, Verb};
+use super::verb::{Question as Q, Verb, subcommand};
 use crate::server::access::Group;
 
 /// Allowed before authentication.
@@ -43,7 +43,7 @@ const fn row(name: &'static str, verb: Verb, arity: Arity, group: Option<Group>,
 const TABLE: [Spec; 42] = [
     row("auth", Verb::Ask(Q::Auth), Arity::at_least(1), None, NO_AUTH),
     row("client", Verb::Ask(Q::Client), Arity::at_least(1), None, QUEUED),
-    row("cluster", Verb::Ask(Q::Cluster), Arity::at_least(1), None, QUEUED),
+    row("cluster", Verb::Ask(Q::Disabled), Arity::at_least(1), None, QUEUED),
     row("command", Verb::Ask(Q::Command), Arity::at_least(0), None, QUEUED),
     row("config", Verb::Ask(Q::Config), Arity::at_least(1), None, QUEUED),
     row("dbsize", Verb::Dbsize, Arity::exactly(0), Some(Group::Read), 0),
@@ -56,11 +56,11 @@ const TABLE: [Spec; 42] = [
     row("exec", Verb::Exec, Arity::exactly(0), None, UNQUEUED),
     row("flushall", Verb::Flushall, Arity::at_least(0), Some(Group::Admin), 0),
     row("flushdb", Verb::Flushdb, Arity::at_least(0), Some(Group::Admin), 0),
-    row("function", Verb::Ask(Q::Function), Arity::at_least(1), None, QUEUED),
+    row("function", Verb::Ask(Q::Disabled), Arity::at_least(1), None, QUEUED),
     row("hello", Verb::Ask(Q::Hello), Arity::at_least(0), None, NO_AUTH),
     row("info", Verb::Ask(Q::Info), Arity::at_least(0), None, QUEUED),
     row("keys", Verb::Keys, Arity::exactly(1), Some(Group::Read), 0),
-    row("latency", Verb::Ask(Q::Latency), Arity::at_least(1), None, QUEUED),
+    row("latency", Verb::Ask(Q::Disabled), Arity::at_least(1), None, QUEUED),
     row("lease.holders", Verb::Holders, Arity::at_least(0), Some(Group::Read), 0),
     row("lease.lock", Verb::Lock, Arity::at_least(0), Some(Group::Hold), 0),
     row("lease.reserved", Verb::Reserved, Arity::exactly(1), Some(Group::Read), 0),
@@ -76,7 +76,7 @@ const TABLE: [Spec; 42] = [
     row("script", Verb::Script, Arity::at_least(1), Some(Group::Hold), 0),
     row("select", Verb::Ask(Q::Select), Arity::exactly(1), None, QUEUED),
     row("sentinel", Verb::Ask(Q::Sentinel), Arity::at_least(1), None, QUEUED),
-    row("slowlog", Verb::Ask(Q::Slowlog), Arity::at_least(1), None, QUEUED),
+    row("slowlog", Verb::Ask(Q::Disabled), Arity::at_least(1), None, QUEUED),
     row("subscribe", Verb::Subscribe, Arity::at_least(1), Some(Group::Read), SUBSCRIBED),
     row("time", Verb::Ask(Q::Time), Arity::exactly(0), None, QUEUED),
     row("unsubscribe", Verb::Unsubscribe, Arity::at_least(0), None, SUBSCRIBED),
@@ -178,27 +178,15 @@ impl Spec {
 
 /// `COMMAND [COUNT | DOCS | LIST | INFO [name ..]]`
 pub(super) fn command(request: &Request) -> Reply {
-    let is = |name: &[u8]| request.arg(1).is_some_and(|word| word.eq_ignore_ascii_case(name));
-    if request.len() == 1 || (is(b"INFO") && request.len() == 2) {
-        Reply::Array(Spec::all().map(Spec::describe).collect())
-    } else if is(b"INFO") {
-        let specs = request.args().skip(2).map(Spec::named);
-        Reply::Array(
-            specs
-                .map(|spec| spec.map_or(Reply::Nil, Spec::describe))
-                .collect(),
-        )
-    } else if is(b"COUNT") {
-        Reply::count(Spec::all().count() as u64)
-    } else if is(b"LIST") && request.len() == 2 {
-        Reply::Array(
-            Spec::all()
-                .map(|spec| Reply::bulk(spec.name.to_ascii_lowercase()))
-                .collect(),
-        )
-    } else if is(b"DOCS") {
-        Reply::Map(Vec::new())
-    } else {
-        Reply::Array(Vec::new())
+    let (subcommand, names) = subcommand(request);
+    let describe = |name| Spec::named(name).map_or(Reply::Nil, Spec::describe);
+    let name = |spec: Spec| Reply::bulk(spec.name.to_ascii_lowercase());
+    match (subcommand.as_str(), request.len()) {
+        (_, 1) | ("info", 2) => Reply::Array(Spec::all().map(Spec::describe).collect()),
+        ("info", _) => Reply::Array(names.into_iter().map(describe).collect()),
+        ("count", _) => Reply::count(Spec::all().count() as u64),
+        ("list", 2) => Reply::Array(Spec::all().map(name).collect()),
+        ("docs", _) => Reply::Map(Vec::new()),
+        _ => Reply::Array(Vec::new()),
     }
 }

@@ -13,7 +13,7 @@ use super::connection::Connection;
 use super::keys::{context, reply};
 use super::plan::Plan;
 use super::table::{Spec, UNQUEUED};
-use super::verb::Part;
+use super::verb::{Part, err};
 use crate::runtime::{Tokio, unix_millis};
 
 /// Bytes that one transaction holds until `EXEC`, at the most.
@@ -48,25 +48,20 @@ impl Connection {
     /// What becomes of a request within a transaction; `None` outside one, or if it is to be served at once.
     pub(super) fn queue(&mut self, spec: Result<Spec, &Reply>, request: &Request) -> Option<Plan> {
         let transaction = self.session.transaction.as_mut()?;
-        let spec = match spec {
-            Ok(spec) => spec,
-            Err(refused) => {
-                transaction.spoilt = true;
-                return Some(Plan::Now(refused.clone()));
-            }
-        };
         let bytes = transaction.bytes.saturating_add(request.arg_bytes());
-        let refused = match spec.part() {
-            None if spec.has(UNQUEUED) => return None,
-            None => Reply::error(ErrorWord::Err, "Command not allowed inside a transaction"),
-            Some(_) if transaction.requests.len() >= TRANSACTION_COMMANDS_MAX || bytes > QUEUED_BYTES_MAX => {
+        let is_full = transaction.requests.len() >= TRANSACTION_COMMANDS_MAX || bytes > QUEUED_BYTES_MAX;
+        let refused = match spec.map(Spec::part) {
+            Err(refused) => refused.clone(),
+            Ok(None) if spec.is_ok_and(|spec| spec.has(UNQUEUED)) => return None,
+            Ok(None) => err("Command not allowed inside a transaction"),
+            Ok(Some(_)) if is_full => {
                 let text = format!(
                     "a transaction is limited to {TRANSACTION_COMMANDS_MAX} commands and \
                      {QUEUED_BYTES_MAX} bytes"
                 );
                 Reply::error(ErrorWord::Limit, text)
             }
-            Some(part) => {
+            Ok(Some(part)) => {
                 transaction.bytes = bytes;
                 transaction.requests.push((part, request.copied()));
                 return Some(Plan::Now(QUEUED));
@@ -90,7 +85,7 @@ impl Connection {
     /// `MULTI`
     pub(super) fn multi(&mut self) -> Plan {
         if self.session.transaction.is_some() {
-            return Plan::Now(Reply::error(ErrorWord::Err, "MULTI calls can not be nested"));
+            return Plan::Now(err("MULTI calls can not be nested"));
         }
         self.session.transaction = Some(Transaction::default());
         Plan::Now(Reply::OK)
@@ -99,7 +94,7 @@ impl Connection {
     /// `DISCARD`
     pub(super) fn discard(&mut self) -> Plan {
         if self.session.transaction.take().is_none() {
-            return Plan::Now(Reply::error(ErrorWord::Err, "DISCARD without MULTI"));
+            return Plan::Now(err("DISCARD without MULTI"));
         }
         self.session.watched.clear();
         Plan::Now(Reply::OK)
@@ -108,18 +103,13 @@ impl Connection {
     /// `WATCH key [key ..]`
     pub(super) fn watch(&self, request: &Request) -> Plan {
         if self.session.transaction.is_some() {
-            return Plan::Now(Reply::error(ErrorWord::Err, "WATCH inside MULTI is not allowed"));
+            return Plan::Now(err("WATCH inside MULTI is not allowed"));
         }
         let names: Vec<&[u8]> = request.args().skip(1).collect();
-        let before = self
-            .session
-            .watched
-            .iter()
-            .map(|watched| watched.key.name.as_bytes());
-        let all = before.chain(names.iter().copied());
-        let (count, bytes) = all.fold((0, 0), |(count, bytes): (usize, usize), name| {
-            (count.saturating_add(1), bytes.saturating_add(name.len()))
-        });
+        let count = self.session.watched.len().saturating_add(names.len());
+        // Outside a transaction, only the watched names count.
+        let lengths = names.iter().map(|name| name.len());
+        let bytes = lengths.fold(self.transaction_bytes(), usize::saturating_add);
         if count > WATCHED_MAX || bytes > WATCHED_BYTES_MAX {
             let text = format!(
                 "WATCH is limited to {WATCHED_MAX} keys and {WATCHED_BYTES_MAX} bytes of key names per \
@@ -139,7 +129,7 @@ impl Connection {
     /// `EXEC`
     pub(super) fn exec(&mut self) -> Plan {
         let Some(transaction) = self.session.transaction.take() else {
-            return Plan::Now(Reply::error(ErrorWord::Err, "EXEC without MULTI"));
+            return Plan::Now(err("EXEC without MULTI"));
         };
         let watched = std::mem::take(&mut self.session.watched);
         if transaction.spoilt {

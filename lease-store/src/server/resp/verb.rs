@@ -1,4 +1,7 @@
-//! What each command dispatches to, and the errors for requests that name none.
+//! What each command dispatches to, and the argument parsing and errors that commands share.
+
+use std::fmt::Display;
+use std::str::FromStr;
 
 use lease_core::machine::ScriptAccess;
 use lease_core::redis::{self, shown};
@@ -43,20 +46,18 @@ pub(super) enum Verb {
 pub(super) enum Question {
     Auth,
     Client,
-    Cluster,
     Command,
     Config,
+    /// A feature of Redis that the store does not have.
+    Disabled,
     Echo,
-    Function,
     Hello,
     Info,
-    Latency,
     Ping,
     Pubsub,
     Role,
     Select,
     Sentinel,
-    Slowlog,
     Time,
     Unwatch,
     Wait,
@@ -95,20 +96,44 @@ pub(super) fn wrong_arity(name: &str) -> Reply {
     Reply::Error(redis::wrong_arity(name))
 }
 
-/// The error for a word that stands behind a command and means nothing to it.
-pub(super) fn unknown_subcommand(command: &str, subcommand: &[u8]) -> Reply {
-    let command = command.to_ascii_uppercase();
-    let subcommand = shown(subcommand, SHOWN_BYTES_MAX);
-    Reply::Error(ErrorReply::quoting(
-        ErrorWord::Err,
-        &[
-            b"unknown subcommand '",
-            subcommand,
-            b"'. Try ",
-            command.as_bytes(),
-            b" HELP.",
-        ],
-    ))
+/// An `ERR` reply.
+pub(super) fn err(message: impl Display) -> Reply {
+    Reply::error(ErrorWord::Err, message)
+}
+
+/// An `ERR` reply that quotes bytes of the request.
+pub(super) fn err_quoting(parts: &[&[u8]]) -> Reply {
+    Reply::Error(ErrorReply::quoting(ErrorWord::Err, parts))
+}
+
+/// Whether an argument is the keyword `name`, in either case.
+pub(super) fn is(word: &[u8], name: &str) -> bool {
+    word.eq_ignore_ascii_case(name.as_bytes())
+}
+
+pub(super) fn parse<T: FromStr>(word: &[u8]) -> Option<T> {
+    std::str::from_utf8(word).ok()?.parse().ok()
+}
+
+pub(super) fn lowercase(word: &[u8]) -> String {
+    String::from_utf8_lossy(word).to_ascii_lowercase()
+}
+
+/// A request's subcommand in lowercase, and the arguments after it.
+pub(super) fn subcommand(request: &Request) -> (String, Vec<&[u8]>) {
+    let name = lowercase(request.arg(1).unwrap_or_default());
+    (name, request.args().skip(2).collect())
+}
+
+pub(super) fn wrong_subcommand_arity(request: &Request) -> Reply {
+    let (name, _) = subcommand(request);
+    wrong_arity(&format!("{}|{name}", lowercase(request.command())))
+}
+
+pub(super) fn unknown_subcommand(request: &Request) -> Reply {
+    let command = request.command().to_ascii_uppercase();
+    let name = shown(request.arg(1).unwrap_or_default(), SHOWN_BYTES_MAX);
+    err_quoting(&[b"unknown subcommand '", name, b"'. Try ", &command, b" HELP."])
 }
 
 /// Several clients match the text. As in Redis the arguments are cut together: each shows as many bytes as those before it,
@@ -116,26 +141,15 @@ pub(super) fn unknown_subcommand(command: &str, subcommand: &[u8]) -> Reply {
 fn unknown_command(request: &Request) -> Reply {
     let mut arguments = Vec::new();
     for argument in request.args().skip(1) {
-        let Some(left) = SHOWN_BYTES_MAX
-            .checked_sub(arguments.len())
-            .filter(|left| *left > 0)
-        else {
+        let left @ 1.. = SHOWN_BYTES_MAX.saturating_sub(arguments.len()) else {
             break;
         };
         arguments.extend_from_slice(&[b"'".as_slice(), shown(argument, left), b"' "].concat());
     }
     let name = shown(request.command(), SHOWN_BYTES_MAX);
-    Reply::Error(ErrorReply::quoting(
-        ErrorWord::Err,
-        &[
-            b"unknown command '",
-            name,
-            if request.len() > 1 {
-                b"', with args beginning with: "
-            } else {
-                b"'"
-            },
-            &arguments,
-        ],
-    ))
+    let separator: &[u8] = match request.len() {
+        1 => b"'",
+        _ => b"', with args beginning with: ",
+    };
+    err_quoting(&[b"unknown command '", name, separator, &arguments])
 }

@@ -12,4 +12,4 @@ mod topics;
 
 pub(crate) use announcer::Announcer;
 pub(super) use outlet::{Message, Subscriber};
-pub(super) use topics::Pubsub;
+pub(super) use topics::{Pubsub, Topic};

@@ -132,7 +132,7 @@ impl Subscriber {
         self.channels.len().saturating_add(self.patterns.len())
     }
 
-    pub(super) fn names(&self, topic: Topic) -> Vec<SharedBytes> {
+    pub(super) fn names(&mut self, topic: Topic) -> Vec<SharedBytes> {
         self.set(topic).iter().cloned().collect()
     }
 
@@ -141,27 +141,20 @@ impl Subscriber {
             return Ok(());
         }
         self.pubsub.add(topic, name, self.id, &self.outlet)?;
-        match topic {
-            Topic::Channel => self.channels.insert(name.clone()),
-            Topic::Pattern => self.patterns.insert(name.clone()),
-        };
+        self.set(topic).insert(name.clone());
         Ok(())
     }
 
     pub(super) fn remove(&mut self, topic: Topic, name: &SharedBytes) {
-        let had = match topic {
-            Topic::Channel => self.channels.remove(name),
-            Topic::Pattern => self.patterns.remove(name),
-        };
-        if had {
+        if self.set(topic).remove(name) {
             self.pubsub.remove(topic, name, self.id);
         }
     }
 
-    const fn set(&self, topic: Topic) -> &BTreeSet<SharedBytes> {
+    const fn set(&mut self, topic: Topic) -> &mut BTreeSet<SharedBytes> {
         match topic {
-            Topic::Channel => &self.channels,
-            Topic::Pattern => &self.patterns,
+            Topic::Channel => &mut self.channels,
+            Topic::Pattern => &mut self.patterns,
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use lease_core::SharedBytes;
 use lease_core::redis::{matches, searched_bytes};
 
-use super::outlet::{Message, Outlet, Subscriber};
+use super::outlet::{Message, Outlet};
 use crate::node::events::Listened;
 use crate::server::resp::sentinel::{is_reserved, matches_only_reserved};
 
@@ -22,7 +22,7 @@ const SEARCHED_BYTES_MAX: usize = 2_048;
 
 /// What is subscribed to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Topic {
+pub(in crate::server::resp) enum Topic {
     /// One channel.
     Channel,
     /// All channels that fit.
@@ -90,11 +90,6 @@ impl Pubsub {
             topics: Mutex::new(Topics::default()),
             listened,
         }
-    }
-
-    /// A connection that may listen.
-    pub(in crate::server::resp) fn subscriber(self: &Arc<Self>, id: u64) -> Subscriber {
-        Subscriber::new(id, Arc::clone(self))
     }
 
     pub(super) fn add(

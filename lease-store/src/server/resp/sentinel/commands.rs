@@ -7,7 +7,7 @@ use super::monitor::View;
 use super::tracker::Node;
 use crate::config::sentinel::HostPort;
 use crate::server::resp::connection::Connection;
-use crate::server::resp::verb::{Verb, unknown_subcommand, wrong_arity};
+use crate::server::resp::verb::{Verb, err, lowercase, unknown_subcommand, wrong_subcommand_arity};
 
 impl Connection {
     /// `ROLE`. Every node accepts writes, so its client port always reports a master.
@@ -23,19 +23,17 @@ impl Connection {
 
     /// `SENTINEL subcommand [name]`
     pub(in crate::server::resp) fn sentinel(&self, request: &Request) -> Reply {
-        let given = request.arg(1).unwrap_or_default();
-        let subcommand = String::from_utf8_lossy(given).to_ascii_lowercase();
+        let subcommand = lowercase(request.arg(1).unwrap_or_default());
         let arguments = match subcommand.as_str() {
             "masters" | "myid" => 2,
             "get-master-addr-by-name" | "master" | "sentinels" | "replicas" | "slaves" | "ckquorum" => 3,
             "failover" => {
-                let text = "SENTINEL FAILOVER is not supported; use `lease-store cluster transfer`";
-                return Reply::error(ErrorWord::Err, text);
+                return err("SENTINEL FAILOVER is not supported; use `lease-store cluster transfer`");
             }
-            _ => return unknown_subcommand("sentinel", given),
+            _ => return unknown_subcommand(request),
         };
         if request.len() != arguments {
-            return wrong_arity(&format!("sentinel|{subcommand}"));
+            return wrong_subcommand_arity(request);
         }
         let (view, name) = (self.facts.sentinel.view(), self.facts.sentinel.name.as_str());
         let is_ours = request.arg(2).is_none_or(|asked| asked == name.as_bytes());
@@ -47,7 +45,7 @@ impl Connection {
                 let HostPort { host, port } = self.resolved(&master.addresses.client);
                 Reply::Array(vec![Reply::bulk(host), Reply::bulk(port.to_string())])
             }
-            _ if !is_ours => Reply::error(ErrorWord::Err, "No such master with that name"),
+            _ if !is_ours => err("No such master with that name"),
             ("sentinels", _) => Reply::Array(self.sentinels(&view).collect()),
             ("replicas" | "slaves", _) => Reply::Array(Vec::new()),
             ("master", Some(master)) => self.master(master, &view),
@@ -83,7 +81,7 @@ impl Connection {
             );
         let text = "this is a Sentinel port and serves no data; connect to the address that \
                     SENTINEL GET-MASTER-ADDR-BY-NAME returns";
-        (!is_served).then(|| Reply::error(ErrorWord::Err, text))
+        (!is_served).then(|| err(text))
     }
 
     fn master(&self, master: &Node, view: &View) -> Reply {
