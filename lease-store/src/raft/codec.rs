@@ -64,6 +64,13 @@ pub enum CodecError {
     },
 }
 
+impl CodecError {
+    pub(super) fn malformed(reason: impl ToString) -> Self {
+        let reason = reason.to_string();
+        Self::Malformed { reason }
+    }
+}
+
 impl From<CodecError> for std::io::Error {
     fn from(error: CodecError) -> Self {
         Self::new(std::io::ErrorKind::InvalidData, error)
@@ -87,9 +94,7 @@ pub(super) fn encode<T: Serialize>(record: &T) -> Result<Vec<u8>, CodecError> {
 pub(super) fn encode_behind<T: Serialize>(record: &T, out: &mut Vec<u8>) -> Result<usize, CodecError> {
     let start = out.len();
     out.push(FORMAT);
-    bincode::serde::encode_into_std_write(record, out, CONFIG).map_err(|error| CodecError::Malformed {
-        reason: error.to_string(),
-    })?;
+    bincode::serde::encode_into_std_write(record, out, CONFIG).map_err(CodecError::malformed)?;
     let bytes = out.len().saturating_sub(start);
     check_length(bytes, RECORD_BYTES_MAX)?;
     Ok(bytes)
@@ -110,15 +115,11 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8], max: usize) -> Result<T,
     } else {
         bincode::serde::decode_from_slice(body, CONFIG)
     };
-    let (record, used) = read.map_err(|error| CodecError::Malformed {
-        reason: error.to_string(),
-    })?;
+    let (record, used) = read.map_err(CodecError::malformed)?;
     match body.len().checked_sub(used) {
         Some(0) => Ok(record),
         Some(bytes) => Err(CodecError::Trailing { bytes }),
-        None => Err(CodecError::Malformed {
-            reason: "unexpected end of record".to_owned(),
-        }),
+        None => Err(CodecError::malformed("unexpected end of record")),
     }
 }
 

@@ -8,11 +8,10 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 
 use super::applier::Applier;
-use super::codec::CodecError;
 use super::node::RaftNode;
 use super::peer_rpc::{
-    Nonsense, SnapshotAnswer, decode, decode_append, decode_transfer, decode_vote, encode,
-    encode_append_answer, encode_transfer_answer, encode_vote_answer,
+    Nonsense, decode, decode_append, decode_transfer, decode_vote, encode, encode_append_answer,
+    encode_transfer_answer, encode_vote_answer,
 };
 use super::peer_snapshots::PeerSnapshots;
 use crate::peers::{Kind, PeerHandler, Refusal};
@@ -62,41 +61,47 @@ impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {
         };
         let raft = node.core();
         let sense = |error| nonsense(from, kind, &error);
-        match kind {
+        // Raft answers unless it has stopped.
+        let answer = match kind {
             Kind::Append => {
                 let mut request = decode_append::<R, A::Outcome>(from, body).map_err(sense)?;
                 // A deposed leader can send its own entries with a successor's commit (openraft #2245). Only a commit
                 // of the sender's own entry proves that the entries before it in the sender's log are committed.
                 let sender = request.vote.leader_id;
                 request.leader_commit.take_if(|commit| commit.leader_id != sender);
-                told(encode_append_answer, raft.append_entries(request).await)
+                encode_append_answer(raft.append_entries(request).await.map_err(|_| Refusal::Stopped)?)
             }
             Kind::Vote => {
                 let request = decode_vote::<R, A::Outcome>(from, &body).map_err(sense)?;
-                told(|answer| encode_vote_answer(&answer), raft.vote(request).await)
+                encode_vote_answer(&raft.vote(request).await.map_err(|_| Refusal::Stopped)?)
             }
             Kind::PreVote => {
                 let request = decode_vote::<R, A::Outcome>(from, &body).map_err(sense)?;
-                told(|answer| encode_vote_answer(&answer), node.pre_vote(request).await)
+                encode_vote_answer(&node.pre_vote(request).await.map_err(|_| Refusal::Stopped)?)
             }
             Kind::TransferLeader => {
                 let request = decode_transfer::<R, A::Outcome>(from, &body).map_err(sense)?;
-                told(encode_transfer_answer, raft.handle_transfer_leader(request).await)
+                let answer = raft.handle_transfer_leader(request).await;
+                encode_transfer_answer(answer.map_err(|_| Refusal::Stopped)?)
             }
             Kind::SnapshotBegin => {
                 let begin = decode(&body).map_err(|error| sense(error.into()))?;
-                sent(&snapshots.begin(from, begin).await?)
+                encode(&snapshots.begin(from, begin).await?)
             }
             Kind::SnapshotChunk => {
                 let chunk = decode(&body).map_err(|error| sense(error.into()))?;
-                sent(&snapshots.chunk(from, chunk).await)
+                encode(&snapshots.chunk(from, chunk).await)
             }
             Kind::SnapshotEnd => {
                 let end = decode(&body).map_err(|error| sense(error.into()))?;
-                sent(&snapshots.end(from, end).await?)
+                encode(&snapshots.end(from, end).await?)
             }
-            Kind::Request | Kind::FormationProbe | Kind::ClientAddresses => Err(Refusal::Unserved),
-        }
+            Kind::Request | Kind::FormationProbe | Kind::ClientAddresses => return Err(Refusal::Unserved),
+        };
+        answer.map_err(|error| {
+            tracing::error!(%error, "cannot encode a peer response");
+            Refusal::Other
+        })
     }
 
     fn disconnected(&self, from: u64) {
@@ -104,24 +109,6 @@ impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {
             served.node.peer_disconnected(from);
         }
     }
-}
-
-/// Raft answers unless it has stopped.
-fn told<V, E>(
-    encoded: impl FnOnce(V) -> Result<Bytes, CodecError>,
-    answer: Result<V, E>,
-) -> Result<Bytes, Refusal> {
-    let answer = answer.map_err(|_| Refusal::Stopped)?;
-    encoded(answer).map_err(|error| unsendable(&error))
-}
-
-fn sent(answer: &SnapshotAnswer) -> Result<Bytes, Refusal> {
-    encode(answer).map_err(|error| unsendable(&error))
-}
-
-fn unsendable(error: &CodecError) -> Refusal {
-    tracing::error!(%error, "cannot encode a peer response");
-    Refusal::Other
 }
 
 pub(super) fn nonsense(from: u64, kind: Kind, error: &Nonsense) -> Refusal {

@@ -197,21 +197,9 @@ impl TryFrom<MembershipRecord> for Membership {
         if record.voter_sets.is_empty() && record.nodes.is_empty() {
             return Ok(Self::default());
         }
-        let nodes: BTreeMap<u64, Member> = record
-            .nodes
-            .into_iter()
-            .map(|(id, member)| {
-                (
-                    id,
-                    Member {
-                        address: member.address,
-                    },
-                )
-            })
-            .collect();
-        Self::new(record.voter_sets, nodes).map_err(|error| CodecError::Malformed {
-            reason: error.to_string(),
-        })
+        let member = |(id, MemberRecord { address })| (id, Member { address });
+        let nodes: BTreeMap<u64, Member> = record.nodes.into_iter().map(member).collect();
+        Self::new(record.voter_sets, nodes).map_err(CodecError::malformed)
     }
 }
 

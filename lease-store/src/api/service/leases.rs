@@ -298,22 +298,15 @@ fn listed(lease: LeaseInfo, at: Timestamp) -> ListEntry {
 }
 
 fn history_entry(event: LeaseEvent) -> HistoryEntry {
-    let LeaseEvent {
-        owner,
-        token,
-        at,
-        kind,
-        ..
-    } = event;
-    let (event, reason) = match kind {
+    let (kind, reason) = match event.kind {
         LeaseEventKind::Granted => (HistoryEvent::Granted, None),
         LeaseEventKind::Ended { reason } => (HistoryEvent::Ended, Some(loss_reason(reason))),
     };
     HistoryEntry {
-        event,
-        token,
-        owner,
-        at,
+        event: kind,
+        token: event.token,
+        owner: event.owner,
+        at: event.at,
         reason,
     }
 }

@@ -17,7 +17,7 @@ use crate::node::error::StoreError;
 use crate::node::forward::{Barrier, Change, Forwarded, LeaderTime, Outcomes, Pong};
 
 /// The format of these messages.
-pub(super) const FORMAT: u8 = 1;
+const FORMAT: u8 = 1;
 
 const SUBMIT: u8 = 1;
 const BARRIER: u8 = 2;
@@ -107,9 +107,7 @@ impl Request {
 
 /// The answer to [`Request::Submit`].
 pub(super) fn encode_outcomes(outcomes: &Outcomes) -> Bytes {
-    let mut out = BytesMut::new();
-    out.put_u8(FORMAT);
-    out.put_u8(SUBMIT);
+    let mut out = message(SUBMIT);
     for outcome in outcomes {
         match outcome {
             Ok(outcome) => put_outcome(&mut out, outcome),
@@ -120,20 +118,11 @@ pub(super) fn encode_outcomes(outcomes: &Outcomes) -> Bytes {
 }
 
 /// Reads the answer to a submission of `asked` commands; another number of outcomes could be anybody's.
-pub(super) fn decode_outcomes(mut bytes: Bytes, asked: usize) -> Result<Outcomes, Malformed> {
-    if take_head(&mut bytes)? != SUBMIT {
-        return Err(Malformed);
-    }
-    let mut outcomes = Vec::new();
-    while bytes.has_remaining() {
-        // One is a byte here, and many times that in memory.
-        if outcomes.len() >= asked {
-            return Err(Malformed);
-        }
-        outcomes.push(take_outcome(&mut bytes)?);
-    }
-    if outcomes.len() == asked {
-        Ok(outcomes)
+pub(super) fn decode_outcomes(bytes: Bytes, asked: usize) -> Result<Outcomes, Malformed> {
+    let mut bytes = body_of(SUBMIT, bytes)?;
+    let outcomes = (0..asked).map(|_| take_outcome(&mut bytes)).collect();
+    if bytes.is_empty() {
+        outcomes
     } else {
         Err(Malformed)
     }
@@ -148,10 +137,8 @@ pub(super) fn encode_pong(leader: Option<(LeaderTime, Duration)>) -> Bytes {
     out.freeze()
 }
 
-pub(super) fn decode_pong(mut bytes: Bytes) -> Result<Pong, Malformed> {
-    if take_head(&mut bytes)? != SUBMIT {
-        return Err(Malformed);
-    }
+pub(super) fn decode_pong(bytes: Bytes) -> Result<Pong, Malformed> {
+    let mut bytes = body_of(SUBMIT, bytes)?;
     if bytes.is_empty() {
         return Ok(Pong::OlderRelease);
     }
@@ -174,9 +161,7 @@ fn take_time(bytes: &mut Bytes) -> Result<Option<LeaderTime>, Malformed> {
 
 /// The answer to [`Request::Barrier`].
 pub(super) fn encode_barrier(barrier: &Result<Barrier, StoreError>) -> Bytes {
-    let mut out = BytesMut::new();
-    out.put_u8(FORMAT);
-    out.put_u8(BARRIER);
+    let mut out = message(BARRIER);
     match barrier {
         Ok(Barrier { index, time }) => {
             out.put_u8(APPLIED);
@@ -188,10 +173,8 @@ pub(super) fn encode_barrier(barrier: &Result<Barrier, StoreError>) -> Bytes {
     out.freeze()
 }
 
-pub(super) fn decode_barrier(mut bytes: Bytes) -> Result<Result<Barrier, StoreError>, Malformed> {
-    if take_head(&mut bytes)? != BARRIER {
-        return Err(Malformed);
-    }
+pub(super) fn decode_barrier(bytes: Bytes) -> Result<Result<Barrier, StoreError>, Malformed> {
+    let mut bytes = body_of(BARRIER, bytes)?;
     match bytes.try_get_u8().map_err(|_| Malformed)? {
         APPLIED => {
             let index = bytes.try_get_u64_le().map_err(|_| Malformed)?;
@@ -233,10 +216,7 @@ fn put_error(out: &mut BytesMut, error: &StoreError) {
             out.put_u8(UNAVAILABLE);
             out.put_u64_le(leader.unwrap_or(0));
         }
-        StoreError::ShutDown => {
-            out.put_u8(UNAVAILABLE);
-            out.put_u64_le(0);
-        }
+        StoreError::ShutDown => put_error(out, &StoreError::Unavailable { leader: None }),
         StoreError::Unknown | StoreError::Failed(_) => out.put_u8(UNKNOWN),
         StoreError::TooLarge => out.put_u8(TOO_LARGE),
     }
@@ -256,7 +236,18 @@ fn take_error(kind: u8, bytes: &mut Bytes) -> Result<StoreError, Malformed> {
     }
 }
 
-pub(super) fn take_head(bytes: &mut Bytes) -> Result<u8, Malformed> {
+pub(super) fn message(kind: u8) -> BytesMut {
+    let mut out = BytesMut::new();
+    out.put_slice(&[FORMAT, kind]);
+    out
+}
+
+/// What follows the format byte and the expected kind.
+pub(super) fn body_of(kind: u8, mut bytes: Bytes) -> Result<Bytes, Malformed> {
+    (take_head(&mut bytes)? == kind).then_some(bytes).ok_or(Malformed)
+}
+
+fn take_head(bytes: &mut Bytes) -> Result<u8, Malformed> {
     match bytes.try_get_u8() {
         Ok(FORMAT) => bytes.try_get_u8().map_err(|_| Malformed),
         Ok(_) | Err(_) => Err(Malformed),

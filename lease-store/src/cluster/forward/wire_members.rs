@@ -5,7 +5,7 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
-use super::wire::{CHANGE_MEMBERS, FORMAT, Malformed, take_head};
+use super::wire::{CHANGE_MEMBERS, Malformed, body_of, message};
 use crate::node::forward::{Attempt, Change};
 
 const ADD: u8 = 1;
@@ -33,10 +33,7 @@ pub(super) fn take_change(bytes: &mut Bytes) -> Result<Change, Malformed> {
     let kind = bytes.try_get_u8().map_err(|_| Malformed)?;
     let node = bytes.try_get_u64_le().map_err(|_| Malformed)?;
     match kind {
-        ADD => {
-            let address = text(bytes)?;
-            Ok(Change::Add { node, address })
-        }
+        ADD => text(bytes).map(|address| Change::Add { node, address }),
         UPDATE => text(bytes).map(|address| Change::Update { node, address }),
         REMOVE if bytes.is_empty() => Ok(Change::Remove { node }),
         TRANSFER if bytes.is_empty() => Ok(Change::Transfer { to: node }),
@@ -45,9 +42,7 @@ pub(super) fn take_change(bytes: &mut Bytes) -> Result<Change, Malformed> {
 }
 
 pub(super) fn encode_attempt(attempt: &Attempt) -> Bytes {
-    let mut out = BytesMut::new();
-    out.put_u8(FORMAT);
-    out.put_u8(CHANGE_MEMBERS);
+    let mut out = message(CHANGE_MEMBERS);
     match attempt {
         Attempt::Done => out.put_u8(DONE),
         Attempt::Again => out.put_u8(AGAIN),
@@ -59,10 +54,8 @@ pub(super) fn encode_attempt(attempt: &Attempt) -> Bytes {
     out.freeze()
 }
 
-pub(super) fn decode_attempt(mut bytes: Bytes) -> Result<Attempt, Malformed> {
-    if take_head(&mut bytes)? != CHANGE_MEMBERS {
-        return Err(Malformed);
-    }
+pub(super) fn decode_attempt(bytes: Bytes) -> Result<Attempt, Malformed> {
+    let mut bytes = body_of(CHANGE_MEMBERS, bytes)?;
     match bytes.try_get_u8().map_err(|_| Malformed)? {
         DONE => Ok(Attempt::Done),
         AGAIN => Ok(Attempt::Again),

@@ -9,11 +9,9 @@
 //! ever served.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use lease_core::machine::Command;
 use lease_core::machine::codec::{self, EncodedCommand};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -264,7 +262,9 @@ impl<R: Rt> Controller<R> {
 
     /// Has the machine know something, under the leadership that has seen it. It is told again at the next look.
     async fn tell(&self, leading: &Leading<R::Instant>, command: &Command) {
-        let Ok(body) = encode(command) else { return };
+        let Ok(body) = EncodedCommand::new(command).and_then(|command| codec::join(&[command])) else {
+            return;
+        };
         let told = async {
             let pending = self
                 .node
@@ -285,8 +285,4 @@ enum Stepped {
     Done,
     /// Not done, or not known to be.
     NotKnown,
-}
-
-fn encode(command: &Command) -> Result<Bytes, codec::CodecError> {
-    codec::join(&[EncodedCommand::new(command)?])
 }
