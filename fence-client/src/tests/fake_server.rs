@@ -178,6 +178,7 @@ impl Serving {
                 }
                 Err(error) => error.to_reply(),
             },
+            None if command.starts_with(b"LEASE.") => Reply::error(ErrorWord::Err, "unknown command"),
             None => Reply::OK,
         }
     }

@@ -3,14 +3,15 @@
 
 use super::scripts::{ends, eval, replied};
 use super::words::*;
+use crate::format::Call;
 use crate::limits::{COLLECTION_BYTES_MAX, FENCE_COUNTER_KEEP_MS, RELEASE_HEADROOM_LEASES};
 use crate::machine::codec::{self, EncodedCommand};
 use crate::machine::{
     Command, Effect, EndReason, KeyCommand, LeaseMachine, LimitKind, Limits, MachineVersion, Operation,
     Outcome, Quota, Refusal, RunScript, Step, Watched,
 };
-use crate::redis::{Call, Context, Spec};
 use crate::types::{Database, SharedBytes, Timestamp};
+use crate::wire::redis::{Context, Spec};
 
 const WALL_MS: i64 = 1_800_000_000_250;
 
@@ -374,7 +375,7 @@ fn the_formats_of_version_5_do_not_change() {
         tags(MachineVersion::SCALED_BUDGETS),
         "lrem=68 zrank=69 hgetall=70 ltrim=71"
     );
-    let program = crate::script::Program::parse(b"string.format()").unwrap();
+    let program = crate::lua::Program::parse(b"string.format()").unwrap();
     assert!(program.to_bytes().ends_with(&[6, 21, 0, 0, 0, 0]));
 }
 

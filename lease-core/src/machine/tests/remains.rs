@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::words::*;
+use crate::lua::{Program, ScriptDigest};
 use crate::machine::{Command, Limits, Outcome, Refusal, SetCondition, SetExpiry};
-use crate::script::{Program, ScriptDigest};
 
 #[test]
 fn c32_tokens_go_on_above_the_last_one_and_nothing_is_granted_while_holders_may_be_at_work() {

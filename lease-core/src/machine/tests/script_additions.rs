@@ -2,8 +2,8 @@
 
 use super::collections::lab;
 use super::scripts::{eval, replied};
+use crate::lua::{Program, ScriptDigest, ScriptReply};
 use crate::machine::{Command, Operation, Outcome, Preview, Reach, RunScript, ScriptAccess, ScriptSource};
-use crate::script::{Program, ScriptDigest, ScriptReply};
 use crate::types::Timestamp;
 
 #[test]

@@ -3,8 +3,8 @@
 use super::lock_words::latest;
 use super::scripts::{eval, replied};
 use super::words::Lab;
+use crate::lua::{Program, ScriptDigest};
 use crate::machine::{Command, Operation, Quota, RunScript, ScriptSource};
-use crate::script::{Program, ScriptDigest};
 use crate::types::Timestamp;
 
 // A read lock is a hash that counts each reader's entries, and one key for each entry.

@@ -9,11 +9,11 @@ use super::properties::{cases, run};
 use super::scripts::eval;
 use super::steps::{all_keys, any_key, any_members, beginning, steps};
 use super::words::{owner, snapshot_of};
+use crate::lua::ScriptReply;
 use crate::machine::{
     Command, KeyCommand, LeaseKey, LeaseMachine, Limits, ManyCondition, Outcome, Preview, RunScript, Set,
     SetCondition, SetExpiry, TtlCondition,
 };
-use crate::script::ScriptReply;
 use crate::types::{Database, OwnerId, Timestamp, Ttl};
 
 /// Commands that mean the same in a script and in a transaction: a bare `SET` of the value that is stored does not, and a

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use super::words::{Lab, ask, caller, key, reloaded, snapshot_of, token};
 use crate::limits::{BATCH_COMMANDS_MAX, SCRIPT_STEPS_MAX, SCRIPT_STEPS_PER_ENTRY_MAX, SCRIPTS_HELD_MAX};
+use crate::lua::{Program, ScriptDigest, ScriptReply};
 use crate::machine::{
     Command, Effect, EndReason, LeaseKey, LimitKind, Limits, Outcome, Preview, Refusal, RunScript,
     ScriptAccess, ScriptSource,
 };
-use crate::script::{Program, ScriptDigest, ScriptReply};
 use crate::types::{Database, SharedBytes, Timestamp};
 
 fn program(text: &str) -> Arc<Program> {

@@ -5,11 +5,11 @@ use super::collections::{
 };
 use super::{Lease, Model};
 use crate::limits::{FENCE_COUNTER_KEEP_MS, FIELD_EVENTS_MAX, ISSUED_TOKEN_MAX, RELEASE_HEADROOM_TTL_MS};
+use crate::lua::ScriptReply;
 use crate::machine::{
     Effect, EndReason, LeaseKey, LimitKind, MachineVersion, Outcome, Refusal, Set, SetCondition, SetExpiry,
     Sighting, ValueKind,
 };
-use crate::script::ScriptReply;
 use crate::types::{Database, FenceToken, LeaseName, OwnerId, SharedBytes, Timestamp};
 
 const FENCE_PREFIX: &str = "redisson_lock_token:";

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::limits::MEMBER_OVERHEAD_BYTES;
+use crate::lua::ScriptReply;
 use crate::machine::EndReason;
-use crate::script::ScriptReply;
 use crate::types::{FenceToken, OwnerId};
 
 pub(super) const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
