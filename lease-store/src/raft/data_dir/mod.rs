@@ -370,11 +370,13 @@ fn raise_incarnation(dir: &Path) -> Result<u64, DataDirError> {
 
 /// Reads a numeric field from the `text` of the file at `path`.
 fn number(path: &Path, text: &str, name: &str, radix: u32) -> Result<u64, DataDirError> {
-    let field = text
-        .lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    let number = field.and_then(|value| u64::from_str_radix(value, radix).ok());
+    let number = field(text, name).and_then(|value| u64::from_str_radix(value, radix).ok());
     number.ok_or_else(|| DataDirError::Damaged { path: path.into() })
+}
+
+fn field<'text>(text: &'text str, name: &str) -> Option<&'text str> {
+    text.lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
 }
 
 /// Reads a small file, whose last line is the checksum of the lines before it.

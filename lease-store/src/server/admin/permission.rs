@@ -60,7 +60,7 @@ impl Permission {
     /// Whether who asked may still do the same.
     pub(super) fn still_holds(&self, Asker(login): &Asker) -> bool {
         let now = self.accounts.clone().renewed(Some(login));
-        now.is_some_and(|now| now.is_as(login))
+        now.is_some_and(|now| now.user() == login.user())
     }
 
     /// Who asks, if this group is theirs.
