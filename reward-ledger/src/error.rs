@@ -2,7 +2,6 @@
 //! applied.
 
 use std::error::Error;
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -162,15 +161,10 @@ impl StoreError {
     /// What is wrong, where that is the request's own trouble and not the storage's.
     #[cfg(any(test, feature = "server", feature = "test-util"))]
     pub(crate) fn own_trouble(&self) -> Option<&StorageFailure> {
-        match self {
-            Self::Unavailable { failure, .. } if failure.is_of_one_request() => Some(failure),
-            Self::Unavailable { .. }
-            | Self::Closed
-            | Self::Stopped { .. }
-            | Self::Stalled { .. }
-            | Self::Full { .. }
-            | Self::Field(_) => None,
-        }
+        let Self::Unavailable { failure, .. } = self else {
+            return None;
+        };
+        failure.is_of_one_request().then_some(&**failure)
     }
 
     /// Returns whether the ledger has stopped permanently, so that the process must restart.
@@ -181,21 +175,14 @@ impl StoreError {
 }
 
 /// Whether a failed request was applied.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, derive_more::Display)]
 pub enum Certainty {
     /// Nothing was applied.
+    #[display("nothing was applied")]
     NotApplied,
     /// It may have been applied.
+    #[display("it may have been applied")]
     Unknown,
-}
-
-impl fmt::Display for Certainty {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::NotApplied => "nothing was applied",
-            Self::Unknown => "it may have been applied",
-        })
-    }
 }
 
 /// A cause that comes from a library or the system.
@@ -214,7 +201,6 @@ pub enum StorageFailure {
         /// The operation that failed.
         action: &'static str,
         /// The underlying error.
-        #[source]
         source: Cause,
     },
     /// A row is invalid or refers to a missing row. An audit reports it.
@@ -225,7 +211,6 @@ pub enum StorageFailure {
         /// Its key, escaped.
         key: String,
         /// The defect.
-        #[source]
         source: Cause,
     },
     /// The database was unreachable, timed out or refused a statement.
@@ -234,7 +219,6 @@ pub enum StorageFailure {
         /// The operation that failed.
         action: &'static str,
         /// The server's or driver's error.
-        #[source]
         source: Cause,
     },
     /// A database setting allows acknowledged commits to be lost in a crash.
@@ -349,7 +333,6 @@ pub enum OpenError {
         /// The operation that failed.
         action: &'static str,
         /// The underlying error.
-        #[source]
         source: Cause,
     },
     /// The files are corrupt. Keep the directory, import the latest export into an empty one, and resend the later
@@ -361,7 +344,6 @@ pub enum OpenError {
         /// The ledger's directory.
         dir: PathBuf,
         /// The defect.
-        #[source]
         source: Cause,
     },
     /// The log ends before the last acknowledged commit: it was truncated, or the data is older than the `witness`

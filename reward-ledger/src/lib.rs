@@ -71,6 +71,7 @@ mod http;
 mod json;
 mod ledger;
 pub mod limits;
+mod mutex;
 mod outbox;
 #[cfg(feature = "server")]
 mod payout;

@@ -92,7 +92,7 @@ impl Exporter {
             "row": "begin",
             "format": FORMAT.to_string(),
             "at_ms": at.get().to_string(),
-            "attempt_order": order.name(),
+            "attempt_order": order.to_string(),
         });
         Ok(format!("{}\n", Sums::default().seal(begin)))
     }

@@ -20,7 +20,6 @@ pub enum ImportError {
         /// The line number, from 1.
         line: u64,
         /// The I/O error.
-        #[source]
         source: io::Error,
     },
     /// A line is invalid, was changed, or is out of order.
@@ -119,41 +118,37 @@ pub(crate) async fn import_from(
     mut reader: Reader<impl BufRead>,
     mut progress: impl FnMut(u64),
 ) -> Result<u64, ImportError> {
-    let exported_at = reader.exported_at();
-    let start = ledger.store().begin_import(exported_at).await?;
-    if let Some(problem) = problem_with(start) {
-        return Err(ImportError::NotHere { problem });
-    }
-    if start == ImportStart::IsInAlready {
-        while reader.batch()?.is_some() {}
-        return Ok(0);
+    let exported_at = reader.exported_at;
+    let not_here = |problem| Err(ImportError::NotHere { problem });
+    match ledger.store().begin_import(exported_at).await? {
+        ImportStart::GoOn => {}
+        ImportStart::IsInAlready => {
+            while reader.batch()?.is_some() {}
+            return Ok(0);
+        }
+        ImportStart::OtherUnfinished => {
+            return not_here(
+                "the ledger has an unfinished import of another export; rerun that import, or use an empty ledger",
+            );
+        }
+        ImportStart::NotEmpty => return not_here("the ledger is not empty; import into an empty ledger"),
     }
     let mut done = 0;
     while let Some(Batch { lines, rows }) = reader.batch()? {
         match ledger.store().restore(rows, exported_at).await? {
             Restored::Done => done += lines.len() as u64,
             Restored::Refused { index, problem } => {
-                let line = lines.get(index).copied().unwrap_or(reader.line());
+                let line = lines.get(index).copied().unwrap_or(reader.line);
                 return Err(ImportError::Differs { line, problem });
             }
         }
-        progress(reader.line());
+        progress(reader.line);
     }
-    if !reader.has_checksums() {
+    if reader.sums.is_none() {
         cross_check(ledger).await?;
     }
     ledger.store().finish_import().await?;
     Ok(done)
-}
-
-const fn problem_with(start: ImportStart) -> Option<&'static str> {
-    match start {
-        ImportStart::GoOn | ImportStart::IsInAlready => None,
-        ImportStart::OtherUnfinished => Some(
-            "the ledger has an unfinished import of another export; rerun that import, or use an empty ledger",
-        ),
-        ImportStart::NotEmpty => Some("the ledger is not empty; import into an empty ledger"),
-    }
 }
 
 /// Looks for rows that disagree where the ledger writes them in one transaction. Other violations, such as a wrong

@@ -1,12 +1,13 @@
 //! The order of an export's rows: by table, then strictly ascending by key.
 
 use crate::json::BadField;
-use crate::store::records::{SOURCE_VOID_PLAYER, source_void_key};
+use crate::store::records::VoidRow;
 use crate::store::schema::Key;
 use crate::store::{Archived, ArchivedClaim};
 
 /// How a store sorts attempts. Every other table has the same order in all stores.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub(super) enum AttemptOrder {
     /// By the id's length, then by its bytes.
     Length,
@@ -17,30 +18,16 @@ pub(super) enum AttemptOrder {
 impl AttemptOrder {
     pub(super) const ALL: [Self; 2] = [Self::Length, Self::Bytes];
 
-    pub(super) const fn name(self) -> &'static str {
-        match self {
-            Self::Length => "length",
-            Self::Bytes => "bytes",
-        }
-    }
-
     /// What `row` is sorted by.
     pub(super) fn position(self, row: &Archived) -> Position {
+        let of_void = |(player, key, _): (_, _, VoidRow)| (1, 0, Key::Void(player, key).encode(), 0);
         match row {
             Archived::Fence(resource, _) => (0, 0, resource.as_bytes().to_vec(), 0),
             Archived::Claim(ArchivedClaim::Granted(claim)) => {
                 (1, 0, Vec::new(), claim.receipt.claim_id().get())
             }
-            Archived::Claim(ArchivedClaim::Voided(void)) => (
-                1,
-                0,
-                Key::Void(void.player.key(), void.event.canonical().to_owned()).encode(),
-                0,
-            ),
-            Archived::Claim(ArchivedClaim::SourceVoided(void)) => {
-                let key = Key::Void(SOURCE_VOID_PLAYER, source_void_key(&void.source_key));
-                (1, 0, key.encode(), 0)
-            }
+            Archived::Claim(ArchivedClaim::Voided(void)) => of_void(VoidRow::keyed(void)),
+            Archived::Claim(ArchivedClaim::SourceVoided(void)) => of_void(VoidRow::keyed_source(void)),
             Archived::Attempt(attempt) => {
                 let id = attempt.attempt.as_str();
                 let length = if self == Self::Length { id.len() } else { 0 };

@@ -16,14 +16,14 @@ use crate::types::UnixMillis;
 const ROWS: usize = 256;
 
 pub(crate) struct Reader<R> {
-    exported_at: UnixMillis,
+    pub(super) exported_at: UnixMillis,
     lines: Lines<R>,
     /// The number of the last line read, as an editor counts.
-    line: u64,
+    pub(super) line: u64,
     /// Rows read.
     rows: u64,
     /// `None` in a format without checksums.
-    sums: Option<Sums>,
+    pub(super) sums: Option<Sums>,
     order: Order,
     has_ended: bool,
 }
@@ -52,18 +52,6 @@ impl<R: BufRead> Reader<R> {
         Ok(reader)
     }
 
-    pub(super) const fn exported_at(&self) -> UnixMillis {
-        self.exported_at
-    }
-
-    pub(super) const fn has_checksums(&self) -> bool {
-        self.sums.is_some()
-    }
-
-    pub(super) const fn line(&self) -> u64 {
-        self.line
-    }
-
     fn header(&mut self, line: Value) -> Result<UnixMillis, BadField> {
         let mut fields = Fields::of(line.clone())?;
         if fields.get::<Option<String>>("row")?.as_deref() != Some("begin") {
@@ -76,7 +64,7 @@ impl<R: BufRead> Reader<R> {
                 Sums::default().unseal(&line)?;
                 fields.take("checksum");
                 let name: String = fields.get("attempt_order")?;
-                let order = AttemptOrder::ALL.into_iter().find(|order| order.name() == name);
+                let order = AttemptOrder::ALL.into_iter().find(|it| it.to_string() == name);
                 self.order = Order::any_of(order);
                 self.sums = Some(Sums::default());
             }

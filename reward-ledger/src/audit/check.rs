@@ -12,8 +12,7 @@ use crate::store::{
     ArchivedAnswer, ArchivedAttempt, ClaimEntry, Entry, LedgerEntry, OutboxEntry, PaymentEntry,
 };
 use crate::types::{
-    Authority, ClaimId, Delivery, DeliveryState, Doubt, FenceState, PaymentAttempt, PaymentStatus, PlayerId,
-    Receipt,
+    ClaimId, Delivery, DeliveryState, Doubt, FenceState, PaymentAttempt, PaymentStatus, PlayerId, Receipt,
 };
 
 /// Judges rows one at a time and counts.
@@ -198,12 +197,9 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
     }
 
     fn authority(&mut self, entry: &ClaimEntry) {
-        let fence = match entry.receipt.authority() {
-            Authority::Unfenced => {
-                self.report.unfenced += 1;
-                return;
-            }
-            Authority::Fenced(fence) => fence,
+        let Some(fence) = entry.receipt.fence() else {
+            self.report.unfenced += 1;
+            return;
         };
         if !fence_holds(entry.fence.as_ref(), fence.token) {
             self.violated(Violation::FenceFell {
@@ -323,13 +319,13 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             return;
         };
         let details = self.effects.details(&key).into_iter();
-        for difference in details.flat_map(|details| details.against_delivery(delivery)) {
+        for (field, reported, recorded) in details.flat_map(|details| details.against_delivery(delivery)) {
             self.violated(Violation::EffectValueDiffers {
                 id: delivery.id,
                 key: key.clone(),
-                field: difference.field,
-                reported: difference.reported,
-                recorded: difference.recorded,
+                field,
+                reported,
+                recorded,
             });
         }
         let agrees = match (delivery.progress.state(), delivery.progress.doubt()) {
@@ -384,12 +380,12 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             return;
         };
         let details = self.charges.details(attempt.attempt.as_str()).into_iter();
-        for difference in details.flat_map(|details| details.against_payment(attempt)) {
+        for (field, reported, recorded) in details.flat_map(|details| details.against_payment(attempt)) {
             self.violated(Violation::ChargeValueDiffers {
                 attempt: attempt.attempt.clone(),
-                field: difference.field,
-                reported: difference.reported,
-                recorded: difference.recorded,
+                field,
+                reported,
+                recorded,
             });
         }
         let agrees = match &attempt.status {

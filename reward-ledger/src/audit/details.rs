@@ -14,12 +14,8 @@ use crate::types::{Delivery, PaymentAttempt, PlayerId};
 #[must_use]
 pub struct RecordDetails(Vec<(&'static str, Box<str>)>);
 
-/// A value that is not the ledger's.
-pub(super) struct Difference {
-    pub(super) field: &'static str,
-    pub(super) reported: String,
-    pub(super) recorded: String,
-}
+/// A field whose values differ: its name, the reported value and the ledger's.
+pub(super) type Difference = (&'static str, String, String);
 
 impl RecordDetails {
     /// Creates a record without values.
@@ -105,11 +101,7 @@ impl RecordDetails {
     /// `other` returns the ledger's value of a field where it is not the reported one.
     fn differences(&self, other: impl Fn(&str, &str) -> Option<String>) -> Vec<Difference> {
         let differences = self.0.iter().filter_map(|(field, reported)| {
-            Some(Difference {
-                field,
-                recorded: other(field, reported)?,
-                reported: reported.to_string(),
-            })
+            other(field, reported).map(|recorded| (*field, reported.to_string(), recorded))
         });
         differences.collect()
     }

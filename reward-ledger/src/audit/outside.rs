@@ -77,19 +77,13 @@ impl OutsideRecords {
 
 impl Book {
     fn note(&mut self, key: &str, details: RecordDetails) {
-        if let Some(entry) = self.0.get_mut(key) {
-            entry.times = entry.times.saturating_add(1);
-            return;
-        }
-        let number = self.0.len();
-        self.0.insert(
-            key.into(),
-            Entry {
-                times: 1,
-                number,
-                details,
-            },
-        );
+        let first = Entry {
+            times: 0,
+            number: self.0.len(),
+            details,
+        };
+        let entry = self.0.entry(key.into()).or_insert(first);
+        entry.times = entry.times.saturating_add(1);
     }
 }
 

@@ -10,7 +10,6 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
-use super::backend::Backend;
 use super::output::{list, printable, progress_every, say_progress, say_warning, text};
 use super::sheet::SheetArgs;
 use super::{BadArguments, Common, Ended, Failure, Intent, of_file};
@@ -92,7 +91,11 @@ pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, F
         .skip(said)
         .for_each(|warning| say_warning(warning));
     if let Some(fence) = fence.as_ref().filter(|_| !args.dry_run) {
-        pay(&mut payout, backend, fence).await?;
+        let progress = progress("paying", &payout);
+        let paid = payout.pay_with(backend, fence, progress).await;
+        paid.inspect_err(|_| {
+            say_progress("the payout is incomplete; run it again to pay the remaining rows")
+        })?;
     }
     let ended = report(&payout, &args, common)?;
     if let Some((path, file)) = path.as_deref().zip(results) {
@@ -100,11 +103,6 @@ pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, F
         say_progress(&format!("results are in {}", path.display()));
     }
     Ok(ended)
-}
-
-async fn pay(payout: &mut Payout, backend: &Backend, fence: &Fence) -> Result<(), Failure> {
-    let paid = payout.pay_with(backend, fence, progress("paying", payout)).await;
-    paid.inspect_err(|_| say_progress("the payout is incomplete; run it again to pay the remaining rows"))
 }
 
 fn create(path: &Path, input: &Path) -> Result<File, Failure> {

@@ -81,7 +81,10 @@ pub(super) struct ServeArgs {
 pub(super) async fn serve(args: ServeArgs, common: &Common) -> Result<Ended, Failure> {
     let hangup = signal(SignalKind::hangup())?;
     let (access, mut token_files) = open_access(&args)?;
-    let tls = open_tls(&args)?;
+    let tls = match args.tls_cert.clone().zip(args.tls_key.clone()) {
+        Some((certificate, key)) => Some(lease_tls::Server::open(&Identity { certificate, key })?),
+        None => None,
+    };
     if tls.is_none() && !args.insecure && !args.listen.ip().is_loopback() {
         return Err(format!(
             "{} is reachable from other hosts, which would send their token in plain text; set --tls-cert and \
@@ -172,13 +175,6 @@ fn open_access(args: &ServeArgs) -> Result<(Access, Vec<TokenFile>), Failure> {
         },
     };
     Ok((access, files))
-}
-
-fn open_tls(args: &ServeArgs) -> Result<Option<lease_tls::Server>, Failure> {
-    let (Some(certificate), Some(key)) = (args.tls_cert.clone(), args.tls_key.clone()) else {
-        return Ok(None);
-    };
-    Ok(Some(lease_tls::Server::open(&Identity { certificate, key })?))
 }
 
 /// Prunes the outbox now and then regularly, until the runtime ends.

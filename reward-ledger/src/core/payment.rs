@@ -122,49 +122,33 @@ pub(crate) fn start(
         });
     }
     let raise = view.seen.is_none_or(|seen| seen < presented).then_some(presented);
-    if let Some(same) = &view.same {
+    let (outcome, write) = if let Some(same) = &view.same {
         let mut taken_over = same.clone();
         taken_over.fence.token = presented.max(same.fence.token);
-        return PaymentDecision {
-            write: (taken_over != *same).then(|| taken_over.clone()),
-            outcome: PaymentOutcome::Existing(taken_over),
-            raise,
+        let write = (taken_over != *same).then(|| taken_over.clone());
+        (PaymentOutcome::Existing(taken_over), write)
+    } else if let Some(contradicted) = &view.contradicted {
+        (PaymentOutcome::Contradicted(contradicted.clone()), None)
+    } else if let Some(active) = &view.active {
+        (PaymentOutcome::Blocked(active.clone()), None)
+    } else if let attempts @ PAYMENT_ATTEMPTS_MAX.. = view.attempts {
+        (PaymentOutcome::TooMany { attempts }, None)
+    } else {
+        let started = PaymentAttempt {
+            order: start.order.clone(),
+            attempt: start.attempt.clone(),
+            fence: start.fence.clone(),
+            currency: start.currency.clone(),
+            amount: start.amount,
+            started_at: at,
+            status: PaymentStatus::Ready,
+            contradiction: None,
         };
-    }
-    if let Some(contradicted) = &view.contradicted {
-        return PaymentDecision {
-            raise,
-            ..PaymentDecision::answer(PaymentOutcome::Contradicted(contradicted.clone()))
-        };
-    }
-    if let Some(active) = &view.active {
-        return PaymentDecision {
-            outcome: PaymentOutcome::Blocked(active.clone()),
-            write: None,
-            raise,
-        };
-    }
-    if view.attempts >= PAYMENT_ATTEMPTS_MAX {
-        let attempts = view.attempts;
-        return PaymentDecision {
-            outcome: PaymentOutcome::TooMany { attempts },
-            write: None,
-            raise,
-        };
-    }
-    let started = PaymentAttempt {
-        order: start.order.clone(),
-        attempt: start.attempt.clone(),
-        fence: start.fence.clone(),
-        currency: start.currency.clone(),
-        amount: start.amount,
-        started_at: at,
-        status: PaymentStatus::Ready,
-        contradiction: None,
+        (PaymentOutcome::Started(started.clone()), Some(started))
     };
     PaymentDecision {
-        outcome: PaymentOutcome::Started(started.clone()),
-        write: Some(started),
+        outcome,
+        write,
         raise,
     }
 }

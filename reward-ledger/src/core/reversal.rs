@@ -100,14 +100,9 @@ pub(crate) fn reverse(
     match (claim, reversed) {
         (None, _) => ReversalOutcome::NotFound,
         (Some(_), Some(reversal)) => ReversalOutcome::Replayed(reversal),
-        (Some(claim), None) => ReversalOutcome::Reversed(Reversal {
-            id: next.claim_id,
-            claim_id: claim.claim_id(),
-            player: claim.player(),
-            event: claim.event().clone(),
-            recorded_at: next.at,
-            reason: reason.clone(),
-        }),
+        (Some(claim), None) => {
+            ReversalOutcome::Reversed(Reversal::new(claim, next.claim_id, next.at, reason.clone()))
+        }
     }
 }
 

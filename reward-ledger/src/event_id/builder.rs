@@ -15,18 +15,25 @@ pub struct EventIdBuilder {
     allows_random_look: bool,
 }
 
-impl EventIdBuilder {
-    pub(super) fn new(scope: String, player: PlayerId, achievement: String) -> Self {
-        Self {
-            scope,
-            player,
-            achievement,
+impl RewardEventId {
+    /// Starts building a structured id: `scope:player-N:achievement[:kind][:vN]`.
+    pub fn builder(
+        scope: impl Into<String>,
+        player: impl Into<PlayerId>,
+        achievement: impl Into<String>,
+    ) -> EventIdBuilder {
+        EventIdBuilder {
+            scope: scope.into(),
+            player: player.into(),
+            achievement: achievement.into(),
             kind: None,
             version: FIRST_VERSION,
             allows_random_look: false,
         }
     }
+}
 
+impl EventIdBuilder {
     /// Distinguishes several rewards for one achievement, such as `gold`.
     pub fn kind(mut self, kind: impl Into<String>) -> Self {
         self.kind = Some(kind.into());

@@ -42,6 +42,8 @@ use crate::types::{InvalidField, PlayerId, check_length, spelling};
 pub struct RewardEventId(Arc<Spellings>);
 
 /// Compared by its text.
+#[derive(derive_more::Debug)]
+#[debug("{text:?}")]
 struct Spellings {
     text: Box<str>,
     /// `None` if it equals the text.
@@ -76,22 +78,7 @@ impl Hash for Spellings {
     }
 }
 
-impl fmt::Debug for Spellings {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.text, f)
-    }
-}
-
 impl RewardEventId {
-    /// Starts building a structured id: `scope:player-N:achievement[:kind][:vN]`.
-    pub fn builder(
-        scope: impl Into<String>,
-        player: impl Into<PlayerId>,
-        achievement: impl Into<String>,
-    ) -> EventIdBuilder {
-        EventIdBuilder::new(scope.into(), player.into(), achievement.into())
-    }
-
     /// Parses a structured or free-form id.
     ///
     /// # Errors

@@ -1,7 +1,5 @@
 //! The rule by which an id "looks random".
 
-use std::fmt;
-
 /// Shortest run of hex digits, with digits and letters mixed, that looks random, in characters.
 const HEX_RUN_MIN: usize = 16;
 /// Shortest run of base-62 characters, with digits and letters mixed, that looks random, in characters.
@@ -10,25 +8,18 @@ const BASE62_RUN_MIN: usize = 20;
 const UUID_PATTERN: &[u8] = b"xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
 
 /// Why an id looks random.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 #[non_exhaustive]
 pub enum RandomLook {
     /// It contains a UUID.
+    #[display("a UUID")]
     Uuid,
     /// It contains 16 or more hex digits in a row, with digits and letters mixed.
+    #[display("{HEX_RUN_MIN} or more hex digits, letters and digits mixed")]
     Hex,
     /// It contains 20 or more base-62 characters in a row, with digits and letters mixed.
+    #[display("{BASE62_RUN_MIN} or more letters and digits, mixed")]
     Base62,
-}
-
-impl fmt::Display for RandomLook {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Uuid => f.write_str("a UUID"),
-            Self::Hex => write!(f, "{HEX_RUN_MIN} or more hex digits, letters and digits mixed"),
-            Self::Base62 => write!(f, "{BASE62_RUN_MIN} or more letters and digits, mixed"),
-        }
-    }
 }
 
 /// What in `text` looks random, if anything does.

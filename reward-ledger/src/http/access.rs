@@ -14,18 +14,21 @@ use super::roles::Role;
 use super::{Reply, State};
 
 /// Which clients the HTTP service accepts.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
 #[non_exhaustive]
 pub enum Access {
     /// Local programs, but not web pages. The service listens only on a loopback address.
     LoopbackOnly,
     /// Clients that send this token as `Authorization: Bearer TOKEN`.
+    #[debug("Token(..)")]
     Token(String),
     /// All clients, without authentication.
     Everybody,
     /// Like [`Access::Token`], for any of several tokens that can be replaced while the service runs.
+    #[debug("Tokens(..)")]
     Tokens(BearerTokens),
     /// Like [`Access::Tokens`], with two roles. A token that is in both sets is an application's.
+    #[debug("Roles {{ .. }}")]
     Roles {
         /// These may use every route.
         operator: BearerTokens,
@@ -35,7 +38,8 @@ pub enum Access {
 }
 
 /// The tokens of [`Access::Tokens`]. Clones share them, and only clones are equal.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("BearerTokens {{ .. }}")]
 pub struct BearerTokens(Arc<RwLock<Vec<String>>>);
 
 impl BearerTokens {
@@ -66,24 +70,6 @@ impl PartialEq for BearerTokens {
 }
 
 impl Eq for BearerTokens {}
-
-impl std::fmt::Debug for BearerTokens {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("BearerTokens").finish_non_exhaustive()
-    }
-}
-
-impl std::fmt::Debug for Access {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::LoopbackOnly => "LoopbackOnly",
-            Self::Token(_) => "Token(..)",
-            Self::Everybody => "Everybody",
-            Self::Tokens(_) => "Tokens(..)",
-            Self::Roles { .. } => "Roles { .. }",
-        })
-    }
-}
 
 impl Access {
     fn role(&self, shown: Option<&[u8]>) -> Option<Role> {

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::mem;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 
 use axum::body::Body;
@@ -18,6 +18,7 @@ use super::whole::JSON_LINES;
 use super::{Reply, State};
 use crate::audit::{Period, Violation};
 use crate::json::{self, BadField, Books, Fields, Raw};
+use crate::mutex::lock;
 
 /// Bytes of the books that an audit is sent at the most: some 50,000 receipts. The command line takes files of any size.
 pub(super) const BOOKS_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -82,43 +83,29 @@ async fn answer(state: State, headers: &HeaderMap, books: Books) -> Reply {
     request::ok(json::AuditReport::from(&report))
 }
 
-/// Lines that are not sent yet.
-#[derive(Clone, Default)]
-struct Unsent(Arc<Mutex<String>>);
-
-impl Unsent {
-    fn text(&self) -> MutexGuard<'_, String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn push(&self, line: &Value) {
-        self.text().extend([line.to_string().as_str(), "\n"]);
-    }
-}
-
 /// The audit goes on only while the client takes its lines, and ends with the connection.
 fn streamed(state: State, books: Books) -> Body {
-    let unsent = Unsent::default();
-    let lines = unsent.clone();
+    let unsent = Arc::new(Mutex::new(String::new()));
+    let lines = Arc::clone(&unsent);
+    let push = move |line: &Value| lock(&lines).extend([line.to_string().as_str(), "\n"]);
     let mut running = Some(Box::pin(async move {
         // It is worked on although its head was answered.
         let _room = state.metrics.room.acquire().await;
-        let found =
-            |violation: &Violation| lines.push(&json!({ "violation": json::Violation::from(violation) }));
+        let found = |violation: &Violation| push(&json!({ "violation": json::Violation::from(violation) }));
         let progress = |rows: u64| {
             if rows.is_multiple_of(PROGRESS_ROWS) {
-                lines.push(&json!({ "progress": { "rows": rows.to_string() } }));
+                push(&json!({ "progress": { "rows": rows.to_string() } }));
             }
         };
         let last = match books.audit(&state.ledger, found, progress).await {
             Ok(report) => json!({ "report": json::AuditReport::counts(&report) }),
             Err(error) => json!({ "problem": Problem::from(error).into_json() }),
         };
-        lines.push(&last);
+        push(&last);
     }));
     Body::from_stream(futures_util::stream::poll_fn(move |context| {
         running.take_if(|audit| audit.as_mut().poll(context).is_ready());
-        let text = mem::take(&mut *unsent.text());
+        let text = mem::take(&mut *lock(&unsent));
         match (text.is_empty(), &running) {
             (false, _) => Poll::Ready(Some(Ok::<_, Infallible>(text))),
             (true, Some(_)) => Poll::Pending,

@@ -71,7 +71,7 @@ struct RetryRequest {
             undelivered grant (delivery-held)"),
     ),
 )]
-pub(super) async fn retry(state: State, Path(mut path): Path, OptionalJson(body): OptionalJson) -> Reply {
+pub(super) async fn retry(state: State, Path(mut path): Path, Json(body): OptionalJson) -> Reply {
     let json::Id(id) = path.get("delivery_id")?;
     let RetryRequest { reason } = body.read()?;
     amendment(&match reason {

@@ -70,28 +70,18 @@ pub(super) async fn in_time(request: Request, next: Next) -> Reply {
     })
 }
 
-/// A JSON object in the body.
-pub(super) struct Json(pub(super) Fields);
+/// A JSON object in the body. With `IS_OPTIONAL`, an empty body is an object without fields.
+pub(super) struct Json<const IS_OPTIONAL: bool = false>(pub(super) Fields);
 
-impl<S: Send + Sync> FromRequest<S> for Json {
-    type Rejection = Problem;
+pub(super) type OptionalJson = Json<true>;
 
-    async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
-        let (parts, body) = request.into_parts();
-        parse_json(&parts.headers, &read_body(body, BODY_BYTES_MAX).await?).map(Self)
-    }
-}
-
-/// Like [`Json`], but an empty body is an object without fields.
-pub(super) struct OptionalJson(pub(super) Fields);
-
-impl<S: Send + Sync> FromRequest<S> for OptionalJson {
+impl<S: Send + Sync, const IS_OPTIONAL: bool> FromRequest<S> for Json<IS_OPTIONAL> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
         match &*read_body(body, BODY_BYTES_MAX).await? {
-            [] => Ok(Self(Fields::default())),
+            [] if IS_OPTIONAL => Ok(Self(Fields::default())),
             body => parse_json(&parts.headers, body).map(Self),
         }
     }

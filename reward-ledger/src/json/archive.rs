@@ -146,14 +146,8 @@ pub(super) fn reversal(row: Reversal, receipt: &types::Receipt) -> Result<types:
     {
         return Err(contradicts("reversal", "receipt"));
     }
-    Ok(types::Reversal {
-        id: row.reversal_id.0,
-        claim_id,
-        player,
-        event,
-        recorded_at: row.recorded_at_ms.0,
-        reason: row.reason.0,
-    })
+    let (id, at) = (row.reversal_id.0, row.recorded_at_ms.0);
+    Ok(types::Reversal::new(receipt, id, at, row.reason.0))
 }
 
 pub(super) fn progress(row: Progress, name: &str) -> Result<DeliveryProgress, BadField> {

@@ -14,7 +14,7 @@ use super::scalars::{
     Amount, Attempt, Count, Id, Item, Millis, Order, Player, Reason, Resource, ResourceHex, SourceKey,
     StoredEvent, Token,
 };
-use crate::core::{BatchOutcome, ClaimOutcome};
+use crate::core::{BatchOutcome, ClaimOutcome, delivery};
 use crate::store;
 use crate::types::{self, Authority, Claim, DeliveryState, Extras, FoundBy, PaymentStatus};
 
@@ -103,13 +103,7 @@ objects! {
         outcome: String = progress.outcome().to_owned(),
         #[schema(required, nullable = false)]
         note: Option<String> = Some(progress.note.to_string()),
-        due_ms?: Millis = match progress.state {
-            DeliveryState::Pending { due } => Some(Millis(due)),
-            DeliveryState::Leased { .. }
-            | DeliveryState::Delivered { .. }
-            | DeliveryState::Dead { .. }
-            | DeliveryState::Discarded { .. } => None,
-        },
+        due_ms?: Millis = delivery::due(progress).filter(|_| lease(&progress.state).is_none()).map(Millis),
         owner?: String = lease(&progress.state).map(|(owner, ..)| owner.to_owned()),
         since_ms?: Millis = lease(&progress.state).map(|(_, since, _)| since),
         until_ms?: Millis = lease(&progress.state).map(|(.., until)| until),

@@ -95,6 +95,16 @@ objects! {
         reason: Reason = Reason(void.reason.clone()),
     }
 
+    struct VoidResult from (outcome, void, reversals): (&'static str, Option<&types::Void>, &[types::Reversal]) {
+        #[schema(schema_with = void_outcomes)]
+        outcome: &'static str = outcome,
+        /// Null if the event had been granted
+        #[schema(required)]
+        void: Option<Void> = void.map(Into::into),
+        /// One for each item that had been granted
+        reversals: Vec<Reversal> = all(reversals),
+    }
+
     struct SourceVoidResult from result: SourceVoidOutcome {
         #[schema(schema_with = void_outcomes)]
         outcome: &'static str = match (result.reversals.is_empty(), result.was_voided) {
@@ -174,17 +184,6 @@ impl From<Void> for types::Void {
     }
 }
 
-#[derive(Serialize, ToSchema)]
-pub(crate) struct VoidResult {
-    #[schema(schema_with = void_outcomes)]
-    outcome: &'static str,
-    /// Null if the event had been granted
-    #[schema(required)]
-    void: Option<Void>,
-    /// One for each item that had been granted
-    reversals: Vec<Reversal>,
-}
-
 fn void_outcomes() -> utoipa::openapi::ObjectBuilder {
     one_of(["voided", "already-voided", "reversed"])
 }
@@ -193,17 +192,12 @@ impl TryFrom<VoidOutcome> for VoidResult {
     type Error = VoidRefusal;
 
     fn try_from(outcome: VoidOutcome) -> Result<Self, VoidRefusal> {
-        let (outcome, void, reversals) = match &outcome {
+        Ok(Self::from(match &outcome {
             VoidOutcome::Refused(refusal) => return Err(refusal.clone()),
-            VoidOutcome::Voided(void) => ("voided", Some(void.into()), Vec::new()),
-            VoidOutcome::Replayed(void) => ("already-voided", Some(void.into()), Vec::new()),
-            VoidOutcome::Reversed(reversals) => ("reversed", None, all(reversals)),
-        };
-        Ok(Self {
-            outcome,
-            void,
-            reversals,
-        })
+            VoidOutcome::Voided(void) => ("voided", Some(void), [].as_slice()),
+            VoidOutcome::Replayed(void) => ("already-voided", Some(void), [].as_slice()),
+            VoidOutcome::Reversed(reversals) => ("reversed", None, reversals.as_slice()),
+        }))
     }
 }
 

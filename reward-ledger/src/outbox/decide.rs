@@ -136,20 +136,16 @@ pub(super) fn judge_reply(
     moment: Moment,
     policy: &PublishPolicy,
 ) -> Verdict {
-    let mut verdict = match reply.answer {
-        Answer::Unreachable(note) if reply.unauthorized => {
-            // The tries stay as they are, but each lease raises the epoch.
-            let leases = u32::try_from(row.epoch()).unwrap_or(u32::MAX);
-            let due = moment
-                .now
-                .after(delay(leases, moment.random, policy).min(UNAUTHORIZED_DELAY_MAX));
-            Verdict::Unheard { due, note }
-        }
-        answer @ (Answer::Done
-        | Answer::Busy(_)
-        | Answer::Unreachable(_)
-        | Answer::Refused(_)
-        | Answer::Unknown(_)) => judge_answer(row, answer, moment, policy),
+    let mut verdict = if reply.unauthorized
+        && let Answer::Unreachable(note) = reply.answer
+    {
+        // The tries stay as they are, but each lease raises the epoch.
+        let leases = u32::try_from(row.epoch()).unwrap_or(u32::MAX);
+        let wait = delay(leases, moment.random, policy).min(UNAUTHORIZED_DELAY_MAX);
+        let due = moment.now.after(wait);
+        Verdict::Unheard { due, note }
+    } else {
+        judge_answer(row, reply.answer, moment, policy)
     };
     if let (Verdict::Again { due, .. } | Verdict::Unheard { due, .. }, Some(wait)) =
         (&mut verdict, reply.retry_after)

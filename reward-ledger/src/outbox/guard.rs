@@ -4,13 +4,14 @@
 //! lets go of the leases then.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use fence_client::{AcquireError, FenceClient, Lease, RequestError};
 use tokio::sync::watch;
 
 use crate::limits::PARTITIONS;
+use crate::mutex::lock;
 use crate::store::Share;
 use crate::types::Partition;
 
@@ -109,10 +110,6 @@ impl Drop for LeaseGuard {
         self.stop.send_replace(());
         *lock(&self.held) = Leases::default();
     }
-}
-
-fn lock(held: &Held) -> MutexGuard<'_, Leases> {
-    held.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 struct Seeker {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
 use reqwest::header::{
@@ -17,6 +17,7 @@ use super::run::random;
 use super::status_route::{DeliveredKeys, Probes, never_sent, verify};
 use super::target::{Target, TargetFuture};
 use crate::clock::{Clock as _, SystemClock};
+use crate::mutex::lock;
 use crate::types::{Delivery, DeliveryState, Note, UnixMillis};
 
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
@@ -73,15 +74,11 @@ impl HttpTarget {
     }
 
     pub(super) fn switch_to(&self, endpoint: Endpoint) {
-        self.shared().endpoint = Arc::new(endpoint);
-    }
-
-    fn shared(&self) -> MutexGuard<'_, Shared> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).endpoint = Arc::new(endpoint);
     }
 
     fn endpoint(&self) -> Arc<Endpoint> {
-        Arc::clone(&self.shared().endpoint)
+        Arc::clone(&lock(&self.0).endpoint)
     }
 
     async fn post(&self, delivery: &Delivery) -> Reply {
@@ -98,7 +95,7 @@ impl HttpTarget {
         if matches!(first, Status::Unknown(_)) {
             return first;
         }
-        let reference = self.shared().delivered.reference(&key, &first);
+        let reference = lock(&self.0).delivered.reference(&key, &first);
         let probe = never_sent(&key, random());
         let (never_sent, delivered, repeated) = tokio::join!(
             endpoint.get(&probe),
@@ -111,7 +108,7 @@ impl HttpTarget {
             repeated,
         };
         let unverified = verify(&first, &probes).err();
-        let before = std::mem::replace(&mut self.shared().unverified, unverified.clone());
+        let before = std::mem::replace(&mut lock(&self.0).unverified, unverified.clone());
         let Some(why) = unverified else {
             return first;
         };
@@ -143,7 +140,7 @@ impl Target for HttpTarget {
         if let DeliveryState::Delivered { at } | DeliveryState::Leased { since: at, .. } =
             delivery.progress.state()
         {
-            self.shared().delivered.insert(delivery.idempotency_key(), *at);
+            lock(&self.0).delivered.insert(delivery.idempotency_key(), *at);
         }
     }
 }

@@ -1,6 +1,5 @@
 //! The settings of an HTTP target, checked and turned into a client. `http_exchange` makes the requests.
 
-use std::fmt;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
@@ -27,6 +26,9 @@ const RESERVED_HEADERS: [&str; 5] = [
 const PROXY_VARIABLES: [&str; 3] = ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"];
 
 /// Builds an [`HttpTarget`].
+// Debug output omits the URL and the token, which may be secrets.
+#[derive(derive_more::Debug)]
+#[debug("HttpTargetBuilder {{ .. }}")]
 #[must_use = "a builder makes nothing until `build`"]
 pub struct HttpTargetBuilder {
     url: String,
@@ -35,13 +37,6 @@ pub struct HttpTargetBuilder {
     headers: Vec<(String, String)>,
     roots: Option<Vec<u8>>,
     status_query: Option<String>,
-}
-
-/// Without the URL and the token: both may be secrets.
-impl fmt::Debug for HttpTargetBuilder {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("HttpTargetBuilder").finish_non_exhaustive()
-    }
 }
 
 impl HttpTarget {
@@ -121,7 +116,12 @@ impl HttpTargetBuilder {
                 "the status query parameter needs a name that the target URL does not use".to_owned(),
             );
         }
-        let client = self.client(&url)?;
+        let roots = self.roots.as_deref().map(parse_roots).transpose();
+        let roots = roots.map_err(|why| format!("target CA bundle: {why}"))?;
+        let failed = |error| format!("cannot set up TLS for the target: {}", with_causes(error));
+        let client = http_client(&url, roots.unwrap_or_default())
+            .build()
+            .map_err(failed)?;
         // The client turns a user and password in the URL into this header.
         let request = client.get(url.clone()).build();
         let basic = request
@@ -160,16 +160,6 @@ impl HttpTargetBuilder {
             status_query: self.status_query,
             status_not_before: 0.into(),
         })
-    }
-
-    fn client(&self, url: &Url) -> Result<Client, String> {
-        let roots = self.roots.as_deref().map(parse_roots).transpose();
-        let roots = roots
-            .map_err(|why| format!("target CA bundle: {why}"))?
-            .unwrap_or_default();
-        let client = http_client(url, roots);
-        let failed = |error| format!("cannot set up TLS for the target: {}", with_causes(error));
-        client.build().map_err(failed)
     }
 
     fn secrets(&self, url: &Url, basic: Option<&HeaderValue>) -> Secrets {

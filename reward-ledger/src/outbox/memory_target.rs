@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::future::ready;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use super::decide::{Answer, Status};
 use super::target::{Target, TargetFuture};
+use crate::mutex::lock;
 use crate::types::Delivery;
 
 /// An in-memory target for tests. It applies each key once and can simulate faults.
@@ -54,54 +55,50 @@ impl MemoryTarget {
 
     /// Sets how it handles later requests.
     pub fn be(&self, mood: Mood) {
-        self.state().mood = mood;
+        lock(&self.state).mood = mood;
     }
 
     /// Stops deduplicating, as if the keys had expired. Status queries still work.
     pub fn forget_keys(&self) {
-        self.state().forgets_keys = true;
+        lock(&self.state).forgets_keys = true;
     }
 
     /// Makes status queries return [`Status::Unknown`].
     pub fn tell_no_status(&self) {
-        self.state().hides_status = true;
+        lock(&self.state).hides_status = true;
     }
 
     /// Stops deduplicating, and reports earlier deliveries as not applied. [`MemoryTarget::done`] still lists them.
     pub fn forget_everything(&self) {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         state.forgets_keys = true;
         state.remembered.clear();
     }
 
     /// Enables status queries again.
     pub fn tell_status(&self) {
-        self.state().hides_status = false;
+        lock(&self.state).hides_status = false;
     }
 
     /// The number of requests received, excluding status queries.
     #[must_use]
     pub fn requests(&self) -> u64 {
-        self.state().requests
+        lock(&self.state).requests
     }
 
     /// The applied keys, in order.
     #[must_use]
     pub fn done(&self) -> Vec<String> {
-        self.state().applied.clone()
+        lock(&self.state).applied.clone()
     }
 
     /// The keys that were applied more than once.
     #[must_use]
     pub fn done_twice(&self) -> Vec<String> {
-        let state = self.state();
+        let state = lock(&self.state);
         let mut seen = BTreeSet::new();
         let repeated = BTreeSet::from_iter(state.applied.iter().filter(|key| !seen.insert(*key)));
         repeated.into_iter().cloned().collect()
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -115,7 +112,7 @@ impl State {
 
 impl Target for MemoryTarget {
     fn deliver<'a>(&'a self, delivery: &'a Delivery) -> TargetFuture<'a, Answer> {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         state.requests = state.requests.saturating_add(1);
         let key = delivery.idempotency_key();
         let answer = match state.mood {
@@ -136,7 +133,7 @@ impl Target for MemoryTarget {
     }
 
     fn status<'a>(&'a self, delivery: &'a Delivery) -> TargetFuture<'a, Status> {
-        let state = self.state();
+        let state = lock(&self.state);
         let status = if state.hides_status || state.mood == Mood::Unreachable {
             Status::Unknown("no status".into())
         } else if state.remembered.contains(&delivery.idempotency_key()) {

@@ -196,15 +196,8 @@ impl Payout {
         let intact = unpaid.filter(|row| likeness::is_intact(&row.player.to_string()));
         let are_players_intact = !twins.is_empty() && intact.count() > twins.len();
         let mut accepted = InvalidPayout::default();
-        for (
-            at,
-            ClaimRecord {
-                receipt: paid,
-                reversal,
-                ..
-            },
-        ) in twins
-        {
+        for (at, twin) in twins {
+            let paid = &twin.receipt;
             let Some(row) = self.rows.get_mut(at) else {
                 continue;
             };
@@ -213,7 +206,7 @@ impl Payout {
                 true => {
                     let id = row.event.to_string();
                     let is_original = likeness::is_intact(event.as_str()) || event.as_str().starts_with("00");
-                    let is_intact = likeness::is_intact(&id) || (reversal.is_some() && !is_original);
+                    let is_intact = likeness::is_intact(&id) || (twin.reversal.is_some() && !is_original);
                     ("reward_event_id", id, ClaimField::Event, is_intact)
                 }
                 false => (
@@ -230,7 +223,7 @@ impl Payout {
                 event.as_str(),
             );
             let note = problem(column, &cell, why);
-            let is_paid = row.was_paid_as(&paid);
+            let is_paid = row.was_paid_as(paid);
             if !is_paid && (is_intact || self.allows_suspects) {
                 accepted.note(format!("row {}: {note}", row.number));
             } else {

@@ -1,10 +1,8 @@
 //! The store that forgets: for tests, and for trying things out.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::ops::Bound;
-use std::pin::Pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use tokio::sync::watch;
 
@@ -16,6 +14,7 @@ use super::{ArchivePage, ArchiveTable, Cursor, Health, Sealed, Snapshot, StoreFu
 use crate::core::Protections;
 use crate::error::{StorageFailure, StoreError};
 use crate::limits::{MEMORY_ROWS_MAX, PAGE_ROWS_MAX};
+use crate::mutex::lock;
 
 /// An in-memory store whose claims are lost when the process exits. All other guarantees match the durable stores.
 #[derive(Debug)]
@@ -90,9 +89,7 @@ impl MemoryStore {
         match *self.health.borrow() {
             Health::Closed => Err(StoreError::Closed),
             // Rows are changed only after everything that can panic.
-            Health::Serving | Health::Stalled | Health::Stopped(_) => {
-                Ok(self.rows.lock().unwrap_or_else(PoisonError::into_inner))
-            }
+            Health::Serving | Health::Stalled | Health::Stopped(_) => Ok(lock(&self.rows)),
         }
     }
 }
@@ -124,18 +121,8 @@ impl RowStore for MemoryStore {
         ready(copied.map(|rows| Box::new(rows) as Box<dyn Snapshot>))
     }
 
-    fn health(&self) -> Health {
-        self.health.borrow().clone()
-    }
-
-    fn ended(&self) -> Pin<Box<dyn Future<Output = Health> + Send + '_>> {
-        let mut health = self.health.subscribe();
-        Box::pin(async move {
-            match health.wait_for(|health| matches!(health, Health::Closed)).await {
-                Ok(health) => health.clone(),
-                Err(_) => Health::Closed,
-            }
-        })
+    fn watch_health(&self) -> watch::Receiver<Health> {
+        self.health.subscribe()
     }
 
     fn close(&self) -> StoreFuture<'_, ()> {

@@ -91,20 +91,13 @@ pub(crate) fn deliveries(
             after.map(|id| Key::Index(Index::Open(player.key(), id))),
         ),
     };
-    let found: Vec<_> = rows
-        .scan(&range, after.as_ref(), rows_max)?
-        .iter()
-        .map(Row::key)
-        .collect();
-    let mut deliveries = Vec::with_capacity(found.len());
-    for key in &found {
-        let (id, row) = listed_outbox_row(rows, key)?;
+    let mut deliveries = Vec::new();
+    for entry in rows.scan(&range, after.as_ref(), rows_max)? {
+        let (id, row) = listed_outbox_row(rows, &entry.key())?;
         deliveries.push(join_delivery(rows, id, &row)?);
     }
-    let next = match deliveries.last() {
-        Some(last) if found.len() == rows_max => Some(last.id),
-        Some(_) | None => None,
-    };
+    let last = deliveries.last().filter(|_| deliveries.len() == rows_max);
+    let next = last.map(|last| last.id);
     if let OutboxQuery::OpenOf(player) = query {
         deliveries.retain(|delivery| delivery.receipt.player().is(player));
     }

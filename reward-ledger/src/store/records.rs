@@ -307,15 +307,11 @@ impl AttemptRow {
     /// The row of the attempt that was granted `receipt`.
     #[cfg(feature = "sled")]
     pub(crate) fn of_grant(receipt: &Receipt) -> Self {
-        Self {
-            resource: receipt.fence().map(|fence| fence.resource.as_bytes().to_vec()),
-            player: receipt.player().key(),
-            event: receipt.event().as_str().to_owned(),
-            item: receipt.item().as_str().to_owned(),
-            amount: receipt.amount().get(),
-            at_ms: receipt.recorded_at().get(),
-            answer: AnswerRow::Accepted,
-        }
+        Self::new(
+            &receipt.claim().body(),
+            receipt.recorded_at(),
+            AnswerRow::Accepted,
+        )
     }
 
     /// The row of an answer that was exported.

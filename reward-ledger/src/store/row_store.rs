@@ -1,10 +1,10 @@
 //! Every store over ordered rows is a [`Store`]: what it adds is how one transaction is run and made durable.
 
 use std::fmt;
-use std::future::Future;
 use std::pin::Pin;
 
 use lease_core::LeaseName;
+use tokio::sync::watch;
 
 use super::rows::Rows as _;
 use super::transaction::{
@@ -50,9 +50,7 @@ pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
     /// The ledger as it is now, to be read at leisure.
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>>;
 
-    fn health(&self) -> Health;
-
-    fn ended(&self) -> Pin<Box<dyn Future<Output = Health> + Send + '_>>;
+    fn watch_health(&self) -> watch::Receiver<Health>;
 
     fn close(&self) -> StoreFuture<'_, ()>;
 }
@@ -251,11 +249,15 @@ impl<S: RowStore> Store for S {
     }
 
     fn health(&self) -> Health {
-        RowStore::health(self)
+        self.watch_health().borrow().clone()
     }
 
     fn ended(&self) -> Pin<Box<dyn Future<Output = Health> + Send + '_>> {
-        RowStore::ended(self)
+        Box::pin(async {
+            let has_ended = |health: &Health| matches!(health, Health::Stopped(_) | Health::Closed);
+            let _has_died = self.watch_health().wait_for(has_ended).await.is_err();
+            self.health()
+        })
     }
 
     fn close(&self) -> StoreFuture<'_, ()> {

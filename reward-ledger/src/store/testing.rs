@@ -2,11 +2,10 @@
 //!
 //! As in sled, a commit is visible before it is durable, and every answer waits for the barrier behind all that it saw.
 
-use std::future::{Future, pending, ready};
-use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::future::ready;
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, oneshot, watch};
 
 use super::memory::MemoryRows;
 use super::row_store::RowStore;
@@ -135,12 +134,10 @@ impl RowStore for SimulatedStore {
         Box::pin(ready(Ok(rows)))
     }
 
-    fn health(&self) -> Health {
-        Health::Serving
-    }
-
-    fn ended(&self) -> Pin<Box<dyn Future<Output = Health> + Send + '_>> {
-        Box::pin(pending())
+    fn watch_health(&self) -> watch::Receiver<Health> {
+        static SERVING: LazyLock<watch::Sender<Health>> =
+            LazyLock::new(|| watch::Sender::new(Health::Serving));
+        SERVING.subscribe()
     }
 
     fn close(&self) -> StoreFuture<'_, ()> {

@@ -1,10 +1,8 @@
-use std::fmt;
-
 use super::InvalidField;
 
 /// The quantity granted, in units of the item: 1 to 2^63 - 1. A reversal is recorded separately, never as a negative
 /// amount.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
 pub struct Amount(i64);
 
 impl Amount {
@@ -34,11 +32,5 @@ impl TryFrom<i64> for Amount {
     type Error = InvalidField;
     fn try_from(value: i64) -> Result<Self, InvalidField> {
         Self::new(value)
-    }
-}
-
-impl fmt::Display for Amount {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }

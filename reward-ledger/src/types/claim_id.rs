@@ -1,7 +1,5 @@
-use std::fmt;
-
 /// A claim's sequence number in the ledger. Numbers start at 1 and increase.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
 pub struct ClaimId(u64);
 
 impl ClaimId {
@@ -19,11 +17,5 @@ impl ClaimId {
     /// The next number; stays at the last one, which nothing reaches (2^64 claims).
     pub(crate) const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
-    }
-}
-
-impl fmt::Display for ClaimId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }

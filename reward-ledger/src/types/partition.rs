@@ -1,11 +1,9 @@
-use std::fmt;
-
 use super::PlayerId;
 use crate::limits::PARTITIONS;
 
 /// A subset of players, processed by one publisher at a time. All of a player's rows are in one partition, so one
 /// publisher controls their order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
 pub struct Partition(u16);
 
 /// An odd multiplier that spreads neighbouring numbers over the high bits (2^64 divided by the golden ratio).
@@ -39,11 +37,5 @@ impl Partition {
     #[must_use]
     pub const fn get(self) -> u16 {
         self.0
-    }
-}
-
-impl fmt::Display for Partition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }

@@ -26,7 +26,8 @@ const MISSING_VALUES: [&str; 5] = ["null", "nil", "none", "undefined", "nan"];
 /// assert_eq!(player.canonical().to_string(), "5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11");
 /// # Ok::<(), reward_ledger::InvalidField>(())
 /// ```
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Debug)]
+#[debug("PlayerId({self})")]
 pub struct PlayerId {
     key: i64,
     /// 0 for a number in its usual spelling. The text is inline so that the type is `Copy`.
@@ -202,17 +203,11 @@ impl FromStr for PlayerId {
     }
 }
 
-impl fmt::Debug for PlayerId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "PlayerId({self})")
-    }
-}
-
 impl fmt::Display for PlayerId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.text() {
             Some(text) => f.pad(text),
-            None => self.key.fmt(f),
+            None => fmt::Display::fmt(&self.key, f),
         }
     }
 }

@@ -13,11 +13,12 @@ use crate::event_id::RewardEventId;
 /// Proof that a reward was granted. Every later request for the same event returns identical bytes.
 ///
 /// Cloning copies a pointer.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct Receipt(Arc<Sealed>);
 
 /// A grant and the bytes that it was first written as.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("{grant:?}")]
 struct Sealed {
     grant: Grant,
     bytes: Box<[u8]>,
@@ -183,12 +184,6 @@ impl PartialEq for Receipt {
 }
 
 impl Eq for Receipt {}
-
-impl fmt::Debug for Receipt {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Receipt").field(&self.0.grant).finish()
-    }
-}
 
 impl fmt::Display for Receipt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,4 +1,4 @@
-use super::{ClaimId, PlayerId, Reason, UnixMillis};
+use super::{ClaimId, PlayerId, Reason, Receipt, UnixMillis};
 use crate::event_id::RewardEventId;
 
 /// The reversal of a grant: a separate row linked to its claim, at most one per claim. The claim remains, so its event
@@ -18,4 +18,17 @@ pub struct Reversal {
     pub recorded_at: UnixMillis,
     /// The operator-supplied reason.
     pub reason: Reason,
+}
+
+impl Reversal {
+    pub(crate) fn new(claim: &Receipt, id: ClaimId, recorded_at: UnixMillis, reason: Reason) -> Self {
+        Self {
+            id,
+            claim_id: claim.claim_id(),
+            player: claim.player(),
+            event: claim.event().clone(),
+            recorded_at,
+            reason,
+        }
+    }
 }

@@ -1,9 +1,9 @@
-use std::fmt;
 use std::time::Duration;
 
 /// A wall-clock time in milliseconds since 1970-01-01 UTC. It is used for display, for expiring stored rejections and
 /// for deduplication windows, never for deciding whether a claim is granted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{_0} ms")]
 pub struct UnixMillis(u64);
 
 impl UnixMillis {
@@ -35,11 +35,5 @@ impl UnixMillis {
             self.0
                 .saturating_sub(u64::try_from(span.as_millis()).unwrap_or(u64::MAX)),
         )
-    }
-}
-
-impl fmt::Display for UnixMillis {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ms", self.0)
     }
 }

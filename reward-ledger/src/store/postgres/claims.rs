@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use tokio_postgres::Row;
 
 use super::PostgresConfig;
-use super::decode::{Decoded, Fields, columns, millis, part_of, reversal_of, token_column};
+use super::decode::{Decoded, Fields, columns, millis, part_of, token_column};
 use super::link::{Link, Params};
 use super::trouble::Trouble;
 use crate::core::{ClaimOutcome, ConflictSubject};
@@ -13,7 +13,7 @@ use crate::event_id::RewardEventId;
 use crate::store::BatchRequest;
 use crate::store::corrupt;
 use crate::store::records::fields_of;
-use crate::types::{Claim, ClaimId, PlayerId, Receipt, UnixMillis, Void};
+use crate::types::{Claim, ClaimId, PlayerId, Receipt, Reversal, UnixMillis, Void};
 
 pub(super) const REQUESTS: &str = include_str!("sql/requests.sql");
 const ONE_REQUEST: &str = include_str!("sql/request.sql");
@@ -157,7 +157,7 @@ fn outcome(claim: &Claim, at: UnixMillis, row: &Row) -> Decoded<ClaimOutcome> {
         earlier.is_some() && bound.is_some_and(|it| it.canonical() == claim.event().canonical());
     let outcome = match name {
         "replayed" => applied.map(|receipt| {
-            let reversal = reason.map(|(at, reason)| reversal_of(&receipt, reversal, at, reason));
+            let reversal = reason.map(|(at, reason)| Reversal::new(&receipt, reversal, at, reason));
             ClaimOutcome::Replayed(receipt.reversed_by(reversal))
         }),
         "stale" => claim

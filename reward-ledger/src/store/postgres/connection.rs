@@ -27,7 +27,7 @@ pub(super) enum Role {
 pub(super) struct Connection {
     pub(super) client: Client,
     wanted: Role,
-    is_standby: bool,
+    pub(super) is_standby: bool,
     skipped_replication: Arc<AtomicBool>,
     driver: JoinSet<()>,
 }
@@ -85,10 +85,6 @@ impl Connection {
             }
         }
         Ok(None)
-    }
-
-    pub(super) const fn is_standby(&self) -> bool {
-        self.is_standby
     }
 
     /// Whether the server has acknowledged a commit without waiting for its synchronous standby.

@@ -112,7 +112,7 @@ impl<'a> Fields<'a> {
         let (id, reason) = (self.id()?, self.reason()?);
         Ok(claim
             .zip(reason)
-            .map(|(claim, (at, reason))| reversal_of(claim, id, at, reason)))
+            .map(|(claim, (at, reason))| Reversal::new(claim, id, at, reason)))
     }
 
     /// An answer with its attempt, as `audit_answers.sql` selects it.
@@ -154,17 +154,6 @@ impl<'a> Fields<'a> {
 }
 
 pub(super) const INCONSISTENT: &str = "its columns are inconsistent";
-
-pub(super) fn reversal_of(claim: &Receipt, id: ClaimId, recorded_at: UnixMillis, reason: Reason) -> Reversal {
-    Reversal {
-        id,
-        claim_id: claim.claim_id(),
-        player: claim.player(),
-        event: claim.event().clone(),
-        recorded_at,
-        reason,
-    }
-}
 
 /// A column of the type that our own table gives it.
 pub(super) fn column<'a, T: FromSql<'a>>(row: &'a Row, at: usize) -> Decoded<T> {

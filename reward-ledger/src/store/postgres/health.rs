@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use super::link::{BEGIN_READING, Link};
 use super::trouble::{Trouble, describe, failed};
 use super::{Access, OpenPostgresError, PostgresConfig, grants};
 use crate::clock::monotonic_now;
+use crate::mutex::lock;
 use crate::store::Health;
 
 const PROBE_EVERY: Duration = Duration::from_secs(1);
@@ -31,18 +32,16 @@ pub(super) enum Source {
     Probe,
 }
 
-/// The latest cause from each source, and when it was seen.
-type Faults = BTreeMap<Source, (String, Instant)>;
-
 /// Shared by the pools and the probe.
 #[derive(Debug, Default)]
 pub(super) struct Monitor {
-    faults: Mutex<Faults>,
+    /// The latest cause from each source, and when it was seen.
+    faults: Mutex<BTreeMap<Source, (String, Instant)>>,
 }
 
 impl Monitor {
     pub(super) fn health(&self) -> Health {
-        match self.faults().is_empty() {
+        match lock(&self.faults).is_empty() {
             true => Health::Serving,
             false => Health::Stalled,
         }
@@ -51,7 +50,7 @@ impl Monitor {
     /// Marks the store unhealthy, and logs the cause unless it repeats a current one.
     pub(super) fn failed(&self, source: Source, error: &dyn Error) {
         let cause = describe(error);
-        let mut faults = self.faults();
+        let mut faults = lock(&self.faults);
         if faults.values().all(|(known, _)| *known != cause) {
             tracing::warn!(cause, "the database is unavailable");
         }
@@ -59,7 +58,7 @@ impl Monitor {
     }
 
     pub(super) fn succeeded(&self, source: Source) {
-        let mut faults = self.faults();
+        let mut faults = lock(&self.faults);
         let (was_healthy, recovered) = (faults.is_empty(), faults.remove(&source).is_some());
         if source == Source::Probe {
             faults.retain(|_, (_, seen)| !recovered && monotonic_now() < *seen + FAULT_EXPIRES);
@@ -67,10 +66,6 @@ impl Monitor {
         if !was_healthy && faults.is_empty() {
             tracing::info!("the database is available again");
         }
-    }
-
-    fn faults(&self) -> MutexGuard<'_, Faults> {
-        self.faults.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Probes the server until the future is dropped: periodically, and as soon as the connection closes.
@@ -99,7 +94,7 @@ async fn probe(open: Option<Link>, config: &PostgresConfig, schema: &str) -> Res
         Some(link) => link,
         None => Link::open(config).await?,
     };
-    link.set_patience(PROBE_TIMEOUT);
+    link.patience = PROBE_TIMEOUT;
     let suitable = tokio::time::timeout(PROBE_TIMEOUT, link.connection.check_role()).await;
     suitable.map_err(|_| Trouble::timed_out(action))??;
     link.begin(BEGIN_READING).await?;

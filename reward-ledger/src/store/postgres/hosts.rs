@@ -136,7 +136,7 @@ impl Servers {
                 let mut is_logged_in = false;
                 let attempt = Box::pin(async {
                     let mut connection =
-                        Connection::open(config.ssl_mode(*mode), self.tls.connector(), role).await?;
+                        Connection::open(config.ssl_mode(*mode), self.tls.connector.clone(), role).await?;
                     is_logged_in = true;
                     connection.check_role().await.map(|()| connection)
                 });

@@ -3,8 +3,7 @@
 //! Every setting and lock is scoped to a transaction, because a pooler may give the session to another client afterwards.
 
 use std::collections::HashMap;
-use std::future::Future;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio_postgres::types::{ToSql, Type};
@@ -15,6 +14,7 @@ use super::decode::{Decoded, Fields};
 use super::pooler::Pooler;
 use super::trouble::{Trouble, failed};
 use super::{PostgresConfig, schema};
+use crate::mutex::lock;
 
 /// Parameters of a statement.
 pub(super) type Params<'a> = &'a [&'a (dyn ToSql + Sync)];
@@ -35,7 +35,8 @@ pub(super) const PLANNING: &str = "SET LOCAL enable_seqscan = off; SET LOCAL ena
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) connection: Connection,
-    patience: Duration,
+    /// How long the client waits for each response.
+    pub(super) patience: Duration,
     /// Sent with every `BEGIN`.
     settings: String,
     pooler: Pooler,
@@ -113,14 +114,9 @@ impl Link {
         Ok(rows)
     }
 
-    /// Sets how long the client waits for each response.
-    pub(super) const fn set_patience(&mut self, patience: Duration) {
-        self.patience = patience;
-    }
-
     /// Prepares a statement between transactions, so that [`Link::rows`] sends it when it is first polled.
     pub(super) async fn prepare(&self, text: &str) -> Result<(), Trouble> {
-        if self.prepared().contains_key(text) {
+        if lock(&self.prepared).contains_key(text) {
             return Ok(());
         }
         self.begin(BEGIN_READING).await?;
@@ -139,7 +135,7 @@ impl Link {
         if text.starts_with("FETCH") {
             return Ok(Prepared::Unnamed(Vec::new()));
         }
-        if let Some(prepared) = self.prepared().get(text) {
+        if let Some(prepared) = lock(&self.prepared).get(text) {
             return Ok(prepared.clone());
         }
         let statement = self.parse(action, text).await?;
@@ -147,12 +143,8 @@ impl Link {
             true => Prepared::Unnamed(statement.params().to_vec()),
             false => Prepared::Named(statement),
         };
-        self.prepared().insert(text.to_owned(), prepared.clone());
+        lock(&self.prepared).insert(text.to_owned(), prepared.clone());
         Ok(prepared)
-    }
-
-    fn prepared(&self) -> MutexGuard<'_, HashMap<String, Prepared>> {
-        self.prepared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn is_closed(&self) -> bool {

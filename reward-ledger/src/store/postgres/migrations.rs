@@ -64,7 +64,7 @@ pub(super) async fn apply(
     link.begin(BEGIN).await.map_err(|trouble| first.failed(trouble))?;
     link.run("disable the statement timeout", "SET LOCAL statement_timeout = 0")
         .await?;
-    link.set_patience(Duration::MAX);
+    link.patience = Duration::MAX;
     // Before any query in this transaction, so that the catalog caches are refreshed after the wait.
     link.rows("lock the migrations", LOCK, &[&MIGRATION_LOCK]).await?;
     let (schema, missing) = pending(link, config, migrations).await?;
@@ -79,7 +79,7 @@ pub(super) async fn apply(
             .map_err(|trouble| migration.failed(trouble))?;
     }
     link.commit().await?;
-    link.set_patience(config.options.patience);
+    link.patience = config.options.patience;
     for Migration { version, name, .. } in missing {
         tracing::info!(version, name, "applied a migration");
     }

@@ -74,9 +74,8 @@ mod tls;
 mod tls_tests;
 mod trouble;
 
-use std::future::Future;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -90,6 +89,7 @@ pub use stage::PostgresStage;
 use super::{BatchRequest, StoreFuture};
 use crate::core::ClaimOutcome;
 use crate::error::{Certainty, StorageFailure, StoreError};
+use crate::mutex::lock;
 use batcher::{Batch, Job, MAILBOX_DEPTH};
 use health::{Monitor, Source};
 use pool::{Mode, Pool, Work};
@@ -200,7 +200,10 @@ impl PostgresStore {
         });
         let hash = usize::try_from(BuildHasherDefault::<DefaultHasher>::new().hash_one(key) >> 32);
         let index = hash.unwrap_or(0) % self.reads.config.options.writers;
-        let mailbox = self.mailboxes().get(index).cloned().ok_or(StoreError::Closed)?;
+        let mailbox = lock(&self.mailboxes)
+            .get(index)
+            .cloned()
+            .ok_or(StoreError::Closed)?;
         let (reply, answer) = oneshot::channel();
         let sent = mailbox
             .send(Job {
@@ -212,10 +215,6 @@ impl PostgresStore {
         drop(mailbox);
         sent.map_err(|_| died(Certainty::NotApplied))?;
         answer.await.map_err(|_| died(Certainty::Unknown))?
-    }
-
-    fn mailboxes(&self) -> MutexGuard<'_, Vec<mpsc::Sender<Job>>> {
-        self.mailboxes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn run<R: Send + Sync + 'static, T: Send + 'static>(
@@ -236,7 +235,7 @@ impl PostgresStore {
         &self,
         work: impl Future<Output = Result<T, StoreError>> + Send + 'static,
     ) -> Result<T, StoreError> {
-        if self.mailboxes().is_empty() {
+        if lock(&self.mailboxes).is_empty() {
             return Err(StoreError::Closed);
         }
         let mut task = JoinSet::new();

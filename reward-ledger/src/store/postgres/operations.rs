@@ -1,6 +1,5 @@
 //! Maps each operation of [`Store`] to its transaction.
 
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -21,6 +20,7 @@ use crate::core::{
 };
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
+use crate::mutex::lock;
 use crate::store::{
     AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Deliveries, Health,
     ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery, PaymentQuery, Payments, PruneRequest,
@@ -32,21 +32,53 @@ use crate::types::{
     SourceVoid, UnixMillis, Void,
 };
 
+/// Defines each operation that is one transaction: `name(arguments) -> Result = mode, statements;`.
+macro_rules! transactions {
+    ($($name:ident($($argument:ident: $type:ty),+) -> $result:ty = $mode:ident, $work:path;)*) => {$(
+        fn $name(&self, $($argument: $type),+) -> StoreFuture<'_, $result> {
+            self.run($mode, ($($argument),+), |link, it| Box::pin($work(link, it)))
+        }
+    )*};
+}
+
 impl Sealed for PostgresStore {}
 
 impl Store for PostgresStore {
+    transactions! {
+        reverse_each(requests: Vec<ReversalRequest>) -> Vec<ReversalOutcome> =
+            Exclusive, reversals::reverse_each;
+        void(void: Void) -> VoidOutcome = Exclusive, reversals::void;
+        void_source(void: SourceVoid) -> SourceVoidOutcome = Exclusive, reversals::void_source;
+        rest_of_bundles(receipts: Vec<Receipt>) -> Vec<Vec<Receipt>> = Read, reversals::rest_of_bundles;
+        redeemer(source_key: String) -> Option<PlayerId> = Read, reversals::redeemer;
+        record(player: PlayerId, event: RewardEventId) -> Option<ClaimRecord> = Read, lookup::record;
+        find(query: Query, after: Option<Cursor>, rows_max: usize) -> Records = Read, lookup::find;
+        fence(resource: LeaseName) -> Option<FenceState> = Read, fences::read;
+        reset_fence(request: ResetRequest) -> FenceState = Write, fences::reset;
+        lease_outbox(request: LeaseRequest) -> LeasedRows = Write, outbox::lease;
+        settle_outbox(request: SettleRequest) -> Vec<Settled> = Write, outbox::settle;
+        try_settle_outbox(request: SettleRequest) -> Vec<Option<Settled>> = Write, outbox::try_settle;
+        amend_outbox(request: AmendRequest) -> Amended = Exclusive, outbox::amend;
+        prune_outbox(request: PruneRequest) -> Pruned = Exclusive, outbox::prune;
+        deliveries(query: OutboxQuery, after: Option<ClaimId>, rows_max: usize) -> Deliveries =
+            Read, outbox::list;
+        start_payment(start: PaymentStart, at: UnixMillis) -> PaymentOutcome = Write, payments::start;
+        report_payment(report: PaymentReport, at: UnixMillis) -> ReportOutcome = Write, payments::report;
+        payments(order: OrderId) -> Vec<PaymentAttempt> = Read, payments::of_order;
+        find_payments(query: PaymentQuery, after: Option<AttemptId>, rows_max: usize) -> Payments =
+            Read, payments::find;
+        lacking(receipts: Vec<Receipt>) -> Vec<(Receipt, Option<Receipt>)> = Inspect, lookup::lacking;
+        begin_import(exported_at: UnixMillis) -> ImportStart = Import, import::begin;
+        restore(rows: Vec<Archived>, exported_at: UnixMillis) -> Restored = Import, import::restore;
+    }
+
     fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome> {
-        let ClaimRequest {
-            claim,
-            at,
-            forget_before,
-        } = request;
-        let claims = vec![claim];
-        Box::pin(only(self.claim_each(BatchRequest {
-            claims,
-            at,
-            forget_before,
-        })))
+        let request = BatchRequest {
+            claims: vec![request.claim],
+            at: request.at,
+            forget_before: request.forget_before,
+        };
+        Box::pin(only(self.claim_each(request)))
     }
 
     fn claim_each(&self, request: BatchRequest) -> StoreFuture<'_, Vec<ClaimOutcome>> {
@@ -74,110 +106,6 @@ impl Store for PostgresStore {
         self.run(mode, claims, |link, it| Box::pin(claims::preview(link, it)))
     }
 
-    fn reverse_each(&self, requests: Vec<ReversalRequest>) -> StoreFuture<'_, Vec<ReversalOutcome>> {
-        self.run(Exclusive, requests, |link, it| {
-            Box::pin(reversals::reverse_each(link, it))
-        })
-    }
-
-    fn void(&self, void: Void) -> StoreFuture<'_, VoidOutcome> {
-        self.run(Exclusive, void, |link, it| Box::pin(reversals::void(link, it)))
-    }
-
-    fn void_source(&self, void: SourceVoid) -> StoreFuture<'_, SourceVoidOutcome> {
-        self.run(Exclusive, void, |link, it| {
-            Box::pin(reversals::void_source(link, it))
-        })
-    }
-
-    fn rest_of_bundles(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<Vec<Receipt>>> {
-        self.run(Read, receipts, |link, it| {
-            Box::pin(reversals::rest_of_bundles(link, it))
-        })
-    }
-
-    fn redeemer(&self, source_key: String) -> StoreFuture<'_, Option<PlayerId>> {
-        self.run(Read, source_key, |link, it| {
-            Box::pin(reversals::redeemer(link, it))
-        })
-    }
-
-    fn record(&self, player: PlayerId, event: RewardEventId) -> StoreFuture<'_, Option<ClaimRecord>> {
-        self.run(Read, (player, event), |link, it| {
-            Box::pin(lookup::record(link, it))
-        })
-    }
-
-    fn find(&self, query: Query, after: Option<Cursor>, rows_max: usize) -> StoreFuture<'_, Records> {
-        self.run(Read, (query, after, rows_max), |link, it| {
-            Box::pin(lookup::find(link, it))
-        })
-    }
-
-    fn fence(&self, resource: LeaseName) -> StoreFuture<'_, Option<FenceState>> {
-        self.run(Read, resource, |link, it| Box::pin(fences::read(link, it)))
-    }
-
-    fn reset_fence(&self, request: ResetRequest) -> StoreFuture<'_, FenceState> {
-        self.run(Write, request, |link, it| Box::pin(fences::reset(link, it)))
-    }
-
-    fn lease_outbox(&self, request: LeaseRequest) -> StoreFuture<'_, LeasedRows> {
-        self.run(Write, request, |link, it| Box::pin(outbox::lease(link, it)))
-    }
-
-    fn settle_outbox(&self, request: SettleRequest) -> StoreFuture<'_, Vec<Settled>> {
-        self.run(Write, request, |link, it| Box::pin(outbox::settle(link, it)))
-    }
-
-    fn try_settle_outbox(&self, request: SettleRequest) -> StoreFuture<'_, Vec<Option<Settled>>> {
-        self.run(Write, request, |link, it| Box::pin(outbox::try_settle(link, it)))
-    }
-
-    fn amend_outbox(&self, request: AmendRequest) -> StoreFuture<'_, Amended> {
-        self.run(Exclusive, request, |link, it| Box::pin(outbox::amend(link, it)))
-    }
-
-    fn prune_outbox(&self, request: PruneRequest) -> StoreFuture<'_, Pruned> {
-        self.run(Exclusive, request, |link, it| Box::pin(outbox::prune(link, it)))
-    }
-
-    fn deliveries(
-        &self,
-        query: OutboxQuery,
-        after: Option<ClaimId>,
-        rows_max: usize,
-    ) -> StoreFuture<'_, Deliveries> {
-        self.run(Read, (query, after, rows_max), |link, it| {
-            Box::pin(outbox::list(link, it))
-        })
-    }
-
-    fn start_payment(&self, start: PaymentStart, at: UnixMillis) -> StoreFuture<'_, PaymentOutcome> {
-        self.run(Write, (start, at), |link, it| Box::pin(payments::start(link, it)))
-    }
-
-    fn report_payment(&self, report: PaymentReport, at: UnixMillis) -> StoreFuture<'_, ReportOutcome> {
-        self.run(Write, (report, at), |link, it| {
-            Box::pin(payments::report(link, it))
-        })
-    }
-
-    fn payments(&self, order: OrderId) -> StoreFuture<'_, Vec<PaymentAttempt>> {
-        self.run(Read, order, |link, it| Box::pin(payments::of_order(link, it)))
-    }
-
-    fn find_payments(
-        &self,
-        query: PaymentQuery,
-        after: Option<AttemptId>,
-        rows_max: usize,
-    ) -> StoreFuture<'_, Payments> {
-        self.run(Read, (query, after, rows_max), |link, it| {
-            Box::pin(payments::find(link, it))
-        })
-    }
-
     fn standing(&self) -> StoreFuture<'_, Standing> {
         Box::pin(only(self.run(Read, (), |link, ()| Box::pin(standing(link)))))
     }
@@ -195,10 +123,6 @@ impl Store for PostgresStore {
         })
     }
 
-    fn lacking(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<(Receipt, Option<Receipt>)>> {
-        self.run(Inspect, receipts, |link, it| Box::pin(lookup::lacking(link, it)))
-    }
-
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {
         Box::pin(async {
             let _turn = Arc::clone(&self.export).acquire_owned().await.ok();
@@ -209,16 +133,6 @@ impl Store for PostgresStore {
                 scan,
                 _turn,
             }) as Box<dyn Snapshot>)
-        })
-    }
-
-    fn begin_import(&self, exported_at: UnixMillis) -> StoreFuture<'_, ImportStart> {
-        self.run(Import, exported_at, |link, it| Box::pin(import::begin(link, it)))
-    }
-
-    fn restore(&self, rows: Vec<Archived>, exported_at: UnixMillis) -> StoreFuture<'_, Restored> {
-        self.run(Import, (rows, exported_at), |link, it| {
-            Box::pin(import::restore(link, it))
         })
     }
 
@@ -244,7 +158,7 @@ impl Store for PostgresStore {
 
     fn close(&self) -> StoreFuture<'_, ()> {
         Box::pin(async {
-            self.mailboxes().clear();
+            lock(&self.mailboxes).clear();
             match self.ended().await {
                 Health::Stopped(_) => Err(super::died(crate::error::Certainty::NotApplied)),
                 Health::Serving | Health::Stalled | Health::Closed => Ok(()),

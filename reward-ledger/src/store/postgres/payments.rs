@@ -10,9 +10,7 @@ use crate::core::payment::{self, PaymentDecision, PaymentView};
 use crate::core::{PaymentOutcome, PaymentReport, PaymentWitness, ReportOutcome};
 use crate::store::payment_records::{ContradictionRow, FindingRow, FoundByRow, PaymentRow, PaymentStatusRow};
 use crate::store::{PaymentQuery, Payments, corrupt};
-use crate::types::{
-    AttemptId, Finding, FoundBy, OrderId, PaymentAttempt, PaymentStart, PaymentStatus, UnixMillis,
-};
+use crate::types::{AttemptId, Finding, FoundBy, OrderId, PaymentAttempt, PaymentStart, UnixMillis};
 
 pub(super) const COLUMNS: &str = "attempt_id, status, found_at_ms, found_by_token, found_by_reason, note, \
      contradicted_at_ms, contradicted_by_token, contradicted_by_reason, contradiction_note, settled_at_ms, settled_reason, \
@@ -186,12 +184,8 @@ fn columns_of(finding: Option<&Finding>) -> (Option<i64>, Option<i64>, Option<&s
 
 pub(super) async fn put(link: &Link, attempts: &[PaymentAttempt]) -> Result<(), Trouble> {
     let rows = Vec::from_iter(attempts.iter().map(|it| {
-        let (status, found) = match &it.status {
-            PaymentStatus::Ready => ("READY", None),
-            PaymentStatus::Unknown(found) | PaymentStatus::Approved(found) | PaymentStatus::Failed(found) => {
-                (it.status.name(), Some(found))
-            }
-        };
+        let found = it.status.finding();
+        let status = found.map_or("READY", |_| it.status.name());
         let contradiction = it.contradiction.as_deref();
         let settled = contradiction.and_then(|it| it.settled.as_ref());
         (
@@ -219,17 +213,10 @@ pub(super) async fn put(link: &Link, attempts: &[PaymentAttempt]) -> Result<(), 
         it.map(|it| it.1.as_str())
     ]);
     let params = [started.as_slice(), &status, &found, &contradicted, &settled].concat();
-    let action = "write payments";
-    match link
-        .rows(action, include_str!("sql/put_payments.sql"), &params)
-        .await?
-        .len()
-        == attempts.len()
-    {
-        true => Ok(()),
-        false => Err(Trouble::Overtaken(failed(
-            action,
-            "another order took the attempt id meanwhile",
-        ))),
+    let (action, text) = ("write payments", include_str!("sql/put_payments.sql"));
+    if link.rows(action, text, &params).await?.len() != attempts.len() {
+        let problem = "another order took the attempt id meanwhile";
+        return Err(Trouble::Overtaken(failed(action, problem)));
     }
+    Ok(())
 }

@@ -4,9 +4,8 @@
 //! An application's paused transaction can block any number of requests. So that they do not starve the others, a request
 //! that has timed out on a lock is retried over one additional connection, and the pool shortens its lock timeout.
 
-use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -19,6 +18,7 @@ use super::trouble::{Trouble, describe, failed, is_lock_timeout, is_of_one_reque
 use super::{PostgresConfig, WRITERS_LOCK};
 use crate::clock::monotonic_now;
 use crate::error::{Certainty, StorageFailure, StoreError};
+use crate::mutex::lock;
 use crate::types::AttemptId;
 
 /// Before the second try; doubled for each further one, up to [`BACKOFF_MAX`].
@@ -218,13 +218,13 @@ impl Pool {
                 Ok(Err(_)) if tries.certainty == Certainty::NotApplied => return Err(StoreError::Closed),
                 Ok(Err(_)) | Err(_) => return Err(tries.give_up(Trouble::timed_out("get a connection"))),
             };
-            let idle = self.idle().pop().filter(|(link, _)| !link.is_closed());
+            let idle = lock(&self.idle).pop().filter(|(link, _)| !link.is_closed());
             let opened = match (idle, AttemptId::fresh()) {
                 (Some(idle), _) => Ok(idle),
                 (None, Some(name)) => Link::open(&self.config).await.map(|link| (link, name)),
                 (None, None) => Err(failed("name a connection", "the system has no random bytes").into()),
             };
-            let lock_timeout = match monotonic_now() < *self.short_until() {
+            let lock_timeout = match monotonic_now() < *lock(&self.short_until) {
                 true => SHORT_LOCK_TIMEOUT,
                 false => LOCK_TIMEOUT,
             };
@@ -257,11 +257,11 @@ impl Pool {
             Err(trouble) => self.report(trouble),
         }
         if lent.lock_timeout == LOCK_TIMEOUT && result.as_ref().is_err_and(is_lock_timeout) {
-            *self.short_until() = monotonic_now() + SHORT_FOR;
+            *lock(&self.short_until) = monotonic_now() + SHORT_FOR;
         }
         let is_lost = matches!(result, Err(Trouble::Lost(_)));
         if result.is_ok() || (!is_lost && lent.link.roll_back().await.is_ok()) {
-            self.idle().push((lent.link, lent.name));
+            lock(&self.idle).push((lent.link, lent.name));
         }
         result
     }
@@ -282,21 +282,13 @@ impl Pool {
         passed.map_err(|error| Trouble::Lost(failed("pass a stage", error)))
     }
 
-    fn short_until(&self) -> MutexGuard<'_, Instant> {
-        self.short_until.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<(Link, AttemptId)>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits for the transactions in flight, and closes the connections.
     pub(super) async fn close(&self) {
         let _all = self.turns.acquire_many(self.size).await;
         let _blocked = self.blocked_turn.acquire().await;
         self.turns.close();
         self.blocked_turn.close();
-        let idle = std::mem::take(&mut *self.idle());
+        let idle = std::mem::take(&mut *lock(&self.idle));
         for (link, name) in idle.into_iter().filter(|_| self.source == Source::Writes) {
             if let Err(trouble) = link
                 .transact("close a connection", FORGET_COMMITS, &[&name.as_str()])

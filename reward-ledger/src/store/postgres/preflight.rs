@@ -66,7 +66,7 @@ async fn check_settings(
     config: &PostgresConfig,
     ledgers: &schema::Ledgers,
 ) -> Result<(), OpenPostgresError> {
-    if link.connection.is_standby() {
+    if link.connection.is_standby {
         tracing::warn!("connected to a standby; results may lag behind the primary");
     }
     if config.access() == Access::ReadOnly {

@@ -144,7 +144,7 @@ impl Scan {
         let backend = link.select(BACKEND, &[], |row| Ok((row.get()?, row.get()?, row.get()?)));
         let none = || logged(failed("read the ledger", "the server returned no row").into());
         let backend = backend.await.map_err(logged)?.pop().ok_or_else(none)?;
-        link.set_patience(Duration::MAX);
+        link.patience = Duration::MAX;
         Ok(Self {
             session: Arc::new(Session { link, backend, reads }),
             runtime: Handle::current(),

@@ -1,9 +1,8 @@
 //! The points in a transaction at which a test can inject a fault.
 
-use std::fmt;
-
 /// A point in a batch's transaction.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, derive_more::Display)]
+#[display(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum PostgresStage {
     /// Nothing has been sent.
@@ -16,16 +15,4 @@ pub enum PostgresStage {
     AfterCommit,
     /// The response to a commit was lost, and its outcome is about to be queried, or its claims to be resent.
     BeforeLookUp,
-}
-
-impl fmt::Display for PostgresStage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::BeforeTransaction => "before-transaction",
-            Self::BeforeWrites => "before-writes",
-            Self::BeforeCommit => "before-commit",
-            Self::AfterCommit => "after-commit",
-            Self::BeforeLookUp => "before-look-up",
-        })
-    }
 }

@@ -53,7 +53,7 @@ pub(super) struct Tls {
     mode: Mode,
     /// Whether the mode also applies to Unix sockets.
     is_explicit: bool,
-    connector: MakeRustlsConnect,
+    pub(super) connector: MakeRustlsConnect,
 }
 
 impl Tls {
@@ -100,10 +100,6 @@ impl Tls {
             Mode::Prefer => &[SslMode::Prefer],
             Mode::Require | Mode::VerifyCa | Mode::VerifyFull => &[SslMode::Require],
         }
-    }
-
-    pub(super) fn connector(&self) -> MakeRustlsConnect {
-        self.connector.clone()
     }
 }
 

@@ -68,10 +68,7 @@ impl Trouble {
 
     /// The server took too long.
     pub(super) fn timed_out(action: &'static str) -> Self {
-        Self::Lost(StorageFailure::Database {
-            action,
-            source: "the server did not respond in time".into(),
-        })
+        Self::Lost(failed(action, "the server did not respond in time"))
     }
 
     pub(super) const fn failure(&self) -> &StorageFailure {

@@ -72,27 +72,22 @@ pub(super) fn open(config: &SledConfig) -> Result<Opened, OpenError> {
     let checked = catch_unwind(AssertUnwindSafe(|| {
         check_and_sync(dir, &database, &mut rows, acknowledged)
     }));
-    let checked = match checked {
-        Ok(checked) => checked,
-        Err(panic) => {
-            mem::forget(rows);
-            return Err(corrupt(dir)(panic_text(&*panic)));
+    let error = match checked {
+        Ok(Ok(barrier)) => {
+            return Ok(Opened {
+                rows,
+                barrier,
+                witness,
+                lock,
+            });
         }
+        // After a storage error sled must not be dropped: it would sync again, and panic if that fails too.
+        Ok(Err(error @ OpenError::Files { .. })) => error,
+        Ok(Err(error)) => return Err(error),
+        Err(panic) => corrupt(dir)(panic_text(&*panic)),
     };
-    match checked {
-        Ok(barrier) => Ok(Opened {
-            rows,
-            barrier,
-            witness,
-            lock,
-        }),
-        Err(error @ OpenError::Files { .. }) => {
-            // After a storage error sled must not be dropped: it would sync again, and panic if that fails too.
-            mem::forget(rows);
-            Err(error)
-        }
-        Err(error) => Err(error),
-    }
+    mem::forget(rows);
+    Err(error)
 }
 
 fn create_private(database: &Path) -> io::Result<()> {
@@ -189,40 +184,28 @@ fn lock(dir: &Path) -> Result<Lock, OpenError> {
     }
 }
 
+/// Opens sled, waiting briefly for its lock. A panic over damaged files is caught.
 fn open_sled(config: &SledConfig, database: &Path) -> Result<::sled::Db, OpenError> {
     let dir = config.dir.as_path();
-    for _ in 1..SLED_LOCK_TRIES {
-        match try_open_sled(config, database) {
-            Ok(Err(error)) if is_locked(&error) => thread::park_timeout(SLED_LOCK_PAUSE),
-            opened => return judge(dir, opened),
+    for _ in 0..SLED_LOCK_TRIES {
+        let sled = ::sled::Config::new()
+            .path(database)
+            .segment_size(config.segment_bytes)
+            .cache_capacity(config.cache_log_bytes())
+            // The writer flushes. A flusher of sled's own would log failed syncs and carry on.
+            .flush_every_ms(None)
+            .use_compression(false)
+            .print_profile_on_drop(false);
+        let opened = catch_unwind(AssertUnwindSafe(|| sled.open()));
+        match opened.map_err(|panic| corrupt(dir)(panic_text(&*panic)))? {
+            Err(error) if is_locked(&error) => thread::park_timeout(SLED_LOCK_PAUSE),
+            Err(::sled::Error::Io(source)) if source.kind() != io::ErrorKind::UnexpectedEof => {
+                return Err(files(dir, "open the database")(source));
+            }
+            opened => return opened.map_err(corrupt(dir)),
         }
     }
-    judge(dir, try_open_sled(config, database))
-}
-
-/// Opens sled; a panic over damaged files is caught.
-fn try_open_sled(config: &SledConfig, database: &Path) -> thread::Result<::sled::Result<::sled::Db>> {
-    let sled = ::sled::Config::new()
-        .path(database)
-        .segment_size(config.segment_bytes)
-        .cache_capacity(config.cache_log_bytes())
-        // The writer flushes. A flusher of sled's own would log failed syncs and carry on.
-        .flush_every_ms(None)
-        .use_compression(false)
-        .print_profile_on_drop(false);
-    catch_unwind(AssertUnwindSafe(|| sled.open()))
-}
-
-fn judge(dir: &Path, opened: thread::Result<::sled::Result<::sled::Db>>) -> Result<::sled::Db, OpenError> {
-    match opened {
-        Ok(Ok(db)) => Ok(db),
-        Ok(Err(error)) if is_locked(&error) => Err(OpenError::InUse { dir: dir.to_owned() }),
-        Ok(Err(::sled::Error::Io(source))) if source.kind() != io::ErrorKind::UnexpectedEof => {
-            Err(files(dir, "open the database")(source))
-        }
-        Ok(Err(error)) => Err(corrupt(dir)(error)),
-        Err(panic) => Err(corrupt(dir)(panic_text(&*panic))),
-    }
+    Err(OpenError::InUse { dir: dir.to_owned() })
 }
 
 fn is_locked(error: &::sled::Error) -> bool {

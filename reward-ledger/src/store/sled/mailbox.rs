@@ -40,15 +40,11 @@ pub(super) enum Message {
 /// Asks the writer.
 #[derive(Debug, Clone)]
 pub(super) struct WriterHandle {
-    mailbox: mpsc::Sender<Message>,
-    health: watch::Receiver<Health>,
+    pub(super) mailbox: mpsc::Sender<Message>,
+    pub(super) health: watch::Receiver<Health>,
 }
 
 impl WriterHandle {
-    pub(super) const fn new(mailbox: mpsc::Sender<Message>, health: watch::Receiver<Health>) -> Self {
-        Self { mailbox, health }
-    }
-
     /// Runs `work` in the next group, and returns its result once that is durable. Its outer error stops the ledger.
     pub(super) async fn ask<T: Send + 'static>(
         &self,
@@ -94,21 +90,6 @@ impl WriterHandle {
             Err(error) => Err(error),
         }
     }
-
-    pub(super) fn health(&self) -> Health {
-        self.health.borrow().clone()
-    }
-
-    pub(super) async fn ended(&self) -> Health {
-        let mut health = self.health.clone();
-        match health
-            .wait_for(|health| matches!(health, Health::Stopped(_) | Health::Closed))
-            .await
-        {
-            Ok(health) => health.clone(),
-            Err(_) => self.health(),
-        }
-    }
 }
 
 /// Waits until the writer does not serve, and says why not.
@@ -122,15 +103,5 @@ async fn trouble(health: &mut watch::Receiver<Health>, certainty: Certainty) -> 
         Health::Serving | Health::Stalled => StoreError::Stalled { certainty },
         Health::Stopped(failure) => StoreError::Stopped { certainty, failure },
         Health::Closed => StoreError::Closed,
-    }
-}
-
-impl Message {
-    /// Answers with an error without having looked at the request.
-    pub(super) fn refuse(self, error: StoreError) {
-        match self {
-            Self::Job(job, _) => job(Err(error)).into_iter().for_each(|answer| answer()),
-            Self::Close(reply) => drop(reply.send(Err(error))),
-        }
     }
 }

@@ -43,12 +43,10 @@ mod watchdog;
 mod witness;
 mod writer;
 
-use std::future::Future;
 use std::path::PathBuf;
-use std::pin::Pin;
 use std::sync::Arc;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 pub use config::{SledConfig, SledConfigBuilder};
 pub use progress::Stage;
@@ -139,12 +137,8 @@ impl RowStore for SledStore {
         })
     }
 
-    fn health(&self) -> Health {
-        self.writer.health()
-    }
-
-    fn ended(&self) -> Pin<Box<dyn Future<Output = Health> + Send + '_>> {
-        Box::pin(self.writer.ended())
+    fn watch_health(&self) -> watch::Receiver<Health> {
+        self.writer.health.clone()
     }
 
     fn close(&self) -> StoreFuture<'_, ()> {

@@ -1,13 +1,14 @@
 //! What the writer is doing, for the watchdog to see.
 
-use std::fmt;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use crate::clock::monotonic_now;
+use crate::mutex::lock;
 
 /// The stages of a group commit, in order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Stage {
     /// Waits for requests.
@@ -26,20 +27,6 @@ pub enum Stage {
     Closing,
 }
 
-impl fmt::Display for Stage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Idle => "idle",
-            Self::Deciding => "deciding",
-            Self::Applying => "applying",
-            Self::Flushing => "flushing",
-            Self::Syncing => "syncing",
-            Self::Answering => "answering",
-            Self::Closing => "closing",
-        })
-    }
-}
-
 #[derive(Debug)]
 pub(super) struct Progress(Mutex<(Stage, Instant)>);
 
@@ -49,12 +36,12 @@ impl Progress {
     }
 
     pub(super) fn enter(&self, stage: Stage) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = (stage, monotonic_now());
+        *lock(&self.0) = (stage, monotonic_now());
     }
 
     /// The stage, and for how long it lasts already.
     pub(super) fn look(&self) -> (Stage, Duration) {
-        let (stage, since) = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (stage, since) = *lock(&self.0);
         (stage, monotonic_now().saturating_duration_since(since))
     }
 }

@@ -6,6 +6,8 @@ use super::failed;
 use crate::error::StorageFailure;
 use crate::store::rows::{Batch, scan_start};
 
+const READ: &str = "read from the database";
+
 /// sled's default tree: one tree, so that one batch is one transaction. For the writer's thread only, so that no scan runs
 /// beside a write.
 #[derive(Debug)]
@@ -25,7 +27,7 @@ impl Tree {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<IVec>, StorageFailure> {
-        self.0.get(key).map_err(unreadable)
+        self.0.get(key).map_err(failed(READ))
     }
 
     /// The first `rows_max` keys that begin with `prefix` and follow `after`, with their values.
@@ -41,10 +43,6 @@ impl Tree {
         rows.take(rows_max)
             .take_while(|row| !row.as_ref().is_ok_and(|(key, _)| !key.starts_with(prefix)))
             .collect::<Result<_, _>>()
-            .map_err(unreadable)
+            .map_err(failed(READ))
     }
-}
-
-fn unreadable(source: ::sled::Error) -> StorageFailure {
-    failed("read from the database")(source)
 }

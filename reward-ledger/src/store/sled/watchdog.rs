@@ -5,8 +5,9 @@
 //! for them, and deadlocks of sled under load are known: both end here instead of in silence.
 
 use std::io;
+use std::mem::discriminant;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
 
@@ -20,20 +21,7 @@ use crate::store::Health;
 const LOOKS: u32 = 4;
 
 /// Held by the writer; the watchdog ends when it is dropped.
-#[derive(Debug)]
-pub(super) struct Leash {
-    _end: Sender<()>,
-}
-
-struct Watchdog {
-    progress: Arc<Progress>,
-    health: watch::Sender<Health>,
-    /// Of the database, for its first error alone: it holds no file.
-    sled: ::sled::Config,
-    stuck_after: Duration,
-    /// Report again once it is stuck for this long.
-    report_after: Duration,
-}
+pub(super) type Leash = Sender<()>;
 
 pub(super) fn spawn(
     progress: Arc<Progress>,
@@ -41,69 +29,49 @@ pub(super) fn spawn(
     db: &::sled::Db,
     stuck_after: Duration,
 ) -> io::Result<Leash> {
-    let (end, ended) = channel();
-    let watchdog = Watchdog {
-        progress,
-        health,
-        sled: ::sled::Config::clone(&db.context),
-        stuck_after,
-        report_after: stuck_after,
+    let (leash, dropped) = channel();
+    // The configuration has the database's first error, and holds no file.
+    let config = ::sled::Config::clone(&db.context);
+    let mut report_after = stuck_after;
+    let watchdog = move || {
+        while dropped.recv_timeout(stuck_after / LOOKS) == Err(RecvTimeoutError::Timeout) {
+            let (stage, lasted) = progress.look();
+            if stage == Stage::Idle || lasted < stuck_after {
+                report_after = stuck_after;
+                if set_health(&health, Health::Serving) {
+                    tracing::warn!("the ledger's writer has recovered");
+                }
+                continue;
+            }
+            if lasted >= report_after {
+                tracing::error!(%stage, ?lasted, "the ledger's writer is stuck");
+                report_after = report_after.saturating_mul(2);
+            }
+            let failure = config
+                .global_error()
+                .err()
+                .map(failed("write the database's buffers"));
+            let next = failure.map_or(Health::Stalled, |failure| {
+                tracing::error!(error = ?failure, "the ledger stopped after a storage error; restart this process");
+                Health::Stopped(Arc::new(failure))
+            });
+            set_health(&health, next);
+        }
     };
     thread::Builder::new()
         .name("ledger-watchdog".to_owned())
-        .spawn(move || watchdog.run(&ended))?;
-    Ok(Leash { _end: end })
+        .spawn(watchdog)?;
+    Ok(leash)
 }
 
-impl Watchdog {
-    fn run(mut self, ended: &Receiver<()>) {
-        while ended.recv_timeout(self.stuck_after / LOOKS) == Err(RecvTimeoutError::Timeout) {
-            let (stage, lasted) = self.progress.look();
-            if stage == Stage::Idle || lasted < self.stuck_after {
-                self.on_moving();
-            } else {
-                self.on_stuck(stage, lasted);
-            }
+/// Sets the health unless the store is already stopped or closed, and returns whether it changed.
+pub(super) fn set_health(health: &watch::Sender<Health>, next: Health) -> bool {
+    health.send_if_modified(|health| {
+        let is_open = matches!(health, Health::Serving | Health::Stalled);
+        let changes = is_open && discriminant(health) != discriminant(&next);
+        if changes {
+            *health = next;
         }
-    }
-
-    fn on_moving(&mut self) {
-        self.report_after = self.stuck_after;
-        let recovered = self.health.send_if_modified(|health| {
-            let stalled = matches!(health, Health::Stalled);
-            if stalled {
-                *health = Health::Serving;
-            }
-            stalled
-        });
-        if recovered {
-            tracing::warn!("the ledger's writer has recovered");
-        }
-    }
-
-    fn on_stuck(&mut self, stage: Stage, lasted: Duration) {
-        if lasted >= self.report_after {
-            tracing::error!(%stage, ?lasted, "the ledger's writer is stuck");
-            self.report_after = self.report_after.saturating_mul(2);
-        }
-        let failure = self
-            .sled
-            .global_error()
-            .err()
-            .map(failed("write the database's buffers"));
-        if let Some(failure) = &failure {
-            tracing::error!(error = ?failure, "the ledger stopped after a storage error; restart this process");
-        }
-        self.health.send_if_modified(|health| match (&*health, failure) {
-            (Health::Serving | Health::Stalled, Some(failure)) => {
-                *health = Health::Stopped(Arc::new(failure));
-                true
-            }
-            (Health::Serving, None) => {
-                *health = Health::Stalled;
-                true
-            }
-            _ => false,
-        });
-    }
+        changes
+    })
 }

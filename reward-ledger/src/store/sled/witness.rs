@@ -11,8 +11,6 @@ use std::path::Path;
 const VERSION: u8 = 1;
 /// Bytes of one slot: version, commit, checksum, zeros. Two slots are written in turn, so that a torn write leaves one.
 const SLOT_BYTES: usize = 64;
-/// Version and commit.
-const SUMMED_BYTES: usize = 9;
 
 #[derive(Debug)]
 pub(super) struct Witness {
@@ -22,32 +20,27 @@ pub(super) struct Witness {
 impl Witness {
     /// Opens or makes the witness at `path`; with it, the last commit that it knows of.
     pub(super) fn open(path: &Path) -> io::Result<(Self, u64)> {
-        let mut file = File::options()
+        let file = File::options()
             .read(true)
             .write(true)
             .create(true)
             .truncate(false)
             .open(path)?;
-        let mut slots = [[0; SLOT_BYTES]; 2];
-        let mut known = 0;
-        for slot in &mut slots {
-            match file.read_exact(slot) {
-                Ok(()) => known = known.max(read_slot(slot).unwrap_or(0)),
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
-                Err(error) => return Err(error),
-            }
-        }
+        let mut bytes = Vec::new();
+        (&file).take(2 * SLOT_BYTES as u64).read_to_end(&mut bytes)?;
+        let known = bytes
+            .as_chunks()
+            .0
+            .iter()
+            .filter_map(read_slot)
+            .max()
+            .unwrap_or(0);
         Ok((Self { file }, known))
     }
 
     /// Notes that `commit`, and all before it, are durable.
     pub(super) fn note(&mut self, commit: u64) -> io::Result<()> {
-        let offset = if commit.is_multiple_of(2) {
-            0
-        } else {
-            SLOT_BYTES as u64
-        };
-        self.file.seek(SeekFrom::Start(offset))?;
+        self.file.seek(SeekFrom::Start(commit % 2 * SLOT_BYTES as u64))?;
         self.file.write_all(&slot(commit))
     }
 
@@ -56,17 +49,10 @@ impl Witness {
     }
 }
 
-fn slot(commit: u64) -> [u8; SLOT_BYTES] {
-    let mut slot = [0; SLOT_BYTES];
-    let mut summed = [VERSION; SUMMED_BYTES];
-    let commit_bytes = commit.to_be_bytes();
-    if let Some(place) = summed.last_chunk_mut() {
-        *place = commit_bytes;
-    }
-    let sum = crc32fast::hash(&summed).to_be_bytes();
-    for (place, byte) in slot.iter_mut().zip(summed.iter().chain(&sum)) {
-        *place = *byte;
-    }
+fn slot(commit: u64) -> Vec<u8> {
+    let mut slot = [[VERSION].as_slice(), &commit.to_be_bytes()].concat();
+    slot.extend(crc32fast::hash(&slot).to_be_bytes());
+    slot.resize(SLOT_BYTES, 0);
     slot
 }
 
@@ -102,7 +88,8 @@ mod tests {
             witness.note(commit).unwrap();
         }
         let whole = std::fs::read(&path).unwrap();
-        for at in 0..=SUMMED_BYTES {
+        // The version, the commit and the first byte of the checksum.
+        for at in 0..=9 {
             let mut torn = whole.clone();
             torn[at] ^= 0x40;
             std::fs::write(&path, &torn).unwrap();

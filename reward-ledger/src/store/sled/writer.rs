@@ -22,7 +22,7 @@ use super::hold::LogHold;
 use super::mailbox::{Group, Job, MAILBOX_DEPTH, Message, Reply, WriterHandle};
 use super::past::Exports;
 use super::progress::Progress;
-use super::watchdog::Leash;
+use super::watchdog::{Leash, set_health};
 use super::{SledConfig, Stage, failed, watchdog};
 use crate::core::{Protection, Protections};
 use crate::error::{Certainty, OpenError, StorageFailure, StoreError};
@@ -47,26 +47,15 @@ struct LastWord(watch::Sender<Health>);
 
 impl Drop for LastWord {
     fn drop(&mut self) {
-        self.end(Health::Stopped(Arc::new(StorageFailure::WriterDied)));
+        self.stop(StorageFailure::WriterDied);
     }
 }
 
 impl LastWord {
-    /// The first end counts.
-    fn end(&self, end: Health) {
-        self.0.send_if_modified(|health| {
-            let open = matches!(health, Health::Serving | Health::Stalled);
-            if open {
-                *health = end;
-            }
-            open
-        });
-    }
-
     /// Stops the ledger, and returns the error for the requests that it has not looked at.
     fn stop(&self, failure: StorageFailure) -> StoreError {
         let (certainty, failure) = (Certainty::NotApplied, Arc::new(failure));
-        self.end(Health::Stopped(Arc::clone(&failure)));
+        set_health(&self.0, Health::Stopped(Arc::clone(&failure)));
         StoreError::Stopped { certainty, failure }
     }
 }
@@ -74,11 +63,11 @@ impl LastWord {
 pub(super) fn spawn(opened: Opened, config: &SledConfig) -> Result<WriterHandle, OpenError> {
     let no_thread = || files(&config.dir, "start a thread for the ledger");
     let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
-    let (health, watched) = watch::channel(Health::Serving);
+    let (sender, health) = watch::channel(Health::Serving);
     let progress = Arc::new(Progress::new());
     let watchdog = watchdog::spawn(
         Arc::clone(&progress),
-        health.clone(),
+        sender.clone(),
         opened.rows.db(),
         config.stuck_after,
     )
@@ -89,14 +78,14 @@ pub(super) fn spawn(opened: Opened, config: &SledConfig) -> Result<WriterHandle,
         protections: config.protections,
         progress,
         hook: config.hook.clone(),
-        health: LastWord(health),
+        health: LastWord(sender),
         _watchdog: watchdog,
     };
     thread::Builder::new()
         .name("ledger-writer".to_owned())
         .spawn(move || writer.run(inbox))
         .map_err(no_thread())?;
-    Ok(WriterHandle::new(mailbox, watched))
+    Ok(WriterHandle { mailbox, health })
 }
 
 impl Writer {
@@ -178,12 +167,11 @@ impl Writer {
         inbox.close();
         let released = release(ManuallyDrop::into_inner(self.opened));
         self.progress.enter(Stage::Idle);
-        let answer = released
-            .map(|()| self.health.end(Health::Closed))
-            .map_err(|failure| {
-                tracing::error!(error = ?failure, "the ledger did not close cleanly");
-                self.health.stop(failure)
-            });
+        let answer = released.map_err(|failure| {
+            tracing::error!(error = ?failure, "the ledger did not close cleanly");
+            self.health.stop(failure)
+        });
+        set_health(&self.health.0, Health::Closed);
         refuse_all(inbox, &StoreError::Closed);
         let _gone = reply.map(|reply| reply.send(answer));
     }
@@ -192,7 +180,10 @@ impl Writer {
 fn refuse_all(mut inbox: mpsc::Receiver<Message>, error: &StoreError) {
     inbox.close();
     while let Ok(message) = inbox.try_recv() {
-        message.refuse(error.clone());
+        match message {
+            Message::Job(job, _) => job(Err(error.clone())).into_iter().for_each(|answer| answer()),
+            Message::Close(reply) => drop(reply.send(Err(error.clone()))),
+        }
     }
 }
 

@@ -1,18 +1,15 @@
 //! Reads the rows of an export, and fails where a row that the others imply is missing.
 
-use lease_core::{FenceToken, LeaseName};
+use lease_core::LeaseName;
 
 use super::payments::listed_payment;
 use super::read::read_reversal;
 use crate::error::StorageFailure;
 use crate::store::outbox_records::{OutboxRow, SubjectRow};
-use crate::store::records::AttemptRow;
 use crate::store::rows::Rows;
 use crate::store::schema::{Key, PlayerKey, Range, Row, Tables as _};
-use crate::store::{
-    ArchivePage, ArchiveTable, Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Cursor, corrupt,
-};
-use crate::types::{AttemptId, ClaimId, Receipt};
+use crate::store::{ArchivePage, ArchiveTable, Archived, ArchivedClaim, ArchivedGrant, Cursor, corrupt};
+use crate::types::{ClaimId, Receipt};
 
 /// The next rows of a table, at most `rows_max`.
 ///
@@ -63,7 +60,13 @@ fn export(rows: &dyn Rows, row: &Row) -> Result<Option<Archived>, StorageFailure
         Row::Ledger(player, id, line) => return check_outbox(*id, *player, &line.event),
         Row::Outbox(id, outbox) => return claim(rows, *id, outbox),
         Row::Void(_, key, void) => Archived::Claim(void.archived(key).map_err(|it| row.key().corrupt(it))?),
-        Row::Attempt(id, token, answer) => Archived::Attempt(attempt(rows, id, *token, answer)?),
+        Row::Attempt(id, token, answer) => {
+            let applied = rows.claim(answer.player, answer.event.clone())?;
+            if answer.outcome(*token, applied.as_ref()).is_err() {
+                return Err(missing("attempt", id, "claim"));
+            }
+            Archived::Attempt(answer.archived(id, *token).map_err(|it| row.key().corrupt(it))?)
+        }
         Row::Payment(id, _) => {
             let payment = listed_payment(rows, row)?;
             if !has_fence(rows, &payment.fence.resource)? {
@@ -141,20 +144,6 @@ pub(crate) fn has_answer(rows: &dyn Rows, receipt: &Receipt) -> Result<bool, Sto
 
 fn has_fence(rows: &dyn Rows, resource: &LeaseName) -> Result<bool, StorageFailure> {
     Ok(rows.get(&Key::Fence(resource.clone()))?.is_some())
-}
-
-fn attempt(
-    rows: &dyn Rows,
-    id: &AttemptId,
-    token: Option<FenceToken>,
-    row: &AttemptRow,
-) -> Result<ArchivedAttempt, StorageFailure> {
-    let key = || Key::Attempt(id.clone(), token);
-    let applied = rows.claim(row.player, row.event.clone())?;
-    if row.outcome(token, applied.as_ref()).is_err() {
-        return Err(missing("attempt", id, "claim"));
-    }
-    row.archived(id, token).map_err(|source| key().corrupt(source))
 }
 
 /// Names the row by `id`, as an audit does.

@@ -4,8 +4,7 @@ use lease_core::FenceToken;
 
 use super::Transaction;
 use super::read::{
-    find_receipt, read_fence_state, read_first_spelling, read_receipt, read_redeemer, read_reversal,
-    read_void_against,
+    find_receipt, read_first_spelling, read_receipt, read_redeemer, read_reversal, read_void_against,
 };
 use crate::core::{
     Attempt, BatchOutcome, ClaimOutcome, Decision, NextClaim, ReversalOutcome, View, decide, delivery,
@@ -156,7 +155,7 @@ impl Transaction<'_> {
     fn view(&self, claim: &Claim, at: UnixMillis) -> Result<View, StorageFailure> {
         let applied = read_receipt(&self.rows, claim.player(), claim.event())?;
         let seen = match claim.resource() {
-            Some(resource) => read_fence_state(&self.rows, resource)?.and_then(|fence| fence.seen),
+            Some(resource) => self.highest(resource)?,
             None => None,
         };
         let source_key = claim.extras.source_key.as_deref();

@@ -4,7 +4,7 @@ use lease_core::{Fence, FenceToken, LeaseName};
 
 use super::Transaction;
 use super::read::read_fence_state;
-use crate::core::payment::{self, PaymentView};
+use crate::core::payment::{self, PaymentDecision, PaymentView};
 use crate::core::{PaymentOutcome, PaymentReport, PaymentWitness, ReportOutcome};
 use crate::error::StorageFailure;
 use crate::store::payment_records::PaymentRow;
@@ -23,9 +23,7 @@ impl Transaction<'_> {
         let attempts = read_payments(&self.rows, &start.order)?;
         let same = read_payment(&self.rows, &start.attempt)?;
         let view = PaymentView::of(same, attempts, self.highest(&start.fence.resource)?);
-        let decision = payment::start(&view, start, at);
-        self.write_payment(&start.fence.resource, decision.raise, decision.write.as_ref())?;
-        Ok(decision.outcome)
+        self.write_payment(&start.fence.resource, payment::start(&view, start, at))
     }
 
     /// Notes what became of an attempt.
@@ -34,40 +32,38 @@ impl Transaction<'_> {
         report: &PaymentReport,
         at: UnixMillis,
     ) -> Result<ReportOutcome, StorageFailure> {
-        let same = read_payment(&self.rows, &report.attempt)?;
-        let seen = match (&same, &report.witness) {
-            (Some(same), PaymentWitness::Worker(_)) => self.highest(&same.fence.resource)?,
-            (None, _) | (_, PaymentWitness::Person(_)) => None,
+        let Some(same) = read_payment(&self.rows, &report.attempt)? else {
+            return Ok(ReportOutcome::NotFound);
         };
-        let attempts = match &same {
-            Some(same) if same.is_contradicted() => read_payments(&self.rows, &same.order)?,
-            Some(_) | None => Vec::new(),
+        let seen = match report.witness {
+            PaymentWitness::Worker(_) => self.highest(&same.fence.resource)?,
+            PaymentWitness::Person(_) => None,
+        };
+        let attempts = match same.is_contradicted() {
+            true => read_payments(&self.rows, &same.order)?,
+            false => Vec::new(),
         };
         let active = attempts.iter().find(|attempt| attempt.is_active());
-        let decision = payment::report(same.as_ref(), active, seen, report, at);
-        if let Some(same) = &same {
-            self.write_payment(&same.fence.resource, decision.raise, decision.write.as_ref())?;
-        }
-        Ok(decision.outcome)
+        let decision = payment::report(Some(&same), active, seen, report, at);
+        self.write_payment(&same.fence.resource, decision)
     }
 
-    fn highest(&self, resource: &LeaseName) -> Result<Option<FenceToken>, StorageFailure> {
+    pub(super) fn highest(&self, resource: &LeaseName) -> Result<Option<FenceToken>, StorageFailure> {
         Ok(read_fence_state(&self.rows, resource)?.and_then(|fence| fence.seen))
     }
 
-    fn write_payment(
+    fn write_payment<O>(
         &mut self,
         resource: &LeaseName,
-        raise: Option<FenceToken>,
-        attempt: Option<&PaymentAttempt>,
-    ) -> Result<(), StorageFailure> {
-        if let Some(token) = raise {
+        decision: PaymentDecision<O>,
+    ) -> Result<O, StorageFailure> {
+        if let Some(token) = decision.raise {
             self.raise_fence(&Fence::new(resource.clone(), token))?;
         }
-        if let Some(attempt) = attempt {
+        if let Some(attempt) = &decision.write {
             self.put_payment(attempt);
         }
-        Ok(())
+        Ok(decision.outcome)
     }
 
     pub(super) fn raise_fence(&mut self, fence: &Fence) -> Result<(), StorageFailure> {

@@ -13,8 +13,8 @@ use crate::store::schema::{Key, Row, Tables as _};
 use crate::store::{Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, Restored};
 use crate::types::{ClaimId, FenceState, PaymentAttempt, UnixMillis};
 
-/// Why a row cannot be put in.
-type Problem = Result<(), String>;
+/// Why a row cannot be imported, if it cannot.
+type Problem = Option<String>;
 
 impl Transaction<'_> {
     /// Puts rows in that were exported at `exported_at`, all of them or none.
@@ -27,7 +27,7 @@ impl Transaction<'_> {
             |restored| *restored == Restored::Done,
             |this| {
                 for (index, row) in archived.iter().enumerate() {
-                    if let Err(problem) = this.restore_row(row, exported_at)? {
+                    if let Some(problem) = this.restore_row(row, exported_at)? {
                         return Ok(Restored::Refused { index, problem });
                     }
                 }
@@ -39,8 +39,8 @@ impl Transaction<'_> {
     fn restore_row(&mut self, row: &Archived, exported_at: UnixMillis) -> Result<Problem, StorageFailure> {
         match row {
             Archived::Claim(ArchivedClaim::Granted(claim)) => self.restore_claim(claim, exported_at),
-            Archived::Claim(ArchivedClaim::Voided(void)) => self.put_void(void).map(Ok),
-            Archived::Claim(ArchivedClaim::SourceVoided(void)) => self.put_source_void(void).map(|_| Ok(())),
+            Archived::Claim(ArchivedClaim::Voided(void)) => self.put_void(void).map(|()| None),
+            Archived::Claim(ArchivedClaim::SourceVoided(void)) => self.put_source_void(void).map(|_| None),
             Archived::Attempt(attempt) => self.restore_attempt(attempt),
             Archived::Payment(payment) => self.restore_payment(payment),
             Archived::Fence(resource, state) => self.restore_fence(resource, state),
@@ -56,33 +56,29 @@ impl Transaction<'_> {
         let id = receipt.claim_id();
         match read_receipt(&self.rows, receipt.player(), receipt.event())? {
             Some(there) if there != *receipt => {
-                return Ok(Err(format!("the event already has a different claim: {there}")));
+                return Ok(Some(format!("the event already has a different claim: {there}")));
             }
             Some(_) => {}
-            None => {
-                if self.is_taken(id)? {
-                    return Ok(Err(format!("claim id {id} is already in use")));
-                }
-                self.put_claim(receipt, &delivery::restored(&claim.progress, exported_at))?;
-            }
+            None if self.is_taken(id)? => return Ok(Some(format!("claim id {id} is already in use"))),
+            None => self.put_claim(receipt, &delivery::restored(&claim.progress, exported_at))?,
         }
         let Some((reversal, progress)) = &claim.reversal else {
-            return Ok(Ok(()));
+            return Ok(None);
         };
-        match read_reversal(&self.rows, receipt)? {
-            Some(there) if there != *reversal => Ok(Err(format!(
+        Ok(match read_reversal(&self.rows, receipt)? {
+            Some(there) if there == *reversal => None,
+            Some(there) => Some(format!(
                 "claim {id} already has a different reversal, {}",
                 there.id
-            ))),
-            Some(_) => Ok(Ok(())),
+            )),
             None if self.is_taken(reversal.id)? => {
-                Ok(Err(format!("reversal id {} is already in use", reversal.id)))
+                Some(format!("reversal id {} is already in use", reversal.id))
             }
             None => {
                 self.put_reversal(receipt, reversal, &delivery::restored(progress, exported_at))?;
-                Ok(Ok(()))
+                None
             }
-        }
+        })
     }
 
     fn is_taken(&self, id: ClaimId) -> Result<bool, StorageFailure> {
@@ -90,47 +86,32 @@ impl Transaction<'_> {
     }
 
     fn restore_attempt(&mut self, attempt: &ArchivedAttempt) -> Result<Problem, StorageFailure> {
-        let row = AttemptRow::of_archived(attempt);
-        if let Some(there) = self.rows.attempt(attempt.attempt.clone(), attempt.token)? {
-            return Ok(if there == row {
-                Ok(())
-            } else {
-                Err(format!(
-                    "attempt {} already has a different response",
-                    attempt.attempt
-                ))
-            });
+        let (id, row) = (&attempt.attempt, AttemptRow::of_archived(attempt));
+        if let Some(there) = self.rows.attempt(id.clone(), attempt.token)? {
+            return Ok((there != row).then(|| format!("attempt {id} already has a different response")));
         }
         let applied = read_receipt(&self.rows, attempt.body.player, &attempt.body.event)?;
         if row.outcome(attempt.token, applied.as_ref()).is_err() {
-            return Ok(Err(format!(
-                "attempt {} refers to a claim that is not in the export",
-                attempt.attempt
+            return Ok(Some(format!(
+                "attempt {id} refers to a claim that is not in the export"
             )));
         }
-        self.put_attempt(&attempt.attempt, attempt.token, row);
-        Ok(Ok(()))
+        self.put_attempt(id, attempt.token, row);
+        Ok(None)
     }
 
     fn restore_payment(&mut self, payment: &PaymentAttempt) -> Result<Problem, StorageFailure> {
-        match read_payment(&self.rows, &payment.attempt)? {
-            Some(there) if there != *payment => Ok(Err(format!(
-                "payment attempt {} already exists with different values",
-                payment.attempt
-            ))),
-            Some(_) => Ok(Ok(())),
-            None => {
-                let is_rival = |other: &PaymentAttempt| other.is_active() && other.order == payment.order;
-                if payment.is_active() && read_payments(&self.rows, &payment.order)?.iter().any(is_rival) {
-                    return Ok(Err(format!(
-                        "order {} already has an active attempt",
-                        payment.order
-                    )));
-                }
-                self.put_payment(payment);
-                Ok(Ok(()))
-            }
+        let (id, order) = (&payment.attempt, &payment.order);
+        if let Some(there) = read_payment(&self.rows, id)? {
+            let differs = || format!("payment attempt {id} already exists with different values");
+            return Ok((there != *payment).then(differs));
         }
+        let is_rival = |other: &PaymentAttempt| other.is_active() && other.order == *order;
+        if payment.is_active() && read_payments(&self.rows, order)?.iter().any(is_rival) {
+            return Ok(Some(format!("order {order} already has an active attempt")));
+        }
+        self.put_payment(payment);
+        Ok(None)
     }
 
     /// The higher token wins: a ledger that has moved on since must not forget it.
@@ -139,6 +120,6 @@ impl Transaction<'_> {
         if there.is_none_or(|there| there.seen < state.seen) {
             self.rows.put(Row::Fence(resource.clone(), FenceRow::of(state)));
         }
-        Ok(Ok(()))
+        Ok(None)
     }
 }

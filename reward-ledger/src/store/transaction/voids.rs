@@ -30,17 +30,14 @@ impl Transaction<'_> {
         if let Some(refusal) = reversal::check_void(void, granted.as_ref(), earlier.as_ref()) {
             return Ok(VoidOutcome::Refused(refusal));
         }
-        if let Some(receipt) = granted {
-            let items = self.bundle(&receipt)?;
-            return self
-                .reverse_all(&items, &void.reason, void.recorded_at)
-                .map(VoidOutcome::Reversed);
-        }
-        if let Some(earlier) = earlier {
-            return Ok(VoidOutcome::Replayed(earlier));
-        }
-        self.put_void(void)?;
-        Ok(VoidOutcome::Voided(void.clone()))
+        Ok(match (granted, earlier) {
+            (Some(receipt), _) => {
+                let items = self.bundle(&receipt)?;
+                VoidOutcome::Reversed(self.reverse_all(&items, &void.reason, void.recorded_at)?)
+            }
+            (None, Some(earlier)) => VoidOutcome::Replayed(earlier),
+            (None, None) => self.put_void(void).map(|()| VoidOutcome::Voided(void.clone()))?,
+        })
     }
 
     pub(crate) fn void_source(&mut self, void: &SourceVoid) -> Result<SourceVoidOutcome, StorageFailure> {

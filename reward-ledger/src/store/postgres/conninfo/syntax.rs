@@ -1,5 +1,7 @@
 //! Parses libpq's two forms of connection string. Errors never quote a value, which may be part of a password.
 
+use percent_encoding::percent_decode_str;
+
 use super::{invalid, keywords};
 use crate::error::InvalidConfig;
 
@@ -55,15 +57,12 @@ fn uri(text: &str) -> Result<Pairs, InvalidConfig> {
         pairs.extend(ports.into_iter().map(|port| ("port", port)));
     }
     let decoded = pairs.into_iter().chain(parameters).map(|pair| {
-        let (name, value) = if pair == ("ssl", "true") {
-            ("sslmode", "require")
-        } else {
-            pair
+        let (name, value) = match pair {
+            ("ssl", "true") => ("sslmode", "require"),
+            pair => pair,
         };
-        (
-            String::from_utf8_lossy(&decoded(name)).into_owned(),
-            decoded(value),
-        )
+        let name = percent_decode_str(name).decode_utf8_lossy();
+        (name.into_owned(), percent_decode_str(value).collect())
     });
     Ok(decoded.collect())
 }
@@ -100,9 +99,4 @@ fn keyword_values(mut text: &str) -> Result<Pairs, InvalidConfig> {
         text = characters.as_str();
     }
     Ok(pairs)
-}
-
-/// A value of a URL with its `%XX` read. What is no such pair stands for itself.
-fn decoded(value: &str) -> Vec<u8> {
-    percent_encoding::percent_decode_str(value).collect()
 }
