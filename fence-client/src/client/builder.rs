@@ -174,8 +174,8 @@ impl ClientBuilder {
     /// # Cancel safety
     /// Cancel safe.
     pub async fn connect(self, endpoints: &str) -> Result<FenceClient, ConnectError> {
-        let client = self.connect_lazily(endpoints)?;
-        let reached = client.core.caller.transport.reach().await;
+        let (client, tcp) = self.over_tcp(endpoints)?;
+        let reached = tcp.connect().await;
         reached.map_err(|source| ConnectError::Unreachable { source })?;
         Ok(client)
     }
@@ -184,17 +184,18 @@ impl ClientBuilder {
     ///
     /// # Errors
     /// A setting is invalid, or there is no tokio runtime.
-    pub fn connect_lazily(mut self, endpoints: &str) -> Result<FenceClient, ConnectError> {
+    pub fn connect_lazily(self, endpoints: &str) -> Result<FenceClient, ConnectError> {
+        self.over_tcp(endpoints).map(|(client, _)| client)
+    }
+
+    fn over_tcp(mut self, endpoints: &str) -> Result<(FenceClient, Arc<Tcp>), ConnectError> {
         within_a_runtime()?;
         let dialer = Arc::new(self.dialer(endpoints)?);
-        let clock = dialer.clock.clone();
         let waits_max = self.settings.waits_max.max(1);
-        let tcp = Tcp::new(Arc::clone(&dialer), self.settings.backoff, waits_max);
-        let events = Events::Tcp(dialer);
-        Ok(FenceClient {
-            events,
-            ..self.assemble(Arc::new(tcp), clock)?
-        })
+        let tcp = Arc::new(Tcp::new(Arc::clone(&dialer), self.settings.backoff, waits_max));
+        let mut client = self.assemble(tcp.clone(), dialer.clock.clone())?;
+        client.events = Events::Tcp(dialer);
+        Ok((client, tcp))
     }
 
     /// Creates a watch on the lease `names`, or on a prefix if `names` ends in `*`. [`Watch::begin`] connects it.
@@ -233,13 +234,15 @@ impl ClientBuilder {
     /// A setting is invalid, or there is no tokio runtime.
     #[cfg(any(test, feature = "embedded"))]
     pub fn embedded(self, store: lease_store::LeaseStore) -> Result<FenceClient, ConnectError> {
-        let (clock, events) = (self.clock(), Events::Embedded(store.clone()));
-        let embedded =
-            crate::transport::embedded::Embedded::new(store, self.settings.database(), clock.clone());
-        Ok(FenceClient {
-            events,
-            ..self.assemble(Arc::new(embedded), clock)?
-        })
+        let clock = self.clock();
+        let embedded = crate::transport::embedded::Embedded {
+            store: store.clone(),
+            database: self.settings.database(),
+            clock: clock.clone(),
+        };
+        let mut client = self.assemble(Arc::new(embedded), clock)?;
+        client.events = Events::Embedded(store);
+        Ok(client)
     }
 
     /// The clock that the client asks.

@@ -3,9 +3,7 @@
 
 use std::time::Duration;
 
-use lease_core::wire::{
-    ForceReply, LeaseCommand, LossReason as EndReason, ReleaseReply, RenewCommand, RenewReply,
-};
+use lease_core::wire::{ForceReply, LeaseCommand, ReleaseReply, RenewCommand, RenewReply};
 use lease_core::{Fence, Ttl};
 
 use crate::client::{FenceClient, request_error, valid, valid_reason};
@@ -29,7 +27,7 @@ impl FenceClient {
             token: fence.token,
             ttl: valid(ttl.map(Ttl::from_duration).transpose())?,
         });
-        self.ask(&command, Repeat::Safely, RenewReply::from_reply).await
+        self.ask(command, RenewReply::from_reply).await
     }
 
     /// Releases a lease by token. A later grant of the same name is never affected.
@@ -41,20 +39,9 @@ impl FenceClient {
     /// # Cancel safety
     /// Not cancel safe: if the future is dropped, the lease may or may not be released. Retrying is safe.
     pub async fn release(&self, fence: &Fence) -> Result<ReleaseReply, RequestError> {
-        let command = LeaseCommand::Release {
-            name: fence.resource.clone(),
-            token: fence.token,
-        };
         let caller = &self.core.caller;
-        let asked = caller.ask(&command, Repeat::Safely, ReleaseReply::from_reply);
-        let understood = asked.await.map_err(request_error)?;
-        Ok(match understood.answer {
-            // By an attempt of ours whose answer was lost.
-            ReleaseReply::Lost {
-                reason: EndReason::Released,
-            } if understood.may_have_applied => ReleaseReply::Released,
-            answer @ (ReleaseReply::Released | ReleaseReply::Lost { .. }) => answer,
-        })
+        let released = caller.release(fence, caller.operation_timeout).await;
+        released.map_err(request_error)
     }
 
     /// Revokes a lease by token and returns whether it was still held. Unlike [`FenceClient::force`], this never

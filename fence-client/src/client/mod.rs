@@ -95,8 +95,7 @@ impl FenceClient {
         let command = LeaseCommand::Get {
             name: valid(LeaseName::new(name))?,
         };
-        let answer = self.ask(&command, Repeat::Safely, GetReply::from_reply).await?;
-        Ok(answer.lease)
+        Ok(self.ask(command, GetReply::from_reply).await?.lease)
     }
 
     /// Returns the reservation of a name that is not held, but kept for a waiter that needs other names too.
@@ -108,7 +107,7 @@ impl FenceClient {
     /// Cancel safe.
     pub async fn reserved(&self, name: impl AsRef<[u8]>) -> Result<Option<Reservation>, RequestError> {
         let command = Command::Reserved(valid(LeaseName::new(name))?);
-        self.ask(&command, Repeat::Safely, Reservation::from_reply).await
+        self.ask(command, Reservation::from_reply).await
     }
 
     /// Returns one page of the leases whose names start with `prefix`, from the beginning or from the previous page's
@@ -131,7 +130,7 @@ impl FenceClient {
             cursor,
             count,
         });
-        self.ask(&command, Repeat::Safely, ListReply::from_reply).await
+        self.ask(command, ListReply::from_reply).await
     }
 
     /// Like [`FenceClient::list`], with the mode and fencing token of each co-holder. These are missing if the server
@@ -155,10 +154,10 @@ impl FenceClient {
             count,
         };
         let command = Command::Holders(options.clone());
-        match self.ask(&command, Repeat::Safely, HoldersReply::from_reply).await {
+        match self.ask(command, HoldersReply::from_reply).await {
             Err(RequestError::Refused { .. }) => {
                 let command = LeaseCommand::List(options);
-                self.ask(&command, Repeat::Safely, HoldersReply::from_reply).await
+                self.ask(command, HoldersReply::from_reply).await
             }
             result => result,
         }
@@ -180,10 +179,7 @@ impl FenceClient {
             name: valid(LeaseName::new(name))?,
             count,
         };
-        let answer = self
-            .ask(&command, Repeat::Safely, HistoryReply::from_reply)
-            .await?;
-        Ok(answer.events)
+        Ok(self.ask(command, HistoryReply::from_reply).await?.events)
     }
 
     /// Returns the token of a lease that `owner` acquired with Redis `SET`, or `None` if `owner` does not hold it.
@@ -202,8 +198,7 @@ impl FenceClient {
             name: valid(LeaseName::new(name))?,
             owner: owner.clone(),
         };
-        let answer = self.ask(&command, Repeat::Safely, TokenReply::from_reply).await?;
-        Ok(answer.token)
+        Ok(self.ask(command, TokenReply::from_reply).await?.token)
     }
 
     /// Revokes a lease, with a reason that the holder can see. Returns the revoked token, or `None` if the lease was
@@ -229,10 +224,9 @@ impl FenceClient {
             reason,
             token: None,
         };
-        match self
-            .ask(&command, Repeat::IfNotApplied, ForceReply::from_reply)
-            .await?
-        {
+        let caller = &self.core.caller;
+        let asked = caller.ask(&command, Repeat::IfNotApplied, ForceReply::from_reply);
+        match asked.await.map_err(request_error)?.answer {
             ForceReply::Released { token } => Ok(Some(token)),
             ForceReply::NotHeld => Ok(None),
         }
@@ -257,7 +251,7 @@ impl FenceClient {
             owner: owner.clone(),
             request: request.clone(),
         };
-        self.ask(&command, Repeat::Safely, CancelReply::from_reply).await
+        self.ask(command, CancelReply::from_reply).await
     }
 
     /// Waits up to `limit` for background cleanup: releasing dropped leases and cancelling abandoned acquires. Call
@@ -269,13 +263,9 @@ impl FenceClient {
         self.core.cleanup.settle(limit).await;
     }
 
-    pub(crate) async fn ask<R>(
-        &self,
-        command: &(impl Clone + Into<Command>),
-        repeat: Repeat,
-        read: Read<R>,
-    ) -> Result<R, RequestError> {
-        let asked = self.core.caller.ask(command, repeat, read).await;
+    /// Sends a command that is safe to retry.
+    async fn ask<R>(&self, command: impl Clone + Into<Command>, read: Read<R>) -> Result<R, RequestError> {
+        let asked = self.core.caller.ask(&command, Repeat::Safely, read).await;
         Ok(asked.map_err(request_error)?.answer)
     }
 }

@@ -1,41 +1,32 @@
-use std::fmt;
-
 use lease_core::Fence;
 use lease_core::wire::LossReason as EndReason;
 use thiserror::Error;
 
 /// Why a handle no longer holds its lease.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, derive_more::Display)]
 #[non_exhaustive]
 pub enum LossReason {
     /// No renewal was confirmed before the client-side deadline.
+    #[display("no renewal was confirmed before its deadline")]
     DeadlinePassed,
     /// Renewal stopped because the work reported no progress ([`crate::Lease::feed`]), and the deadline passed.
+    #[display("renewal stopped because the work reported no progress")]
     NotFed,
     /// The maximum hold time was reached.
+    #[display("its maximum hold time was reached")]
     MaximumHold,
     /// The store reported that the lease has ended.
+    #[display("the store ended it ({reason})")]
     Ended {
         /// The reason reported by the store.
         reason: EndReason,
     },
     /// The holder released the lease, or requested a release whose outcome is unknown.
+    #[display("released by its holder")]
     Released,
     /// The client's renewal task panicked, or its runtime was shut down.
+    #[display("the client's watchdog stopped, so nothing renews it")]
     WatchdogStopped,
-}
-
-impl fmt::Display for LossReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::DeadlinePassed => f.write_str("no renewal was confirmed before its deadline"),
-            Self::NotFed => f.write_str("renewal stopped because the work reported no progress"),
-            Self::MaximumHold => f.write_str("its maximum hold time was reached"),
-            Self::Ended { reason } => write!(f, "the store ended it ({reason})"),
-            Self::Released => f.write_str("released by its holder"),
-            Self::WatchdogStopped => f.write_str("the client's watchdog stopped, so nothing renews it"),
-        }
-    }
 }
 
 /// The lease is no longer held, and the work it protects must stop. Writes with its token are rejected once the
@@ -51,10 +42,6 @@ pub struct Lost {
 }
 
 impl Lost {
-    pub(crate) const fn new(fence: Fence, reason: LossReason) -> Self {
-        Self { fence, reason }
-    }
-
     /// Always `false`: acquire a new lease instead.
     #[must_use]
     pub const fn is_retryable(&self) -> bool {

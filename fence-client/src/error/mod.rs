@@ -90,17 +90,7 @@ impl ConnectError {
     /// Returns whether retrying later can succeed.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
-        match self {
-            Self::Unreachable { source } => source.is_retryable(),
-            Self::Endpoint { .. }
-            | Self::Config { .. }
-            | Self::RateError { .. }
-            | Self::Invalid { .. }
-            | Self::NoRandomness
-            | Self::NoRuntime => false,
-            #[cfg(feature = "tls")]
-            Self::Tls { .. } => false,
-        }
+        matches!(self, Self::Unreachable { source } if source.is_retryable())
     }
 
     /// Always `false`: nothing was applied.

@@ -7,7 +7,7 @@ use lease_core::limits::WAIT_MS_MAX;
 use lease_core::wire::{
     AcquireCommand, AcquireReply, AnswerError, LeaseCommand, LeaseVerb, LockCommand, LockReply, LockTokens,
 };
-use lease_core::{Fence, LeaseNames, Metadata, OwnerId, RequestId, Sharing, Ttl};
+use lease_core::{Fence, Metadata, RequestId};
 use tokio::time::Instant;
 
 use crate::error::{AcquireError, Holder};
@@ -41,12 +41,8 @@ pub(crate) enum OnOutage {
 /// One acquire under way. Dropped before it has an answer, it is given up.
 pub(crate) struct Acquiring {
     core: Arc<Core>,
-    names: LeaseNames,
-    sharing: Option<Sharing>,
-    owner: OwnerId,
-    request: RequestId,
-    metadata: Option<Metadata>,
-    ttl: Ttl,
+    /// The request, without its wait.
+    lock: LockCommand,
     caution: Caution,
     /// `None` is a wait beyond any clock.
     wait_until: Option<Instant>,
@@ -80,14 +76,11 @@ impl Acquiring {
             Some(request) => request,
             None => random_request()?,
         };
+        let mut lock = LockCommand::new(names, asked.owner, ttl, request);
+        (lock.sharing, lock.metadata) = (sharing, metadata);
         Ok(Self {
             core: asked.core,
-            names,
-            sharing,
-            owner: asked.owner,
-            request,
-            metadata,
-            ttl,
+            lock,
             caution,
             wait_until: timer_now().checked_add(asked.wait),
             on_outage: asked.on_outage,
@@ -107,9 +100,9 @@ impl Acquiring {
                     error @ (AcquireError::Ended { token: Some(_), .. }
                     | AcquireError::AnsweredTooLate { .. }),
                 ) if !self.is_named && !left_until(self.wait_until).is_zero() => {
-                    tracing::warn!(lease = %self.names.first(), %error, "waiting for the lease again");
+                    tracing::warn!(lease = %self.lock.names.first(), %error, "waiting for the lease again");
                     self.give_up();
-                    (self.request, self.owed_if_held) = (random_request()?, Owed::Nothing);
+                    (self.lock.request, self.owed_if_held) = (random_request()?, Owed::Nothing);
                 }
                 result => return result,
             }
@@ -160,14 +153,14 @@ impl Acquiring {
             *warn_at = None;
         } else if error.is_retryable() && now >= *warn_at.get_or_insert(now + WARN_AFTER) {
             let cause = lease_core::error_chain(error);
-            tracing::warn!(lease = %self.names.first(), %cause, "cannot queue for the lease; retrying until the wait ends");
+            tracing::warn!(lease = %self.lock.names.first(), %cause, "cannot queue for the lease; retrying until the wait ends");
             *warn_at = Some(now + WARN_EVERY);
         }
     }
 
     /// Whether `LEASE.ACQUIRE`, which every server knows, can express the request.
     fn is_plain(&self) -> bool {
-        self.sharing.is_none() && self.names.others().is_empty()
+        self.lock.sharing.is_none() && self.lock.names.others().is_empty()
     }
 
     /// The next request: what is left of the wait, with the patience for it.
@@ -182,19 +175,18 @@ impl Acquiring {
         };
         let wait_ms = wait.as_nanos().div_ceil(1_000_000);
         let wait_ms = u64::try_from(wait_ms).unwrap_or(WAIT_MS_MAX).min(WAIT_MS_MAX);
-        let (owner, request, metadata) = (self.owner.clone(), self.request.clone(), self.metadata.clone());
+        let mut lock = self.lock.clone();
         let command = if self.is_plain() {
             Command::Lease(LeaseCommand::Acquire(AcquireCommand {
-                name: self.names.first().clone(),
-                owner,
-                ttl: self.ttl,
+                name: lock.names.first().clone(),
+                owner: lock.owner,
+                ttl: lock.ttl,
                 wait_ms,
-                request: Some(request),
-                metadata,
+                request: Some(lock.request),
+                metadata: lock.metadata,
             }))
         } else {
-            let mut lock = LockCommand::new(self.names.clone(), owner, self.ttl, request);
-            (lock.sharing, lock.wait_ms, lock.metadata) = (self.sharing, wait_ms, metadata);
+            lock.wait_ms = wait_ms;
             Command::Lock(lock)
         };
         (lane, Request::new(command, patience))
@@ -202,7 +194,7 @@ impl Acquiring {
 
     async fn on_reply(&mut self, reply: LockReply, sent: Moment) -> Result<Vec<Lease>, AcquireError> {
         match reply.result {
-            AcquireReply::Granted { .. } if reply.tokens.len() != self.names.iter().count() => {
+            AcquireReply::Granted { .. } if reply.tokens.len() != self.lock.names.iter().count() => {
                 let source = AnswerError::Unexpected {
                     verb: LeaseVerb::Acquire,
                 }
@@ -215,7 +207,7 @@ impl Acquiring {
                 ..
             } => {
                 // Without a deadline in the store the lease is renewed as it was asked for.
-                let remaining = remaining_ms.map_or(self.ttl.as_duration(), Duration::from_millis);
+                let remaining = remaining_ms.map_or(self.lock.ttl.as_duration(), Duration::from_millis);
                 let waited = Duration::from_millis(waited_ms);
                 let window = self.caution.granted(sent, waited, remaining);
                 self.on_grant(&reply.tokens, window).await
@@ -239,7 +231,7 @@ impl Acquiring {
             }
             AcquireReply::Ended { token, reason } => {
                 // The request may still hold its other names.
-                if self.names.others().is_empty() {
+                if self.lock.names.others().is_empty() {
                     self.owed = Owed::Nothing;
                 }
                 Err(AcquireError::Ended { token, reason })
@@ -248,7 +240,7 @@ impl Acquiring {
     }
 
     async fn on_grant(&mut self, tokens: &[LockTokens], window: Window) -> Result<Vec<Lease>, AcquireError> {
-        let fences = self.names.iter().zip(tokens);
+        let fences = self.lock.names.iter().zip(tokens);
         let fences = fences.map(|(name, tokens)| (Fence::new(name.clone(), tokens.token), tokens.fence));
         let now = self.core.clock.now();
         if let Some(LockTokens { token, .. }) = tokens.first().copied().filter(|_| window.deadline <= now) {
@@ -265,12 +257,15 @@ impl Acquiring {
                 feeding: self.fed.map(|interval| Feeding { interval, last: now }),
             };
             let standing = (self.core.clock.clone(), terms);
-            let hold = Hold::new(self.core.next_hold(), own, self.owner.clone(), self.ttl, standing);
+            let hold = Hold::new(
+                self.core.next_hold(),
+                own,
+                self.lock.owner.clone(),
+                self.lock.ttl,
+                standing,
+            );
             let hold = Arc::new(hold);
-            let watched = self
-                .core
-                .watchdog
-                .watch(Arc::clone(&hold), self.caution, window, maximum_until);
+            let watched = self.core.watchdog.watch(Arc::clone(&hold), self.caution, window);
             watched.await.map_err(|source| AcquireError::Unknown { source })?;
             leases.push(Lease::new(Arc::clone(&self.core), hold, fencing_token));
         }
@@ -292,10 +287,9 @@ impl Acquiring {
 
     fn give_up(&mut self) {
         if std::mem::replace(&mut self.owed, Owed::Nothing) == Owed::Cancel {
-            for name in self.names.iter() {
-                self.core
-                    .cleanup
-                    .cancel(name.clone(), self.owner.clone(), self.request.clone());
+            let (cleanup, lock) = (&self.core.cleanup, &self.lock);
+            for name in lock.names.iter() {
+                cleanup.cancel(name.clone(), lock.owner.clone(), lock.request.clone());
             }
         }
     }

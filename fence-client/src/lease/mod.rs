@@ -202,45 +202,43 @@ impl Lease {
         }
         loop {
             match self.begin_release() {
-                Begun::Last => return self.finish_release(budget).await,
-                Begun::Shared => return Ok(Released::Shared),
-                Begun::UnderWay => {
+                Some(Left::Last) => return self.finish_release(budget).await,
+                Some(Left::Shared) => return Ok(Released::Shared),
+                Some(Left::Over) => return self.already_over(),
+                None => {
                     self.hold
                         .wait_for_phase(|phase| (*phase != Phase::Releasing).then_some(()))
                         .await;
                 }
-                Begun::Over => return self.already_over(),
             }
         }
     }
 
-    fn begin_release(&self) -> Begun {
+    /// Gives up this handle. Returns `None` while another call is releasing it.
+    fn begin_release(&self) -> Option<Left> {
         let mut part = self.part.lock().unwrap_or_else(PoisonError::into_inner);
-        match *part {
-            Part::Open => {}
-            Part::Releasing => return Begun::UnderWay,
-            Part::Gone if self.hold.phase() == Phase::Held => return Begun::Shared,
-            Part::Gone => return Begun::Over,
-        }
-        let (next, begun) = match self.hold.leave() {
-            Left::Shared => (Part::Gone, Begun::Shared),
-            Left::Last => (Part::Releasing, Begun::Last),
-            Left::Over => (Part::Gone, Begun::Over),
+        let left = match *part {
+            Part::Open => self.hold.leave(),
+            Part::Releasing => return None,
+            Part::Gone if self.hold.phase() == Phase::Held => return Some(Left::Shared),
+            Part::Gone => return Some(Left::Over),
         };
-        *part = next;
+        *part = match left {
+            Left::Last => Part::Releasing,
+            Left::Shared | Left::Over => Part::Gone,
+        };
         drop(part);
-        if begun == Begun::Over && self.hold.may_stand_in_store() {
+        if left == Left::Over && self.hold.may_stand_in_store() {
             self.core.cleanup.release(self.hold.fence.clone());
         }
-        begun
+        Some(left)
     }
 
     /// Sends the release, in a task of its own, so that it is not lost with its caller.
     async fn finish_release(&self, budget: Duration) -> Result<Released, ReleaseError> {
         let (reply, answer) = oneshot::channel();
         let releasing = Releasing {
-            caller: self.core.caller.clone(),
-            watchdog: self.core.watchdog.clone(),
+            core: Arc::clone(&self.core),
             hold: Arc::clone(&self.hold),
             part: Arc::clone(&self.part),
             budget,
@@ -270,7 +268,8 @@ impl Lease {
     }
 
     fn lost_for(&self, reason: LossReason) -> Lost {
-        Lost::new(self.fence(), reason)
+        let fence = self.fence();
+        Lost { fence, reason }
     }
 
     #[cfg(any(test, feature = "test-util"))]
@@ -297,17 +296,4 @@ impl Drop for Lease {
         }
         self.core.watchdog.forget(self.hold.id);
     }
-}
-
-/// How a release begins.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Begun {
-    /// The lease is to be released.
-    Last,
-    /// Others hold on to it.
-    Shared,
-    /// Another call is at it.
-    UnderWay,
-    /// There is nothing to release.
-    Over,
 }

@@ -17,13 +17,9 @@ use crate::lease::Lease;
 /// Dropping it releases them all in the background. Until then, the remaining ones are renewed after a loss.
 #[derive(Debug)]
 #[must_use = "dropping leases releases them"]
-pub struct MultiLease(Vec<Lease>);
+pub struct MultiLease(pub(super) Vec<Lease>);
 
 impl MultiLease {
-    pub(crate) const fn new(leases: Vec<Lease>) -> Self {
-        Self(leases)
-    }
-
     /// Returns the fence to send with every write under `name`, or `None` if that name was not requested.
     #[must_use]
     pub fn fence(&self, name: impl AsRef<[u8]>) -> Option<Fence> {

@@ -3,12 +3,12 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use lease_core::wire::{LeaseCommand, LossReason as EndReason, ReleaseReply};
+use lease_core::wire::{LossReason as EndReason, ReleaseReply};
 
 use crate::error::ReleaseError;
 use crate::error::loss::{LossReason, Lost};
-use crate::transport::caller::{Caller, Failure, Repeat, Understood};
-use crate::watchdog::WatchdogHandle;
+use crate::lease::context::Core;
+use crate::transport::caller::Failure;
 use crate::watchdog::hold::Hold;
 
 /// The result of a successful release.
@@ -36,8 +36,7 @@ pub(crate) enum Part {
 
 /// A release on its way.
 pub(crate) struct Releasing {
-    pub(crate) caller: Caller,
-    pub(crate) watchdog: WatchdogHandle,
+    pub(crate) core: Arc<Core>,
     pub(crate) hold: Arc<Hold>,
     pub(crate) part: Arc<Mutex<Part>>,
     pub(crate) budget: Duration,
@@ -45,37 +44,25 @@ pub(crate) struct Releasing {
 
 impl Releasing {
     pub(crate) async fn run(self) -> Result<Released, ReleaseError> {
-        let fence = &self.hold.fence;
-        let command = LeaseCommand::Release {
-            name: fence.resource.clone(),
-            token: fence.token,
+        let reply = match self.core.caller.release(&self.hold.fence, self.budget).await {
+            Ok(reply) => reply,
+            Err(failure) => return self.on_failure(failure),
         };
-        let asked = self
-            .caller
-            .ask_within(&command, Repeat::Safely, ReleaseReply::from_reply, self.budget)
-            .await;
-        match asked {
-            Ok(understood) => self.on_reply(understood),
-            Err(failure) => self.on_failure(failure),
-        }
-    }
-
-    fn on_reply(&self, reply: Understood<ReleaseReply>) -> Result<Released, ReleaseError> {
         self.set_part(Part::Gone);
-        let released = match reply.answer {
+        let released = match reply {
             ReleaseReply::Lost { reason } if reason != EndReason::Released => {
                 self.hold.release_found(reason.clone());
-                let source = Lost::new(self.hold.fence.clone(), LossReason::Ended { reason });
+                let (fence, reason) = (self.hold.fence.clone(), LossReason::Ended { reason });
+                let source = Lost { fence, reason };
                 Err(ReleaseError::Lost { source })
             }
             answer @ (ReleaseReply::Released | ReleaseReply::Lost { .. }) => {
                 self.hold.released();
-                // An earlier attempt whose reply was lost counts as this call.
-                let is_ours = answer == ReleaseReply::Released || reply.may_have_applied;
+                let is_ours = answer == ReleaseReply::Released;
                 Ok(if is_ours { Released::Now } else { Released::Before })
             }
         };
-        self.watchdog.forget(self.hold.id);
+        self.core.watchdog.forget(self.hold.id);
         released
     }
 
@@ -85,7 +72,7 @@ impl Releasing {
         self.set_part(Part::Open);
         if failure.may_have_applied || self.hold.is_in_doubt() {
             self.hold.release_unknown();
-            self.watchdog.forget(self.hold.id);
+            self.core.watchdog.forget(self.hold.id);
             return Err(ReleaseError::Unknown { source: error });
         }
         self.hold.release_failed();

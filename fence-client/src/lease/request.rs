@@ -1,4 +1,3 @@
-use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,20 +12,26 @@ use crate::lease::context::Core;
 use crate::lease::multi::MultiLease;
 
 /// A builder for acquiring a lease, or with [`SeveralNames`] a [`MultiLease`].
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
 #[must_use = "a lease request does nothing until it is acquired"]
 pub struct LeaseRequest<Names = OneName> {
+    #[debug(skip)]
     kind: PhantomData<Names>,
+    #[debug(skip)]
     pub(crate) core: Arc<Core>,
     pub(crate) names: Result<LeaseNames, InvalidValue>,
     pub(crate) sharing: Option<Result<Sharing, InvalidValue>>,
     pub(crate) owner: OwnerId,
     pub(crate) ttl: Duration,
     pub(crate) wait: Duration,
+    #[debug(skip)]
     pub(crate) on_outage: OnOutage,
     pub(crate) request: Option<RequestId>,
+    #[debug(skip)]
     pub(crate) metadata: Option<Vec<u8>>,
+    #[debug(skip)]
     pub(crate) maximum_hold: Option<Duration>,
+    #[debug(skip)]
     pub(crate) fed: Option<Duration>,
 }
 
@@ -144,7 +149,7 @@ impl LeaseRequest<SeveralNames> {
     /// # Cancel safety
     /// See [`LeaseRequest::acquire`].
     pub async fn acquire_all(self) -> Result<MultiLease, AcquireError> {
-        self.run().await.map(MultiLease::new)
+        self.run().await.map(MultiLease)
     }
 }
 
@@ -196,18 +201,5 @@ impl LeaseRequest {
             let permit = name.and_then(|name| core.outage.permit(&name));
             permit.map(Authority::Unfenced).ok_or(error)
         })
-    }
-}
-
-impl<Names> fmt::Debug for LeaseRequest<Names> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("LeaseRequest")
-            .field("names", &self.names)
-            .field("sharing", &self.sharing)
-            .field("owner", &self.owner)
-            .field("ttl", &self.ttl)
-            .field("wait", &self.wait)
-            .field("request", &self.request)
-            .finish_non_exhaustive()
     }
 }

@@ -13,7 +13,6 @@
 //!
 //! Source: clock_gettime(2) of Linux; clock_gettime(3) of macOS; "Acquiring high-resolution time stamps" of Windows.
 
-use std::fmt;
 #[cfg(any(test, feature = "test-util"))]
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,7 +56,8 @@ fn nanos_of(duration: Duration) -> u64 {
 }
 
 /// Where the client asks for the time.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Clock({:?})", self.now())]
 pub(crate) struct Clock(Source);
 
 #[derive(Clone)]
@@ -86,12 +86,6 @@ impl Clock {
     }
 }
 
-impl fmt::Debug for Clock {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Clock({:?})", self.now())
-    }
-}
-
 /// The time of tokio's timers, for waiting alone: it may stand still in a suspend.
 #[expect(
     clippy::disallowed_methods,
@@ -101,18 +95,12 @@ pub(crate) fn timer_now() -> tokio::time::Instant {
     tokio::time::Instant::now()
 }
 
-#[cfg(any(target_os = "linux", target_os = "android"))]
-fn system_now() -> Moment {
-    of_timespec(rustix::time::clock_gettime(rustix::time::ClockId::Boottime))
-}
-
-#[cfg(target_vendor = "apple")]
-fn system_now() -> Moment {
-    of_timespec(rustix::time::clock_gettime(rustix::time::ClockId::Monotonic))
-}
-
 #[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple"))]
-fn of_timespec(time: rustix::time::Timespec) -> Moment {
+fn system_now() -> Moment {
+    #[cfg(not(target_vendor = "apple"))]
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
+    #[cfg(target_vendor = "apple")]
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
     let nanos = u64::try_from(time.tv_nsec).unwrap_or(0);
     Moment::from_nanos(seconds.saturating_mul(1_000_000_000).saturating_add(nanos))

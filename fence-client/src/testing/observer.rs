@@ -1,13 +1,10 @@
 //! Shows each request of a client and its answer, the watchdog's and each retry too: what a history is made of.
 
 use std::fmt;
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 
 use lease_core::wire::{LeaseCommand, Reply};
 
-use crate::transport::error::CallError;
 use crate::transport::{Call, Command, Lane, Request, Transport};
 
 /// A callback that receives a reply before the client does. It is dropped without being called if the request times
@@ -46,9 +43,5 @@ impl Transport for Observed {
             }
             Ok(answered)
         })
-    }
-
-    fn reach(&self) -> Pin<Box<dyn Future<Output = Result<(), CallError>> + Send + '_>> {
-        self.inner.reach()
     }
 }

@@ -1,8 +1,6 @@
 //! Puts the planned faults on each request of any transport.
 
-use std::future::Future;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 
 use lease_core::wire::{ErrorWord, Reply};
@@ -109,9 +107,5 @@ impl Transport for Faulty {
                 }
             }
         })
-    }
-
-    fn reach(&self) -> Pin<Box<dyn Future<Output = Result<(), CallError>> + Send + '_>> {
-        self.inner.reach()
     }
 }

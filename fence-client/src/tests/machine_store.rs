@@ -5,8 +5,6 @@
 )]
 
 use std::collections::BTreeMap;
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -369,9 +367,5 @@ impl Transport for Direct {
             };
             Ok(Answered { reply, sent })
         })
-    }
-
-    fn reach(&self) -> Pin<Box<dyn Future<Output = Result<(), CallError>> + Send + '_>> {
-        Box::pin(std::future::ready(Ok(())))
     }
 }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lease_core::wire::{AnswerError, Reply};
+use lease_core::Fence;
+use lease_core::wire::{AnswerError, LeaseCommand, LossReason as EndReason, ReleaseReply, Reply};
 use tokio::time::Instant;
 
 use crate::runtime::backoff::Backoff;
@@ -73,8 +74,22 @@ impl Caller {
             .await
     }
 
+    /// Releases a lease within `budget`. A release by an earlier attempt whose reply was lost counts as this call's.
+    pub(crate) async fn release(&self, fence: &Fence, budget: Duration) -> Result<ReleaseReply, Failure> {
+        let (name, token) = (fence.resource.clone(), fence.token);
+        let command = LeaseCommand::Release { name, token };
+        let asked = self.ask_within(&command, Repeat::Safely, ReleaseReply::from_reply, budget);
+        let understood = asked.await?;
+        Ok(match understood.answer {
+            ReleaseReply::Lost {
+                reason: EndReason::Released,
+            } if understood.may_have_applied => ReleaseReply::Released,
+            answer @ (ReleaseReply::Released | ReleaseReply::Lost { .. }) => answer,
+        })
+    }
+
     /// Sends `command` until it is answered, within `budget`.
-    pub(crate) async fn ask_within<R>(
+    async fn ask_within<R>(
         &self,
         command: &(impl Clone + Into<Command>),
         repeat: Repeat,

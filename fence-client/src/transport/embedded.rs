@@ -1,8 +1,5 @@
 //! The store in the same process: no socket, no connection, the same answers.
 
-use std::future::Future;
-use std::pin::Pin;
-
 use lease_core::Database;
 use lease_core::wire::Reservation;
 use lease_store::LeaseStore;
@@ -15,19 +12,9 @@ use crate::transport::{Answered, Call, Command, Lane, Request, Transport};
 /// A handle on the store.
 #[derive(Debug)]
 pub(crate) struct Embedded {
-    store: LeaseStore,
-    database: Database,
-    clock: Clock,
-}
-
-impl Embedded {
-    pub(crate) const fn new(store: LeaseStore, database: Database, clock: Clock) -> Self {
-        Self {
-            store,
-            database,
-            clock,
-        }
-    }
+    pub(crate) store: LeaseStore,
+    pub(crate) database: Database,
+    pub(crate) clock: Clock,
 }
 
 impl Transport for Embedded {
@@ -36,31 +23,21 @@ impl Transport for Embedded {
             let patience = request.patience;
             let sent = self.clock.now();
             let command = request.into_command().ok_or(CallError::Withdrawn)?;
+            let (store, database) = (&self.store, self.database);
             let replied = async {
-                match command {
-                    Command::Lease(command) => self.store.execute(self.database, command).await,
-                    Command::Lock(command) => {
-                        let reply = self.store.lock(self.database, command).await;
-                        reply.map_or_else(|error| error.to_reply(), |reply| reply.to_reply())
+                Ok::<_, lease_store::CallError>(match command {
+                    Command::Lease(command) => store.execute(database, command).await,
+                    Command::Lock(command) => store.lock(database, command).await?.to_reply(),
+                    Command::Holders(command) => store.list_holders(database, command).await?.to_reply(),
+                    Command::Reserved(name) => {
+                        Reservation::to_reply(store.reserved(database, name).await?.as_ref())
                     }
-                    Command::Holders(command) => {
-                        let page = self.store.list_holders(self.database, command).await;
-                        page.map_or_else(|error| error.to_reply(), |page| page.to_reply())
-                    }
-                    Command::Reserved(name) => match self.store.reserved(self.database, name).await {
-                        Ok(found) => Reservation::to_reply(found.as_ref()),
-                        Err(error) => error.to_reply(),
-                    },
-                }
+                })
             };
-            match timeout(patience, Box::pin(replied)).await {
-                Ok(reply) => Ok(Answered { reply, sent }),
-                Err(_) => Err(CallError::NoAnswer { patience }),
-            }
+            let replied = timeout(patience, Box::pin(replied)).await;
+            let replied = replied.map_err(|_| CallError::NoAnswer { patience })?;
+            let reply = replied.unwrap_or_else(|error| error.to_reply());
+            Ok(Answered { reply, sent })
         })
-    }
-
-    fn reach(&self) -> Pin<Box<dyn Future<Output = Result<(), CallError>> + Send + '_>> {
-        Box::pin(std::future::ready(Ok(())))
     }
 }

@@ -55,6 +55,7 @@ pub enum CallError {
     #[error("the server returned an error or an unexpected reply")]
     Answer {
         /// The server's reply.
+        #[from]
         source: AnswerError,
     },
     /// The client or its runtime is shutting down.
@@ -100,11 +101,5 @@ impl CallError {
             Some(ErrorWord::ClusterDown | ErrorWord::Unknown) | None => None,
             Some(_) => Some(reply),
         }
-    }
-}
-
-impl From<AnswerError> for CallError {
-    fn from(source: AnswerError) -> Self {
-        Self::Answer { source }
     }
 }

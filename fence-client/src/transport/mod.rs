@@ -10,11 +10,10 @@ pub(crate) mod error;
 pub(crate) mod tcp;
 
 use std::fmt;
-use std::future::Future;
-use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use futures_util::future::BoxFuture;
 use lease_core::LeaseName;
 use lease_core::wire::{
     LeaseCommand, LeaseVerb, ListCommand, LockCommand, Reply, Reservation, encode_request,
@@ -124,13 +123,10 @@ pub(crate) struct Answered {
 }
 
 /// The answer to one request, to be awaited.
-pub(crate) type Call<'a> = Pin<Box<dyn Future<Output = Result<Answered, CallError>> + Send + 'a>>;
+pub(crate) type Call<'a> = BoxFuture<'a, Result<Answered, CallError>>;
 
 /// A way to the store. Dropping a call gives it up: a waiting acquire's connection is closed.
 pub(crate) trait Transport: fmt::Debug + Send + Sync {
     /// Sends one request and waits for its answer.
     fn call(&self, lane: Lane, request: Request) -> Call<'_>;
-
-    /// Sees to it that there is a connection.
-    fn reach(&self) -> Pin<Box<dyn Future<Output = Result<(), CallError>> + Send + '_>>;
 }

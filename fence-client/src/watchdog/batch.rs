@@ -17,11 +17,8 @@ const PATIENCE_PART: u32 = 4;
 
 type Holds = Vec<Arc<Hold>>;
 
-/// The result of one request.
-pub(super) struct Renewed {
-    pub(super) holds: Holds,
-    pub(super) answer: Result<Answers, CallError>,
-}
+/// The leases of one request, and its result.
+pub(super) type Renewed = (Holds, Result<Answers, CallError>);
 
 /// The replies to one request.
 pub(super) struct Answers {
@@ -35,8 +32,7 @@ pub(super) struct Answers {
 
 /// Sends one renewal of `holds`, without retries.
 pub(super) async fn renew(holds: Holds, caller: Caller) -> Renewed {
-    let answer = send(holds.clone(), &caller).await;
-    Renewed { holds, answer }
+    (holds.clone(), send(holds, &caller).await)
 }
 
 async fn send(holds: Holds, caller: &Caller) -> Result<Answers, CallError> {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use lease_core::wire::{CancelReply, LeaseCommand, ReleaseReply};
+use lease_core::wire::{CancelReply, LeaseCommand};
 use lease_core::{Fence, LeaseName, OwnerId, RequestId};
 use tokio::sync::{mpsc, oneshot};
 use tracing::info_span;
@@ -46,12 +46,24 @@ impl CleanupHandle {
 
     /// Releases a grant by its token.
     pub(crate) fn release(&self, fence: Fence) {
-        self.send(release(self.caller.clone(), fence));
+        let caller = self.caller.clone();
+        self.send(async move {
+            if let Err(failure) = caller.release(&fence, caller.operation_timeout).await {
+                tracing::warn!(lease = %fence, error = %failure.error, "background release failed; the lease will expire");
+            }
+        });
     }
 
     /// Gives a request up: ends its wait, or its lease if it was granted.
     pub(crate) fn cancel(&self, name: LeaseName, owner: OwnerId, request: RequestId) {
-        self.send(cancel(self.caller.clone(), name, owner, request));
+        let (caller, lease) = (self.caller.clone(), name.clone());
+        let command = LeaseCommand::Cancel { name, owner, request };
+        self.send(async move {
+            let asked = caller.ask(&command, Repeat::Safely, CancelReply::from_reply);
+            if let Err(failure) = asked.await {
+                tracing::warn!(%lease, error = %failure.error, "background cancellation failed; the acquire will time out or expire");
+            }
+        });
     }
 
     /// Waits until all tasks so far are done, at most for `limit`.
@@ -92,31 +104,4 @@ async fn run(mut inbox: mpsc::Receiver<Message>) {
         }
     }
     while running.next().await.is_some() {}
-}
-
-async fn release(caller: Caller, fence: Fence) {
-    let command = LeaseCommand::Release {
-        name: fence.resource.clone(),
-        token: fence.token,
-    };
-    if let Err(failure) = caller
-        .ask(&command, Repeat::Safely, ReleaseReply::from_reply)
-        .await
-    {
-        tracing::warn!(lease = %fence, error = %failure.error, "background release failed; the lease will expire");
-    }
-}
-
-async fn cancel(caller: Caller, name: LeaseName, owner: OwnerId, request: RequestId) {
-    let command = LeaseCommand::Cancel {
-        name: name.clone(),
-        owner,
-        request,
-    };
-    if let Err(failure) = caller
-        .ask(&command, Repeat::Safely, CancelReply::from_reply)
-        .await
-    {
-        tracing::warn!(lease = %name, error = %failure.error, "background cancellation failed; the acquire will time out or expire");
-    }
 }

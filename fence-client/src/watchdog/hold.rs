@@ -47,13 +47,14 @@ struct State {
 }
 
 /// What became of a confirmed renewal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Extended {
     /// The lease stands until the new deadline.
     Yes,
     /// It was lost before the answer came.
     TooLate,
     /// Its release was asked for before the answer came.
+    #[default]
     NotWanted,
 }
 
@@ -161,11 +162,8 @@ impl Hold {
     }
 
     fn lose_if(&self, reason: impl FnOnce(&State) -> Option<LossReason>) {
-        let is_lost = self.state.send_if_modified(|state| {
-            if state.phase != Phase::Held {
-                return false;
-            }
-            let Some(reason) = reason(state) else {
+        let is_lost = self.update(|state| {
+            let Some(reason) = reason(state).filter(|_| state.phase == Phase::Held) else {
                 return false;
             };
             state.phase = Phase::Lost(reason);
@@ -186,15 +184,13 @@ impl Hold {
     /// Takes a confirmed renewal over, unless it comes too late.
     pub(crate) fn extend(&self, deadline: Moment) -> Extended {
         let now = self.clock.now();
-        let mut extended = Extended::NotWanted;
-        let is_lost = self.state.send_if_modified(|state| {
+        let (extended, is_lost) = self.update(|state| {
             match state.phase {
                 Phase::Held => {}
-                Phase::Lost(_) => {
-                    extended = Extended::TooLate;
-                    return false;
+                Phase::Lost(_) => return (Extended::TooLate, false),
+                Phase::Releasing | Phase::Released | Phase::ReleaseUnknown => {
+                    return (Extended::NotWanted, false);
                 }
-                Phase::Releasing | Phase::Released | Phase::ReleaseUnknown => return false,
             }
             // First what was promised so far: an answer after that deadline revives nothing.
             let before = state.terms.over_at(now);
@@ -202,13 +198,9 @@ impl Hold {
             match before.or_else(|| state.terms.over_at(now)) {
                 Some(reason) => {
                     state.phase = Phase::Lost(reason);
-                    extended = Extended::TooLate;
-                    true
+                    (Extended::TooLate, true)
                 }
-                None => {
-                    extended = Extended::Yes;
-                    false
-                }
+                None => (Extended::Yes, false),
             }
         });
         if is_lost {
@@ -348,11 +340,12 @@ impl Hold {
 
     /// Whether the store may still count a lease that the client has given up.
     pub(crate) fn may_stand_in_store(&self) -> bool {
-        match &self.state.borrow().phase {
-            Phase::Lost(LossReason::Ended { .. }) => false,
-            Phase::Lost(_) => true,
-            Phase::Held | Phase::Releasing | Phase::Released | Phase::ReleaseUnknown => false,
-        }
+        matches!(self.phase(), Phase::Lost(reason) if !matches!(reason, LossReason::Ended { .. }))
+    }
+
+    /// The end of the maximum hold time.
+    pub(crate) fn maximum_until(&self) -> Moment {
+        self.state.borrow().terms.maximum_until
     }
 
     /// Where the lease stands, whatever the clock says.

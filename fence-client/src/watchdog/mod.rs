@@ -49,13 +49,9 @@ const SLEEP_MAX: Duration = Duration::from_millis(500);
 
 enum Message {
     /// Watch over a lease.
-    Watch {
-        watched: Watched,
-        window: Window,
-        maximum_until: Moment,
-    },
+    Watch(Watched, Window),
     /// A lease is over.
-    Forget { id: HoldId },
+    Forget(HoldId),
 }
 
 /// A handle on the watchdog.
@@ -90,13 +86,8 @@ impl WatchdogHandle {
         hold: Arc<Hold>,
         caution: Caution,
         window: Window,
-        maximum_until: Moment,
     ) -> Result<(), CallError> {
-        let message = Message::Watch {
-            watched: Watched { hold, caution },
-            window,
-            maximum_until,
-        };
+        let message = Message::Watch(Watched { hold, caution }, window);
         // A message that races with the closing of the mailbox is neither received nor dropped.
         match self.mailbox.send(message).await {
             Ok(()) if !self.mailbox.is_closed() => Ok(()),
@@ -106,7 +97,7 @@ impl WatchdogHandle {
 
     /// Forgets a lease. If the mailbox is full the lease is forgotten at its next alarm.
     pub(crate) fn forget(&self, id: HoldId) {
-        let _ = self.mailbox.try_send(Message::Forget { id });
+        let _ = self.mailbox.try_send(Message::Forget(id));
     }
 
     /// Number of leases that are watched over.
@@ -159,16 +150,12 @@ impl Watchdog {
 
     fn on_message(&mut self, message: Message) {
         match message {
-            Message::Watch {
-                watched,
-                window,
-                maximum_until,
-            } => {
+            Message::Watch(watched, window) => {
                 let (id, ttl) = (watched.hold.id, watched.hold.ttl.as_duration());
-                self.roster.insert(id, ttl, window, maximum_until);
+                self.roster.insert(id, ttl, window, watched.hold.maximum_until());
                 self.watched.insert(id, watched);
             }
-            Message::Forget { id } => self.forget(id),
+            Message::Forget(id) => self.forget(id),
         }
     }
 
@@ -208,8 +195,8 @@ impl Watchdog {
         Box::pin(batch::renew(holds, self.caller.clone()))
     }
 
-    fn on_renewed(&mut self, renewed: Renewed) {
-        match renewed.answer {
+    fn on_renewed(&mut self, (holds, result): Renewed) {
+        match result {
             Ok(Answers { sent, asked, unasked }) => {
                 for (hold, answer) in asked {
                     self.on_answer(&hold, sent, answer);
@@ -220,7 +207,7 @@ impl Watchdog {
                     self.roster.failed(hold.id, now, jitter());
                 }
             }
-            Err(error) => self.on_failed(&renewed.holds, error),
+            Err(error) => self.on_failed(&holds, error),
         }
     }
 
@@ -230,7 +217,11 @@ impl Watchdog {
             RenewReply::Lost { reason } => {
                 hold.ended(reason);
                 // A release that is under way hears of it by itself.
-                self.forget_if_over(hold);
+                if hold.standing() == Standing::Over {
+                    self.forget(hold.id);
+                } else {
+                    self.roster.failed(hold.id, self.clock.now(), jitter());
+                }
                 return;
             }
         };
@@ -256,7 +247,7 @@ impl Watchdog {
 
     /// A lease was renewed that the client has given up: it must not stand longer than it would have without.
     fn on_late(&self, hold: &Arc<Hold>) {
-        if hold.standing() == Standing::Over && hold.is_lost() {
+        if hold.is_lost() {
             self.cleanup.release(hold.fence.clone());
         }
     }
@@ -272,14 +263,6 @@ impl Watchdog {
                 hold.set_renewal_failure(Some(Arc::clone(&error)));
             }
             self.roster.failed(hold.id, now, jitter());
-        }
-    }
-
-    fn forget_if_over(&mut self, hold: &Hold) {
-        if hold.standing() == Standing::Over {
-            self.forget(hold.id);
-        } else {
-            self.roster.failed(hold.id, self.clock.now(), jitter());
         }
     }
 }

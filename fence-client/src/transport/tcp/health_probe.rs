@@ -69,7 +69,7 @@ async fn probe(dialer: &Dialer, index: usize) {
 
 async fn ask_for_leader(dialer: &Dialer, index: usize) -> Result<LeaderReply, CallError> {
     let patience = dialer.connect_timeout;
-    let connection = dialer.dial_one(index).await?;
+    let connection = dialer.open(dialer.greet_one(index).await?);
     let request = Request::new(LeaseCommand::Leader, patience);
     let answered = connection.call(request, timer_now() + patience).await?;
     Ok(LeaderReply::from_reply(answered.reply)?)

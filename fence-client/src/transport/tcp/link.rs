@@ -114,22 +114,16 @@ impl Dialer {
         answered
     }
 
-    /// Makes a connection to one server.
-    pub(crate) async fn dial_one(&self, index: usize) -> Result<Connection, CallError> {
-        let greeted = self.greet_one(index).await?;
-        Ok(self.open(greeted))
-    }
-
     /// Whether an address of this server is known.
     pub(crate) fn is_resolved(&self, index: usize) -> bool {
         self.resolvers.get(index).is_some_and(Resolver::is_resolved)
     }
 
-    fn open(&self, greeted: Greeted) -> Connection {
+    pub(super) fn open(&self, greeted: Greeted) -> Connection {
         Connection::open(greeted.stream, greeted.decoder, self.clock.clone())
     }
 
-    async fn greet_one(&self, index: usize) -> Result<Greeted, CallError> {
+    pub(super) async fn greet_one(&self, index: usize) -> Result<Greeted, CallError> {
         let endpoint = self.failover.endpoint(index).ok_or(CallError::Stopped)?;
         let resolver = self.resolvers.get(index).ok_or(CallError::Stopped)?;
         let failed = |source: io::Error| CallError::Connect {
@@ -145,20 +139,17 @@ impl Dialer {
             let decoder = self.handshake.exchange(&mut stream).await?;
             Ok(Greeted { stream, decoder })
         });
-        match greeting
+        let greeted = greeting
             .await
-            .map_err(|_| failed(io::ErrorKind::TimedOut.into()))?
-        {
-            Ok(greeted) => Ok(greeted),
-            Err(HandshakeFailed::Io(error)) => Err(failed(error)),
-            Err(HandshakeFailed::Garbled(source)) => {
-                Err(failed(io::Error::new(io::ErrorKind::InvalidData, source)))
-            }
-            Err(HandshakeFailed::Refused(reply)) => Err(CallError::Greeting {
+            .map_err(|_| failed(io::ErrorKind::TimedOut.into()))?;
+        greeted.map_err(|error| match error {
+            HandshakeFailed::Io(error) => failed(error),
+            HandshakeFailed::Garbled(source) => failed(io::Error::new(io::ErrorKind::InvalidData, source)),
+            HandshakeFailed::Refused(reply) => CallError::Greeting {
                 endpoint: endpoint.to_string(),
                 reply,
-            }),
-        }
+            },
+        })
     }
 }
 

@@ -10,8 +10,6 @@ pub(crate) mod password;
 mod selector;
 pub(crate) mod socket;
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::{Semaphore, oneshot};
@@ -52,25 +50,21 @@ impl Tcp {
             _health_probe: health_probe,
         }
     }
+
+    /// Opens the connection for short requests, unless it is open.
+    pub(crate) async fn connect(&self) -> Result<(), CallError> {
+        self.control.connection().await.map(drop)
+    }
 }
 
 impl Transport for Tcp {
     fn call(&self, lane: Lane, request: Request) -> Call<'_> {
-        match lane {
-            Lane::Control => Box::pin(
-                self.control
-                    .call(request, || self.renewal.lend().or_else(|| self.waits.lend())),
-            ),
-            Lane::Renewal => Box::pin(
-                self.renewal
-                    .call(request, || self.control.lend().or_else(|| self.waits.lend())),
-            ),
-            Lane::Wait => Box::pin(self.waits.call(request)),
-        }
-    }
-
-    fn reach(&self) -> Pin<Box<dyn Future<Output = Result<(), CallError>> + Send + '_>> {
-        Box::pin(async { self.control.connection().await.map(drop) })
+        let (link, other) = match lane {
+            Lane::Control => (&self.control, &self.renewal),
+            Lane::Renewal => (&self.renewal, &self.control),
+            Lane::Wait => return Box::pin(self.waits.call(request)),
+        };
+        Box::pin(link.call(request, move || other.lend().or_else(|| self.waits.lend())))
     }
 }
 

@@ -1,6 +1,5 @@
 //! The password that a connection authenticates with.
 
-use std::fmt;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
@@ -13,16 +12,11 @@ const FILE_BYTES_MAX: u64 = 64 * 1_024;
 const PASSWORD_BYTES_MAX: usize = lease_core::limits::UNAUTHENTICATED_BULK_BYTES_MAX;
 
 /// Its `Debug` output hides the value, so that it cannot be logged.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("{:?}", "...")]
 pub(crate) struct Password {
     initial: Vec<Vec<u8>>,
     file: Option<PathBuf>,
-}
-
-impl fmt::Debug for Password {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        "...".fmt(f)
-    }
 }
 
 impl Password {
