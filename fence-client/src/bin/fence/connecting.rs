@@ -89,19 +89,10 @@ impl Store {
         if let Some(file) = &self.password_file {
             settings = settings.password_file(file)?;
         }
-        if let Some(authority) = self.authority() {
-            settings = settings.tls(authority);
+        if self.tls.unwrap_or(self.tls_ca.is_some()) {
+            settings = settings.tls(self.tls_ca.clone().map_or(Roots::System, Roots::File));
         }
         Ok(self.builder.get_or_init(|| settings).clone())
-    }
-
-    /// Who vouches for the servers; `None` for plain text.
-    fn authority(&self) -> Option<Roots> {
-        match (self.tls, &self.tls_ca) {
-            (Some(false), _) | (None, None) => None,
-            (Some(true) | None, Some(file)) => Some(Roots::File(file.clone())),
-            (Some(true), None) => Some(Roots::System),
-        }
     }
 }
 

@@ -25,28 +25,19 @@ pub(crate) async fn force(store: &Store, args: ForceArgs) -> Result<ExitCode, Fa
     let output = store.output();
     let client = store.client()?;
     let reason = args.reason.as_encoded_bytes();
-    let ended = match args.token {
-        None => client.force(name(&args.name)?, reason).await?,
+    let (ended, refusal) = match args.token {
+        None => (client.force(name(&args.name)?, reason).await?, "not held"),
         Some(token) => {
             let fence = fence(&args.name, token)?;
             let ended = client.force_release(&fence, reason).await?;
-            ended.then_some(fence.token)
+            (ended.then_some(fence.token), "already ended")
         }
     };
-    match ended {
-        Some(token) => {
-            let json = json!({"released": true, "token": token.get()});
-            output.say(&format!("released the lease with token {token}"), &json)?;
-            Ok(ExitCode::SUCCESS)
-        }
-        None => {
-            let words = if args.token.is_some() {
-                "already ended"
-            } else {
-                "not held"
-            };
-            output.say(words, &json!({"released": false}))?;
-            Ok(ExitCode::from(REFUSED))
-        }
-    }
+    let Some(token) = ended else {
+        output.say(refusal, &json!({"released": false}))?;
+        return Ok(ExitCode::from(REFUSED));
+    };
+    let json = json!({"released": true, "token": token.get()});
+    output.say(&format!("released the lease with token {token}"), &json)?;
+    Ok(ExitCode::SUCCESS)
 }

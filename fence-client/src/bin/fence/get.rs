@@ -39,10 +39,7 @@ pub(crate) async fn get(store: &Store, args: GetArgs) -> Result<ExitCode, Failur
         remaining(lease.remaining_ms),
         lease.waiters
     );
-    if let Some(metadata) = &metadata {
-        words.push_str("; ");
-        words.push_str(metadata);
-    }
+    words.extend(metadata.iter().map(|metadata| format!("; {metadata}")));
     output.say(
         &words,
         &json!({

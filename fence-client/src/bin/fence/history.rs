@@ -27,10 +27,7 @@ pub(crate) async fn history(store: &Store, args: HistoryArgs) -> Result<ExitCode
         let reason = event.reason.as_ref().map(ToString::to_string);
         let before = newest.saturating_sub(event.at.as_millis());
         let mut words = format!("{}\ttoken {}\t{}", event.event.word(), event.token, event.owner);
-        if let Some(reason) = &reason {
-            words.push('\t');
-            words.push_str(reason);
-        }
+        words.extend(reason.iter().map(|reason| format!("\t{reason}")));
         if before > 0 {
             words.push_str(&format!("\t{} earlier", span(before)));
         }

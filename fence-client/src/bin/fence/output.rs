@@ -22,7 +22,13 @@ pub(crate) struct Usage(pub(crate) String);
 
 /// Reports a failure, and returns 2 if the arguments caused it and `code` otherwise.
 pub(crate) fn fail(error: &Failure, code: u8) -> ExitCode {
-    say_error(&**error);
+    let text = lease_core::error_chain(&**error);
+    let hint = if text.contains(": NOAUTH ") {
+        " Pass the password with --password-file, or in a redis:// URL in FENCE_SERVERS."
+    } else {
+        ""
+    };
+    write_note(&format!("fence: {text}{hint}\n"));
     let is_usage = error.is::<Usage>()
         || error.is::<InvalidValue>()
         || matches!(error.downcast_ref(), Some(RequestError::Invalid { .. }))
@@ -57,17 +63,6 @@ impl Output {
             Self::Json => format!("{json}\n"),
         });
     }
-}
-
-/// An error with its causes, on the error output.
-fn say_error(error: &(dyn Error + 'static)) {
-    let text = lease_core::error_chain(error);
-    let hint = if text.contains(": NOAUTH ") {
-        " Pass the password with --password-file, or in a redis:// URL in FENCE_SERVERS."
-    } else {
-        ""
-    };
-    write_note(&format!("fence: {text}{hint}\n"));
 }
 
 fn write_note(line: &str) {

@@ -115,10 +115,7 @@ fn say(output: Output, event: &LeaseEvent, owner: Option<OwnerId>) -> io::Result
     let reason = event.reason.as_ref().map(ToString::to_string);
     let shown = owner.as_deref().unwrap_or("-");
     let mut words = format!("{name}\t{word}\ttoken {token}\t{shown}");
-    if let Some(reason) = &reason {
-        words.push('\t');
-        words.push_str(reason);
-    }
+    words.extend(reason.iter().map(|reason| format!("\t{reason}")));
     output.say(
         &words,
         &json!({

@@ -24,7 +24,7 @@ use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::group::Group;
-use self::running::{Running, Stopped};
+use self::running::supervise;
 use self::signals::Signals;
 use crate::acquire::Wanted;
 use crate::connecting::Store;
@@ -162,18 +162,16 @@ async fn run(store: &Store, args: LockArgs) -> Result<ExitCode, Failure> {
     let group = match Group::start(&args.command, lease.leases()) {
         Ok(group) => group,
         Err(error) => {
-            output.note(
-                &cannot_run(&args.command, &error),
-                &json!({"error": error.to_string()}),
-            );
+            let program = args.command.first().map(|program| program.to_string_lossy());
+            let words = format!("cannot run {}: {error}", program.unwrap_or_default());
+            output.note(&words, &json!({"error": error.to_string()}));
             give_back(&client, &lease, output).await;
             let not_found = error.kind() == io::ErrorKind::NotFound;
             return Ok(ExitCode::from(if not_found { NOT_FOUND } else { CANNOT_RUN }));
         }
     };
-    let running = Running::new(group, signals, children, args.term_before, args.kill_after);
-    match running.until_it_ends(&lease).await? {
-        Stopped::Ended(code) => {
+    match supervise(group, &lease, signals, children, &args).await? {
+        Ok(code) => {
             let rest = args.min_hold.saturating_sub(acquired_at.elapsed());
             if rest < TTL_MIN {
                 give_back(&client, &lease, output).await;
@@ -186,7 +184,7 @@ async fn run(store: &Store, args: LockArgs) -> Result<ExitCode, Failure> {
             }
             Ok(ExitCode::from(code))
         }
-        Stopped::Lost(Lost { fence, reason, .. }) => {
+        Err(Lost { fence, reason, .. }) => {
             let words = format!("{fence} was lost: {reason}; the command was killed");
             output.note(
                 &words,
@@ -209,11 +207,6 @@ async fn expire_after(client: &FenceClient, leases: MultiLease, ttl: Duration) -
             RenewReply::Lost { reason } => Err(reason.to_string().into()),
         });
     join_all(renewals).await.into_iter().collect()
-}
-
-fn cannot_run(command: &[OsString], error: &io::Error) -> String {
-    let program = command.first().map(|program| program.to_string_lossy());
-    format!("cannot run {}: {error}", program.unwrap_or_default())
 }
 
 /// The command is over, so its own code counts; a lease that cannot be released ends by itself.

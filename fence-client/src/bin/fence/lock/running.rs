@@ -12,144 +12,101 @@ use rustix::process::{Signal, kill_current_process_group};
 use tokio::signal::unix::Signal as Stream;
 use tokio::time::{Sleep, sleep};
 
+use super::LockArgs;
 use super::group::Group;
 use super::signals::{Signals, exit_code};
 use super::terminal::Terminal;
 
-/// How a command ended.
-#[derive(Debug)]
-pub(super) enum Stopped {
-    /// It and all its processes ended under the lease; the code to end with.
-    Ended(u8),
-    /// It was killed, since the lease was lost.
-    Lost(Lost),
+/// Waits until no process of the command is left, and returns its exit code, or the loss that it was killed for.
+/// `children` receives SIGCHLD.
+pub(super) async fn supervise(
+    mut group: Group,
+    lease: &MultiLease,
+    mut signals: Signals,
+    mut children: Stream,
+    args: &LockArgs,
+) -> io::Result<Result<u8, Lost>> {
+    let terminal = Terminal::open();
+    if let Some(terminal) = &terminal {
+        terminal.hand_to(group.id());
+    }
+    // It may have read from the terminal before that was its own.
+    on_child(terminal.as_ref(), &group, lease);
+    // Set once the command was asked to stop.
+    let mut kill_at: Option<Pin<Box<Sleep>>> = None;
+    let mut status: Option<ExitStatus> = None;
+    let lost = loop {
+        let has_ended = status.is_some();
+        let may_warn = !args.term_before.is_zero() && kill_at.is_none() && !has_ended;
+        // First the command's exit status, then `None` once its whole group is gone.
+        let exited = async {
+            if has_ended {
+                group.gone().await;
+                return None;
+            }
+            Some(group.ended().await)
+        };
+        let stop_signal = tokio::select! {
+            biased;
+            reason = lease.lost() => {
+                group.signal(Signal::KILL);
+                break Some(reason);
+            }
+            signal = signals.next() => signal,
+            () = nearly_lost(lease, args.term_before), if may_warn => Signal::TERM,
+            _ = children.recv() => {
+                on_child(terminal.as_ref(), &group, lease);
+                continue;
+            }
+            Some(()) = OptionFuture::from(kill_at.as_mut()) => {
+                kill_at = None;
+                group.signal(Signal::KILL);
+                continue;
+            }
+            exited = exited => {
+                let Some(exited) = exited else { break None };
+                status = Some(exited?);
+                // What it left behind would go on without the lease.
+                Signal::TERM
+            }
+        };
+        group.signal(stop_signal);
+        // A stopped process handles no signal until it is continued.
+        group.signal(Signal::CONT);
+        kill_at.get_or_insert_with(|| Box::pin(sleep(args.kill_after)));
+    };
+    if status.is_none() {
+        group.ended().await?;
+        group.gone().await;
+    }
+    if let Some(terminal) = &terminal {
+        terminal.take_back(group.id());
+    }
+    Ok(lost.map_or(Ok(status.map_or(0, code_of)), Err))
 }
 
-/// A command under a lease.
-#[derive(Debug)]
-pub(super) struct Running {
-    group: Group,
-    signals: Signals,
-    /// Children that stop, among others.
-    children: Stream,
-    terminal: Option<Terminal>,
-    term_before: Duration,
-    kill_after: Duration,
-    /// Set once it was asked to stop.
-    kill_at: Option<Pin<Box<Sleep>>>,
-    /// Once the command itself has ended.
-    status: Option<ExitStatus>,
-}
-
-impl Running {
-    /// Cannot fail: nobody would end the command.
-    pub(super) fn new(
-        group: Group,
-        signals: Signals,
-        children: Stream,
-        term_before: Duration,
-        kill_after: Duration,
-    ) -> Self {
-        let terminal = Terminal::open();
-        if let Some(terminal) = &terminal {
-            terminal.hand_to(group.id());
+/// A command that is stopped at its terminal stops this process too, as the shell expects. So nobody renews the lease
+/// meanwhile, and it is looked at before the command goes on.
+fn on_child(terminal: Option<&Terminal>, group: &Group, lease: &MultiLease) {
+    let Some(terminal) = terminal else {
+        return;
+    };
+    let Some(signal) = group.stopped_by() else {
+        return;
+    };
+    let wants_terminal = [Signal::TTIN.as_raw(), Signal::TTOU.as_raw()].contains(&signal);
+    if !(wants_terminal && terminal.hand_to(group.id())) {
+        terminal.take_back(group.id());
+        if let Err(error) = kill_current_process_group(Signal::TSTP) {
+            tracing::error!(%error, "cannot suspend fence along with the command");
         }
-        Self {
-            group,
-            signals,
-            children,
-            terminal,
-            term_before,
-            kill_after,
-            kill_at: None,
-            status: None,
-        }
-    }
-
-    /// Waits until nothing of the command is left.
-    pub(super) async fn until_it_ends(mut self, lease: &MultiLease) -> io::Result<Stopped> {
-        // It may have read from the terminal before that was its own.
-        self.on_child(lease);
-        let lost = loop {
-            let has_ended = self.status.is_some();
-            let may_warn = !self.term_before.is_zero() && self.kill_at.is_none() && !has_ended;
-            // First the command's exit status, then `None` once its whole group is gone.
-            let exited = async {
-                if has_ended {
-                    self.group.gone().await;
-                    return None;
-                }
-                Some(self.group.ended().await)
-            };
-            tokio::select! {
-                biased;
-                reason = lease.lost() => {
-                    self.group.signal(Signal::KILL);
-                    break Some(reason);
-                }
-                signal = self.signals.next() => self.ask_to_stop(signal),
-                () = nearly_lost(lease, self.term_before), if may_warn => self.ask_to_stop(Signal::TERM),
-                _ = self.children.recv() => self.on_child(lease),
-                Some(()) = OptionFuture::from(self.kill_at.as_mut()) => {
-                    self.kill_at = None;
-                    self.group.signal(Signal::KILL);
-                }
-                status = exited => {
-                    let Some(status) = status else { break None };
-                    self.status = Some(status?);
-                    // What it left behind would go on without the lease.
-                    self.ask_to_stop(Signal::TERM);
-                }
-            }
-        };
-        if self.status.is_none() {
-            self.status = Some(self.group.ended().await?);
-            self.group.gone().await;
-        }
-        if let Some(terminal) = &self.terminal {
-            terminal.take_back(self.group.id());
-        }
-        Ok(match lost {
-            Some(reason) => Stopped::Lost(reason),
-            None => Stopped::Ended(self.status.map_or(0, code_of)),
-        })
-    }
-
-    /// Sends a signal that can be answered, and a time by which it must have worked.
-    fn ask_to_stop(&mut self, signal: Signal) {
-        self.group.signal(signal);
-        // It may be stopped, and then hears nothing.
-        self.group.signal(Signal::CONT);
-        if self.kill_at.is_none() {
-            self.kill_at = Some(Box::pin(sleep(self.kill_after)));
-        }
-    }
-
-    /// A command that is stopped at its terminal stops this process too, as the shell expects. So nobody renews the lease
-    /// meanwhile, and it is looked at before the command goes on.
-    fn on_child(&self, lease: &MultiLease) {
-        let Some(terminal) = &self.terminal else {
+        // Here it stands until somebody continues it.
+        if lease.check().is_err() {
             return;
-        };
-        let Some(signal) = self.group.stopped_by() else {
-            return;
-        };
-        let wants_terminal = [Signal::TTIN, Signal::TTOU]
-            .iter()
-            .any(|wants| wants.as_raw() == signal);
-        if !(wants_terminal && terminal.hand_to(self.group.id())) {
-            terminal.take_back(self.group.id());
-            if let Err(error) = kill_current_process_group(Signal::TSTP) {
-                tracing::error!(%error, "cannot suspend fence along with the command");
-            }
-            // Here it stands until somebody continues it.
-            if lease.check().is_err() {
-                return;
-            }
-            terminal.hand_to(self.group.id());
         }
-        self.group.signal(Signal::CONT);
+        terminal.hand_to(group.id());
     }
+    group.signal(Signal::CONT);
 }
 
 /// Waits until the lease has at most `left` left, which renewals put off.
