@@ -8,6 +8,7 @@ use thiserror::Error;
 
 use crate::api::store::{MemberStatus, Standing, Store};
 use crate::node::forward::{Attempt, Change};
+use crate::node::proposer::Origin;
 use crate::runtime::Rt;
 
 /// How long a change may take: a new leader, and two commits.
@@ -112,33 +113,29 @@ impl<R: Rt> Store<R> {
     }
 
     async fn commit_change(&self, change: Change) -> Result<(), MemberError> {
+        let timed_out = || MemberError::NotInTime {
+            leader: self.leader(),
+        };
         // This node's view may be old. Where it cannot be brought up to date, nobody knows.
         if self.stranger(&change).is_some() {
             if self.proven_time().await.is_err() {
-                let leader = self.leader();
-                return Err(MemberError::NotInTime { leader });
+                return Err(timed_out());
             }
             self.stranger(&change).map_or(Ok(()), Err)?;
         }
         let deadline = R::now() + CHANGE_WITHIN;
         loop {
-            match self.parts().controller.change(change.clone()).await {
+            let controller = &self.parts().controller;
+            match controller.change(change.clone(), Origin::Here).await {
                 Attempt::Done => {
                     // So that this node's own view shows it; who has left learns nothing more.
-                    if change
-                        != (Change::Remove {
-                            node: self.status().node,
-                        })
-                    {
+                    if !matches!(change, Change::Remove { node } if node == self.status().node) {
                         let _ = self.proven_time().await;
                     }
                     return Ok(());
                 }
                 Attempt::Refused(reason) => return Err(MemberError::Refused { reason }),
-                Attempt::Again if R::now() >= deadline => {
-                    let leader = self.leader();
-                    return Err(MemberError::NotInTime { leader });
-                }
+                Attempt::Again if R::now() >= deadline => return Err(timed_out()),
                 Attempt::Again => R::sleep(ASK_AGAIN_AFTER).await,
             }
         }

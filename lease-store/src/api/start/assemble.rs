@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
+use super::StartError;
 use crate::api::store::{LastContact, Parts, Store};
 use crate::cluster::directory::Directory;
 use crate::cluster::members::{Controller, Listens};
 use crate::config::{ClusterConfig, StoreConfig};
 use crate::node::events::Events;
 use crate::node::failure_detector::FailureDetector;
-use crate::node::forward::Forward;
+use crate::node::forward::{Forward, NobodyElse};
 use crate::node::leadership::Leadership;
 use crate::node::metrics::Metrics;
 use crate::node::orphans::Orphans;
@@ -22,24 +23,20 @@ use crate::node::stalls::{Detector, SharedStalls, Stalls};
 use crate::node::supervisor::{PeerServing, Supervisor};
 use crate::node::timers::Timers;
 use crate::node::waiters::Waiters;
+use crate::raft::error::StartError as RaftStartError;
 use crate::runtime::{Rt, Tasks};
 
-/// What the actors share, and what the applier feeds.
-pub(super) struct Shared {
+/// The parts of a store whose Raft node runs. Its actors do not run yet.
+pub(super) struct Assembly<R: Rt> {
+    config: StoreConfig,
+    incarnation: u64,
+    pub(super) node: Node<R>,
+    schedule: watch::Receiver<Schedule>,
     replica: Replica,
     events: Arc<Events>,
     orphans: Arc<Orphans>,
     waiters: Arc<Waiters>,
     metrics: Arc<Metrics>,
-}
-
-/// Everything that a store is made of.
-pub(super) struct Assembly<R: Rt> {
-    pub(super) config: StoreConfig,
-    pub(super) incarnation: u64,
-    pub(super) node: Node<R>,
-    pub(super) schedule: watch::Receiver<Schedule>,
-    pub(super) shared: Shared,
     pub(super) forward: Arc<dyn Forward>,
     pub(super) directory: Arc<Directory>,
     pub(super) peers: Option<PeerServing<R>>,
@@ -56,39 +53,52 @@ impl<I> Roles<I> {
     }
 }
 
-impl Shared {
-    /// The parts of one life of a node that are there before Raft is, and what Raft drives.
-    pub(super) fn new(node: u64, incarnation: u64) -> (Self, LeaseApplier, watch::Receiver<Schedule>) {
+impl<R: Rt> Assembly<R> {
+    /// Creates the state machine and starts Raft on it. The result has no peers until the caller sets them.
+    pub(super) async fn start<F: Future<Output = Result<Node<R>, RaftStartError>>>(
+        config: StoreConfig,
+        incarnation: u64,
+        start_raft: impl FnOnce(LeaseApplier) -> F,
+    ) -> Result<Self, StartError> {
         let orphans = Arc::new(Orphans::default());
-        let waiters = Arc::new(Waiters::new(node, incarnation, Arc::clone(&orphans)));
+        let waiters = Arc::new(Waiters::new(config.node, incarnation, Arc::clone(&orphans)));
         let (replica, events) = (Replica::default(), Arc::new(Events::default()));
         let (applier, schedule) =
             LeaseApplier::new(replica.clone(), Arc::clone(&waiters), Arc::clone(&events));
-        let metrics = Arc::new(Metrics::default());
-        (
-            Self {
-                replica,
-                events,
-                orphans,
-                waiters,
-                metrics,
-            },
-            applier,
+        Ok(Self {
+            node: start_raft(applier).await?,
+            config,
+            incarnation,
             schedule,
-        )
+            replica,
+            events,
+            orphans,
+            waiters,
+            metrics: Arc::default(),
+            forward: Arc::new(NobodyElse),
+            directory: Arc::default(),
+            peers: None,
+        })
     }
-}
 
-impl<R: Rt> Assembly<R> {
     /// Starts the actors.
     pub(super) fn complete(self) -> Store<R> {
         let mut tasks = Tasks::new(self.config.node);
         let mut roles = Roles(Vec::new());
         let stalls = self.detect_stalls(&mut tasks, &mut roles);
         let (proposer, propose) = self.proposer(roles.add(), stalls).with_mailbox();
-        let (reader, read) = self.reader(roles.add()).with_mailbox();
+        let reader = Reader::<R> {
+            node: self.node.clone(),
+            role: roles.add(),
+            forward: Arc::clone(&self.forward),
+        };
+        let (reader, read) = reader.with_mailbox();
         let timers = Timers::<R>::new(roles.add(), self.schedule.clone(), proposer.clone());
-        let failure_detector = self.failure_detector(roles.add());
+        let failure_detector = FailureDetector::<R> {
+            node: self.node.clone(),
+            role: roles.add(),
+            replica: self.replica.clone(),
+        };
         let (controller, keep_members) = self.controller(roles.add()).with_mailbox();
         let role = roles.add();
         let leadership = self.leadership(roles);
@@ -98,12 +108,11 @@ impl<R: Rt> Assembly<R> {
         tasks.spawn("failure_detector", failure_detector.run());
         tasks.spawn("controller", keep_members);
         tasks.spawn("leadership", leadership.run());
-        let shared = self.shared;
         let supervisor = Supervisor {
             peers: self.peers,
             node: self.node.clone(),
-            waiters: Arc::clone(&shared.waiters),
-            orphans: Arc::clone(&shared.orphans),
+            waiters: Arc::clone(&self.waiters),
+            orphans: Arc::clone(&self.orphans),
             tasks,
         };
         let (supervisor, keep) = supervisor.with_mailbox();
@@ -112,11 +121,11 @@ impl<R: Rt> Assembly<R> {
         Store::new(Parts {
             proposer,
             reader,
-            replica: shared.replica,
-            waiters: shared.waiters,
-            orphans: shared.orphans,
-            events: shared.events,
-            metrics: shared.metrics,
+            replica: self.replica,
+            waiters: self.waiters,
+            orphans: self.orphans,
+            events: self.events,
+            metrics: self.metrics,
             node: self.node,
             supervisor,
             controller,
@@ -151,33 +160,17 @@ impl<R: Rt> Assembly<R> {
     ) -> Proposer<R> {
         Proposer {
             node: self.node.clone(),
-            replica: self.shared.replica.clone(),
+            replica: self.replica.clone(),
             role,
             forward: Arc::clone(&self.forward),
-            orphans: Arc::clone(&self.shared.orphans),
-            waiters: Arc::clone(&self.shared.waiters),
+            orphans: Arc::clone(&self.orphans),
+            waiters: Arc::clone(&self.waiters),
             life: Life {
                 node: self.config.node,
                 incarnation: self.incarnation,
             },
-            metrics: Arc::clone(&self.shared.metrics),
+            metrics: Arc::clone(&self.metrics),
             stalls,
-        }
-    }
-
-    fn reader(&self, role: watch::Receiver<Role<R::Instant>>) -> Reader<R> {
-        Reader {
-            node: self.node.clone(),
-            role,
-            forward: Arc::clone(&self.forward),
-        }
-    }
-
-    fn failure_detector(&self, role: watch::Receiver<Role<R::Instant>>) -> FailureDetector<R> {
-        FailureDetector {
-            node: self.node.clone(),
-            role,
-            replica: self.shared.replica.clone(),
         }
     }
 
@@ -192,7 +185,7 @@ impl<R: Rt> Assembly<R> {
             node: self.node.clone(),
             role_since: R::now(),
             role,
-            replica: self.shared.replica.clone(),
+            replica: self.replica.clone(),
             forward: Arc::clone(&self.forward),
             listens,
         }
@@ -201,7 +194,7 @@ impl<R: Rt> Assembly<R> {
     fn leadership(&self, roles: Roles<R::Instant>) -> Leadership<R> {
         Leadership {
             node: self.node.clone(),
-            replica: self.shared.replica.clone(),
+            replica: self.replica.clone(),
             id: self.config.node,
             incarnation: self.incarnation,
             floor: self.config.floor,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::assemble::{Assembly, Shared};
+use super::assemble::Assembly;
 use super::peer_handler::NodeHandler;
 use super::{StartError, on_directory};
 use crate::api::store::{LeaseStore, Store};
@@ -34,27 +34,21 @@ pub(super) async fn start(config: StoreConfig, cluster: ClusterConfig) -> Result
     };
     let open = move |path: &Path| DataDir::open_or_reassign(path, config.node);
     let data_dir = on_directory::<Tokio, _>(directory, open).await?;
-    let introduction = Introduction::new(&cluster, &data_dir)?;
+    let bootstrap = Bootstrap::new(cluster.clone(), data_dir)?;
     let tls = config.peer_tls.as_ref();
     let tls = tls.map(|files| lease_tls::Node::open_as(config.node, &files.identity, &files.authority));
     let tls = tls.transpose()?;
-    let identity = introduction.identity.clone().showing(tls.clone());
+    let identity = bootstrap.identity.clone().showing(tls.clone());
     let others = cluster.members.iter().filter(|(node, _)| **node != config.node);
     let peers = TcpPeers::new(
         identity.clone(),
         others.map(|(node, at)| (*node, at.clone())).collect(),
     )
     .warn_above(config.timeouts.round_trip_max());
-    let handler = Arc::clone(&introduction.handler);
+    let handler = Arc::clone(&bootstrap.handler);
     let serving = serve(&cluster, identity, peers.clone(), handler).await?;
-    let here = Here {
-        config,
-        data_dir,
-        introduction,
-        peers,
-    };
-    match here.join_cluster(&cluster).await {
-        Ok(joined) => joined.complete(serving).await.inspect(|store| {
+    match bootstrap.join_cluster(config, peers).await {
+        Ok(assembly) => bootstrap.complete(assembly, serving).await.inspect(|store| {
             if let Some(tls) = tls {
                 store.metrics().peer_tls.get_or_init(|| tls);
             }
@@ -66,33 +60,18 @@ pub(super) async fn start(config: StoreConfig, cluster: ClusterConfig) -> Result
     }
 }
 
-/// How this node appears to the others before Raft runs.
-pub(super) struct Introduction<R: Rt> {
-    pub(super) identity: PeerIdentity,
+/// A node that is finding its cluster. It answers its peers' probes before Raft runs.
+pub(super) struct Bootstrap<R: Rt> {
+    cluster: ClusterConfig,
+    data_dir: DataDir,
     standing: OwnStanding,
+    pub(super) identity: PeerIdentity,
     pub(super) handler: Arc<NodeHandler<R>>,
 }
 
-/// What is there before Raft runs.
-pub(super) struct Here<R: Rt, T> {
-    pub(super) config: StoreConfig,
-    pub(super) data_dir: DataDir,
-    pub(super) introduction: Introduction<R>,
-    pub(super) peers: T,
-}
-
-/// A node whose Raft runs.
-pub(super) struct Joined<R: Rt, T> {
-    here: Here<R, T>,
-    node: crate::node::replica::Node<R>,
-    schedule: watch::Receiver<crate::node::replica::Schedule>,
-    shared: Shared,
-    incarnation: u64,
-}
-
-impl<R: Rt> Introduction<R> {
-    pub(super) fn new(cluster: &ClusterConfig, data_dir: &DataDir) -> Result<Self, StartError> {
-        let stage = stage(data_dir)?;
+impl<R: Rt> Bootstrap<R> {
+    pub(super) fn new(cluster: ClusterConfig, data_dir: DataDir) -> Result<Self, StartError> {
+        let stage = stage(&data_dir)?;
         let node = data_dir.node();
         let identity = match (cluster.beginning, stage) {
             (_, Stage::Member { cluster })
@@ -110,53 +89,44 @@ impl<R: Rt> Introduction<R> {
         });
         let handler = Arc::new(NodeHandler::new(standing.clone(), data_dir.clone()));
         Ok(Self {
-            identity,
+            cluster,
+            data_dir,
             standing,
+            identity,
             handler,
         })
     }
-}
 
-impl<R: Rt, T: PeerTransport> Here<R, T> {
     /// Agrees on the cluster, and starts Raft in it.
-    pub(super) async fn join_cluster(self, cluster: &ClusterConfig) -> Result<Joined<R, T>, StartError> {
-        let formation = self.agree(cluster).await?;
+    pub(super) async fn join_cluster<T: PeerTransport>(
+        &self,
+        config: StoreConfig,
+        peers: T,
+    ) -> Result<Assembly<R>, StartError> {
+        let formation = self.agree(config.node, &peers).await?;
         let incarnation = self.data_dir.incarnation();
-        let (shared, applier, schedule) = Shared::new(self.config.node, incarnation);
-        let usual = NodeConfig::member(
-            self.config.node,
-            Storage::Directory(self.data_dir.clone()),
-            formation,
-        )
-        .with_snapshots(
-            self.config.snapshots.after_bytes,
-            self.config.snapshots.entries_kept,
-        );
-        let config = NodeConfig {
-            timings: self.config.timeouts.into(),
-            ..usual
-        };
-        let node = RaftNode::start_with_peers(config, applier, self.peers.clone()).await?;
-        self.introduction.handler.raft().serve(&node);
-        Ok(Joined {
-            here: self,
-            node,
-            schedule,
-            shared,
-            incarnation,
-        })
+        let storage = Storage::Directory(self.data_dir.clone());
+        let mut raft = NodeConfig::member(config.node, storage, formation)
+            .with_snapshots(config.snapshots.after_bytes, config.snapshots.entries_kept);
+        raft.timings = config.timeouts.into();
+        let transport = peers.clone();
+        let start_raft = move |applier| RaftNode::start_with_peers(raft, applier, transport);
+        let mut assembly = Assembly::start(config, incarnation, start_raft).await?;
+        self.handler.raft.serve(&assembly.node);
+        assembly.forward = Arc::new(OverPeers(peers));
+        assembly.directory = Arc::clone(&self.handler.directory);
+        Ok(assembly)
     }
 
     /// How this node comes to its cluster; at once if it is in one.
-    async fn agree(&self, cluster: &ClusterConfig) -> Result<Formation, StartError> {
-        match (cluster.beginning, self.introduction.standing.get().stage) {
-            (Beginning::Together, _) => self.agree_with_others(cluster).await,
+    async fn agree(&self, own: u64, peers: &impl PeerTransport) -> Result<Formation, StartError> {
+        match (self.cluster.beginning, self.standing.get().stage) {
+            (Beginning::Together, _) => self.agree_with_others(own, peers).await,
             (Beginning::Alone, Stage::Empty { .. }) => {
                 // Where others reach it is said when there are some.
-                let own = BTreeMap::from([(self.config.node, Member::default())]);
-                Ok(Formation::With(own))
+                Ok(Formation::With(BTreeMap::from([(own, Member::default())])))
             }
-            (Beginning::Joining, Stage::Empty { .. }) => self.wait_to_be_added().await,
+            (Beginning::Joining, Stage::Empty { .. }) => self.wait_to_be_added(own).await,
             (Beginning::Alone | Beginning::Joining, Stage::Member { .. } | Stage::Adopted { .. }) => {
                 Ok(Formation::Wait)
             }
@@ -164,16 +134,12 @@ impl<R: Rt, T: PeerTransport> Here<R, T> {
     }
 
     /// Waits until the leader of a cluster calls this node, since an operator has added it there.
-    async fn wait_to_be_added(&self) -> Result<Formation, StartError> {
-        let Introduction {
-            identity, standing, ..
-        } = &self.introduction;
+    async fn wait_to_be_added(&self, node: u64) -> Result<Formation, StartError> {
         let mut say_at = R::now();
         loop {
-            if let Some(cluster) = identity.cluster() {
+            if let Some(cluster) = self.identity.cluster() {
                 // Before anything of that cluster is stored here.
-                self.note_agreement(cluster).await?;
-                standing.advance(Stage::Adopted { cluster });
+                self.adopt(cluster).await?;
                 tracing::info!(
                     cluster = format!("{cluster:016x}"),
                     "this node was added to a cluster"
@@ -181,7 +147,6 @@ impl<R: Rt, T: PeerTransport> Here<R, T> {
                 return Ok(Formation::Wait);
             }
             if R::now() >= say_at {
-                let node = self.config.node;
                 tracing::info!(
                     "waiting to be added to a cluster: lease-store cluster add {node}=HOST:PORT --admin http://ONE-OF-ITS-NODES"
                 );
@@ -191,69 +156,53 @@ impl<R: Rt, T: PeerTransport> Here<R, T> {
         }
     }
 
-    async fn note_agreement(&self, cluster: u64) -> Result<(), StartError> {
+    /// Records the cluster id on disk, and then reports it to probes.
+    async fn adopt(&self, cluster: u64) -> Result<(), StartError> {
         let data_dir = self.data_dir.clone();
-        on_directory::<R, _>(self.data_dir.path(), move |_| data_dir.agree(cluster)).await
+        on_directory::<R, _>(self.data_dir.path(), move |_| data_dir.agree(cluster)).await?;
+        self.standing.advance(Stage::Adopted { cluster });
+        Ok(())
     }
 
-    async fn agree_with_others(&self, cluster: &ClusterConfig) -> Result<Formation, StartError> {
-        let own = self.config.node;
-        let Introduction {
-            identity, standing, ..
-        } = &self.introduction;
-        let decision = settle::<R, _>(own, standing, &self.peers).await?;
+    async fn agree_with_others(&self, own: u64, peers: &impl PeerTransport) -> Result<Formation, StartError> {
+        let decision = settle::<R, _>(own, &self.standing, peers).await?;
         let (id, forms) = match decision {
             Decision::Form { cluster } => (cluster, true),
             Decision::GoOn { cluster } => (cluster, false),
             Decision::Wait => return Err(StartError::Interrupted),
         };
-        identity.join(id).map_err(StartError::OtherCluster)?;
+        self.identity.join(id).map_err(StartError::OtherCluster)?;
         if !forms {
             return Ok(Formation::Wait);
         }
-        self.note_agreement(id).await?;
-        standing.advance(Stage::Adopted { cluster: id });
-        if cluster.members.keys().next() != Some(&own) {
+        self.adopt(id).await?;
+        if self.cluster.members.keys().next() != Some(&own) {
             return Ok(Formation::Wait);
         }
         // Nobody must still look for an empty cluster when this one has begun.
-        await_agreement::<R, _>(own, standing, &self.peers).await?;
+        await_agreement::<R, _>(own, &self.standing, peers).await?;
         tracing::info!(cluster = format!("{id:016x}"), "forming the cluster");
-        let members = cluster.members.clone().into_iter();
+        let members = self.cluster.members.clone().into_iter();
         let members = members.map(|(node, address)| (node, Member { address }));
         Ok(Formation::With(members.collect()))
     }
-}
 
-impl<R: Rt, T: PeerTransport> Joined<R, T> {
-    /// Puts the store together, and waits until it serves.
-    pub(super) async fn complete(self, serving: PeerServing<R>) -> Result<Store<R>, StartError> {
-        let Self { here, node, .. } = self;
-        let store = Assembly {
-            config: here.config,
-            incarnation: self.incarnation,
-            node: node.clone(),
-            schedule: self.schedule,
-            shared: self.shared,
-            forward: Arc::new(OverPeers::new(here.peers.clone())),
-            directory: Arc::clone(&here.introduction.handler.directory),
-            peers: Some(serving),
-        }
-        .complete();
-        let requests = RequestHandler::new(
-            node,
-            store.role(),
-            (store.parts().proposer.clone(), store.parts().controller.clone()),
-        );
-        here.introduction.handler.serve_requests(requests);
-        match store.wait_until_serving().await {
-            Ok(()) => Ok(store),
-            Err(error) => {
-                // The reason that is returned says more than a second failure.
-                let _ = store.shutdown().await;
-                Err(error)
-            }
-        }
+    /// Starts the actors, and waits until the store serves.
+    pub(super) async fn complete(
+        &self,
+        mut assembly: Assembly<R>,
+        serving: PeerServing<R>,
+    ) -> Result<Store<R>, StartError> {
+        assembly.peers = Some(serving);
+        let store = assembly.complete();
+        self.handler.requests.get_or_init(|| RequestHandler {
+            node: store.parts().node.clone(),
+            role: store.role(),
+            proposer: store.parts().proposer.clone(),
+            controller: store.parts().controller.clone(),
+        });
+        let ready = store.wait_until_serving().await;
+        store.or_shut_down(ready).await
     }
 }
 

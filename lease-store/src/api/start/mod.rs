@@ -14,12 +14,11 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use self::assemble::{Assembly, Shared};
+use self::assemble::Assembly;
 use crate::api::store::{LeaseStore, Store};
 use crate::cluster::formation::FormationError;
 use crate::config::token_floor::{FloorError, Opened};
 use crate::config::{StorageConfig, StoreConfig};
-use crate::node::forward::NobodyElse;
 use crate::peers::OtherCluster;
 use crate::raft::data_dir::{DataDir, DataDirError};
 use crate::raft::error::StartError as RaftStartError;
@@ -130,43 +129,35 @@ impl<R: Rt> Store<R> {
         // An absurd clock is told at once, and not as a leadership that never opens.
         config.floor.at_start::<R>(Opened::Yes)?;
         let (storage, incarnation) = open_storage::<R>(&config).await?;
-        let (shared, applier, schedule) = Shared::new(config.node, incarnation);
         let raft = NodeConfig::alone(config.node, storage)
             .with_snapshots(config.snapshots.after_bytes, config.snapshots.entries_kept);
-        let node = RaftNode::start(raft, applier).await?;
         let lead_within = config.lead_within;
-        let forward = Arc::new(NobodyElse);
-        let store = Assembly {
-            config,
-            incarnation,
-            node,
-            schedule,
-            shared,
-            forward,
-            directory: Arc::default(),
-            peers: None,
+        let assembly = Assembly::start(config, incarnation, |applier| RaftNode::start(raft, applier));
+        let store = assembly.await?.complete();
+        let ready = store.wait_until_leading(lead_within).await;
+        store.or_shut_down(ready).await
+    }
+
+    /// Returns the store if it became ready, and otherwise shuts it down.
+    async fn or_shut_down(self, ready: Result<(), StartError>) -> Result<Self, StartError> {
+        if ready.is_err() {
+            // The startup error says more than a failure to shut down.
+            let _ = self.shutdown().await;
         }
-        .complete();
-        store.wait_until_leading(lead_within).await?;
-        Ok(store)
+        ready.map(|()| self)
     }
 
     /// Waits for the role that serves.
     async fn wait_until_leading(&self, within: Duration) -> Result<(), StartError> {
         let mut role = self.role();
         let leading = role.wait_for(|role| role.leading().is_some());
-        let led = tokio::select! {
+        tokio::select! {
             biased;
             led = leading => led.map(|_| ()).map_err(|_| StartError::NotLeading { within }),
             members = self.has_peers() => Err(StartError::HasPeers { members }),
             failure = self.failed() => Err(StartError::Failed(Arc::new(failure))),
             () = R::sleep(within) => Err(StartError::NotLeading { within }),
-        };
-        if led.is_err() {
-            // The reason that is returned says more than a second failure.
-            let _ = self.shutdown().await;
         }
-        led
     }
 
     /// Waits until the membership that is stored names others; for ever, if it does not.

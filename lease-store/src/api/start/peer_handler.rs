@@ -18,8 +18,9 @@ use crate::runtime::Rt;
 pub(super) struct NodeHandler<R: Rt> {
     standing: OwnStanding,
     data_dir: DataDir,
-    raft: RaftService<R, LeaseApplier>,
-    requests: OnceLock<RequestHandler<R>>,
+    pub(super) raft: RaftService<R, LeaseApplier>,
+    /// Set once the store serves forwarded requests.
+    pub(super) requests: OnceLock<RequestHandler<R>>,
     pub(super) directory: Arc<Directory>,
 }
 
@@ -32,15 +33,6 @@ impl<R: Rt> NodeHandler<R> {
             requests: OnceLock::new(),
             directory: Arc::default(),
         }
-    }
-
-    pub(super) const fn raft(&self) -> &RaftService<R, LeaseApplier> {
-        &self.raft
-    }
-
-    /// Serves forwarded requests from now on. Only the first call counts.
-    pub(super) fn serve_requests(&self, requests: RequestHandler<R>) {
-        self.requests.get_or_init(|| requests);
     }
 
     /// What this node says of itself. Its first vote makes it a member.

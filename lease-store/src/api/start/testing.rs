@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::StartError;
-use super::cluster::{Here, Introduction};
+use super::cluster::Bootstrap;
 use crate::api::store::Store;
 use crate::config::{ClusterConfig, SnapshotCadence, StoreConfig};
 use crate::node::supervisor::PeerServing;
@@ -35,22 +35,17 @@ impl<R: Rt> Store<R> {
     ) -> Result<Self, StartError> {
         let node = config.node;
         let data_dir = DataDir::simulated(disk, node, R::random_u64())?;
-        let introduction = Introduction::new(&cluster, &data_dir)?;
-        net.introduce(introduction.identity.clone());
-        net.attach(node, Arc::clone(&introduction.handler));
-        let here = Here {
-            config: config.cluster(cluster.clone()).snapshots(SnapshotCadence {
-                entries_kept: Some(ENTRIES_KEPT),
-                after_bytes: Some(SNAPSHOT_AFTER_BYTES),
-            }),
-            data_dir,
-            introduction,
-            peers: net.transport(node),
-        };
-        let joined = here.join_cluster(&cluster).await?;
+        let config = config.cluster(cluster.clone()).snapshots(SnapshotCadence {
+            entries_kept: Some(ENTRIES_KEPT),
+            after_bytes: Some(SNAPSHOT_AFTER_BYTES),
+        });
+        let bootstrap = Bootstrap::new(cluster, data_dir)?;
+        net.introduce(bootstrap.identity.clone());
+        net.attach(node, Arc::clone(&bootstrap.handler));
+        let assembly = bootstrap.join_cluster(config, net.transport(node)).await?;
         let (stop, _) = watch::channel(());
         let net = net.clone();
         let serving = PeerServing::new(stop, Tasks::new(node), move || net.detach(node));
-        joined.complete(serving).await
+        bootstrap.complete(assembly, serving).await
     }
 }

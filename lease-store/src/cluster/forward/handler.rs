@@ -11,7 +11,7 @@ use crate::cluster::members::ControllerHandle;
 use crate::disk::crash_point::CrashPoint;
 use crate::node::error::StoreError;
 use crate::node::forward::{Barrier, Forwarded, LeaderTime, Outcomes};
-use crate::node::proposer::ProposerHandle;
+use crate::node::proposer::{Origin, ProposerHandle};
 use crate::node::replica::Node;
 use crate::node::role::Role;
 use crate::runtime::Rt;
@@ -19,40 +19,25 @@ use crate::runtime::Rt;
 /// Serves what other nodes forward.
 #[derive(Debug)]
 pub(crate) struct RequestHandler<R: Rt> {
-    node: Node<R>,
-    role: watch::Receiver<Role<R::Instant>>,
-    proposer: ProposerHandle<R::Instant>,
-    controller: ControllerHandle,
+    pub(crate) node: Node<R>,
+    pub(crate) role: watch::Receiver<Role<R::Instant>>,
+    pub(crate) proposer: ProposerHandle<R::Instant>,
+    pub(crate) controller: ControllerHandle,
 }
 
 impl<R: Rt> RequestHandler<R> {
-    pub(crate) fn new(
-        node: Node<R>,
-        role: watch::Receiver<Role<R::Instant>>,
-        (proposer, controller): (ProposerHandle<R::Instant>, ControllerHandle),
-    ) -> Self {
-        Self {
-            node,
-            role,
-            proposer,
-            controller,
-        }
-    }
-
     /// The answer to one request; `None` if it is none that this build knows.
     pub(crate) async fn handle(&self, request: Bytes) -> Option<Bytes> {
-        match Request::decode(request) {
-            Ok(Request::Submit(commands)) if commands.is_empty() => Some(encode_pong(self.leader_state())),
-            Ok(Request::Submit(commands)) => Some(encode_outcomes(&self.submit(commands).await)),
-            Ok(Request::ChangeMembers(change)) => {
-                Some(encode_attempt(&self.controller.change_for_peer(change).await))
+        let request = Request::decode(request)
+            .inspect_err(|error| tracing::warn!(%error, "peer sent a malformed request"));
+        Some(match request.ok()? {
+            Request::Submit(commands) if commands.is_empty() => encode_pong(self.leader_state()),
+            Request::Submit(commands) => encode_outcomes(&self.submit(commands).await),
+            Request::ChangeMembers(change) => {
+                encode_attempt(&self.controller.change(change, Origin::Peer).await)
             }
-            Ok(Request::Barrier) => Some(encode_barrier(&self.barrier().await)),
-            Err(error) => {
-                tracing::warn!(%error, "peer sent a malformed request");
-                None
-            }
-        }
+            Request::Barrier => encode_barrier(&self.barrier().await),
+        })
     }
 
     /// Only a leader takes them, at once or not at all: behind what this node itself forwards they would wait for nothing.

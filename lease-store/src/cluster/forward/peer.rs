@@ -11,17 +11,11 @@ use crate::node::forward::{
 use crate::peers::{Kind, Lane, PeerError, PeerTransport, Refusal};
 
 /// Forwards over a transport.
-pub(crate) struct OverPeers<T> {
-    peers: T,
-}
+pub(crate) struct OverPeers<T>(pub(crate) T);
 
 impl<T: PeerTransport> OverPeers<T> {
-    pub(crate) const fn new(peers: T) -> Self {
-        Self { peers }
-    }
-
     async fn call(&self, leader: u64, request: Request) -> Result<Bytes, PeerError> {
-        self.peers
+        self.0
             .call(
                 leader,
                 Lane::Request,
@@ -83,7 +77,7 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
 
     fn exchange_addresses(&self, peer: u64, own: Bytes) -> Answer<'_, Option<Bytes>> {
         let call = self
-            .peers
+            .0
             .call(peer, Lane::Request, Kind::ClientAddresses, own, FORWARD_TIMEOUT);
         Box::pin(async move { call.await.ok() })
     }

@@ -109,8 +109,13 @@ impl Request {
 pub(super) fn encode_outcomes(outcomes: &Outcomes) -> Bytes {
     let mut out = message(SUBMIT);
     for outcome in outcomes {
-        match outcome {
-            Ok(outcome) => put_outcome(&mut out, outcome),
+        match outcome.as_ref().map(codec::encode_outcome) {
+            Ok(Ok(bytes)) => {
+                out.put_u8(APPLIED);
+                put_bytes(&mut out, &bytes);
+            }
+            // The command was applied, but its outcome cannot be encoded.
+            Ok(Err(_)) => out.put_u8(UNKNOWN),
             Err(error) => put_error(&mut out, error),
         }
     }
@@ -120,7 +125,9 @@ pub(super) fn encode_outcomes(outcomes: &Outcomes) -> Bytes {
 /// Reads the answer to a submission of `asked` commands; another number of outcomes could be anybody's.
 pub(super) fn decode_outcomes(bytes: Bytes, asked: usize) -> Result<Outcomes, Malformed> {
     let mut bytes = body_of(SUBMIT, bytes)?;
-    let outcomes = (0..asked).map(|_| take_outcome(&mut bytes)).collect();
+    let outcomes = (0..asked)
+        .map(|_| take_result(&mut bytes, take_outcome))
+        .collect();
     if bytes.is_empty() {
         outcomes
     } else {
@@ -174,39 +181,15 @@ pub(super) fn encode_barrier(barrier: &Result<Barrier, StoreError>) -> Bytes {
 }
 
 pub(super) fn decode_barrier(bytes: Bytes) -> Result<Result<Barrier, StoreError>, Malformed> {
-    let mut bytes = body_of(BARRIER, bytes)?;
-    match bytes.try_get_u8().map_err(|_| Malformed)? {
-        APPLIED => {
-            let index = bytes.try_get_u64_le().map_err(|_| Malformed)?;
-            let time = bytes.try_get_u64_le().map_err(|_| Malformed)?;
-            Ok(Ok(Barrier {
-                index,
-                time: Timestamp::from_millis(time),
-            }))
-        }
-        error => Ok(Err(take_error(error, &mut bytes)?)),
-    }
+    take_result(&mut body_of(BARRIER, bytes)?, |bytes| {
+        let index = bytes.try_get_u64_le().map_err(|_| Malformed)?;
+        let time = Timestamp::from_millis(bytes.try_get_u64_le().map_err(|_| Malformed)?);
+        Ok(Barrier { index, time })
+    })
 }
 
-fn put_outcome(out: &mut BytesMut, outcome: &Outcome) {
-    match codec::encode_outcome(outcome) {
-        Ok(bytes) => {
-            out.put_u8(APPLIED);
-            put_bytes(out, &bytes);
-        }
-        // It was applied; only its telling fails.
-        Err(_) => out.put_u8(UNKNOWN),
-    }
-}
-
-fn take_outcome(bytes: &mut Bytes) -> Result<Result<Outcome, StoreError>, Malformed> {
-    match bytes.try_get_u8().map_err(|_| Malformed)? {
-        APPLIED => {
-            let outcome = take_bytes(bytes)?;
-            Ok(Ok(codec::decode_outcome(&outcome).map_err(|_| Malformed)?))
-        }
-        error => Ok(Err(take_error(error, bytes)?)),
-    }
+fn take_outcome(bytes: &mut Bytes) -> Result<Outcome, Malformed> {
+    codec::decode_outcome(&take_bytes(bytes)?).map_err(|_| Malformed)
 }
 
 /// A node that has stopped is one that is not there, but for what was under way.
@@ -222,18 +205,22 @@ fn put_error(out: &mut BytesMut, error: &StoreError) {
     }
 }
 
-fn take_error(kind: u8, bytes: &mut Bytes) -> Result<StoreError, Malformed> {
-    match kind {
+/// Reads a status byte, and then either the value or the error.
+fn take_result<T>(
+    bytes: &mut Bytes,
+    take_value: impl FnOnce(&mut Bytes) -> Result<T, Malformed>,
+) -> Result<Result<T, StoreError>, Malformed> {
+    Ok(match bytes.try_get_u8().map_err(|_| Malformed)? {
+        APPLIED => Ok(take_value(bytes)?),
         UNAVAILABLE => {
             let leader = bytes.try_get_u64_le().map_err(|_| Malformed)?;
-            Ok(StoreError::Unavailable {
-                leader: (leader != 0).then_some(leader),
-            })
+            let leader = (leader != 0).then_some(leader);
+            Err(StoreError::Unavailable { leader })
         }
-        UNKNOWN => Ok(StoreError::Unknown),
-        TOO_LARGE => Ok(StoreError::TooLarge),
-        _ => Err(Malformed),
-    }
+        UNKNOWN => Err(StoreError::Unknown),
+        TOO_LARGE => Err(StoreError::TooLarge),
+        _ => return Err(Malformed),
+    })
 }
 
 pub(super) fn message(kind: u8) -> BytesMut {

@@ -18,6 +18,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::decide::{self, Instead, LEFT, Listens, Objection, Seen};
 use crate::node::forward::{Attempt, Change, Forward};
+use crate::node::proposer::Origin;
 use crate::node::replica::{Node, Replica};
 use crate::node::role::{Leading, Role};
 use crate::raft::node::{MembershipStep, TransferError};
@@ -41,15 +42,6 @@ struct Asked {
     reply: oneshot::Sender<Attempt>,
 }
 
-/// Where a change comes from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Origin {
-    /// An operator asked this node.
-    Here,
-    /// Another node takes this one for the leader. It is not handed on again.
-    Peer,
-}
-
 /// The way to the controller.
 #[derive(Debug, Clone)]
 pub(crate) struct ControllerHandle {
@@ -68,17 +60,8 @@ pub(crate) struct Controller<R: Rt> {
 }
 
 impl ControllerHandle {
-    /// Tries to make the members so, or has the leader try.
-    pub(crate) async fn change(&self, change: Change) -> Attempt {
-        self.ask(change, Origin::Here).await
-    }
-
-    /// Tries to make the members so for another node, if this one leads.
-    pub(crate) async fn change_for_peer(&self, change: Change) -> Attempt {
-        self.ask(change, Origin::Peer).await
-    }
-
-    async fn ask(&self, change: Change, origin: Origin) -> Attempt {
+    /// Attempts a membership change. A follower forwards it to the leader, unless it came from a peer.
+    pub(crate) async fn change(&self, change: Change, origin: Origin) -> Attempt {
         let (reply, answer) = oneshot::channel();
         let asked = Asked {
             change,
