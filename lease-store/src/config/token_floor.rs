@@ -5,12 +5,12 @@
 //! all that an earlier life can have issued, unless it granted 4,096 leases in each millisecond of its life. It stays
 //! below 2^53 until 2095. This is the only place where a wall clock matters.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use lease_core::limits::ISSUED_TOKEN_MAX;
 use thiserror::Error;
 
-use crate::runtime::Rt;
+use crate::runtime::{Rt, unix_time};
 
 /// 2026-01-01T00:00:00Z, in milliseconds since 1970.
 const EPOCH_MS: u64 = 1_767_225_600_000;
@@ -110,10 +110,7 @@ impl Floor {
 }
 
 fn wall_clock_ms<R: Rt>() -> u64 {
-    let since_1970 = R::wall_clock()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or_default();
-    u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX)
+    u64::try_from(unix_time::<R>().as_millis()).unwrap_or(u64::MAX)
 }
 
 fn floor_at(now_ms: u64) -> Result<Floor, FloorError> {

@@ -5,7 +5,6 @@ mod admin;
 pub(crate) mod quotas;
 pub(crate) mod resp;
 
-use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -28,7 +27,7 @@ use crate::node::error::StoreError;
 use crate::raft::failure::NodeFailure;
 use crate::runtime::{AsyncRuntime, Rt as _, Tasks, Tokio};
 use crate::server::access::{PasswordError, UsersError, UsersReloader};
-use crate::server::admin::{Admin, AdminState, Permission};
+use crate::server::admin::{AdminState, Permission};
 use crate::server::quotas::{QuotaFile, QuotasError};
 use crate::server::resp::{Flushing, Listener, Rates, RespConfig};
 
@@ -239,7 +238,8 @@ pub struct Server {
 }
 
 /// A server's bound addresses. It displays as the `ready` line that the binary prints.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("ready resp={resp} admin={}://{admin} node={node}", if *encryption == Encryption::Tls { "https" } else { "http" })]
 pub struct Ready {
     /// The listen address for Redis clients.
     pub resp: SocketAddr,
@@ -258,19 +258,6 @@ pub enum Encryption {
     Plain,
     /// TLS only.
     Tls,
-}
-
-impl fmt::Display for Ready {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let scheme = match self.encryption {
-            Encryption::Plain => "http",
-            Encryption::Tls => "https",
-        };
-        let Self {
-            resp, admin, node, ..
-        } = self;
-        write!(f, "ready resp={resp} admin={scheme}://{admin} node={node}")
-    }
 }
 
 impl Server {
@@ -338,7 +325,7 @@ impl Server {
             permission,
             tls,
         };
-        let admin = Admin::bind(config.admin, state).map_err(cannot(config.admin))?;
+        let admin = lease_process::connections::listen(config.admin).map_err(cannot(config.admin))?;
         let ready = Ready {
             resp: listener.local_addr(),
             admin: admin.local_addr().map_err(cannot(config.admin))?,
@@ -356,7 +343,7 @@ impl Server {
         tasks.spawn("listener", listener.run(stopped.clone()));
         tasks.spawn("announcer", announcer.run(stopped.clone()));
         tasks.spawn("readiness", store.clone().monitor_readiness(stopped.clone()));
-        tasks.spawn("admin", admin.run(stopped));
+        tasks.spawn("admin", admin::serve(admin, state, stopped));
         let _ = Tokio::timeout(MASTER_KNOWN_WITHIN, has_master).await;
         Ok(Self {
             store,
@@ -412,17 +399,13 @@ impl Server {
         // First, while the clients here are still served: what they ask goes to the new leader then.
         self.store.hand_over().await;
         self.stop.send_replace(());
-        let deadline = Tokio::sleep(CONNECTIONS_END_WITHIN);
-        tokio::pin!(deadline);
-        while self.connections.load(Ordering::Relaxed) > 0 {
-            tokio::select! {
-                biased;
-                () = &mut deadline => {
-                    tracing::warn!("timed out waiting for connections to close");
-                    break;
-                }
-                () = Tokio::sleep(LOOK_EVERY) => {}
+        let closed = async {
+            while self.connections.load(Ordering::Relaxed) > 0 {
+                Tokio::sleep(LOOK_EVERY).await;
             }
+        };
+        if Tokio::timeout(CONNECTIONS_END_WITHIN, closed).await.is_err() {
+            tracing::warn!("timed out waiting for connections to close");
         }
         let late = self.tasks.get_mut().join_all(LISTENERS_END_WITHIN).await;
         if !late.is_empty() {

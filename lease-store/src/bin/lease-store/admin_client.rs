@@ -25,8 +25,6 @@ use tokio::time::timeout;
 
 /// How long one address may take to be connected to.
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-/// How long a node may say nothing. It answers within a dozen seconds, unless it was told to wait.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
 const PASSWORD_FILE_BYTES_MAX: u64 = 64 * 1_024;
 const CUT_OFF: &str = "the response was cut off, so the request may have been applied (check with `lease-store cluster status`)";
 
@@ -59,18 +57,8 @@ struct Problem {
 }
 
 impl AdminArgs {
-    /// Requests `path`, with `body` as JSON if there is one, and parses the response. The node may take `wait` longer than usual.
-    pub(crate) async fn ask<T: DeserializeOwned>(
-        &self,
-        path: &str,
-        body: Option<&str>,
-        wait: Duration,
-    ) -> Result<T> {
-        let patience = SILENCE_MAX.saturating_add(wait);
-        self.request(path, body, patience).await?.json().await
-    }
-
-    /// Requests `path` without reading the body of a successful response. `patience` limits each wait for the node.
+    /// Requests `path`, with `body` as JSON if there is one. The body of a successful response is left unread.
+    /// `patience` limits each wait for the node.
     pub(crate) async fn request(&self, path: &str, body: Option<&str>, patience: Duration) -> Result<Answer> {
         let passwords = self.password_file.as_deref().map(|path| {
             passwords(path).with_context(|| format!("cannot read the password file {}", path.display()))
@@ -204,7 +192,7 @@ impl Answer {
         Ok(frame.and_then(|frame| frame.into_data().ok()))
     }
 
-    async fn json<T: DeserializeOwned>(mut self) -> Result<T> {
+    pub(crate) async fn json<T: DeserializeOwned>(mut self) -> Result<T> {
         let mut body = Vec::new();
         while let Some(piece) = self.next_piece().await.context(CUT_OFF)? {
             body.extend_from_slice(&piece);

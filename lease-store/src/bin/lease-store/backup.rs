@@ -81,17 +81,17 @@ async fn download(
 ) -> Result<BackupSummary> {
     let cut_off =
         "the download of the backup was cut off and nothing was saved (check the node, and try again)";
-    let created = File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path);
-    let mut file = created.with_context(&cannot_write)?;
+    let mut file = create_new(path, 0o600).with_context(&cannot_write)?;
     while let Some(piece) = answer.next_piece().await.context(cut_off)? {
         file.write_all(&piece).with_context(&cannot_write)?;
     }
     file.sync_all().with_context(cannot_write)?;
     Ok(verify(path)?)
+}
+
+/// Creates a file with these permissions. Fails if it exists.
+pub(crate) fn create_new(path: &Path, mode: u32) -> io::Result<File> {
+    File::options().write(true).create_new(true).mode(mode).open(path)
 }
 
 /// Reads a backup to its end.

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use lease_store::{Rt as _, Tokio};
 use lease_tls::issue::{Issuer, Times};
 use lease_tls::node_name;
 
+use crate::backup::create_new;
 use crate::cluster::Shown;
 
 /// Names under which every node is reached on its own machine.
@@ -103,10 +104,5 @@ fn load(key: &Path, times: Times) -> Result<Issuer> {
 }
 
 fn write_new(path: &Path, text: &str, mode: u32) -> io::Result<()> {
-    let mut file = fs::File::options()
-        .write(true)
-        .create_new(true)
-        .mode(mode)
-        .open(path)?;
-    file.write_all(text.as_bytes())
+    create_new(path, mode)?.write_all(text.as_bytes())
 }

@@ -11,6 +11,9 @@ use serde_json::{Value, json};
 use crate::admin_client::{AdminArgs, unexpected_response};
 use crate::duration;
 
+/// How long a node may say nothing. It answers within a dozen seconds, unless it was told to wait.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+
 #[derive(Debug, Args)]
 pub(crate) struct ClusterArgs {
     #[command(subcommand)]
@@ -113,11 +116,11 @@ pub(crate) struct Shown {
 
 /// Sends the request, and formats the state of the cluster in its response.
 pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<Shown> {
-    let mut extra_wait = Duration::ZERO;
+    let mut patience = SILENCE_MAX;
     let (asked, path, body) = match &args.action {
         Action::Status(asked) => (asked, "/v1/cluster", None),
         Action::Add { node, wait, asked } => {
-            extra_wait = *wait;
+            patience = patience.saturating_add(*wait);
             let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
             let body = json!({"node": node.id, "address": node.address, "wait_ms": wait_ms});
             (asked, "/v1/cluster/add", Some(body))
@@ -130,7 +133,8 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<Shown> {
         Action::Transfer { to, asked } => (asked, "/v1/cluster/transfer", Some(json!({"to": to}))),
     };
     let body = body.map(|body| body.to_string());
-    let answer: Value = asked.admin.ask(path, body.as_deref(), extra_wait).await?;
+    let response = asked.admin.request(path, body.as_deref(), patience).await?;
+    let answer: Value = response.json().await?;
     let cluster = Cluster::deserialize(&answer).map_err(|_| unexpected_response(&asked.admin.admin))?;
     Ok(Shown {
         output: if asked.json {

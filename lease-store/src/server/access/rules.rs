@@ -130,7 +130,7 @@ fn category(word: &str, name: &str) -> Result<Vec<Group>, String> {
     let name = name.strip_prefix('@').unwrap_or_default().to_ascii_lowercase();
     let groups: Vec<_> = Group::ALL
         .into_iter()
-        .filter(|group| name == "all" || name == group.name())
+        .filter(|group| name == "all" || name == group.to_string())
         .collect();
     if groups.is_empty() {
         return Err(format!(

@@ -3,8 +3,9 @@ use sha2::{Digest as _, Sha256};
 
 use super::password::Password;
 
-/// A kind of command. Each user has some of them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A kind of command. Each user has some of them. It displays as its name in a users file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub(crate) enum Group {
     /// Looks at leases and keys, and listens to channels.
     Read,
@@ -18,16 +19,6 @@ pub(crate) enum Group {
 
 impl Group {
     pub(super) const ALL: [Self; 4] = [Self::Read, Self::Hold, Self::Force, Self::Admin];
-
-    /// Its name in a users file.
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Read => "read",
-            Self::Hold => "hold",
-            Self::Force => "force",
-            Self::Admin => "admin",
-        }
-    }
 }
 
 /// The digest of a password, as `sha256sum` shows it.

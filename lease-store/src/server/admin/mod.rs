@@ -14,7 +14,6 @@ mod problem;
 mod routes;
 mod text;
 
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -90,56 +89,43 @@ impl Progress {
     }
 }
 
-/// The listening socket.
-#[derive(Debug)]
-pub(crate) struct Admin {
-    socket: TcpListener,
-    state: AdminState,
-}
-
-impl Admin {
-    pub(crate) fn bind(address: SocketAddr, state: AdminState) -> io::Result<Self> {
-        let socket = connections::listen(address)?;
-        Ok(Self { socket, state })
-    }
-
-    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.socket.local_addr()
-    }
-
-    /// Serves until `stop` is closed or set, and then ends what it has begun, within a second.
-    pub(crate) async fn run(self, mut stop: watch::Receiver<()>) {
-        let routes = routes::routes(self.state.clone());
-        let mut slots = Slots::new(descriptors::for_internal_listener(CONNECTIONS_MAX));
-        let mut open = FuturesUnordered::new();
-        loop {
-            let accepted = tokio::select! {
-                biased;
-                // A change or a closed channel: the server stops.
-                _ = stop.changed() => break,
-                Some(_) = open.next() => continue,
-                accepted = self.socket.accept() => accepted,
-            };
-            match accepted {
-                Ok((socket, peer)) => {
-                    let Some(slot) = slots.admit().await else {
-                        tracing::debug!(%peer, "refused: too many admin connections");
-                        continue;
-                    };
-                    connections::configure(&socket);
-                    let socket = encrypted(socket, self.state.tls.clone(), peer);
-                    let served = Box::pin(serve(socket, routes.clone(), stop.clone(), Arc::clone(&slot)));
-                    open.push(Tokio::spawn_on(0, panics::contained(slot.run(served))));
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept an admin connection");
-                    Tokio::sleep(PAUSE_AFTER_FAILURE).await;
-                }
+/// Serves until `stop` is closed or set, and then ends what it has begun, within a second.
+pub(crate) async fn serve(listener: TcpListener, state: AdminState, mut stop: watch::Receiver<()>) {
+    let routes = routes::routes(state.clone());
+    let mut slots = Slots::new(descriptors::for_internal_listener(CONNECTIONS_MAX));
+    let mut open = FuturesUnordered::new();
+    loop {
+        let accepted = tokio::select! {
+            biased;
+            // A change or a closed channel: the server stops.
+            _ = stop.changed() => break,
+            Some(_) = open.next() => continue,
+            accepted = listener.accept() => accepted,
+        };
+        match accepted {
+            Ok((socket, peer)) => {
+                let Some(slot) = slots.admit().await else {
+                    tracing::debug!(%peer, "refused: too many admin connections");
+                    continue;
+                };
+                connections::configure(&socket);
+                let socket = encrypted(socket, state.tls.clone(), peer);
+                let served = Box::pin(serve_connection(
+                    socket,
+                    routes.clone(),
+                    stop.clone(),
+                    Arc::clone(&slot),
+                ));
+                open.push(Tokio::spawn_on(0, panics::contained(slot.run(served))));
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept an admin connection");
+                Tokio::sleep(PAUSE_AFTER_FAILURE).await;
             }
         }
-        let ended = async { while open.next().await.is_some() {} };
-        let _ = Tokio::timeout(2 * END_WITHIN, ended).await;
     }
+    let ended = async { while open.next().await.is_some() {} };
+    let _ = Tokio::timeout(2 * END_WITHIN, ended).await;
 }
 
 /// Makes the handshake, if there is one to be made; `None` if it does not come about in time.
@@ -158,7 +144,7 @@ async fn encrypted(socket: TcpStream, tls: Option<Server>, peer: SocketAddr) -> 
 }
 
 /// Serves one connection, once it is there, for a bounded time.
-async fn serve(
+async fn serve_connection(
     socket: impl Future<Output = Option<Stream<TcpStream>>>,
     routes: Router,
     mut stop: watch::Receiver<()>,

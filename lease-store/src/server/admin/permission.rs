@@ -46,7 +46,7 @@ enum Denied {
     NoPassword,
     #[error("the password is wrong")]
     WrongPassword,
-    #[error("the user {user} may not do this: it requires +@{}", needed.name())]
+    #[error("the user {user} may not do this: it requires +@{needed}")]
     Group { user: String, needed: Group },
     #[error("the user {user} has no access to this name")]
     Reach { user: String },

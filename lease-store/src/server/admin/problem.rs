@@ -9,28 +9,25 @@ use serde::Serialize;
 const TYPE: &str = "urn:lease-store:problem:";
 
 /// A problem, as it is answered.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Problem {
-    pub(super) status: StatusCode,
-    /// For programs: words with dashes, never changed.
-    pub(super) kind: &'static str,
-    /// For people: what is wrong, and what to do.
-    pub(super) detail: String,
-}
-
 #[derive(Debug, Serialize)]
-struct Body {
+pub(super) struct Problem {
+    #[serde(skip)]
+    code: StatusCode,
+    /// For programs: words with dashes, never changed.
     r#type: String,
     title: String,
     status: u16,
+    /// For people: what is wrong, and what to do.
     detail: String,
 }
 
 impl Problem {
-    pub(super) fn new(status: StatusCode, kind: &'static str, detail: impl ToString) -> Self {
+    pub(super) fn new(code: StatusCode, kind: &'static str, detail: impl ToString) -> Self {
         Self {
-            status,
-            kind,
+            code,
+            r#type: format!("{TYPE}{kind}"),
+            title: kind.replace('-', " "),
+            status: code.as_u16(),
             detail: detail.to_string(),
         }
     }
@@ -38,17 +35,11 @@ impl Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let body = Body {
-            r#type: format!("{TYPE}{}", self.kind),
-            title: self.kind.replace('-', " "),
-            status: self.status.as_u16(),
-            detail: self.detail,
-        };
-        let mut response = (self.status, Json(body)).into_response();
+        let mut response = (self.code, Json(&self)).into_response();
         let headers = response.headers_mut();
         let json = HeaderValue::from_static("application/problem+json");
         headers.insert(header::CONTENT_TYPE, json);
-        if self.status == StatusCode::UNAUTHORIZED {
+        if self.code == StatusCode::UNAUTHORIZED {
             headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         response
