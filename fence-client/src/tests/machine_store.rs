@@ -124,7 +124,7 @@ impl MachineStore {
             }
             other => Reply::error(
                 ErrorWord::Err,
-                format_args!("{} is not served here", other.verb()),
+                format_args!("{} is not served here", other.verb().name()),
             ),
         }
     }
