@@ -3,6 +3,7 @@
 
 use super::scripts::{ends, eval, replied};
 use super::words::*;
+use crate::commands::testing::{Context, Spec};
 use crate::format::Call;
 use crate::limits::{COLLECTION_BYTES_MAX, FENCE_COUNTER_KEEP_MS, RELEASE_HEADROOM_LEASES};
 use crate::machine::codec::{self, EncodedCommand};
@@ -11,7 +12,6 @@ use crate::machine::{
     Outcome, Quota, Refusal, RunScript, Step, Watched,
 };
 use crate::types::{Database, SharedBytes, Timestamp};
-use crate::wire::redis::{Context, Spec};
 
 const WALL_MS: i64 = 1_800_000_000_250;
 
