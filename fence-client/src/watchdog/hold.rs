@@ -356,11 +356,8 @@ impl Hold {
     /// Waits until the lease is over, and says why. A release that fails gives the lease back, so its end is waited
     /// for too.
     pub(crate) async fn over(&self) -> LossReason {
-        if let Err(reason) = self.check()
-            && self.phase() != Phase::Releasing
-        {
-            return reason;
-        }
+        // Records the loss if the deadline has passed.
+        let _ = self.check();
         self.wait_for_phase(|phase| match phase {
             Phase::Held | Phase::Releasing => None,
             Phase::Released | Phase::ReleaseUnknown => Some(LossReason::Released),
