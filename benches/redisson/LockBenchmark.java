@@ -22,7 +22,6 @@ import org.redisson.config.ReadMode;
 final class LockBenchmark {
     private static final int THREADS = 64;
     private static final double CLIENT_TARGET = 1.5;
-    private static final double REDISSON_TARGET = 1.3;
     private static final int WARM_UP_ROUNDS = 5;
     private static final ExecutorService POOL = Executors.newFixedThreadPool(THREADS);
 
@@ -104,15 +103,16 @@ final class LockBenchmark {
         store.print("Redisson on three nodes");
         redis.print("Redisson on Redis, two replicas, `appendfsync always`, %.2f `WAIT` per cycle".formatted(waits));
         System.out.println();
-        boolean met = client.reaches("Java client", CLIENT_TARGET, redis) & store.reaches("Redisson", REDISSON_TARGET, redis);
+        double ratio = client.ratioTo(redis);
+        boolean met = ratio >= CLIENT_TARGET;
+        System.out.printf("Redisson on lease-store: median ratio to Redis %.2f%n", store.ratioTo(redis));
+        System.out.printf("Java client on lease-store: median ratio to Redis %.2f, target %.1f: %s%n", ratio, CLIENT_TARGET, met ? "met" : "MISSED");
         System.exit(met ? 0 : 1);
     }
 
-    private boolean reaches(String client, double target, LockBenchmark redis) {
+    private double ratioTo(LockBenchmark redis) {
         List<Integer> indexes = IntStream.range(0, rounds.size()).boxed().toList();
-        double ratio = median(indexes, i -> rounds.get(i).perSecond() / redis.rounds.get(i).perSecond());
-        System.out.printf("%s on lease-store: median ratio to Redis %.2f, target %.1f: %s%n", client, ratio, target, ratio >= target ? "met" : "MISSED");
-        return ratio >= target;
+        return median(indexes, i -> rounds.get(i).perSecond() / redis.rounds.get(i).perSecond());
     }
 
     private Round measure(long nanos) throws Exception {

@@ -32,10 +32,13 @@ pub struct Options {
     /// Instead of rows, run every combination with this many clients; repeatable (default with --only: 1, 64, 256)
     #[arg(long, value_name = "N", value_delimiter = ',', value_parser = positive())]
     connections: Vec<usize>,
-    /// Instead of rows, run at half the maximum rate for --minutes
+    /// Instead of rows, run at a fixed rate for --minutes
     #[arg(long, value_name = "SYSTEM", num_args = 0..=1, default_missing_value = "three-nodes")]
     #[arg(value_parser = ["one-node", "three-nodes"], conflicts_with_all = ["only", "connections", "baseline"])]
     sustained: Option<String>,
+    /// Requests per second in the sustained run (default: half of the measured maximum)
+    #[arg(long, value_name = "N", requires = "sustained", value_parser = positive())]
+    pub rate: Option<usize>,
     /// Duration of the sustained run
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..))]
     pub minutes: u16,
@@ -172,6 +175,8 @@ mod tests {
             "--row set:2",
             "--row set --only etcd",
             "--sustained etcd",
+            "--rate 100",
+            "--sustained --rate 0",
             "--rounds 0",
             "--connections 0",
             "--seconds=-1",

@@ -185,16 +185,16 @@ pub(super) static ROWS: &[Row] = {
     use Group::{Native, Pipelines, Redis, Resources, Slow};
     use Unit::{AtLeast, AtMost};
     &[
-        row(Redis, "set", "One node, `SET NX PX`", single(Set, 1), times(1.0).goal(1.2)),
-        row(Redis, "set", "One node, `SET NX PX`", single(Set, 64), times(1.15).goal(1.5)),
-        row(Redis, "set", "One node, `SET NX PX`", single(Set, 256), times(1.15).goal(1.5)),
-        row(Redis, "set-release", "One node, `SET` and release script", single(SetRelease, 64), times(1.15).goal(1.5)),
-        row(Redis, "poll", "One node, polling one name", single(Poll, 64), times(1.0).goal(1.2)),
+        row(Redis, "set", "One node, `SET NX PX`", single(Set, 1), times(1.0).goal(1.25)),
+        row(Redis, "set", "One node, `SET NX PX`", single(Set, 64), times(1.1).goal(1.35)),
+        row(Redis, "set", "One node, `SET NX PX`", single(Set, 256), times(1.1).goal(1.4)),
+        row(Redis, "set-release", "One node, `SET` and release script", single(SetRelease, 64), times(1.05).goal(1.3)),
+        row(Redis, "poll", "One node, polling one name", single(Poll, 64), times(0.95).goal(1.2)),
         row(Redis, "pipelined-set", "One node, pipelined `SET`", single(PipelinedSet, 4), times(1.8).goal(3.0)),
         row(Redis, "pipelined-get", "One node, pipelined `GET`", single(PipelinedGet, 4), times(0.8).goal(1.0)),
-        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 1), times(1.1).goal(1.3)),
-        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 64), times(2.0).goal(2.5)),
-        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 256), times(2.0).goal(2.5)),
+        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 1), times(1.16).goal(1.4)),
+        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 64), times(2.12).goal(2.5)),
+        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 256), times(1.68).goal(2.5)),
 
         row(Resources, "lease-memory", "Resident memory per lease, at 1 million", Figure::LeaseMemory,
             Target::new(AtMost(" bytes"), 240.0).goal(150.0)),

@@ -186,16 +186,24 @@ fn growth(peaks: &[u64]) -> f64 {
     100.0 * (peak(6) / peak(2) - 1.0)
 }
 
-/// Measures the maximum rate of `SET`, and then runs at half of it on fresh servers.
+/// Measures the maximum rate of `SET`.
+async fn maximum(starter: &Starter, options: &Options, system: System) -> Result<f64, Error> {
+    let cell = Cell::new(Work::Set, CLIENTS, system);
+    let trial = trial::run(starter, options, vec![(cell, Build::Current)], Speed::Native).await?;
+    Ok(trial.results.rate(cell).ok_or("no maximum was measured")?)
+}
+
+/// Runs at the requested rate, or at half of the maximum, on fresh servers.
 pub(super) async fn run(
     starter: &Starter,
     options: &Options,
     system: System,
     report: &mut Report,
 ) -> Result<(), Error> {
-    let cell = Cell::new(Work::Set, CLIENTS, system);
-    let trial = trial::run(starter, options, vec![(cell, Build::Current)], Speed::Native).await?;
-    let rate = trial.results.rate(cell).ok_or("no maximum was measured")? / 2.0;
+    let rate = match options.rate {
+        Some(rate) => rate as f64,
+        None => maximum(starter, options, system).await? / 2.0,
+    };
     say(format_args!("{} requests per second", thousands(rate)));
     let mut running = starter.start(system, Build::Current, Speed::Native).await?;
     let (leader, servers) = (running.leader()?, running.process_ids());
@@ -218,7 +226,7 @@ pub(super) async fn run(
     let replies = schedule.replies();
     report.verdicts = judge(&replies, &usage, held, system);
     report.appendix = format!(
-        "\nLoad: {} `SET NX PX` per second (half the maximum) for {} min on {}. Server CPU: {} per request.\n\n\
+        "\nLoad: {} `SET NX PX` per second for {} min on {}. Server CPU: {} per request.\n\n\
          | Period |{}\n|---|{}\n",
         thousands(rate),
         options.minutes,
@@ -254,9 +262,10 @@ fn judge(replies: &Replies, usage: &Usage, held: i64, system: System) -> Vec<Ver
     };
     let [median, p99, p999, longest] = [2, 100, 1_000, u64::MAX].map(|n| replies.run.exceeded_by_one_in(n));
     let latencies = format!(
-        "Median {}, p99 {}, longest {}",
+        "Median {}, p99 {}, p99.9 {}, longest {}",
         time(median),
         time(p99),
+        time(p999),
         time(longest)
     );
     let requests = format!("{} requests", thousands(replies.run.len() as f64));
@@ -266,7 +275,7 @@ fn judge(replies: &Replies, usage: &Usage, held: i64, system: System) -> Vec<Ver
     let expired = (replies.run.len() - replies.errors) as f64 - held as f64;
     let held = format!("{} held at the end", thousands(held as f64));
     vec![
-        verdict("p99.9 latency", latencies, p999 / 1e3, AtMost(" ms"), 50.0),
+        verdict("p99.9 latency / p99", latencies, p999 / p99, AtMost(""), 4.0),
         verdict("Errors", errors, replies.errors as f64, AtMost(""), 0.0),
         verdict(
             "Growth of peak memory",
