@@ -2,6 +2,7 @@
 
 pub(crate) mod blocks;
 pub(crate) mod crash_point;
+pub(crate) mod paced;
 pub(crate) mod private_files;
 
 /// Makes the creation, renaming or removal of a directory's files durable.

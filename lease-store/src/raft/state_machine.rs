@@ -22,7 +22,7 @@ use super::clock_drift::ClockDrift;
 use super::failure::{FirstFailure, NodeFailure};
 use super::leadership::{Anchor, Leading};
 use super::retention::Retention;
-use super::snapshot::{SnapshotData, SnapshotError, SnapshotStore};
+use super::snapshot::{Schedule, SnapshotData, SnapshotError, SnapshotStore};
 use super::types::{
     Entry, LeaderId, LogId, Payload, Proposal, SnapshotMeta, StoredMembership, Types, next_index,
     size_of_payload,
@@ -31,20 +31,8 @@ use super::work_gate::{WorkGate, WorkPass};
 use crate::disk::crash_point::CrashPoint;
 use crate::runtime::Rt;
 
-/// Entries after which a snapshot is taken however short they were: the index of the log is kept in memory.
-const SNAPSHOT_AFTER_ENTRIES: u64 = 1_000_000;
-
 /// Bytes of entries applied in one go, before other tasks of the runtime get their turn.
 const APPLY_SLICE_BYTES: usize = 128 * 1_024;
-
-/// How many entries and bytes were applied since the last snapshot was begun.
-#[derive(Debug, Default)]
-struct SinceSnapshot {
-    entries: u64,
-    bytes: u64,
-    /// The bytes at which a snapshot was asked for; asked again a while later, since Raft may be busy with one.
-    asked_at_bytes: Option<u64>,
-}
 
 type StartedSender<R, A> =
     WatchSenderOf<Types<R, <A as Applier>::Outcome>, Option<Leading<<R as AsyncRuntime>::Instant>>>;
@@ -72,7 +60,7 @@ pub(super) struct StateMachine<R: Rt, A: Applier> {
     membership: StoredMembership,
     stamp: Option<Anchor<R::Instant>>,
     clock_drift: ClockDrift<R::Instant>,
-    since_snapshot: SinceSnapshot,
+    schedule: Schedule,
     /// Only a `&mut self` uses it; the mutex makes it shareable, which the runtime's sender need not be.
     started: Mutex<StartedSender<R, A>>,
     around: Surroundings,
@@ -86,7 +74,7 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
             membership: StoredMembership::default(),
             stamp: None,
             clock_drift: ClockDrift::new(),
-            since_snapshot: SinceSnapshot::default(),
+            schedule: Schedule::new(R::random_u64()),
             started: Mutex::new(started),
             around,
         }
@@ -105,8 +93,7 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
             }
         };
         self.last_applied = Some(log_id);
-        self.since_snapshot.entries = self.since_snapshot.entries.saturating_add(1);
-        self.since_snapshot.bytes = self.since_snapshot.bytes.saturating_add(bytes);
+        self.schedule.count_entry(bytes);
         self.around.retention.note(log_id.index, bytes);
         self.around.applied.set(next_index(Some(&log_id)));
         self.ask_for_snapshot();
@@ -179,28 +166,14 @@ impl<R: Rt, A: Applier> StateMachine<R, A> {
 
     /// Asks for a snapshot when one is due: by bytes, since entries differ a thousandfold in size.
     fn ask_for_snapshot(&mut self) {
-        let since = &mut self.since_snapshot;
-        let after_bytes = self.around.snapshot_after_bytes;
-        let again = since
-            .asked_at_bytes
-            .is_none_or(|asked| since.bytes >= asked.saturating_add(after_bytes / 8));
-        let long = since.bytes >= after_bytes || since.entries >= SNAPSHOT_AFTER_ENTRIES;
-        if !again || !long {
-            return;
-        }
-        let last_bytes = self
-            .around
-            .snapshots
-            .current()
-            .map_or(0, |snapshot| snapshot.bytes);
-        if since.bytes >= last_bytes || since.entries >= SNAPSHOT_AFTER_ENTRIES {
-            since.asked_at_bytes = Some(since.bytes);
+        let last_bytes = || self.around.snapshots.current().map_or(0, |last| last.bytes);
+        if self.schedule.poll(self.around.snapshot_after_bytes, last_bytes) {
             self.around.snapshot_due.notify_one();
         }
     }
 
     fn builder(&mut self) -> SnapshotBuilder<R, A> {
-        self.since_snapshot = SinceSnapshot::default();
+        self.schedule = Schedule::new(R::random_u64());
         SnapshotBuilder {
             view: Some((self.applier.view(), self.around.gate.enter())),
             meta: self.meta(),
@@ -274,7 +247,7 @@ impl<R: Rt, A: Applier> RaftStateMachine<Types<R, A::Outcome>> for StateMachine<
         self.membership = meta.last_membership.clone();
         let applied_at = R::now();
         self.stamp = head.last_stamp().map(|stamp| Anchor { stamp, applied_at });
-        self.since_snapshot = SinceSnapshot::default();
+        self.schedule = Schedule::new(R::random_u64());
         self.around.applied.set(next_index(self.last_applied.as_ref()));
         CrashPoint::AfterInstall.pass();
         freed.await

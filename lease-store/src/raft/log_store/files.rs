@@ -20,6 +20,7 @@ use super::scan::{Scanned, Tail, damaged, scan};
 use super::sectors::{self, CONTENT_BYTES, SECTOR_BYTES, Sector};
 use super::window::Ends;
 use crate::disk::crash_point::CrashPoint;
+use crate::disk::{paced, sync_directory};
 
 /// Bytes of one file, after which the next is begun. Old entries are dropped in whole files, so this is also about what is
 /// kept too long.
@@ -131,7 +132,7 @@ impl LogFiles {
             Some(file) => {
                 file.set_len(self.newest.sectors.saturating_mul(SECTOR_BYTES as u64))?;
                 file.sync_all()?;
-                sync_folder(&self.folder)
+                sync_directory(&self.folder)
             }
             None => self.begin_file(),
         }
@@ -236,7 +237,7 @@ impl LogFiles {
         self.newest_file()?.sync_data()?;
         CrashPoint::AppendSynced.pass();
         if self.newest.entered == Entered::Unsynced {
-            sync_folder(&self.folder)?;
+            sync_directory(&self.folder)?;
             self.newest.entered = Entered::Synced;
         }
         Ok(())
@@ -251,7 +252,7 @@ impl LogFiles {
         while let Some(oldest) = self.files.first_entry()
             && *oldest.key() < needed
         {
-            fs::remove_file(path(&self.folder, *oldest.key()))?;
+            paced::remove(&path(&self.folder, *oldest.key()))?;
             oldest.remove();
         }
         Ok(())
@@ -346,8 +347,4 @@ fn numbers(folder: &Path) -> io::Result<Vec<u64>> {
 
 fn path(folder: &Path, number: u64) -> PathBuf {
     folder.join(format!("{number:020}.wal"))
-}
-
-fn sync_folder(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
 }

@@ -68,6 +68,7 @@ pub struct NodeConfig {
     pub bytes_kept: u64,
     /// Bytes of entries after which a snapshot is taken, unless the last snapshot was larger still: writing it should
     /// not cost more than the entries did. Too few: constant writing. Too many: a restart replays them all.
+    /// Each snapshot comes up to 30% earlier, at random.
     pub snapshot_after_bytes: u64,
 }
 

@@ -7,12 +7,13 @@
 pub(super) mod format;
 mod incoming;
 mod outgoing;
+mod schedule;
 
 #[cfg(test)]
 mod tests;
 
 use std::fs::{self, File};
-use std::io::{self, BufReader, BufWriter, Cursor, Read};
+use std::io::{self, BufReader, Cursor, Read};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,17 +23,19 @@ use lease_core::Timestamp;
 
 use self::format::{read_head, write_head};
 pub(super) use self::incoming::{Incoming, IncomingError};
+pub(super) use self::schedule::Schedule;
 use super::applier::{Applier, SnapshotView};
 use super::records::SnapshotRecord;
 use super::types::SnapshotMeta;
 use crate::disk::blocks::BlockReader;
 use crate::disk::crash_point::CrashPoint;
+use crate::disk::paced::{self, PacedFile};
 use crate::disk::{private_files, sync_directory};
 
 /// Snapshots kept at the most.
 const KEPT_MAX: usize = 2;
 
-/// Bytes of the buffers between a snapshot and its file.
+/// Bytes read from a snapshot file at once.
 const BUFFER_BYTES: usize = 256 * 1_024;
 
 /// How errors name a snapshot that has no file.
@@ -105,6 +108,8 @@ impl SnapshotData {
         match self {
             Self::File(path) => {
                 let file = File::open(path).map_err(|error| self.io("open", error))?;
+                // Keeps the contents if the snapshot is superseded and removed meanwhile.
+                let _ = file.try_lock_shared();
                 Ok(Box::new(BufReader::with_capacity(BUFFER_BYTES, file)))
             }
             Self::Memory(bytes) => Ok(Box::new(Cursor::new(bytes.clone()))),
@@ -226,7 +231,7 @@ impl SnapshotStore {
             }
             Some(folder) => {
                 let (draft, file) = Draft::create(folder, meta)?;
-                let file = BufWriter::with_capacity(BUFFER_BYTES, file);
+                let file = PacedFile::buffered(file);
                 let (_, length) = write_to(file, &head, view).map_err(|error| draft.error("write", error))?;
                 CrashPoint::SnapshotWritten.pass();
                 (draft.finish()?, length)
@@ -419,7 +424,7 @@ fn index_of(path: &Path) -> Option<u64> {
 /// Removes all but the newest files. Best effort: one that stays costs only room.
 fn clear_old(folder: &Path) {
     for (_, path) in list(folder).unwrap_or_default().into_iter().rev().skip(KEPT_MAX) {
-        if let Err(error) = fs::remove_file(&path) {
+        if let Err(error) = paced::remove(&path) {
             tracing::warn!(path = %path.display(), %error, "cannot remove an old snapshot");
         }
     }

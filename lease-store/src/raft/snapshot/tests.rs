@@ -137,3 +137,39 @@ fn a_snapshot_that_is_announced_again_leaves_the_one_that_has_arrived_alone() {
     let (_, state) = store.adopt::<Counter>(&sent.meta, &arrived.data()).unwrap();
     assert_eq!(state, count(30));
 }
+
+#[test]
+fn a_snapshot_that_is_being_sent_is_locked_against_truncation() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = SnapshotStore::in_folder(dir.path().to_owned()).unwrap();
+    let snapshot = store.write(&meta(1), None, &count(1)).unwrap();
+    let outgoing = snapshot.data.outgoing().unwrap();
+    let file = File::open(snapshot.data.name()).unwrap();
+    assert!(matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock)));
+    assert_eq!(outgoing.bytes(), snapshot.bytes);
+}
+
+/// The numbers of the entries, of 10 bytes each, after which a snapshot is requested.
+fn requests(random: u64, after_bytes: u64, last_bytes: u64) -> impl Iterator<Item = u64> {
+    let mut schedule = Schedule::new(random);
+    (1..).filter(move |_| {
+        schedule.count_entry(10);
+        schedule.poll(after_bytes, || last_bytes)
+    })
+}
+
+#[test]
+fn nodes_request_snapshots_at_different_entries_and_never_late() {
+    let first = (0..30).map(|random| requests(random, 1_000, 0).next().unwrap());
+    assert!(first.eq((71..=100).rev()));
+}
+
+#[test]
+fn a_request_waits_for_the_size_of_the_last_snapshot_and_is_repeated() {
+    assert!(requests(0, 800, 5_000).take(3).eq([500, 510, 520]));
+}
+
+#[test]
+fn a_million_short_entries_make_a_snapshot_due() {
+    assert_eq!(requests(0, u64::MAX, 0).next(), Some(1_000_000));
+}

@@ -1,0 +1,68 @@
+use std::path::PathBuf;
+
+use super::*;
+
+const FILE_BYTES: usize = 3 * STEP_BYTES as usize + 5;
+
+fn large_file(directory: &Path) -> (PathBuf, File) {
+    let path = directory.join("large");
+    fs::write(&path, vec![7; FILE_BYTES]).unwrap();
+    let file = private_files::options().open(&path).unwrap();
+    (path, file)
+}
+
+fn length(file: &File) -> usize {
+    file.metadata().unwrap().len().try_into().unwrap()
+}
+
+#[test]
+fn a_large_file_is_written_whole_with_at_most_one_step_unsynced() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("large");
+    let contents = Vec::from_iter((0..=250).cycle().take(FILE_BYTES));
+    let mut writer = PacedFile::buffered(File::create(&path).unwrap());
+    for block in contents.chunks(64 * 1_024) {
+        writer.write_all(block).unwrap();
+        assert!(writer.get_ref().unsynced <= STEP_BYTES as usize);
+    }
+    writer.flush().unwrap();
+    assert_eq!(fs::read(path).unwrap(), contents);
+}
+
+#[test]
+fn a_removed_file_is_truncated() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, file) = large_file(directory.path());
+    fs::remove_file(path).unwrap();
+    shrink(&file, directory.path()).unwrap();
+    assert_eq!(length(&file), 0);
+}
+
+#[test]
+fn a_removed_file_keeps_its_contents_for_another_link() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, file) = large_file(directory.path());
+    fs::hard_link(&path, directory.path().join("copy")).unwrap();
+    fs::remove_file(path).unwrap();
+    shrink(&file, directory.path()).unwrap();
+    assert_eq!(length(&file), FILE_BYTES);
+}
+
+#[test]
+fn a_removed_file_keeps_its_contents_for_a_reader() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, file) = large_file(directory.path());
+    let reader = File::open(&path).unwrap();
+    reader.lock_shared().unwrap();
+    fs::remove_file(path).unwrap();
+    shrink(&file, directory.path()).unwrap();
+    assert_eq!(length(&reader), FILE_BYTES);
+}
+
+#[test]
+fn removal_takes_the_name_at_once_and_reports_a_missing_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, _) = large_file(directory.path());
+    remove(&path).unwrap();
+    assert_eq!(remove(&path).unwrap_err().kind(), io::ErrorKind::NotFound);
+}
