@@ -4,6 +4,7 @@
 #   section TITLE CMD..   runs CMD under a heading; the first failure ends the script
 #   skip WHAT WHY         says what is left out; an error under CI=true, where nothing may be skipped
 #   need PROGRAM PACKAGE WHY   finds PROGRAM, or installs the Debian PACKAGE if root and apt-get are there, or skips
+#   need_node WHY         the same for npm, with a Node.js that is recent enough for ESLint
 #   need_python WHY       the same for python3 with venv and pip, which Debian has in a package of their own
 #   need_postgres WHY     the same for PostgreSQL's server and psql
 #
@@ -66,6 +67,14 @@ need() {
     local program=$1 package=$2 why=$3
     there_or_installed "$package" "$why" command -v "$program" && return 0
     skip "$program" "$why; it is in the package $package"
+    return 1
+}
+
+need_node() {
+    local oldest=20.19
+    need npm npm "$1" || return
+    printf 'v%s\n%s\n' "$oldest" "$(node --version)" | sort --check=quiet --version-sort && return 0
+    skip "Node.js $oldest" "$1; Debian 12's package is older"
     return 1
 }
 

@@ -75,7 +75,8 @@ def prepare_node():
         folder = WORK / name
         folder.mkdir(parents=True, exist_ok=True)
         (folder / "package.json").write_text('{"private": true}\n')
-        call("npm", "install", "--no-audit", "--no-fund", "--legacy-peer-deps", *packages, cwd=folder)
+        options = ["--no-audit", "--no-fund", "--ignore-scripts", "--legacy-peer-deps"]
+        call("npm", "install", *options, *packages, cwd=folder)
 
 
 def prepare_go():
