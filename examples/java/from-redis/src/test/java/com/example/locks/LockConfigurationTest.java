@@ -5,7 +5,10 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.baomidou.lock.LockInfo;
+import com.baomidou.lock.LockTemplate;
 import com.baomidou.lock.annotation.Lock4j;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -64,6 +67,9 @@ class LockConfigurationTest {
     Shop shop;
 
     @Autowired
+    LockTemplate lock4j;
+
+    @Autowired
     RedisLockRegistry registry;
 
     @Autowired
@@ -115,6 +121,24 @@ class LockConfigurationTest {
             assertEquals(List.of("lease-store"), shop.withLock4j(name, () -> serversWith(name)));
             assertEquals(List.of(), serversWith(name));
         });
+    }
+
+    @Test
+    void lock4jLocksHaveRisingTokens() {
+        eventually(name -> {
+            long first = tokenOfOneHold(name);
+            assertTrue(tokenOfOneHold(name) > first);
+        });
+    }
+
+    private long tokenOfOneHold(String name) {
+        LockInfo info = lock4j.lock(name);
+        try (var store = new Jedis(anyNode())) {
+            byte[] command = "LEASE.TOKEN".getBytes(StandardCharsets.US_ASCII);
+            return (Long) store.sendCommand(() -> command, info.getLockKey(), info.getLockValue());
+        } finally {
+            lock4j.releaseLock(info);
+        }
     }
 
     @Test
