@@ -125,7 +125,7 @@ pub const BUDGETS: [Budget; 29] = [
         what: "embedded in memory: acquire by one caller, median",
         bound: Bound::AtMost(15.0),
         unit: "us",
-        source: "tests that use the embedded store must not feel it; the bare design was measured at 11 to 12 us",
+        source: "tests that use the embedded store must not feel it",
     },
     Budget {
         figure: Figure::MemoryRelease,

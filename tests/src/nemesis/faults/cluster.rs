@@ -1,4 +1,4 @@
-//! What an operator does to a cluster, as `docs/operate/install.md` says it, while other faults go on.
+//! What an operator does to a cluster, as `docs/operate/runbooks.md` says it, while other faults go on.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! An operator who follows `docs/operate/install.md` while the other faults go on: replaces members, and restores a backup.
+//! An operator who follows `docs/operate/runbooks.md` while the other faults go on: replaces members, and restores a backup.
 //!
 //! The operator asks any node until one says that it is done, and believes that. A change that never ends fails the run.
 
