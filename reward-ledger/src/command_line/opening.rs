@@ -133,8 +133,8 @@ impl StoreArgs {
         expect(unused_variables, reason = "memory is always new")
     )]
     pub(super) async fn open_to(&self, intent: Intent) -> Result<LedgerBuilder, Failure> {
-        if (self.schema.is_some() || self.allow_fsync_off) && !matches!(self.store, StoreAddress::Postgres(_))
-        {
+        let is_other_store = !matches!(self.store, StoreAddress::Postgres(_) | StoreAddress::Unreadable);
+        if (self.schema.is_some() || self.allow_fsync_off) && is_other_store {
             return Err(BadArguments("--schema and --allow-fsync-off require a postgres:// store").into());
         }
         match &self.store {

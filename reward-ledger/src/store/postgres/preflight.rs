@@ -27,12 +27,13 @@ pub(super) async fn run(link: &mut Link, config: &PostgresConfig) -> Result<Stri
     check_settings(link, config, &ledgers).await?;
     if let Some(schema) = &ledgers.selected {
         grants::check(link, config, schema).await?;
-        if !ledgers.others.is_empty() && !config.names_schema() {
-            tracing::warn!(
-                schema, others = ?ledgers.others,
-                "the database has several ledgers, and each can grant the same claim; select one with --schema"
-            );
-        }
+    }
+    // Naming an existing ledger is a choice. A new name may be a typing error.
+    if !ledgers.others.is_empty() && (ledgers.selected.is_none() || !config.names_schema()) {
+        tracing::warn!(
+            schema = ledgers.selected.as_deref().or(config.schema()), others = ?ledgers.others,
+            "the database has other ledgers, and each can grant the same claim; check --schema"
+        );
     }
     link.roll_back().await?;
 

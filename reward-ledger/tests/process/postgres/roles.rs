@@ -99,7 +99,16 @@ async fn a_second_ledger_in_a_database_must_be_named() {
 
     fails(run(&admin, &claim(1)), &[&name, "--schema"]);
     done(&run(&admin, &format!("{} --schema {name}", claim(1))), "replayed");
-    done(&run(&admin, &format!("{} --schema second", claim(1))), "applied");
+    // The name may be a typing error, so creating the ledger warns. Using it later does not.
+    for (outcome, warns) in [("applied", true), ("replayed", false)] {
+        let exit = run(&admin, &format!("{} --schema second", claim(1)));
+        done(&exit, outcome);
+        assert_eq!(
+            exit.stderr.contains("can grant the same claim"),
+            warns,
+            "{exit:#?}"
+        );
+    }
 }
 
 /// The role's own schema comes first in its search path.

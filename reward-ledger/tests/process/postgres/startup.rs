@@ -3,6 +3,12 @@
 use super::{apply_remedy, claim, configure, empty_database, fails, own_server, run, shared_server, sql};
 use crate::done;
 
+#[test]
+fn a_jdbc_url_is_named_as_the_cause_before_the_options_that_need_postgres() {
+    let exit = run("jdbc:postgresql://127.0.0.1/postgres", "migrate --schema ledger");
+    crate::archive::fails(&exit, 2, "--store: expected");
+}
+
 #[tokio::test]
 async fn fsync_off_needs_the_named_override() {
     let Some(server) = own_server().await else { return };
