@@ -17,6 +17,10 @@ fn a_refusal_and_a_loss_name_the_lease() {
         ("lock free busy --json -- true", r#""name":"busy""#),
         ("renew busy 7", "token 7 does not hold the lease busy"),
         ("release busy 7", "token 7 does not hold the lease busy"),
+        (
+            "force busy --token 7 --reason stuck",
+            "token 7 does not hold the lease busy",
+        ),
     ] {
         let exit = run(&node, line);
         assert!(

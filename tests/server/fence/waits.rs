@@ -9,7 +9,9 @@ fn wait_for_warning(fence: &Node, cause: &str) {
     let warns =
         |text: &str| (text.contains("retrying until the wait ends") && text.contains(cause)).then_some(());
     let warned = fence.stderr().wait_for(Deadline::after(SOON), warns);
-    assert!(warned.is_some(), "{}", fence.stderr().text());
+    let log = fence.stderr().text();
+    assert!(warned.is_some(), "{log}");
+    assert!(!log.contains('\x1b'), "colors in a redirected log: {log:?}");
 }
 
 /// Connects until the store refuses a client.

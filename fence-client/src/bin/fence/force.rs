@@ -26,15 +26,19 @@ pub(crate) async fn force(store: &Store, args: ForceArgs) -> Result<ExitCode, Fa
     let client = store.client()?;
     let reason = args.reason.as_encoded_bytes();
     let (ended, refusal) = match args.token {
-        None => (client.force(name(&args.name)?, reason).await?, "not held"),
+        None => (
+            client.force(name(&args.name)?, reason).await?,
+            "not held".to_owned(),
+        ),
         Some(token) => {
             let fence = fence(&args.name, token)?;
             let ended = client.force_release(&fence, reason).await?;
-            (ended.then_some(fence.token), "already ended")
+            let refusal = format!("token {token} does not hold the lease {}", fence.resource);
+            (ended.then_some(fence.token), refusal)
         }
     };
     let Some(token) = ended else {
-        output.say(refusal, &json!({"released": false}))?;
+        output.say(&refusal, &json!({"released": false}))?;
         return Ok(ExitCode::from(REFUSED));
     };
     let json = json!({"released": true, "token": token.get()});

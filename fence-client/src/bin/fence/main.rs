@@ -12,7 +12,7 @@ mod lock;
 mod output;
 mod watch;
 
-use std::io::Write as _;
+use std::io::{IsTerminal as _, Write as _};
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
@@ -101,6 +101,7 @@ fn main() -> ExitCode {
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(|| Log::Queued)
+        .with_ansi(std::io::stderr().is_terminal())
         .init();
     // One thread: lock blocks signals for the calling thread only.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

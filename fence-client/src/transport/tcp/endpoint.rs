@@ -45,6 +45,9 @@ impl Endpoint {
         if text.contains(URL_CHARACTERS) {
             return Err("an entry is neither a host nor a complete URL");
         }
+        if text.contains(char::is_whitespace) {
+            return Err("an entry contains a space");
+        }
         let (host, port) = match text.strip_prefix('[') {
             Some(rest) => match rest.split_once(']') {
                 Some((host, "")) => (host, None),
@@ -63,8 +66,8 @@ impl Endpoint {
                 None => (text, None),
             },
         };
-        if host.is_empty() || host.contains(char::is_whitespace) {
-            return Err("the host is missing or contains a space");
+        if host.is_empty() {
+            return Err("the host is missing");
         }
         let port = match port {
             None => default_port,
@@ -153,5 +156,7 @@ mod tests {
         }
         let many = vec!["a:1"; ENDPOINTS_MAX + 1].join(",");
         assert!(Endpoint::parse_list(&many).is_err());
+        let spaced = Endpoint::parse_list("127.0.0.1:7420 127.0.0.1:7421").unwrap_err();
+        assert_eq!(spaced.problem, "an entry contains a space");
     }
 }
