@@ -121,7 +121,7 @@ fn a_view_that_cannot_be_written_leaves_nothing() {
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 }
 
-/// Found by the nemesis, seed 32: the network doubled an announcement.
+/// The network can duplicate an announcement.
 #[test]
 fn a_snapshot_that_is_announced_again_leaves_the_one_that_has_arrived_alone() {
     let dir = tempfile::tempdir().unwrap();
