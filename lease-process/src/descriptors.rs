@@ -5,6 +5,9 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// Fallback for macOS, which reports an unlimited hard limit but may reject a soft limit above `OPEN_MAX`.
 const OPEN_MAX: u64 = 10_240;
 
+/// Descriptors that the kernel's table has room for from the start. This covers the default connection limits.
+const TABLE_SIZE: usize = 16_384;
+
 /// Raises the soft limit to the hard limit.
 pub(crate) fn raise_limit() {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
@@ -12,6 +15,16 @@ pub(crate) fn raise_limit() {
     if set(maximum).is_err() && current.is_some_and(|current| current < OPEN_MAX) {
         // `for_clients` reports a limit that stays too low.
         let _ = set(Some(OPEN_MAX));
+    }
+}
+
+/// Grows the descriptor table in advance.
+///
+/// Whenever Linux doubles the table of a process with several threads, it blocks `accept` for 10 ms or more.
+pub(crate) fn grow_table() {
+    if let Ok(highest) = limit().min(TABLE_SIZE).saturating_sub(1).try_into() {
+        // The table keeps its size when the copy is closed. After a failure, it grows on demand.
+        drop(rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), highest));
     }
 }
 

@@ -17,8 +17,9 @@ pub mod panics;
 /// This changes process-wide state, so only a binary should call it.
 #[cfg(unix)]
 pub fn serve() -> output::Writer {
+    descriptors::raise_limit();
+    descriptors::grow_table();
     let writer = output::start();
     panics::install_hook();
-    descriptors::raise_limit();
     writer
 }

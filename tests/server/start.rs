@@ -209,3 +209,14 @@ fn a_password_file_that_cannot_be_used_is_named() {
     std::fs::write(&path, "\n").unwrap();
     start().expect_failure(&["must hold one line", path.to_str().unwrap()]);
 }
+
+/// Growing the table later would block all clients.
+#[cfg(target_os = "linux")]
+#[test]
+fn the_descriptor_table_is_large_before_the_first_connection() {
+    let node = Launch::in_memory().start();
+    let status = std::fs::read_to_string(format!("/proc/{}/status", node.process_id())).unwrap();
+    let size = status.lines().find_map(|line| line.strip_prefix("FDSize:"));
+    let size: u32 = size.unwrap().trim().parse().unwrap();
+    assert!(size >= 1_024, "{size}");
+}
