@@ -10,17 +10,22 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::thread;
+use std::time::Duration;
 
 use super::{private_files, sync_directory};
 use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
 
 const STEP_BYTES: u32 = 1_024 * 1_024;
 
+/// After this time, the rest of a file is written at full speed, because a shutdown waits for it.
+const PACED_MAX: Duration = Duration::from_secs(10);
+
 /// A file that is synced after each step, and then left alone for as long as the step took.
 pub(crate) struct PacedFile {
     file: File,
     unsynced: usize,
     step_began: <Tokio as AsyncRuntime>::Instant,
+    paced_until: <Tokio as AsyncRuntime>::Instant,
 }
 
 impl PacedFile {
@@ -30,6 +35,7 @@ impl PacedFile {
             file,
             unsynced: 0,
             step_began: Tokio::now(),
+            paced_until: Tokio::now() + PACED_MAX,
         };
         BufWriter::new(paced)
     }
@@ -37,7 +43,7 @@ impl PacedFile {
 
 impl Write for PacedFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.unsynced >= STEP_BYTES as usize {
+        if self.unsynced >= STEP_BYTES as usize && self.step_began < self.paced_until {
             self.file.sync_data()?;
             thread::park_timeout(Tokio::now() - self.step_began);
             (self.unsynced, self.step_began) = (0, Tokio::now());
@@ -78,6 +84,8 @@ fn shrink(file: &File, directory: &Path) -> io::Result<()> {
     for step in (0..steps).rev() {
         let began = Tokio::now();
         file.set_len(step.saturating_mul(STEP_BYTES.into()))?;
+        // A journaling file system frees the blocks only when it commits.
+        file.sync_all()?;
         thread::park_timeout(Tokio::now() - began);
     }
     Ok(())

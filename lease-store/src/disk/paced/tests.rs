@@ -21,12 +21,24 @@ fn a_large_file_is_written_whole_with_at_most_one_step_unsynced() {
     let path = directory.path().join("large");
     let contents = Vec::from_iter((0..=250).cycle().take(FILE_BYTES));
     let mut writer = PacedFile::buffered(File::create(&path).unwrap());
+    writer.get_mut().paced_until += Duration::from_secs(3_600);
     for block in contents.chunks(64 * 1_024) {
         writer.write_all(block).unwrap();
         assert!(writer.get_ref().unsynced <= STEP_BYTES as usize);
     }
     writer.flush().unwrap();
     assert_eq!(fs::read(path).unwrap(), contents);
+}
+
+#[test]
+fn a_file_that_has_taken_too_long_is_finished_without_further_steps() {
+    let mut writer = PacedFile::buffered(tempfile::tempfile().unwrap());
+    let file = writer.get_mut();
+    file.step_began = file.paced_until;
+    for _ in 0..3 {
+        file.write_all(&vec![7; STEP_BYTES as usize]).unwrap();
+    }
+    assert_eq!(file.unsynced, 3 * STEP_BYTES as usize);
 }
 
 #[test]

@@ -368,7 +368,7 @@ impl Drop for Draft {
     fn drop(&mut self) {
         if !self.kept {
             // Best effort: the next start clears it otherwise.
-            let _ = fs::remove_file(&self.path);
+            let _ = paced::remove(&self.path);
         }
     }
 }
