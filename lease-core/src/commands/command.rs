@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::dispatch::{self, ReplyFormat};
 use super::strings;
-use crate::format::{Call, KeyCommand, Operation, Outcome, Step};
+use crate::format::{Call, Found, KeyCommand, Operation, Outcome, Step};
 use crate::limits::REPLY_VALUES_BYTES_MAX;
 use crate::lua::ScriptReply;
 use crate::types::{LeaseKey, MachineVersion, SharedBytes};
@@ -83,6 +83,14 @@ impl RedisCommand {
         }
     }
 
+    /// For a plain read such as `GET`, returns the keys.
+    pub(crate) fn read_keys(&self) -> Option<&[LeaseKey]> {
+        let Step::Key(KeyCommand::Look { keys }) = &self.step else {
+            return None;
+        };
+        Some(keys)
+    }
+
     /// For a form of `SET`, returns the key.
     #[must_use]
     pub const fn stored_key(&self) -> Option<&LeaseKey> {
@@ -120,6 +128,10 @@ impl RedisCommand {
             {
                 Some(left) => context.value_bytes_left = left,
                 None => return Ok(too_many_values().into()),
+            }
+            // Copying the value into a `ScriptReply` first would slow a pipeline of `GET` by a tenth.
+            if let (strings::Format::Value, Some(holder)) = (format, found.first().and_then(Found::string)) {
+                return Ok(Reply::bulk(holder.owner.as_bytes()));
             }
         }
         let reply = self.format.reply(outcome, context.wall_ms)?;

@@ -1,7 +1,7 @@
 //! Answers the operations that change nothing, without a log entry.
 
 use super::LeaseMachine;
-use crate::commands::{Engine, Policy};
+use crate::commands::{Engine, Policy, RedisCommand};
 use crate::format::{Call, Command, KeyCommand, Operation, Outcome};
 use crate::limits::KEYS_PER_CHANGE_MAX;
 use crate::state::keyspace::Probe;
@@ -12,18 +12,20 @@ impl LeaseMachine {
     /// existing key, at a time no earlier than the last entry. Returns `None` if the operation must go through the log.
     #[must_use]
     pub fn probe(&self, at: Timestamp, operation: &Operation) -> Option<Outcome> {
-        let mut engine = Engine::new(Probe::new(&self.state, at), Policy::Direct);
-        // A plain read is the most frequent probe, and needs only one pass over its keys.
-        let outcome = if let Operation::Command(Command::Key(KeyCommand::Look { keys })) = operation
-            && keys.len() <= KEYS_PER_CHANGE_MAX
-        {
-            engine.read(keys)
-        } else {
-            engine.run(operation)?
-        };
-        outcome
+        Engine::new(Probe::new(&self.state, at), Policy::Direct)
+            .run(operation)?
             .ok()
             .filter(|outcome| !matches!(outcome, Outcome::Refused(_)))
+    }
+
+    /// Calls [`LeaseMachine::probe`] with a parsed command, or [`LeaseMachine::probe_read`] if it is a plain read.
+    #[must_use]
+    #[inline]
+    pub fn probe_redis(&self, at: Timestamp, command: &RedisCommand) -> Option<Outcome> {
+        match command.read_keys() {
+            Some(keys) => self.probe_read(at, keys),
+            None => self.probe(at, &command.to_operation()),
+        }
     }
 
     /// Calls [`LeaseMachine::probe`] with a command.
@@ -44,9 +46,14 @@ impl LeaseMachine {
         self.probe(at, &Operation::Call(call.clone()))
     }
 
-    /// Calls [`LeaseMachine::probe`] with a read of keys.
+    /// Probes a read of keys. This is the most frequent probe, so it makes one pass over the keys and does not copy them.
     #[must_use]
     pub fn probe_read(&self, at: Timestamp, keys: &[LeaseKey]) -> Option<Outcome> {
-        self.probe_command(at, &KeyCommand::Look { keys: keys.to_vec() })
+        if keys.len() > KEYS_PER_CHANGE_MAX {
+            return None;
+        }
+        Engine::new(Probe::new(&self.state, at), Policy::Direct)
+            .read(keys)
+            .ok()
     }
 }

@@ -64,15 +64,14 @@ impl Pipeline {
         if store.version() < spec.since() || command.blocks_for().is_some() {
             return plan_alone(connection, command);
         }
-        let operation = command.to_operation();
         if !connection.has_writes_in_flight() {
             if self.read_index.is_none() {
                 self.read_index = store.standalone_time().map(Ok);
             }
-            let would_write = |machine: &LeaseMachine| machine.probe(machine.now(), &operation).is_none();
+            let would_write = |machine: &LeaseMachine| machine.probe_redis(machine.now(), &command).is_none();
             match &self.read_index {
                 Some(Ok(at)) => {
-                    if let Some(outcome) = store.read_local(|machine| machine.probe(*at, &operation)) {
+                    if let Some(outcome) = store.read_local(|machine| machine.probe_redis(*at, &command)) {
                         let context = &mut ReplyContext::new(protocol, connection.wall_ms);
                         return Plan::Now(reply(&connection.facts.pubsub, &command, outcome, context));
                     }
@@ -86,9 +85,9 @@ impl Pipeline {
             if let Some(key) = command.stored_key().filter(|_| !self.logged_reads.is_empty()) {
                 self.logged_reads.remove(key);
             }
-            proposer::Request::new(&operation)
+            proposer::Request::new(&command.to_operation())
         } else if spec.reads_little() || (!spec.scans() && self.admit_to_log(store, command.keys())) {
-            proposer::Request::read(&operation)
+            proposer::Request::read(&command.to_operation())
         } else {
             return plan_alone(connection, command);
         };
