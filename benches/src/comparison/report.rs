@@ -269,7 +269,7 @@ mod tests {
         let options: Options = clap::Parser::parse_from(["comparison"]);
         let text = markdown(&report, &options);
         let line = "| 64 | 1,500 / 2,000 | 900 us / 900 us | 4.0 ms / 4.0 ms | 150 us / 200 us | 2.5 us / 2.5 us \
-                    | 0.75, **missed** | ≥ 1.00 | ≥ 1.20 |";
+                    | 0.75, **missed** | ≥ 0.95 | ≥ 1.20 |";
         assert!(text.contains(line), "{text}");
         let value = json(&report, &options);
         assert_eq!(value["cells"][0]["rounds"][0]["operations"], 10);
