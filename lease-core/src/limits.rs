@@ -78,8 +78,8 @@ pub const PRUNE_RECORDS_MAX: usize = 2_048;
 /// are evicted, so `SET` and `DEL` of huge keys cannot fill the store. A million records with typical names fit.
 pub const ENDINGS_BYTES_MAX: usize = 256 * 1_024 * 1_024;
 
-/// Maximum number of cached results of forwarded commands per node; beyond it the oldest are evicted. A node has at
-/// most a third of this in flight (its mailbox plus one batch).
+/// Maximum number of cached results of forwarded commands per node; beyond it the oldest are evicted. A node resends
+/// only its last batch, which has an eighth of this.
 pub const FORWARDED_ANSWERS_MAX: usize = 4_096;
 /// Maximum size of the values in a node's cached results, in bytes; beyond it the oldest are evicted.
 pub const FORWARDED_BYTES_MAX: usize = 16 * 1_024 * 1_024;

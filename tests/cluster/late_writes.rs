@@ -127,6 +127,34 @@ fn a_release_that_waited_in_a_partitioned_leader_does_not_end_the_next_hold() {
     expect_new_holds_to_stay(&trio, leader, CLIENT_TIMEOUT, isolate, heal);
 }
 
+/// The follower does not know the holds, so it expects the releases to change nothing and waits for a ReadIndex.
+#[test]
+fn a_release_that_waited_for_a_lagging_follower_does_not_end_the_next_hold() {
+    let trio = Trio::form_on_wires();
+    let [lagging, _] = others(trio.leader());
+    let mut elsewhere = trio.client(trio.leader());
+    retry(&mut elsewhere, &format!("EVAL {RELEASE_SCRIPT} 1 free A"));
+    trio.wait_for_write(lagging);
+    let mut open: Vec<_> = releases().iter().map(|_| connected(&trio, lagging)).collect();
+    let mut keys: Vec<_> = releases().iter().map(|(key, _)| *key).collect();
+
+    trio.wires().hold_calls(trio.leader(), lagging);
+    keys.iter().for_each(|key| hold(&mut elsewhere, key));
+    for ((_, commands), client) in releases().iter().zip(&mut open) {
+        commands.iter().for_each(|command| client.send(command));
+    }
+    wait_until_elapsed(now(), CLIENT_TIMEOUT);
+    keys.iter().for_each(|key| hold(&mut elsewhere, key));
+    trio.wires().heal();
+
+    let mut replies = Vec::new();
+    for ((_, commands), client) in releases().iter().zip(&mut open) {
+        replies.extend(commands.iter().map(|_| client.hear()));
+    }
+    keys.retain(|key| retry(&mut elsewhere, &format!("GET {key}")) != "\"A\"");
+    assert!(keys.is_empty(), "lost {keys:?} after the replies {replies:?}");
+}
+
 #[test]
 fn an_acquire_that_waited_in_a_paused_node_is_refused_and_its_retry_succeeds() {
     let trio = Trio::form(NODES);

@@ -4,7 +4,7 @@
 //! replica, after a ReadIndex has shown that no acknowledged write is missing there. [`crate::api::service`] builds the
 //! clients' commands on these two.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use lease_core::Timestamp;
@@ -19,7 +19,7 @@ use crate::node::events::{Events, Feed, LeaseEvent, Listened};
 use crate::node::forward::Forward;
 use crate::node::metrics::Metrics;
 use crate::node::orphans::{IfUndelivered, Orphans};
-use crate::node::proposer::{Origin, ProposerHandle, Receipt, Request};
+use crate::node::proposer::{Origin, ProposerHandle, Receipt, Request, Times};
 use crate::node::reader::ReaderHandle;
 use crate::node::replica::{Node, Replica};
 use crate::node::role::Role;
@@ -40,6 +40,9 @@ pub struct Store<R: Rt> {
     parts: Arc<Parts<R>>,
     /// The earliest arrival of the requests that this handle serves; `None` if each call is a new request.
     pub(crate) received_at: Option<R::Instant>,
+    /// When the current request's turn began: when no request of its connection was ahead of it any more. Clones share
+    /// it, because a connection prepares a request before the earlier ones have finished.
+    turn_at: Option<Arc<Mutex<R::Instant>>>,
 }
 
 /// The local and the cluster time of the last successful readiness probe; `None` in an embedded store, which does not probe.
@@ -77,18 +80,30 @@ impl<R: Rt> Store<R> {
         Self {
             parts: Arc::new(parts),
             received_at: None,
+            turn_at: None,
         }
     }
 
     /// Returns a handle for one request that has just been read from a remote client.
     ///
-    /// In a cluster, its writes fail with [`StoreError::Unavailable`] once this node has been paused or partitioned for
-    /// longer than the election timeout since the request arrived. Other handles count from the start of each write.
+    /// In a cluster, its writes fail with [`StoreError::Unavailable`] if they cannot reach the leader within the election
+    /// timeout of the request's arrival. Other handles count from the start of each write.
     #[must_use]
     pub fn for_request(&self) -> Self {
+        let received_at = self.earliest_arrival();
         Self {
-            received_at: self.earliest_arrival(),
-            ..self.clone()
+            parts: Arc::clone(&self.parts),
+            received_at,
+            turn_at: received_at.map(|at| Arc::new(Mutex::new(at))),
+        }
+    }
+
+    /// Records that the connection has finished its earlier requests.
+    pub(crate) fn begin_turn(&self) {
+        if let Some(turn_at) = &self.turn_at
+            && let Some(arrival) = self.earliest_arrival()
+        {
+            *turn_at.lock().unwrap_or_else(PoisonError::into_inner) = arrival;
         }
     }
 
@@ -121,14 +136,25 @@ impl<R: Rt> Store<R> {
     /// Like [`Store::try_submit`], but waits for room.
     pub(crate) async fn submit(&self, request: Request) -> Result<Receipt<R::Instant>, StoreError> {
         let (proposer, times) = (&self.parts.proposer, self.times(&request));
-        let permit = proposer.reserve::<R>(&request, times.0).await?;
+        let permit = proposer.reserve::<R>(&request, times.asked_at).await?;
         Ok(proposer.submit(permit, request, Origin::Here, times))
     }
 
-    /// The current time, and the earliest time at which a request may have arrived. A stall cannot make a read late.
-    fn times(&self, request: &Request) -> (R::Instant, R::Instant) {
-        let (now, received_at) = (R::now(), self.received_at.or_else(|| self.earliest_arrival()));
-        (now, received_at.filter(|_| !request.is_read).unwrap_or(now))
+    /// Dates a request that is submitted now. A read cannot be late.
+    fn times(&self, request: &Request) -> Times<R::Instant> {
+        let asked_at = R::now();
+        let received_at = self.received_at.or_else(|| self.earliest_arrival());
+        let Some(received_at) = received_at.filter(|_| !request.is_read) else {
+            return Times::all(asked_at);
+        };
+        let turn_at = self.turn_at.as_ref();
+        Times {
+            received_at,
+            turn_at: turn_at.map_or(received_at, |at| {
+                *at.lock().unwrap_or_else(PoisonError::into_inner)
+            }),
+            asked_at,
+        }
     }
 
     /// Waits for the outcome of a submitted request.
@@ -143,6 +169,15 @@ impl<R: Rt> Store<R> {
     /// Submits an operation whose version is active, and waits for its outcome.
     pub(crate) async fn commit(&self, operation: impl Into<Operation>) -> Result<Outcome, StoreError> {
         let request = Request::new(&operation.into())?;
+        self.outcome(&mut self.submit(request).await?).await
+    }
+
+    /// Commits a command that only expires overdue leases for a read.
+    async fn expire(&self, command: Command) -> Result<Outcome, StoreError> {
+        let request = Request {
+            is_read: true,
+            ..Request::new(&command.into())?
+        };
         self.outcome(&mut self.submit(request).await?).await
     }
 
@@ -204,7 +239,7 @@ impl<R: Rt> Store<R> {
                     Err(due) => due,
                 };
                 // The end of a lease is decided in the log, never by a reader's clock.
-                self.commit(Command::Key(KeyCommand::Look { keys: due })).await?;
+                self.expire(Command::Key(KeyCommand::Look { keys: due })).await?;
             }
             Err(self.unavailable())
         })
@@ -264,7 +299,7 @@ impl<R: Rt> Store<R> {
                 .read_local(LeaseMachine::next_due)
                 .is_some_and(|due| due <= called_at)
             {
-                self.commit(Command::Tick).await?;
+                self.expire(Command::Tick).await?;
             }
             self.barrier().await
         });
@@ -372,6 +407,7 @@ impl<R: Rt> Clone for Store<R> {
         Self {
             parts: Arc::clone(&self.parts),
             received_at: self.received_at,
+            turn_at: self.turn_at.clone(),
         }
     }
 }

@@ -33,6 +33,11 @@ impl Wires {
         self.proxy(from).hold_up(to, Direction::FromServer);
     }
 
+    /// Holds the requests of `from`, such as its log entries. Its answers to `to` still pass.
+    pub fn hold_calls(&self, from: u64, to: u64) {
+        self.proxy(to).hold_up(from, Direction::ToServer);
+    }
+
     /// Nothing passes between the two.
     pub fn cut_pair(&self, one: u64, other: u64) {
         self.cut(one, other);

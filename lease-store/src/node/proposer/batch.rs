@@ -9,7 +9,7 @@ use lease_core::machine::codec::EncodedCommand;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::LEADER_WITHIN;
-use super::handle::Request;
+use super::handle::{Request, Times};
 use crate::node::error::StoreError;
 use crate::node::forward::Forwarded;
 use crate::node::orphans::{Orphans, Undoing};
@@ -32,9 +32,7 @@ pub(super) struct Ask<I> {
     pub(super) doubt: Doubt,
     /// Its place among all that was asked here.
     pub(super) sequence: u64,
-    pub(super) asked_at: I,
-    /// The earliest time at which its request may have reached the cluster.
-    pub(super) received_at: I,
+    pub(super) times: Times<I>,
     /// It is not sent or proposed from this time on.
     pub(super) deadline: I,
     pub(super) reply: ReplyTo,
@@ -46,7 +44,7 @@ impl<I: Instant> Ask<I> {
     /// How long it waits for a leader.
     pub(super) fn waits_until(&self) -> I {
         match self.doubt {
-            Doubt::None => self.deadline.min(self.asked_at + LEADER_WITHIN),
+            Doubt::None => self.deadline.min(self.times.asked_at + LEADER_WITHIN),
             Doubt::MayBeApplied => self.deadline,
         }
     }
@@ -54,7 +52,7 @@ impl<I: Instant> Ask<I> {
     /// Applies the stall limit to a command that has reached the head of the queue. Retries cannot extend its deadline.
     pub(super) fn limit_deadline(&mut self, stalls: Option<&Stalls<I>>) {
         if let Some(stalls) = stalls {
-            self.deadline = self.deadline.min(stalls.deadline(self.received_at));
+            self.deadline = self.deadline.min(stalls.deadline(self.times.received_at));
         }
     }
 }
@@ -87,7 +85,7 @@ impl<I: Instant> Whose<I> {
     pub(super) fn forwarded(&self, command: EncodedCommand, stalls: Option<&Stalls<I>>, now: I) -> Forwarded {
         let (age, deadline) = match self {
             Self::Caller(ask) => (
-                now - ask.asked_at,
+                now - ask.times.asked_at,
                 stalls.and_then(|stalls| stalls.leader_time(ask.deadline)),
             ),
             Self::Orphans(_) => (Duration::ZERO, None),
@@ -148,6 +146,10 @@ impl<I: Instant> Batch<I> {
         self.whose.len().saturating_add(kept) < BATCH_COMMANDS_MAX && self.bytes < ENTRY_BYTES_TARGET
     }
 
+    pub(super) const fn is_full(&self) -> bool {
+        !self.has_room_beside(0)
+    }
+
     /// A caller that is gone before its command is in the log is left out.
     fn push_ask(&mut self, ask: Ask<I>) {
         if ask.reply.is_closed() {
@@ -157,9 +159,17 @@ impl<I: Instant> Batch<I> {
         }
     }
 
-    /// Takes out the commands that have missed their deadlines.
-    pub(super) fn take_late(&mut self, stalls: Option<&Stalls<I>>, now: I) -> Vec<Ask<I>> {
+    /// Takes out the commands that have missed their deadlines. `waits_since` gives the start of a command's wait.
+    pub(super) fn take_late(
+        &mut self,
+        stalls: Option<&Stalls<I>>,
+        waits_since: impl Fn(&Ask<I>) -> I,
+        now: I,
+    ) -> Vec<Ask<I>> {
         self.take(|ask| {
+            if let Some(stalls) = stalls {
+                ask.deadline = ask.deadline.min(stalls.wait_deadline(waits_since(ask)));
+            }
             ask.limit_deadline(stalls);
             now >= ask.deadline
         })
@@ -209,8 +219,7 @@ mod tests {
                 number: None,
                 doubt: Doubt::None,
                 sequence,
-                asked_at: Tokio::now() + Duration::ZERO,
-                received_at: Tokio::now(),
+                times: Times::all(Tokio::now()),
                 deadline: Tokio::now() + ANSWER_WITHIN,
                 reply,
                 _room: None,
@@ -272,7 +281,10 @@ mod tests {
         let late = Tokio::now() + ANSWER_WITHIN;
         waiting.back_mut().unwrap().deadline = late + ANSWER_WITHIN;
         let mut batch = Batch::fill(&orphans(0), None, &mut waiting, &mut inbox);
-        assert_eq!((batch.take_late(None, late).len(), batch.whose.len()), (1, 1));
+        assert_eq!(
+            (batch.take_late(None, |_| late, late).len(), batch.whose.len()),
+            (1, 1)
+        );
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub(super) struct Done<I> {
 }
 
 impl<I: Copy> Done<I> {
-    /// When the batch was proposed, if that was here and only for callers here. A follower forwards one batch at a time, so
+    /// When the batch was proposed, if that was here and only for callers here. A follower holds commands back during a commit, so
     /// its callers cannot be waited for.
     pub(super) fn proposed_at(&self) -> Option<I> {
         let is_of_peer = |whose: &Whose<I>| matches!(whose, Whose::Caller(ask) if ask.origin == Origin::Peer);
@@ -85,7 +85,7 @@ impl<R: Rt> Proposer<R> {
                 let last_applied = outcomes.iter().rposition(Result::is_ok);
                 for (position, (whose, outcome)) in whose.into_iter().zip(outcomes).enumerate() {
                     // A retry would take effect after a command that was sent behind it.
-                    if Some(position) < last_applied {
+                    if Some(position) < last_applied || sent_at < state.forwarded_at {
                         self.deliver(whose, outcome, state);
                         continue;
                     }

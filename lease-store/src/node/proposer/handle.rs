@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lease_core::machine::codec::EncodedCommand;
 use lease_core::machine::{Operation, Outcome, Repeat};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use super::BYTES_ASKED_MAX;
 use super::batch::{Ask, Doubt, Origin};
@@ -27,7 +27,7 @@ pub(crate) struct Request {
     pub(crate) command: EncodedCommand,
     pub(crate) repeat: Repeat,
     pub(crate) if_undelivered: IfUndelivered,
-    /// Whether it is in the log only to be ordered among the writes of its pipeline.
+    /// Whether it serves a read, and so is harmless however late it is applied.
     pub(crate) is_read: bool,
 }
 
@@ -70,6 +70,27 @@ impl Request {
     }
 }
 
+/// The times from which a command's deadlines count.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Times<I> {
+    /// The earliest time at which its request may have reached the cluster.
+    pub(crate) received_at: I,
+    /// When no request of its connection was ahead of it any more.
+    pub(crate) turn_at: I,
+    /// When its caller began to wait for the outcome.
+    pub(crate) asked_at: I,
+}
+
+impl<I: Copy> Times<I> {
+    pub(crate) const fn all(at: I) -> Self {
+        Self {
+            received_at: at,
+            turn_at: at,
+            asked_at: at,
+        }
+    }
+}
+
 /// The sending side of the proposer's mailbox.
 #[derive(Debug, Clone)]
 pub(crate) struct ProposerHandle<I> {
@@ -79,6 +100,8 @@ pub(crate) struct ProposerHandle<I> {
     pub(super) orphans: Arc<Orphans>,
     /// Numbers the commands, so that one that is retried keeps its position.
     pub(super) submitted: Arc<AtomicU64>,
+    /// Held while a forwarded batch is submitted, so that the next cannot overtake one that waits for room.
+    pub(super) peer_order: Arc<Mutex<()>>,
     pub(crate) stalls: SharedStalls<I>,
 }
 
@@ -90,7 +113,7 @@ impl<I: Instant> ProposerHandle<I> {
     pub(crate) async fn propose<R: Rt<Instant = I>>(&self, request: Request) -> Result<Outcome, StoreError> {
         let now = R::now();
         let permit = self.reserve::<R>(&request, now).await?;
-        self.submit(permit, request, Origin::Here, (now, now))
+        self.submit(permit, request, Origin::Here, Times::all(now))
             .outcome::<R>()
             .await
     }
@@ -104,6 +127,7 @@ impl<I: Instant> ProposerHandle<I> {
     ) -> Outcomes {
         let arrived_at = R::now();
         let mut receipts = Vec::with_capacity(commands.len());
+        let in_order = self.peer_order.lock().await;
         for forwarded in commands {
             let Some(received_at) = self.received_at(forwarded.deadline, role, arrived_at) else {
                 let leader = role.leader();
@@ -111,12 +135,14 @@ impl<I: Instant> ProposerHandle<I> {
                 continue;
             };
             let request = Request::idempotent(forwarded.command);
-            let started_at = arrived_at - forwarded.age.min(ANSWER_WITHIN);
-            let permit = self.reserve::<R>(&request, started_at).await;
-            receipts.push(
-                permit.map(|permit| self.submit(permit, request, Origin::Peer, (started_at, received_at))),
-            );
+            let times = Times {
+                asked_at: arrived_at - forwarded.age.min(ANSWER_WITHIN),
+                ..Times::all(received_at)
+            };
+            let permit = self.reserve::<R>(&request, times.asked_at).await;
+            receipts.push(permit.map(|permit| self.submit(permit, request, Origin::Peer, times)));
         }
+        drop(in_order);
         let mut outcomes = Vec::with_capacity(receipts.len());
         for receipt in receipts {
             outcomes.push(match receipt {
@@ -171,19 +197,18 @@ impl<I: Instant> ProposerHandle<I> {
         .await
     }
 
-    /// Hands a command to the proposer. Its timeout counts from `started_at`, and `received_at` is the earliest time at
-    /// which it may have reached the cluster.
+    /// Hands a command to the proposer.
     pub(crate) fn submit(
         &self,
         Permit(room, slot): Permit<'_, I>,
         request: Request,
         origin: Origin,
-        (started_at, received_at): (I, I),
+        times: Times<I>,
     ) -> Receipt<I> {
         let (reply, receiver) = oneshot::channel();
         let receipt = Receipt {
             receiver,
-            started_at,
+            started_at: times.asked_at,
             if_undelivered: request.if_undelivered.clone(),
             is_read: request.is_read,
             orphans: Arc::clone(&self.orphans),
@@ -194,9 +219,8 @@ impl<I: Instant> ProposerHandle<I> {
             number: None,
             doubt: Doubt::None,
             sequence: self.submitted.fetch_add(1, Ordering::Relaxed),
-            asked_at: started_at,
-            received_at,
-            deadline: started_at + ANSWER_WITHIN,
+            times,
+            deadline: times.asked_at + ANSWER_WITHIN,
             reply,
             _room: Some(room),
         });

@@ -14,7 +14,7 @@
 //!
 //! What a follower forwards can be forwarded again when no answer came: it is harmless twice, or goes under a number by
 //! which the machine knows it ([`sequence`]). So a leader that is killed is not noticed by who waits, as long as another one
-//! takes over in time.
+//! takes over in time. The exception is a batch that another one has followed, because a retry would change their order.
 
 mod batch;
 mod commit_delay;
@@ -50,7 +50,7 @@ use crate::node::waiters::Waiters;
 use crate::raft::error::{ProposeError, Refusal};
 use crate::runtime::{Rt, unix_millis};
 
-pub(crate) use self::handle::{ProposerHandle, Receipt, Request};
+pub(crate) use self::handle::{ProposerHandle, Receipt, Request, Times};
 pub(crate) use self::sequence::Life;
 
 /// Two full batches: what waits beyond that waits at its caller.
@@ -63,9 +63,6 @@ const ENTRIES_IN_FLIGHT_MAX: usize = 2;
 /// In a cluster, an entry costs every node a message and a sync, so a second one is sent only if this many commands
 /// did not fit in the first.
 const SECOND_ENTRY_COMMANDS_MIN: usize = 64;
-/// Batches on their way to the leader: one, since two could overtake each other, and the changes of one connection take
-/// effect in their order.
-const BATCHES_FORWARDED_MAX: usize = 1;
 /// How long until a leader that was not there is called again. A new one may be known before.
 const FORWARD_AGAIN_AFTER: Duration = Duration::from_millis(50);
 /// How long until a leadership that Raft did not serve is tried again. It may stand all the same: Raft refuses proposals
@@ -109,6 +106,7 @@ impl<R: Rt> Proposer<R> {
             room: Arc::new(Semaphore::new(BYTES_ASKED_MAX)),
             orphans: Arc::clone(&self.orphans),
             submitted: Arc::default(),
+            peer_order: Arc::default(),
             stalls: self.stalls.clone(),
         };
         (handle, self.run(inbox))
@@ -117,7 +115,7 @@ impl<R: Rt> Proposer<R> {
     async fn run(mut self, mut inbox: mpsc::Receiver<Ask<R::Instant>>) {
         let mut leader_reached = self.stalls.subscribe();
         let mut under_way = UnderWay::new();
-        let mut state = State::new(self.life);
+        let mut state = State::new(self.life, R::now());
         let orphans = Arc::clone(&self.orphans);
         loop {
             let route = self.route(&mut state);
@@ -125,11 +123,11 @@ impl<R: Rt> Proposer<R> {
             let sends = same_way
                 && match route {
                     Route::Here(_) => self.has_room(under_way.len(), inbox.len(), &state),
-                    Route::To(_) => under_way.len() < BATCHES_FORWARDED_MAX,
+                    Route::To(_) => under_way.is_empty() || self.is_committing_slowly(&state),
                     Route::Nowhere => false,
                 };
-            if sends {
-                state.target = route.target();
+            if sends && state.target != route.target() {
+                (state.target, state.target_since) = (route.target(), R::now());
             }
             if sends && !state.waiting.is_empty() {
                 let batch = Batch::fill(&orphans, None, &mut state.waiting, &mut inbox);
@@ -168,7 +166,7 @@ impl<R: Rt> Proposer<R> {
                 () = sleep_until::<R>(wakes_at) => self.refuse_overdue(&mut state),
             }
         }
-        state.recall = None;
+        state.recalls.clear();
         while let Some(done) = under_way.next().await {
             self.on_done(done, &mut state);
         }
@@ -204,8 +202,11 @@ impl<R: Rt> Proposer<R> {
         route: Route<R::Instant>,
         state: &mut State<R::Instant>,
     ) -> Option<OnItsWay<R::Instant>> {
-        let stalls = *self.stalls.borrow();
-        let late = batch.take_late(stalls.as_ref(), R::now());
+        let (stalls, now, is_full) = (*self.stalls.borrow(), R::now(), batch.is_full());
+        let late = batch.take_late(stalls.as_ref(), |ask| state.waits_since(ask, now), now);
+        if is_full && late.is_empty() {
+            state.full_batch_at = now;
+        }
         for ask in std::mem::take(&mut batch.gone).into_iter().chain(late) {
             self.give_up(ask, state);
         }
@@ -268,8 +269,10 @@ impl<R: Rt> Proposer<R> {
     ) -> OnItsWay<R::Instant> {
         let forward = Arc::clone(&self.forward);
         let (recall, recalled) = oneshot::channel();
-        state.recall = Some(recall);
+        state.recalls.retain(|recall| !recall.is_closed());
+        state.recalls.push(recall);
         let (asked, now, stalls) = (commands.len(), R::now(), *self.stalls.borrow());
+        state.forwarded_at = now;
         let commands = whose.iter().zip(commands);
         let commands = commands.map(|(whose, command)| whose.forwarded(command, stalls.as_ref(), now));
         let commands = commands.collect();

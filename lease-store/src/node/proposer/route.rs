@@ -1,16 +1,21 @@
 //! Where commands go now, and what the proposer remembers between batches.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::batch::Ask;
+use super::batch::{Ask, Origin};
 use super::commit_delay::CommitDelay;
 use super::sequence::{Life, Numbers};
 use super::{Proposer, Route};
 use crate::node::role::{Leading, Role};
 use crate::raft::types::LeadershipId;
 use crate::runtime::{Instant, Rt};
+
+/// How long a forwarded batch holds back the next one. It must be well below the stall limit. A batch that was followed
+/// cannot be retried, so it must also be well above a usual commit.
+const SLOW_COMMIT: Duration = Duration::from_millis(200);
 
 /// What the proposer remembers between batches.
 pub(super) struct State<I> {
@@ -20,10 +25,15 @@ pub(super) struct State<I> {
     pub(super) refused: Option<(LeadershipId, I)>,
     /// Where the batches under way went. Another way is taken only once they are back: what they bring back comes first.
     pub(super) target: Option<Target>,
+    pub(super) target_since: I,
+    /// When the last batch was forwarded.
+    pub(super) forwarded_at: I,
+    /// When the last batch was sent that had no room for more commands.
+    pub(super) full_batch_at: I,
     /// No forwarding before: the leader that is known was not there.
     pub(super) not_before: Option<I>,
-    /// Calls back the batch that was forwarded, when it is dropped.
-    pub(super) recall: Option<oneshot::Sender<()>>,
+    /// Each stops the wait for a forwarded batch when it is dropped.
+    pub(super) recalls: Vec<oneshot::Sender<()>>,
     pub(super) numbers: Numbers,
     pub(super) delay: CommitDelay<I>,
 }
@@ -36,15 +46,30 @@ pub(super) enum Target {
 }
 
 impl<I: Instant> State<I> {
-    pub(super) const fn new(life: Life) -> Self {
+    pub(super) const fn new(life: Life, now: I) -> Self {
         Self {
             waiting: VecDeque::new(),
             refused: None,
             target: None,
+            target_since: now,
+            forwarded_at: now,
+            full_batch_at: now,
             not_before: None,
-            recall: None,
+            recalls: Vec::new(),
             numbers: Numbers::new(life),
             delay: CommitDelay::NONE,
+        }
+    }
+
+    /// The time from which a command's wait for the leader counts. Waiting behind full batches does not count, and nor
+    /// does waiting in the current leader's queue, because a retry queues behind it.
+    pub(super) fn waits_since(&self, ask: &Ask<I>, now: I) -> I {
+        let (since, asked_at) = (ask.times.turn_at.max(self.full_batch_at), ask.times.asked_at);
+        match self.target {
+            // Its deadline was checked when it arrived.
+            Some(Target::Here(_)) if ask.origin == Origin::Peer => now,
+            Some(Target::Here(_)) if asked_at >= self.target_since => since + (now - asked_at),
+            _ => since,
         }
     }
 
@@ -81,7 +106,7 @@ impl<R: Rt> Proposer<R> {
         if let Some(Target::To(asked)) = state.target
             && role.leader() != Some(asked)
         {
-            state.recall = None;
+            state.recalls.clear();
         }
         match role {
             _ if self.node.failure().is_some() => Route::Nowhere,
@@ -91,6 +116,13 @@ impl<R: Rt> Proposer<R> {
             Role::Following { leader: Some(leader) } if self.has_reached(leader) => Route::To(leader),
             Role::Following { .. } => Route::Nowhere,
         }
+    }
+
+    /// Whether the last forwarded batch waits at a leader that commits slowly, so that the next may follow it. Pings
+    /// share its connection, so the answer to a later one shows that the batch cannot be overtaken.
+    pub(super) fn is_committing_slowly(&self, state: &State<R::Instant>) -> bool {
+        let (sent_at, stalls) = (state.forwarded_at, self.stalls.borrow());
+        stalls.is_some_and(|stalls| stalls.has_answered_since(sent_at)) && R::now() >= sent_at + SLOW_COMMIT
     }
 
     /// A forwarded command needs a deadline on the leader's clock, which the first ping brings.

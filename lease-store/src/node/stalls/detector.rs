@@ -113,14 +113,13 @@ impl<R: Rt> Detector<R> {
     fn record(&self, contact: Contact<R::Instant>) {
         self.stalls.send_if_modified(|stalls| {
             let Some(stalls) = stalls else { return false };
-            let is_new_leader = !stalls.knows(contact.leader);
             if let Some(stalled) = stalls.note_contact(contact, R::now()) {
                 tracing::warn!(
                     stalled_ms = stalled.as_millis(),
                     "node was paused or had no contact with a leader; writes that waited through this are refused"
                 );
             }
-            is_new_leader
+            true
         });
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! Its client may have timed out and continued on another node, so applying it could undo that client's later writes.
 //! A node is *stalled* while it does not run, or cannot reach a leader that has a quorum. A write may wait through a
-//! stall for a fixed time. Waiting behind other requests does not count, because it happens on healthy nodes too.
+//! stall for a fixed time. The same limit applies to any other delay before the write reaches the leader's queue, except
+//! for waiting behind full batches or behind requests of its own connection, which happens on healthy nodes too.
 //!
 //! [`Stalls`] is the pure record, [`Detector`] keeps it current, and the proposer applies it to every batch.
 
@@ -19,7 +20,7 @@ use crate::node::clock::ClusterClock;
 use crate::node::forward::{FORWARD_TIMEOUT, LeaderTime};
 use crate::runtime::Instant;
 
-/// `None` on a node without peers, whose clients have nowhere else to retry. Receivers are notified only of a new leader.
+/// `None` on a node without peers, whose clients have nowhere else to retry. Receivers are notified of each contact.
 pub(crate) type SharedStalls<I> = watch::Sender<Option<Stalls<I>>>;
 
 /// What a node knows about its stalls and its leader's clock.
@@ -82,6 +83,17 @@ impl<I: Instant> Stalls<I> {
         }
     }
 
+    /// The time until which a write that has waited since `since` may reach the leader, even without a stall.
+    pub(crate) fn wait_deadline(&self, since: I) -> I {
+        since + self.limit
+    }
+
+    /// Whether the leader has answered a ping that was sent after `at`. An older release does not count, because it may
+    /// interleave two batches.
+    pub(crate) fn has_answered_since(&self, at: I) -> bool {
+        self.clock.is_some() && self.contact_at > at
+    }
+
     /// The time since the last contact; `None` during a stall that has lasted for the limit.
     pub(crate) fn contact_age(&self, now: I) -> Option<Duration> {
         Some(now.saturating_duration_since(self.contact_at)).filter(|age| *age < self.limit)
@@ -109,7 +121,7 @@ impl<I: Instant> Stalls<I> {
     }
 
     /// Records a round trip that ended at `now`. Returns the length of the stall that it ends, if that exceeded the limit.
-    fn note_contact(&mut self, contact: Contact<I>, now: I) -> Option<Duration> {
+    pub(super) fn note_contact(&mut self, contact: Contact<I>, now: I) -> Option<Duration> {
         // A node serves no requests before its first leader.
         let was_serving = self.leader.replace(contact.leader).is_some();
         let stalled = Some(now.saturating_duration_since(self.contact_at))

@@ -222,7 +222,9 @@ impl Listener {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         tracing::debug!(client = id, %peer, "connected");
         connections::configure(&socket);
-        let connection = self.connection(id, socket, (peer, local), (facts.clone(), store.clone()));
+        let mut own = store.for_request();
+        own.received_at = store.received_at;
+        let connection = self.connection(id, socket, (peer, local), (facts.clone(), own));
         let stop = facts.sentinel.disconnect();
         let tls = self.config.tls.clone();
         let served = async move {

@@ -73,6 +73,7 @@ impl Connection {
     }
 
     fn plan_all(&mut self, pipeline: &mut Pipeline) -> ControlFlow<Pause> {
+        self.store.begin_turn();
         self.wall_ms = unix_millis::<Tokio>();
         loop {
             if self.queue.replies.len() >= PIPELINE_MAX
@@ -156,6 +157,7 @@ impl Connection {
         stop: &mut watch::Receiver<()>,
     ) -> Result<(), End> {
         self.finish().await?;
+        self.store.begin_turn();
         // More requests may arrive during a wait, and absolute times are computed from the time of the ReadIndex.
         pipeline.forget_read_index();
         match pause {

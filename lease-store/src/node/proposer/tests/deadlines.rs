@@ -2,14 +2,146 @@
 
 use super::*;
 use crate::node::forward::LeaderTime;
-use crate::node::stalls::Stalls;
+use crate::node::stalls::{Contact, Stalls};
+
+const STALL_LIMIT: Duration = Duration::from_millis(750);
+const PING_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A follower that is never stalled: whichever node leads answers every ping.
+async fn in_contact(others: &Arc<Others>, reports_time: bool) -> Follower {
+    let follower = Follower::of(Arc::clone(others)).await;
+    let (stalls, role) = (follower.proposer.stalls.clone(), follower.role.subscribe());
+    stalls.send_replace(Some(Stalls::new(STALL_LIMIT, Tokio::now())));
+    let clock = ClusterClock::new(Timestamp::ZERO, Tokio::now());
+    tokio::spawn(async move {
+        loop {
+            let (leader, began) = (role.borrow().leader().unwrap(), Tokio::now());
+            let (term, time) = (leader, clock.at(began));
+            let contact = Contact {
+                leader,
+                began,
+                quorum_age: Duration::ZERO,
+                time: reports_time.then_some(LeaderTime { term, time }),
+            };
+            stalls.send_modify(|stalls| {
+                stalls.as_mut().unwrap().note_contact(contact, began);
+            });
+            Tokio::sleep(PING_INTERVAL).await;
+        }
+    });
+    Tokio::sleep(PING_INTERVAL).await;
+    follower
+}
+
+async fn shortly_after<T>(call: impl Future<Output = T>) -> T {
+    Tokio::sleep(Duration::from_millis(20)).await;
+    call.await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_behind_a_slow_batch_reaches_the_leader_within_the_stall_limit() {
+    let others = Others::losing([Lost::Time, Lost::Time]);
+    let follower = in_contact(&others, true).await;
+    let (first, second) = futures_util::join!(
+        follower.set_if_absent("K", "a"),
+        shortly_after(follower.set_if_absent("L", "a")),
+    );
+    assert!(is_stored(&first) && is_stored(&second), "{second:?}");
+    let ages = lock(&others.ages).clone();
+    assert!(ages.len() == 2 && ages[1] < STALL_LIMIT / 2, "{ages:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_cannot_be_forwarded_within_the_stall_limit_is_refused() {
+    // A leader of an older release gets one batch at a time.
+    let others = Others::losing([Lost::Time]);
+    let follower = in_contact(&others, false).await;
+    let (first, second) = futures_util::join!(
+        follower.set_if_absent("K", "a"),
+        shortly_after(follower.set_if_absent("L", "a")),
+    );
+    assert!(is_stored(&first));
+    assert!(
+        matches!(second, Err(StoreError::Unavailable { .. })),
+        "{second:?}"
+    );
+    assert_eq!(others.holder("L"), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backlog_of_full_batches_may_take_longer_than_the_stall_limit() {
+    let others = Others::losing([Lost::Time, Lost::Time, Lost::Time, Lost::Time]);
+    let follower = in_contact(&others, true).await;
+    let ticks = (0..5 * BATCH_COMMANDS_MAX).map(|_| follower.propose(Command::Tick));
+    let outcomes = futures_util::future::join_all(ticks).await;
+    assert_eq!(outcomes.iter().filter(|outcome| outcome.is_err()).count(), 0);
+    assert!(lock(&others.ages).last().is_some_and(|age| *age > STALL_LIMIT));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_batch_is_not_sent_again_behind_a_later_one() {
+    let others = Others::losing([Lost::TimeAndTheRequest]);
+    let follower = Follower::of(Arc::clone(&others)).await;
+    // With a long election timeout, the deadline does not prevent the retry.
+    let stalls = &follower.proposer.stalls;
+    let ping = || {
+        let contact = Contact {
+            leader: 2,
+            began: Tokio::now(),
+            quorum_age: Duration::ZERO,
+            time: Some(LeaderTime {
+                term: 1,
+                time: Timestamp::ZERO,
+            }),
+        };
+        stalls.send_modify(|stalls| {
+            let stalls = stalls.get_or_insert(Stalls::new(Duration::from_secs(5), Tokio::now()));
+            stalls.note_contact(contact, Tokio::now());
+        });
+    };
+    ping();
+    let (deleted, set) = futures_util::join!(follower.propose(Command::Delete { key: key("L") }), async {
+        Tokio::sleep(Duration::from_millis(500)).await;
+        ping();
+        follower.set_if_absent("L", "a").await
+    });
+    assert!(matches!(deleted, Err(StoreError::Unknown)), "{deleted:?}");
+    assert!(is_stored(&set) && others.holder("L").is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_batches_of_a_peer_keep_their_order_when_the_mailbox_is_full() {
+    let node = Follower::of(Others::losing([])).await;
+    node.lead().await;
+    let role = *node.role.borrow();
+    let forwarded = |floor| Forwarded {
+        command: EncodedCommand::new(&Command::RaiseTokenFloor { floor }).unwrap(),
+        age: Duration::ZERO,
+        deadline: None,
+    };
+    let (mailbox, mut inbox) = mpsc::channel(1);
+    let proposer = ProposerHandle {
+        mailbox,
+        ..node.proposer.clone()
+    };
+    let batch = |floors: std::ops::Range<u64>| {
+        proposer.propose_for_peer::<Tokio>(floors.map(forwarded).collect(), role)
+    };
+    let received = async {
+        for floor in 0..8 {
+            let ask = inbox.recv().await.unwrap();
+            assert_eq!(ask.request.command, forwarded(floor).command, "{floor}");
+        }
+    };
+    futures_util::join!(batch(0..4), batch(4..8), received);
+}
 
 #[tokio::test(start_paused = true)]
 async fn the_leader_refuses_a_command_after_its_deadline_or_for_another_term() {
     let node = Follower::of(Others::losing([])).await;
     node.lead().await;
     Tokio::sleep(Duration::from_secs(5)).await;
-    let stalls = Stalls::new(Duration::from_millis(750), Tokio::now());
+    let stalls = Stalls::new(STALL_LIMIT, Tokio::now());
     node.proposer.stalls.send_replace(Some(stalls));
     let role = *node.role.borrow();
     let now = LeaderTime::of(role.leading().unwrap(), Tokio::now());

@@ -38,7 +38,14 @@ enum Lost {
     TheLeader,
     /// The first command is refused, and the others are applied.
     TheFirstCommand,
+    /// Applied, and answered after `SLOW_COMMIT`.
+    Time,
+    /// Not applied, which the follower learns after `SLOW_COMMIT`.
+    TimeAndTheRequest,
 }
+
+/// Longer than the stall limit and than a client's timeout, but no timeout of the follower.
+const SLOW_COMMIT: Duration = Duration::from_millis(1_200);
 
 /// The machine of the other nodes, and what they do with the next submissions; with the ones after those, nothing is lost.
 #[derive(Debug)]
@@ -109,7 +116,10 @@ impl Forward for Others {
             lock(&self.ages).extend(commands.first().map(|forwarded| forwarded.age));
             let commands: Vec<_> = commands.into_iter().map(|forwarded| forwarded.command).collect();
             let lost = lock(&self.losses).pop_front().unwrap_or(Lost::Nothing);
-            if lost == Lost::TheRequest {
+            if lost == Lost::TimeAndTheRequest {
+                Tokio::sleep(SLOW_COMMIT).await;
+            }
+            if matches!(lost, Lost::TheRequest | Lost::TimeAndTheRequest) {
                 return commands.iter().map(|_| Err(StoreError::Unknown)).collect();
             }
             if lost == Lost::TheFirstCommand {
@@ -120,12 +130,17 @@ impl Forward for Others {
                     .collect();
             }
             let outcomes = self.apply(leader, &commands);
+            if lost == Lost::Time {
+                Tokio::sleep(SLOW_COMMIT).await;
+            }
             match lost {
                 Lost::TheAnswer => commands.iter().map(|_| Err(StoreError::Unknown)).collect(),
                 Lost::TheLeader => pending().await,
-                Lost::Nothing | Lost::TheRequest | Lost::TheFirstCommand => {
-                    outcomes.into_iter().map(Ok).collect()
-                }
+                Lost::Nothing
+                | Lost::TheRequest
+                | Lost::TheFirstCommand
+                | Lost::Time
+                | Lost::TimeAndTheRequest => outcomes.into_iter().map(Ok).collect(),
             }
         })
     }
