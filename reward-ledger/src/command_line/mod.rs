@@ -204,12 +204,21 @@ pub fn run() -> ExitCode {
         Ok(ended) => ExitCode::from(ended as u8),
         Err(error) => {
             say_error(&*error);
-            match error.is::<BadArguments>() {
+            match is_about_arguments(&error) {
                 true => ExitCode::from(2),
                 false => ExitCode::FAILURE,
             }
         }
     }
+}
+
+/// Values from files and stores are validated behind other errors, so these types can only come from arguments.
+fn is_about_arguments(error: &Failure) -> bool {
+    error.is::<BadArguments>()
+        || error.is::<lease_core::InvalidValue>()
+        || error.is::<InvalidField>()
+        || error.is::<crate::InvalidClaim>()
+        || error.is::<crate::InvalidEventId>()
 }
 
 async fn carry_out(command: Command) -> Result<Ended, Failure> {

@@ -8,6 +8,7 @@
 )]
 
 mod archive;
+mod arguments;
 mod audits;
 mod contradictions;
 mod environment;

@@ -125,6 +125,10 @@ fn invalid_arguments_exit_with_2_and_change_nothing() {
         "lock a --database 200 -- true",
         &format!("lock {long} -- true"),
         "acquire a --ttl 0s",
+        "get a --servers redis://127.0.0.1:1/x",
+        "watch a --servers redis://127.0.0.1:1/x",
+        "lock a --servers redis://127.0.0.1:1/x -- true",
+        "get a --servers rediss://127.0.0.1:1 --tls=false",
         "acquire a --request=",
         "renew a 1 --ttl 0s",
         "release a 0",
@@ -139,4 +143,12 @@ fn invalid_arguments_exit_with_2_and_change_nothing() {
         );
     }
     assert_eq!(node.client().say("DBSIZE"), ":0");
+}
+
+#[test]
+fn an_invalid_duration_is_answered_with_examples() {
+    let node = Launch::in_memory().start();
+    for line in ["lock a --wait forever -- true", "renew a 1 --ttl 10"] {
+        run(&node, line).expect_failure(&["such as 500ms, 30s or 2h"]);
+    }
 }

@@ -27,10 +27,10 @@ pub(crate) struct AcquireArgs {
 #[derive(Debug, Args)]
 pub(crate) struct Wanted {
     /// Time to live after each renewal, such as 500ms, 10s or 2m
-    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = crate::duration)]
     pub(crate) ttl: Duration,
     /// How long to wait if the lease is held, or the store is unavailable or full
-    #[arg(long, default_value = "0s", value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "0s", value_name = "TIME", value_parser = crate::duration)]
     wait: Duration,
     /// Owner name [default: host name, process id and a random suffix]
     #[arg(long, value_name = "NAME")]

@@ -18,7 +18,7 @@ pub(crate) struct RenewArgs {
     /// Fencing token printed by `fence acquire`
     token: u64,
     /// New time to live, from now [default: the current TTL]
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = crate::duration)]
     ttl: Option<Duration>,
 }
 

@@ -9,7 +9,7 @@ use clap::builder::BoolishValueParser;
 use fence_client::{ClientBuilder, Database, Fence, FenceClient, FenceToken, LeaseName, Roots, Watch};
 use serde_json::json;
 
-use crate::output::{Failure, Output};
+use crate::output::{Failure, Output, Usage};
 
 /// Options accepted before or after any subcommand.
 #[derive(Debug, Args)]
@@ -77,7 +77,9 @@ impl Store {
             return Ok(builder.clone());
         }
         if self.tls == Some(false) && self.servers.to_ascii_lowercase().contains("rediss://") {
-            return Err("--tls=false conflicts with a rediss:// URL; remove one of them".into());
+            return Err(
+                Usage("--tls=false conflicts with a rediss:// URL; remove one of them".into()).into(),
+            );
         }
         let mut settings = FenceClient::builder();
         if let Some(database) = self.database {

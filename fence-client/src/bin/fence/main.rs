@@ -14,6 +14,7 @@ mod watch;
 
 use std::io::{IsTerminal as _, Write as _};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use clap_complete::Shell;
@@ -71,6 +72,10 @@ enum Command {
         /// Shell to generate the script for
         shell: Shell,
     },
+}
+
+fn duration(text: &str) -> Result<Duration, &'static str> {
+    humantime::parse_duration(text).map_err(|_| "expected a duration with a unit, such as 500ms, 30s or 2h")
 }
 
 /// Parses the arguments. Usage errors quote the offending argument, so they are produced from a copy without URLs.

@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use fence_client::{AcquireError, InvalidValue, RequestError};
+use fence_client::{AcquireError, ConnectError, InvalidValue, RequestError};
 use lease_process::output::Log;
 use serde_json::Value;
 
@@ -31,6 +31,7 @@ pub(crate) fn fail(error: &Failure, code: u8) -> ExitCode {
     write_note(&format!("fence: {text}{hint}\n"));
     let is_usage = error.is::<Usage>()
         || error.is::<InvalidValue>()
+        || matches!(error.downcast_ref(), Some(ConnectError::Endpoint { .. }))
         || matches!(error.downcast_ref(), Some(RequestError::Invalid { .. }))
         || matches!(
             error.downcast_ref(),

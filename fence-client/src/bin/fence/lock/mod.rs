@@ -81,17 +81,17 @@ pub(crate) struct LockArgs {
     #[command(flatten)]
     wanted: Wanted,
     /// Send SIGTERM to CMD when renewals fail and this much time is left; at most half of --ttl
-    #[arg(long, default_value = "0s", value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "0s", value_name = "TIME", value_parser = crate::duration)]
     term_before: Duration,
     /// Send SIGKILL if CMD is still running this long after a termination signal
-    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = crate::duration)]
     kill_after: Duration,
     /// Maximum time that CMD may hold the lease
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = crate::duration)]
     max_hold: Option<Duration>,
     /// Keep the lease for at least this long after acquiring it, so that a job scheduled on several hosts runs once.
     /// fence still exits as soon as CMD does
-    #[arg(long, default_value = "0s", value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "0s", value_name = "TIME", value_parser = crate::duration)]
     min_hold: Duration,
     /// Command to run, with its arguments
     #[arg(last = true, required = true, value_name = "CMD")]
