@@ -76,13 +76,13 @@ fn a_long_pipeline_takes_no_more_of_a_node_at_once_than_its_bound() {
         let set = format!("SET lock-{number} me NX PX 60000");
         encoded(&words(&set))
     });
+    let sent = now();
     client.send_raw(&sets.collect::<Vec<u8>>());
     let mut answer = || assert!(has_no_outcome(&client.receive()));
     (0..UNDER_WAY_MAX).for_each(|_| answer());
-    let first_part = now();
     answer();
     // Those behind the bound were not even asked for while the first ones waited.
-    assert!(first_part.elapsed() >= WAITS_FOR, "{:?}", first_part.elapsed());
+    assert!(sent.elapsed() >= 2 * WAITS_FOR, "{:?}", sent.elapsed());
     for id in others(alone) {
         trio.resume(id);
     }
