@@ -95,7 +95,7 @@ def lint_python_and_node():
     call(tools / "python/bin/ruff", "check", "--no-cache", ".")
     call(tools / "python/bin/ruff", "format", "--no-cache", "--check", ".")
     eslint = ["env", f"NODE_PATH={tools}/node/node_modules", tools / "node/node_modules/.bin/eslint"]
-    sources = ["tests/clients/node", "examples/workers"]
+    sources = ["tests/clients/node", "examples/workers", "lease-store/src/server/admin/dashboard/page"]
     call(*eslint, "--max-warnings=0", "--config", HERE / "node/eslint.config.cjs", *sources, cwd=ROOT)
 
 
