@@ -7,8 +7,14 @@ use crate::node::stalls::{Contact, Stalls};
 const STALL_LIMIT: Duration = Duration::from_millis(750);
 const PING_INTERVAL: Duration = Duration::from_millis(100);
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Release {
+    Current,
+    Older,
+}
+
 /// A follower that is never stalled: whichever node leads answers every ping.
-async fn in_contact(others: &Arc<Others>, reports_time: bool) -> Follower {
+async fn in_contact(others: &Arc<Others>, release: Release) -> Follower {
     let follower = Follower::of(Arc::clone(others)).await;
     let (stalls, role) = (follower.proposer.stalls.clone(), follower.role.subscribe());
     stalls.send_replace(Some(Stalls::new(STALL_LIMIT, Tokio::now())));
@@ -21,7 +27,7 @@ async fn in_contact(others: &Arc<Others>, reports_time: bool) -> Follower {
                 leader,
                 began,
                 quorum_age: Duration::ZERO,
-                time: reports_time.then_some(LeaderTime { term, time }),
+                time: (release == Release::Current).then_some(LeaderTime { term, time }),
             };
             stalls.send_modify(|stalls| {
                 stalls.as_mut().unwrap().note_contact(contact, began);
@@ -41,7 +47,7 @@ async fn shortly_after<T>(call: impl Future<Output = T>) -> T {
 #[tokio::test(start_paused = true)]
 async fn a_write_behind_a_slow_batch_reaches_the_leader_within_the_stall_limit() {
     let others = Others::losing([Lost::Time, Lost::Time]);
-    let follower = in_contact(&others, true).await;
+    let follower = in_contact(&others, Release::Current).await;
     let (first, second) = futures_util::join!(
         follower.set_if_absent("K", "a"),
         shortly_after(follower.set_if_absent("L", "a")),
@@ -55,7 +61,7 @@ async fn a_write_behind_a_slow_batch_reaches_the_leader_within_the_stall_limit()
 async fn a_write_that_cannot_be_forwarded_within_the_stall_limit_is_refused() {
     // A leader of an older release gets one batch at a time.
     let others = Others::losing([Lost::Time]);
-    let follower = in_contact(&others, false).await;
+    let follower = in_contact(&others, Release::Older).await;
     let (first, second) = futures_util::join!(
         follower.set_if_absent("K", "a"),
         shortly_after(follower.set_if_absent("L", "a")),
@@ -71,7 +77,7 @@ async fn a_write_that_cannot_be_forwarded_within_the_stall_limit_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn a_backlog_of_full_batches_may_take_longer_than_the_stall_limit() {
     let others = Others::losing([Lost::Time, Lost::Time, Lost::Time, Lost::Time]);
-    let follower = in_contact(&others, true).await;
+    let follower = in_contact(&others, Release::Current).await;
     let ticks = (0..5 * BATCH_COMMANDS_MAX).map(|_| follower.propose(Command::Tick));
     let outcomes = futures_util::future::join_all(ticks).await;
     assert_eq!(outcomes.iter().filter(|outcome| outcome.is_err()).count(), 0);
