@@ -25,6 +25,8 @@ REDIS_PY = "redis==8.1.0"
 PYTHON_PACKAGES = [
     REDIS_PY,
     "python-redis-lock==4.0.1",
+    "walrus==0.9.8",
+    "tooz==9.2.0",
     "hatchling==1.33.0",
     "pytest==9.2.0",
     "pytest-asyncio==1.5.0",
@@ -37,6 +39,7 @@ NODE_PACKAGES = [
     "redlock4@npm:redlock@4.2.0",
     "redlock5@npm:redlock@5.0.0-beta.2",
     "redis-semaphore@5.8.0",
+    "simple-redis-mutex@3.0.0",
 ]
 # The versions that redlock 4's own tests were written for.
 REDLOCK_PACKAGES = ["redis@3.1.2", "ioredis@4.28.5", "bluebird@3.7.2", "chai@4.5.0", "mocha@8.4.0"]
@@ -153,7 +156,7 @@ LANGUAGES = {
     ),
     "node": Language(
         prepare_node,
-        locks=["node", "--test-reporter=spec", "node/semaphores.mjs"],
+        locks=["node", "--test", "--test-reporter=spec", "node/semaphores.mjs", "node/simple-mutex.mjs"],
         probes={
             name: ["node", HERE / "node/probe.mjs", name] for name in ("ioredis", "ioredis6", "node-redis")
         },
