@@ -5,7 +5,7 @@ use tests::cluster::{NODES, Trio, others};
 use tests::proxy::Impairment;
 use tests::{Launch, http};
 
-fn status(trio: &Trio, id: u64, field: &str) -> Option<u64> {
+pub(crate) fn status(trio: &Trio, id: u64, field: &str) -> Option<u64> {
     let body = http::get(trio.node(id).admin(), "/v1/cluster").body;
     serde_json::from_str::<serde_json::Value>(&body)
         .unwrap()

@@ -17,6 +17,7 @@ mod channels;
 mod client;
 mod collections;
 mod crash_points;
+mod crowd;
 mod cuts;
 mod disks;
 mod dns;
