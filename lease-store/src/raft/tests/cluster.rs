@@ -9,7 +9,7 @@ use lease_core::Timestamp;
 use super::super::error::{ProposeError, ReadError};
 use super::super::leadership::Role;
 use super::super::node::{NodeConfig, TransferError};
-use super::counter::{Node, add, adds};
+use super::counter::{Node, add, adds, snapshot_everything};
 use super::trio::{Lead, NODES, Trio, eventually};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
 
@@ -120,12 +120,7 @@ async fn a_follower_that_was_away_for_long_catches_up_by_a_snapshot_without_new_
         sum = add(node, &lead, stamp, 1).await.unwrap();
     }
     // It reaches to the end, so that the last stamp comes with it or not at all.
-    node.core_for_tests().trigger().snapshot().await.unwrap();
-    eventually("the last snapshot", || {
-        let status = node.status();
-        status.snapshot_index >= status.last_index
-    })
-    .await;
+    snapshot_everything(node).await;
 
     trio.restart(away).await;
     trio.all_have(sum).await;

@@ -10,7 +10,7 @@ use super::super::data_dir::DataDir;
 use super::super::error::{SnapshotError, StartError};
 use super::super::failure::NodeFailure;
 use super::super::node::{NodeConfig, NodeStatus, RaftNode, Storage};
-use super::counter::{Counter, NODE, Node, add, adds, in_dir, lead, start, until};
+use super::counter::{Counter, NODE, Node, add, adds, in_dir, lead, snapshot_everything, start, until};
 
 fn config(storage: Storage) -> NodeConfig {
     NodeConfig {
@@ -73,12 +73,7 @@ async fn the_anchor_of_cluster_time_outlives_its_entry() {
     let leading = lead(&node).await;
     let at = counter.count().at + 77;
     add(&node, &leading, at, 1).await.unwrap();
-    let end = node.applied_next();
-    node.core_for_tests().trigger().snapshot().await.unwrap();
-    until("the snapshot", || {
-        node.status().snapshot_index.is_some_and(|index| index + 1 >= end)
-    })
-    .await;
+    snapshot_everything(&node).await;
     node.shutdown().await.unwrap();
 
     let (node, _) = start(in_directory(dir.path())).await;
