@@ -98,9 +98,11 @@ class TakeoverTest {
         assertEquals(0, new ProcessBuilder("sh", "-c", "kill -" + signal + " " + worker.pid()).start().waitFor(), "SIG" + signal);
     }
 
-    private HttpExchange request(String expected) throws InterruptedException {
+    private HttpExchange request(String expected) throws InterruptedException, IOException {
         HttpExchange request = Objects.requireNonNull(requests.poll(60, TimeUnit.SECONDS), "no request: " + expected);
         assertEquals(expected, request.getRequestMethod() + " " + request.getRequestURI(), "the gateway's next request");
+        // The body can arrive after the headers. A reply waits for it, and a paused worker would never send it.
+        request.getRequestBody().readAllBytes();
         return request;
     }
 
