@@ -70,7 +70,18 @@ fn the_stores_layers_depend_only_on_lower_ones() {
 fn the_cores_layers_depend_only_on_lower_ones() {
     // `redis` and `script` only re-export.
     let layers = &[
-        "types", "wire", "lua", "format", "state", "commands", "machine", "redis", "script",
+        "limits",
+        "text",
+        "error_chain",
+        "types",
+        "wire",
+        "lua",
+        "format",
+        "state",
+        "commands",
+        "machine",
+        "redis",
+        "script",
     ];
     expect_layers("lease-core/src/", layers);
 }
@@ -120,11 +131,37 @@ fn the_machine_and_the_wire_do_not_know_each_other() {
         },
     ];
     for wall in walls {
+        let mut found = breaches(&wall, &RUST_FILES);
+        // The machine's tests build their commands from the table.
+        found.retain(|finding| !finding.file.contains("/tests/"));
         expect_none(
-            breaches(&wall, &RUST_FILES),
+            found,
             "A command is a log format, a request a promise to clients: convert by hand, in lease-store.",
         );
     }
+}
+
+#[test]
+fn only_the_format_and_the_dispatcher_know_how_a_redis_command_is_logged() {
+    const EXEMPT: [&str; 4] = [
+        "/format/",
+        "/commands/dispatch.rs",
+        "/commands/released.rs",
+        "tests",
+    ];
+    let files = RUST_FILES.iter().filter(|file| {
+        file.path.starts_with("lease-") && !EXEMPT.iter().any(|exempt| file.path.contains(exempt))
+    });
+    let forms = [
+        ["Step", "Key"],
+        ["Step", "Call"],
+        ["StepRef", "Key"],
+        ["StepRef", "Call"],
+    ];
+    expect_none(
+        find_paths(files, |_, path| forms.iter().any(|form| path.ends_with(form))),
+        "Add a method to StepRef in lease-core/src/format/step.rs.",
+    );
 }
 
 #[test]

@@ -5,15 +5,15 @@
 
 use super::engine::Engine;
 use super::frame::{Frame, Replied, count, wrong_type};
-use super::transaction::{StepRef, too_many_keys};
+use super::transaction::too_many_keys;
 use super::{counters, delete, expiry, hashes, keys, lists, sets, sorted_sets, strings};
-use crate::format::{Call, Command, KeyCommand, Operation, Outcome, Step};
+use crate::format::{Call, Command, KeyCommand, Operation, Outcome, Step, StepRef};
 use crate::limits::KEYS_PER_CHANGE_MAX;
 use crate::lua::ScriptReply;
 use crate::state::keyspace::Keyspace;
 use crate::types::{MachineVersion, SharedBytes};
-use crate::wire::ErrorReply;
-use crate::wire::redis::{Context, KeyVerb, Spec, wrong_arity};
+use crate::wire::redis::{Context, KeyVerb, Shape, Spec, wrong_arity};
+use crate::wire::{ErrorReply, Protocol, Reply};
 
 /// How a command's outcome becomes its reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,6 +66,11 @@ pub(super) fn parse(
     };
     let (command, format) = parse_v1(Arguments { verb, args, context })?;
     Ok((Step::Key(command), format))
+}
+
+/// Whether a command's reply may depend on the wall clock. Otherwise the clock affects only what it stores.
+pub(super) const fn replies_with_time(spec: &Spec) -> bool {
+    spec.tag.is_none()
 }
 
 pub(super) fn parse_v1(arguments: Arguments<'_>) -> Parsed {
@@ -124,6 +129,25 @@ impl ReplyFormat {
     }
 }
 
+/// Gives a result the types that a client of this protocol expects.
+pub(super) fn typed_reply(
+    spec: &Spec,
+    arguments: &[SharedBytes],
+    protocol: Protocol,
+    result: ScriptReply,
+) -> Reply {
+    match (spec.shape, Reply::from(result)) {
+        (Shape::Set, Reply::Array(members)) => Reply::Set(members),
+        (Shape::Map, Reply::Array(items)) => hashes::map_reply(items),
+        (Shape::Popped, reply) => lists::popped_reply(arguments, reply),
+        (Shape::Rank, reply) => sorted_sets::rank_reply(arguments, protocol, reply),
+        (_, reply) if protocol == Protocol::Resp2 => reply,
+        (Shape::Score, score) => sorted_sets::score_reply(score),
+        (Shape::Range, Reply::Array(items)) => sorted_sets::range_reply(arguments, items),
+        (_, reply) => reply,
+    }
+}
+
 impl<K: Keyspace> Engine<'_, K> {
     /// Runs a Redis command or transaction in any of its logged forms. Returns `None` for any other operation.
     #[expect(
@@ -145,7 +169,7 @@ impl<K: Keyspace> Engine<'_, K> {
                 self.transaction(watched, commands.iter().map(StepRef::Key))
             }
             Operation::Transaction { watched, steps } => {
-                self.transaction(watched, steps.iter().map(StepRef::from))
+                self.transaction(watched, steps.iter().map(Step::borrowed))
             }
             _ => return None,
         })

@@ -7,6 +7,7 @@ use crate::format::snapshot::Field;
 use crate::lua::ScriptReply;
 use crate::state::keyspace::{Members, Sequence};
 use crate::types::SharedBytes;
+use crate::wire::Reply;
 use crate::wire::redis::wrong_arity;
 
 fn hash(frame: &Frame<'_>) -> Result<Sequence<Field>, ScriptReply> {
@@ -124,4 +125,10 @@ pub(super) fn hkeys(frame: &mut Frame<'_>) -> Replied {
 pub(super) fn hgetall(frame: &mut Frame<'_>) -> Replied {
     let fields = hash(frame)?;
     Ok(frame.array(fields.iter().flat_map(|field| [&field.name, &field.value])))
+}
+
+/// Pairs each field with its value.
+pub(super) fn map_reply(items: Vec<Reply>) -> Reply {
+    let mut items = items.into_iter();
+    Reply::Map(std::iter::from_fn(|| items.next().zip(items.next())).collect())
 }

@@ -4,11 +4,9 @@ use super::dispatch::{Arguments, Parsed, ReplyFormat};
 use super::engine::Engine;
 use super::frame::{Frame, Replied, count};
 use crate::format::{Found, KeyCommand, Outcome};
-use crate::limits::NAME_BYTES_MAX;
 use crate::lua::ScriptReply;
 use crate::state::keyspace::{KeyState, Keyspace};
 use crate::types::SharedBytes;
-use crate::wire::redis::Context;
 
 /// The reply of a command that is logged as a plain read: `EXISTS`, and before version 3 `TYPE` and `LEASE.TOKEN`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,11 +47,7 @@ pub(super) fn token(frame: &mut Frame<'_>) -> Replied {
 
 pub(super) fn token_v1(arguments: Arguments<'_>) -> Parsed {
     let ([key, holder], _) = arguments.split()?;
-    // `LEASE.ACQUIRE` takes such names and owners whatever `--max-value` is.
-    let context = Context {
-        value_bytes_max: arguments.context.value_bytes_max.max(NAME_BYTES_MAX),
-        ..*arguments.context
-    };
+    let context = arguments.context.for_lease_names();
     let (holder, keys) = (context.value(holder)?.into(), context.keys(&[key])?);
     Ok((
         KeyCommand::Look { keys },
@@ -66,7 +60,7 @@ fn token_of(key: Option<&KeyState>, holder: &SharedBytes) -> ScriptReply {
     token.map_or(ScriptReply::Nil, ScriptReply::Integer)
 }
 
-/// `PUBLISH channel message`. Its reply is 0, because subscribers are not step of the state.
+/// `PUBLISH channel message`. Its reply is 0, because subscribers are not part of the state.
 pub(super) fn publish(arguments: Arguments<'_>) -> Parsed {
     let ([channel, message], _) = arguments.split()?;
     arguments.context.check("channel", channel)?;

@@ -4,6 +4,7 @@ use super::frame::{Frame, Replied, Write, bulk_or_nil, count, error, integer, po
 use crate::lua::ScriptReply;
 use crate::state::keyspace::{Members, Sequence};
 use crate::types::SharedBytes;
+use crate::wire::Reply;
 use crate::wire::redis::read_timeout;
 
 fn list(frame: &Frame<'_>, key: usize) -> Result<Sequence<SharedBytes>, ScriptReply> {
@@ -141,4 +142,12 @@ pub(super) fn lrem(frame: &mut Frame<'_>) -> Replied {
     }
     frame.update(found.len(), Members::List(items));
     Ok(count(found.len()))
+}
+
+/// A pop that would return an array returns a null array for a missing key.
+pub(super) fn popped_reply(arguments: &[SharedBytes], reply: Reply) -> Reply {
+    match (arguments, reply) {
+        ([_, _, ..], Reply::Nil) => Reply::NilArray,
+        (_, reply) => reply,
+    }
 }

@@ -21,8 +21,6 @@ mod script_host;
 mod sets;
 mod sorted_sets;
 mod strings;
-#[cfg(test)]
-pub(crate) mod testing;
 mod transaction;
 
 pub use command::{RedisCommand, ReplyContext, too_many_values};

@@ -2,8 +2,8 @@
 //! [`RedisCommand`](super::RedisCommand) replaces it.
 
 use super::dispatch::{Arguments, ReplyFormat, parse_v1};
-use super::{strings, too_many_values};
-use crate::format::{Found, KeyCommand, Outcome};
+use super::{Beyond, strings, too_many_values};
+use crate::format::{Found, KeyCommand, Outcome, Reach, StepRef};
 use crate::limits::REPLY_VALUES_BYTES_MAX;
 use crate::types::LeaseKey;
 use crate::wire::redis::{Context, KeyVerb};
@@ -64,6 +64,20 @@ pub fn ask_from<'a>(
     context: &Context,
 ) -> Result<Asked, ErrorReply> {
     ask(verb, &Vec::from_iter(args), context)
+}
+
+impl Reach {
+    /// Like [`Reach::denies`], for the result of [`ask`].
+    #[must_use]
+    pub fn beyond<'a>(&self, asked: &'a Asked) -> Option<Beyond<'a>> {
+        match asked {
+            Asked::Change(change) => self.denies_step(StepRef::Key(&change.command)),
+            Asked::Look(look) => {
+                let mut names = look.keys.iter().map(|key| key.name.as_bytes());
+                names.find(|name| !self.has_name(name)).map(Beyond::Name)
+            }
+        }
+    }
 }
 
 impl Change {

@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 
 use super::dispatch;
 use super::engine::{Engine, Policy};
-use super::transaction::{StepRef, too_many_keys};
+use super::transaction::too_many_keys;
 use crate::format::{Outcome, RunScript, ScriptAccess};
 use crate::limits::{KEYS_PER_CHANGE_MAX, SCRIPT_BYTES_PER_ITEM, SCRIPT_GIVEN_ITEMS_MAX, SCRIPT_STEPS_MAX};
 use crate::lua::{Called, Host, ScriptReply, Verb};
@@ -87,8 +87,8 @@ impl<'a, K: Keyspace> ScriptHost<'a, K> {
             return Ok(ScriptReply::error(text).into());
         }
         let wall_ms = match self.engine.keys.wall_ms() {
-            Err(stop) if spec.tag.is_none() => return Err(stop),
-            // The clock only affects what the other commands store, and a probe stops before that.
+            Err(stop) if dispatch::replies_with_time(spec) => return Err(stop),
+            // A probe stops before anything is stored.
             wall_ms => wall_ms.unwrap_or(Some(0)),
         };
         let context = Context {
@@ -101,11 +101,10 @@ impl<'a, K: Keyspace> ScriptHost<'a, K> {
             Ok(parsed) => parsed,
             Err(refused) => return Ok(ScriptReply::from(refused).into()),
         };
-        let reach = self.script.reach.as_ref();
-        if reach.is_some_and(|reach| reach.denies_step(&step).is_some()) {
+        let (step, reach) = (step.borrowed(), self.script.reach.as_ref());
+        if reach.is_some_and(|reach| reach.denies_step(step).is_some()) {
             return Ok(ScriptReply::error(NO_PERMISSION).into());
         }
-        let step = StepRef::from(&step);
         let outcome = if spec.writes() && step.key_count() > KEYS_PER_CHANGE_MAX {
             too_many_keys()
         } else {

@@ -8,6 +8,7 @@ use crate::lua::ScriptReply;
 use crate::state::keyspace::{Members, SortedSet};
 use crate::types::{Score, SharedBytes};
 use crate::wire::redis::wrong_arity;
+use crate::wire::{Protocol, Reply};
 
 fn sorted_set(frame: &Frame<'_>, key: usize) -> Result<SortedSet, ScriptReply> {
     frame.collection(key, |members| {
@@ -260,4 +261,32 @@ pub(super) fn zinterstore(frame: &mut Frame<'_>) -> Replied {
     let len = result.by_score().len();
     frame.write = Some((0, Write::Replace(Members::Sorted(result))));
     Ok(count(len))
+}
+
+/// In RESP3, a score is a double.
+pub(super) fn score_reply(score: Reply) -> Reply {
+    let Reply::Bulk(text) = &score else { return score };
+    let number = std::str::from_utf8(text).ok().and_then(|text| text.parse().ok());
+    number.map_or(score, Reply::Double)
+}
+
+/// In RESP3, `WITHSCORES` pairs each member with its score.
+pub(super) fn range_reply(arguments: &[SharedBytes], items: Vec<Reply>) -> Reply {
+    if !arguments.iter().skip(3).any(|word| is(word, "WITHSCORES")) {
+        return Reply::Array(items);
+    }
+    let mut items = items.into_iter();
+    let pairs = std::iter::from_fn(|| Some(Reply::Array(vec![items.next()?, score_reply(items.next()?)])));
+    Reply::Array(pairs.collect())
+}
+
+/// With `WITHSCORE`, a rank is an array.
+pub(super) fn rank_reply(arguments: &[SharedBytes], protocol: Protocol, reply: Reply) -> Reply {
+    match (arguments, reply) {
+        ([_, _, _, ..], Reply::Nil) => Reply::NilArray,
+        (_, Reply::Array(items)) if protocol != Protocol::Resp2 => {
+            Reply::Array(items.into_iter().map(score_reply).collect())
+        }
+        (_, reply) => reply,
+    }
 }

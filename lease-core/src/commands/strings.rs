@@ -10,8 +10,8 @@ use crate::format::{EndReason, Found, KeyCommand, ManyCondition, Outcome, Set, S
 use crate::lua::ScriptReply;
 use crate::state::keyspace::{Keyspace, Value};
 use crate::types::{LeaseKey, OwnerId};
-use crate::wire::ErrorReply;
 use crate::wire::redis::{Context, KeyVerb, When, invalid_expire, read_integer, syntax_error, wrong_arity};
+use crate::wire::{ErrorReply, Reply};
 
 /// The reply of a command on strings.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -330,6 +330,15 @@ pub(super) fn value_bytes(format: &Format, found: &[Found]) -> usize {
         .filter_map(string)
         .map(|value| value.as_bytes().len());
     lengths.fold(0, usize::saturating_add)
+}
+
+/// The reply of a `GET` that finds a string. Copying the value into a `ScriptReply` first would slow a pipeline by a tenth.
+pub(super) fn value_reply(format: &Format, found: &[Found]) -> Option<Reply> {
+    let value = found
+        .first()
+        .filter(|_| matches!(format, Format::Value))
+        .and_then(string)?;
+    Some(Reply::bulk(value.as_bytes()))
 }
 
 /// The bytes from `start` to `end` inclusive. Negative positions count from the end.

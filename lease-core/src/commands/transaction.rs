@@ -1,36 +1,9 @@
 //! Runs commands atomically: no waiter is granted a freed key until the last change is made.
 
 use super::engine::Engine;
-use crate::format::{Call, KeyCommand, Outcome, Refusal, Step, Watched};
-use crate::limits::{
-    KEYS_PER_CHANGE_MAX, MEMBER_OVERHEAD_BYTES, REPLY_VALUES_BYTES_MAX, TRANSACTION_COMMANDS_MAX,
-};
+use crate::format::{Outcome, Refusal, StepRef, Watched};
+use crate::limits::{KEYS_PER_CHANGE_MAX, REPLY_VALUES_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
 use crate::state::keyspace::Keyspace;
-
-/// A borrowed [`Step`].
-#[derive(Clone, Copy)]
-pub(super) enum StepRef<'a> {
-    Key(&'a KeyCommand),
-    Call(&'a Call),
-}
-
-impl<'a> From<&'a Step> for StepRef<'a> {
-    fn from(step: &'a Step) -> Self {
-        match step {
-            Step::Key(command) => Self::Key(command),
-            Step::Call(call) => Self::Call(call),
-        }
-    }
-}
-
-impl StepRef<'_> {
-    pub(super) fn key_count(self) -> usize {
-        match self {
-            Self::Key(command) => command.keys(),
-            Self::Call(call) => call.names().count(),
-        }
-    }
-}
 
 impl<K: Keyspace> Engine<'_, K> {
     /// Runs one command that may change several keys.
@@ -75,17 +48,13 @@ impl<K: Keyspace> Engine<'_, K> {
     fn scanned_bytes<'p>(&mut self, steps: impl Iterator<Item = StepRef<'p>>) -> Result<usize, K::Stop> {
         let (mut scans, mut largest, mut added) = (0_usize, 0_usize, 0_usize);
         for step in steps {
-            let StepRef::Call(call) = step else { continue };
-            if call.spec().scans() {
+            if step.scans() {
                 scans = scans.saturating_add(1);
-                for key in call.each_key() {
+                for key in step.keys() {
                     largest = largest.max(self.keys.get(&key)?.map_or(0, |current| current.value.bytes()));
                 }
-            } else if call.spec().writes() {
-                let members = call.arguments().iter().skip(1);
-                added = members
-                    .map(|member| member.len().saturating_add(MEMBER_OVERHEAD_BYTES))
-                    .fold(added, usize::saturating_add);
+            } else {
+                added = added.saturating_add(step.added_bytes());
             }
         }
         Ok(scans.saturating_mul(largest.saturating_add(added)))
@@ -93,12 +62,7 @@ impl<K: Keyspace> Engine<'_, K> {
 
     /// Expires a command's overdue keys beforehand, so that their waiters come first.
     fn expire_overdue(&mut self, step: StepRef<'_>) -> Result<(), K::Stop> {
-        match step {
-            StepRef::Key(command) => command
-                .each_key()
-                .try_for_each(|key| self.keys.get(key).map(drop)),
-            StepRef::Call(call) => call.each_key().try_for_each(|key| self.keys.get(&key).map(drop)),
-        }
+        step.try_each_key(|key| self.keys.get(key).map(drop))
     }
 }
 

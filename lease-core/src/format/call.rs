@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::limits::NAME_BYTES_MAX;
 use crate::types::{Database, LeaseKey, LeaseName, SharedBytes};
 use crate::wire::redis::{Context, Keys, Spec, read_integer, read_timeout, wrong_arity};
 use crate::wire::{ErrorReply, ErrorWord};
@@ -37,12 +36,10 @@ impl Call {
         if spec.verb().is_some() || !spec.arity().takes(arguments.len()) {
             return Err(wrong_arity(spec.name()));
         }
-        // `LEASE.TOKEN` must accept what `LEASE.ACQUIRE` does, whatever `--max-value` is.
-        let least = if spec.writes() { 0 } else { NAME_BYTES_MAX };
-        let value_bytes_max = context.value_bytes_max.max(least);
-        let context = Context {
-            value_bytes_max,
-            ..*context
+        let context = if spec.writes() {
+            *context
+        } else {
+            context.for_lease_names()
         };
         for (at, argument) in arguments.iter().enumerate() {
             context.check(if at == 0 { "key" } else { "value" }, argument.as_slice())?;

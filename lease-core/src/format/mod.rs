@@ -13,6 +13,7 @@ mod outcome;
 mod reach;
 mod settings;
 pub(crate) mod snapshot;
+mod step;
 mod submission;
 
 pub use call::Call;
@@ -22,8 +23,10 @@ pub use command::{
 };
 pub use key_command::{KeyCommand, ManyCondition, Sighting, Watched};
 pub use lock::{Lock, LockGrant};
-pub use operation::{EntryBody, Operation, Step};
+pub use operation::{EntryBody, Operation};
 pub use outcome::{EndReason, Found, Holder, LimitKind, Outcome, Refusal, ValueKind};
 pub use reach::Reach;
 pub use settings::{Limits, Quota};
+pub use step::Step;
+pub(crate) use step::StepRef;
 pub use submission::{Once, Repeat, Submission};

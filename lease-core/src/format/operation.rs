@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Call, Command, KeyCommand, Lock, Once, Repeat, Watched};
-use crate::types::MachineVersion;
+use super::{Call, Command, Lock, Once, Repeat, Step, Watched};
+use crate::types::{LeaseKey, MachineVersion};
 
 /// A state machine operation. A variant's position is its tag in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,16 +22,6 @@ pub enum Operation {
     },
     /// Acquires one or more names in any mode.
     Lock(Box<Lock>),
-}
-
-/// One command of a transaction.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum Step {
-    /// A command of the first version.
-    Key(KeyCommand),
-    /// Any other command.
-    Call(Call),
 }
 
 /// The decoded body of a log entry.
@@ -74,6 +64,20 @@ impl Operation {
                         Step::Call(call) => since.max(call.spec().since()),
                     })
             }
+        }
+    }
+
+    /// Returns the key of a lock that the operation takes without a request id. Its caller cannot request that grant again.
+    #[must_use]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "no other operation takes such a lock"
+    )]
+    pub fn anonymous_lock(&self) -> Option<&LeaseKey> {
+        match self {
+            Self::Command(Command::Acquire(acquire)) if acquire.request.is_none() => Some(&acquire.key),
+            Self::Command(Command::Set(set)) if set.condition.is_if_absent() => Some(&set.key),
+            _ => None,
         }
     }
 

@@ -36,7 +36,7 @@ pub(crate) struct Undoing {
 /// What becomes of a grant whose answer could not be delivered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum IfUndelivered {
-    /// It stays, for the retry of its request, or since it was no lock.
+    /// It stays, because its request can be retried or it is not a lock.
     Keep,
     /// It is released at once: nobody can ever use or release it.
     Release(LeaseKey),
@@ -44,20 +44,11 @@ pub(crate) enum IfUndelivered {
 
 impl IfUndelivered {
     /// A lock that was taken without a request id is released, because its caller cannot request it again.
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "no other operation takes such a lock"
-    )]
     pub(crate) fn of(operation: &Operation) -> Self {
-        match operation {
-            Operation::Command(Command::Acquire(acquire)) if acquire.request.is_none() => {
-                Self::Release(acquire.key.clone())
-            }
-            Operation::Command(Command::Set(set)) if set.condition.is_if_absent() => {
-                Self::Release(set.key.clone())
-            }
-            _ => Self::Keep,
-        }
+        operation
+            .anonymous_lock()
+            .cloned()
+            .map_or(Self::Keep, Self::Release)
     }
 
     /// The grant to release if this outcome is not delivered.
@@ -69,8 +60,8 @@ impl IfUndelivered {
 
 impl Orphans {
     /// Undoes a grant if its caller can never learn of it.
-    pub(crate) fn undelivered(&self, outcome: &Outcome, fate: &IfUndelivered) {
-        if let Some((key, token)) = fate.orphan(outcome) {
+    pub(crate) fn undelivered(&self, outcome: &Outcome, policy: &IfUndelivered) {
+        if let Some((key, token)) = policy.orphan(outcome) {
             self.release(key, token);
         }
     }

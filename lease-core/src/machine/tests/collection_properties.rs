@@ -10,7 +10,6 @@ use super::model::{Input, Model, Request, Statement};
 use super::properties::{agree, cases};
 use super::steps::{Step, all_keys, any_members, any_owner, beginning, key_command, steps};
 use super::words::{ask, caller, key, reloaded, snapshot_of, ttl};
-use crate::commands::testing::{Context, Spec};
 use crate::format::Call;
 use crate::limits::FENCE_COUNTER_KEEP_MS;
 use crate::lua::ScriptReply;
@@ -19,6 +18,7 @@ use crate::machine::{
     Operation, Outcome, Refusal, Set, SetCondition, SetExpiry, Sighting, TtlCondition, Watched,
 };
 use crate::types::{Database, OwnerId, Timestamp};
+use crate::wire::redis::{Context, Spec};
 
 const CASES: u32 = 400;
 const FENCE_COUNTER: &str = "redisson_lock_token:{a}";

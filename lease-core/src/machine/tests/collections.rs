@@ -3,7 +3,6 @@
 
 use super::scripts::{ends, eval, replied};
 use super::words::*;
-use crate::commands::testing::{Context, Spec};
 use crate::format::Call;
 use crate::limits::{COLLECTION_BYTES_MAX, FENCE_COUNTER_KEEP_MS, RELEASE_HEADROOM_LEASES};
 use crate::machine::codec::{self, EncodedCommand};
@@ -12,6 +11,7 @@ use crate::machine::{
     Outcome, Quota, Refusal, RunScript, Step, Watched,
 };
 use crate::types::{Database, SharedBytes, Timestamp};
+use crate::wire::redis::{Context, Spec};
 
 const WALL_MS: i64 = 1_800_000_000_250;
 
@@ -292,6 +292,27 @@ fn members_count_towards_quotas_and_the_size_of_their_collection() {
     );
     assert_eq!(lab.script(script), refused(Refusal::CollectionFull { max }));
     assert_eq!(lab.holder("n"), None);
+}
+
+#[test]
+fn a_holder_renews_and_releases_in_a_full_collection() {
+    let mut lab = lab();
+    lab.run("hset L alice 1");
+    let is_full = |outcome| matches!(outcome, Outcome::Refused(Refusal::CollectionFull { .. }));
+    let mut padding = 0;
+    for bit in (0..COLLECTION_BYTES_MAX.ilog2()).rev() {
+        let more = padding | 1 << bit;
+        if !is_full(lab.outcome(&format!("hset L padding {}", "x".repeat(more)))) {
+            padding = more;
+        }
+    }
+    assert!(is_full(lab.outcome("hset L bob 1")));
+    let renew = "return redis.call('hexists', KEYS[1], ARGV[1]) == 1 and redis.call('pexpire', KEYS[1], 500)";
+    assert_eq!(replied(&lab.script(eval(renew, &["L"], &["alice"]))), "1");
+    assert_eq!(
+        [lab.run("hincrby L alice -1"), lab.run("hdel L alice")],
+        ["0", "1"]
+    );
 }
 
 #[test]

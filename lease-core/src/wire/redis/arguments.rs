@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use crate::limits::NAME_BYTES_MAX;
 use crate::types::{Database, LeaseKey, LeaseName, OwnerId, Ttl};
 use crate::wire::decimal::parse_i64;
 use crate::wire::{ErrorReply, ErrorWord};
@@ -44,6 +45,14 @@ impl Context {
         match all {
             [only] => Ok(vec![self.key(only)?]),
             all => all.iter().map(|bytes| self.key(bytes)).collect(),
+        }
+    }
+
+    /// `LEASE.TOKEN` must accept the names and owners that `LEASE.ACQUIRE` does, whatever `--max-value` is.
+    pub(crate) fn for_lease_names(&self) -> Self {
+        Self {
+            value_bytes_max: self.value_bytes_max.max(NAME_BYTES_MAX),
+            ..*self
         }
     }
 
