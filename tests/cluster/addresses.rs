@@ -61,7 +61,7 @@ fn an_updated_address_is_dialled_at_once_and_after_a_restart_with_the_old_list()
     trio.kill(moved);
     trio.relocate(moved, |_| free_address());
     let named = trio.named(moved);
-    let updated = trio.ask(other, &["update", &named]);
+    let updated = trio.cluster_command(other, &["update", &named]);
     updated.expect_clean();
     assert!(
         updated.stdout.contains(named.split_once('=').unwrap().1),
@@ -83,7 +83,7 @@ fn updating_the_leader_through_a_follower_closes_connections_to_the_old_address(
     let [follower, _] = others(leader);
     let proxy = Proxy::before(trio.named(leader).split_once('=').unwrap().1.parse().unwrap());
     proxy.slow_down();
-    trio.ask(follower, &["update", &format!("{leader}={}", proxy.address())])
+    trio.cluster_command(follower, &["update", &format!("{leader}={}", proxy.address())])
         .expect_clean();
     let mut client = trio.client(follower);
     client.send("SET key value");
@@ -108,7 +108,8 @@ fn a_cluster_that_moved_as_a_whole_reconnects_through_its_list() {
         trio.wait_until_ready(id);
     }
     for id in NODES {
-        trio.ask(1, &["update", &trio.named(id)]).expect_clean();
+        trio.cluster_command(1, &["update", &trio.named(id)])
+            .expect_clean();
         let warned = || {
             trio.node(id)
                 .stderr()

@@ -60,10 +60,10 @@ fn c18_all_members_are_replaced_one_by_one_while_a_thousand_leases_are_renewed()
     for (old, new) in NODES.into_iter().zip(later) {
         // Any node may be asked, also one that does not lead, and one that is new itself.
         let asked = new - 1;
-        let added = trio.ask(asked, &["add", &trio.named(new), "--wait", "25s", "--json"]);
+        let added = trio.cluster_command(asked, &["add", &trio.named(new), "--wait", "25s", "--json"]);
         assert!(voters(&done(&added)).contains(&new), "{added:#?}");
         trio.wait_until_ready(new);
-        let removed = trio.ask(new, &["remove", &old.to_string(), "--json"]);
+        let removed = trio.cluster_command(new, &["remove", &old.to_string(), "--json"]);
         assert!(!voters(&done(&removed)).contains(&old), "{removed:#?}");
         assert!(removed.stderr.contains("stop its process"), "{removed:#?}");
         trio.kill(old);
@@ -73,7 +73,7 @@ fn c18_all_members_are_replaced_one_by_one_while_a_thousand_leases_are_renewed()
         );
     }
 
-    let status = trio.ask(4, &["status", "--json"]);
+    let status = trio.cluster_command(4, &["status", "--json"]);
     assert_eq!(voters(&done(&status)), later);
     let mut watcher = trio.client(5);
     let mut highest = 0;
@@ -87,7 +87,7 @@ fn c18_all_members_are_replaced_one_by_one_while_a_thousand_leases_are_renewed()
         .unwrap();
     assert!(next.token().get() > highest);
     // An id is gone with its node, whatever its directory holds.
-    let again = trio.ask(6, &["add", "2=127.0.0.1:1"]);
+    let again = trio.cluster_command(6, &["add", "2=127.0.0.1:1"]);
     again.expect_failure(&["node id 2 was used before", "--node-id 7"]);
 }
 
@@ -107,7 +107,7 @@ fn what_would_stop_the_cluster_is_refused_and_says_what_to_do() {
     let mut trio = Trio::form(NODES);
     let leader = trio.leader();
     let [silent, other] = tests::cluster::others(leader);
-    let unknown = trio.ask(other, &["remove", "9"]);
+    let unknown = trio.cluster_command(other, &["remove", "9"]);
     unknown.expect_failure(&["node 9 is not a member", "[1, 2, 3]"]);
     trio.kill(silent);
     wait_until("the leader notices the silence", || {
@@ -117,12 +117,12 @@ fn what_would_stop_the_cluster_is_refused_and_says_what_to_do() {
         let silence = members.filter_map(|member| member["heard_ms_ago"].as_u64()).max();
         (silence? > 2_500).then_some(())
     });
-    let stuck = trio.ask(leader, &["remove", &other.to_string()]);
+    let stuck = trio.cluster_command(leader, &["remove", &other.to_string()]);
     stuck.expect_failure(&["would lose the quorum", &format!("[{silent}]")]);
     // The silent one may go, and its callers and its id with it.
-    let gone = trio.ask(other, &["remove", &silent.to_string(), "--json"]);
+    let gone = trio.cluster_command(other, &["remove", &silent.to_string(), "--json"]);
     assert_eq!(voters(&done(&gone)).len(), 2);
-    let to = trio.ask(leader, &["transfer", &other.to_string(), "--json"]);
+    let to = trio.cluster_command(leader, &["transfer", &other.to_string(), "--json"]);
     assert_eq!(done(&to)["leader"], other);
     assert_eq!(trio.client(leader).say("SET job me NX PX 60000"), "+OK");
     let nobody = run_command(["cluster", "status", "--admin", "http://127.0.0.1:1"]);
@@ -136,10 +136,10 @@ fn a_removal_that_is_asked_for_again_finds_itself_done() {
     let leader = trio.leader();
     let [gone, other] = tests::cluster::others(leader);
     for asked in [leader, leader, other] {
-        let removed = trio.ask(asked, &["remove", &gone.to_string(), "--json"]);
+        let removed = trio.cluster_command(asked, &["remove", &gone.to_string(), "--json"]);
         assert!(!voters(&done(&removed)).contains(&gone), "{removed:#?}");
     }
-    trio.ask(other, &["transfer", &gone.to_string()])
+    trio.cluster_command(other, &["transfer", &gone.to_string()])
         .expect_failure(&["is not a member"]);
 }
 

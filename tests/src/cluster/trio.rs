@@ -13,20 +13,20 @@ use crate::{Client, Exit, Launch, Node, http, run_command};
 /// The nodes.
 pub const NODES: [u64; 3] = [1, 2, 3];
 
-/// Clusters whose ports were taken in between, at the most.
+/// Attempts to form a cluster. One fails if another process takes a port first.
 const TRIES: usize = 20;
 
 /// Three nodes, of which some may be down.
 #[derive(Debug)]
 pub struct Trio {
     directory: TempDir,
-    places: Vec<Place>,
+    nodes: Vec<Member>,
     wires: Option<Wires>,
 }
 
-/// Where a node is, and its process.
+/// A node's addresses and process.
 #[derive(Debug)]
-struct Place {
+struct Member {
     id: u64,
     peer: SocketAddr,
     resp: SocketAddr,
@@ -56,7 +56,7 @@ impl Trio {
     pub fn form_on_wires_with(arguments: &[&str]) -> Self {
         let on_wires = || {
             let mut trio = Self::prepare();
-            let nodes = trio.places.iter().map(|place| (place.id, place.peer));
+            let nodes = trio.nodes.iter().map(|member| (member.id, member.peer));
             trio.wires = Some(Wires::before(nodes));
             trio
         };
@@ -81,7 +81,7 @@ impl Trio {
     /// A cluster of which nothing runs yet.
     #[must_use]
     pub fn prepare() -> Self {
-        let places = NODES.map(|id| Place {
+        let nodes = NODES.map(|id| Member {
             id,
             peer: free_address(),
             resp: free_address(),
@@ -89,7 +89,7 @@ impl Trio {
         });
         Self {
             directory: tempfile::tempdir().unwrap_or_else(|error| panic!("harness: {error}")),
-            places: places.into(),
+            nodes: nodes.into(),
             wires: None,
         }
     }
@@ -103,7 +103,7 @@ impl Trio {
 
     /// Starts a new node that waits to be added, and does not wait for it.
     pub fn spawn_joining(&mut self, id: u64) {
-        self.places.push(Place {
+        self.nodes.push(Member {
             id,
             peer: free_address(),
             resp: free_address(),
@@ -115,13 +115,13 @@ impl Trio {
     /// Where the others reach a node, as it is named when it is added.
     #[must_use]
     pub fn named(&self, id: u64) -> String {
-        format!("{id}={}", self.place(id).peer)
+        format!("{id}={}", self.member(id).peer)
     }
 
     /// Sets the peer address for a node's next start.
     pub fn relocate(&mut self, id: u64, change: impl FnOnce(SocketAddr) -> SocketAddr) {
-        let place = self.place_mut(id);
-        place.peer = change(place.peer);
+        let member = self.member_mut(id);
+        member.peer = change(member.peer);
     }
 
     /// Waits until a write through this node succeeds.
@@ -132,10 +132,10 @@ impl Trio {
         });
     }
 
-    /// Asks a node to change the cluster, by the command line.
+    /// Runs `lease-store cluster` against a node.
     #[must_use]
-    pub fn ask(&self, asked: u64, words: &[&str]) -> Exit {
-        let admin = format!("http://{}", self.node(asked).admin());
+    pub fn cluster_command(&self, id: u64, words: &[&str]) -> Exit {
+        let admin = format!("http://{}", self.node(id).admin());
         let words = ["cluster"].iter().chain(words).copied();
         run_command(words.chain(["--admin", &admin]))
     }
@@ -143,12 +143,12 @@ impl Trio {
     /// The list that all nodes are given.
     #[must_use]
     pub fn members(&self) -> String {
-        let called_at = |place: &Place| match &self.wires {
-            Some(wires) => wires.address(place.id),
-            None => place.peer,
+        let called_at = |member: &Member| match &self.wires {
+            Some(wires) => wires.address(member.id),
+            None => member.peer,
         };
-        let first = self.places.iter().filter(|place| NODES.contains(&place.id));
-        member_list(first.map(|place| (place.id, called_at(place))))
+        let first = self.nodes.iter().filter(|member| NODES.contains(&member.id));
+        member_list(first.map(|member| (member.id, called_at(member))))
     }
 
     /// A node's data directory.
@@ -166,10 +166,10 @@ impl Trio {
     /// As [`Trio::launch`], with this member list.
     #[must_use]
     pub fn launch_with_list(&self, id: u64, members: &str) -> Launch {
-        let place = self.place(id);
+        let member = self.member(id);
         let launch = Launch::in_directory(&self.directory(id))
-            .listen(&place.resp.to_string())
-            .args(member_arguments(id, place.peer));
+            .listen(&member.resp.to_string())
+            .args(member_arguments(id, member.peer));
         if NODES.contains(&id) {
             launch.args(["--cluster", members])
         } else {
@@ -177,19 +177,19 @@ impl Trio {
         }
     }
 
-    /// How a node is started by a settings file that says all.
+    /// How a node is started by a settings file alone.
     fn launch_by_file(&self, id: u64) -> Launch {
-        let place = self.place(id);
+        let member = self.member(id);
         let members = self
-            .places
+            .nodes
             .iter()
-            .map(|place| format!("{} = \"{}\"", place.id, place.peer));
+            .map(|member| format!("{} = \"{}\"", member.id, member.peer));
         let settings = format!(
             "data-dir = {:?}\nlisten = \"{}\"\nadmin = \"127.0.0.1:0\"\n\n[cluster]\nnode-id = {id}\npeer-listen = \"{}\"\n\
              members = {{ {} }}\n",
             self.directory(id),
-            place.resp,
-            place.peer,
+            member.resp,
+            member.peer,
             members.collect::<Vec<_>>().join(", "),
         );
         let file = self.directory.path().join(format!("node-{id}.toml"));
@@ -197,15 +197,15 @@ impl Trio {
         Launch::from_file(&file)
     }
 
-    /// How a node is started by environment variables that say all.
+    /// How a node is started by environment variables alone.
     fn launch_by_environment(&self, id: u64) -> Launch {
-        let place = self.place(id);
+        let member = self.member(id);
         Launch::from_environment()
             .env("LEASE_STORE_DATA_DIR", self.directory(id))
-            .env("LEASE_STORE_LISTEN", place.resp.to_string())
+            .env("LEASE_STORE_LISTEN", member.resp.to_string())
             .env("LEASE_STORE_ADMIN", "127.0.0.1:0")
             .env("LEASE_STORE_NODE_ID", id.to_string())
-            .env("LEASE_STORE_PEER_LISTEN", place.peer.to_string())
+            .env("LEASE_STORE_PEER_LISTEN", member.peer.to_string())
             .env("LEASE_STORE_CLUSTER", self.members())
     }
 
@@ -234,7 +234,7 @@ impl Trio {
 
     /// Starts a node like this, and does not wait for it.
     pub fn spawn_as(&mut self, id: u64, launch: Launch) {
-        self.place_mut(id).node = Some(launch.spawn());
+        self.member_mut(id).node = Some(launch.spawn());
     }
 
     /// Starts a node and waits until it serves.
@@ -245,7 +245,7 @@ impl Trio {
 
     /// Waits until a spawned node serves.
     pub fn wait_until_ready(&mut self, id: u64) {
-        let node = self.place_mut(id).node.as_mut();
+        let node = self.member_mut(id).node.as_mut();
         node.unwrap_or_else(|| panic!("harness: node {id} does not run"))
             .wait_until_ready();
     }
@@ -264,13 +264,13 @@ impl Trio {
     /// A running node.
     #[must_use]
     pub fn node(&self, id: u64) -> &Node {
-        let node = self.place(id).node.as_ref();
+        let node = self.member(id).node.as_ref();
         node.unwrap_or_else(|| panic!("harness: node {id} does not run"))
     }
 
     /// Takes a node out, to end it.
     pub fn take(&mut self, id: u64) -> Node {
-        let node = self.place_mut(id).node.take();
+        let node = self.member_mut(id).node.take();
         node.unwrap_or_else(|| panic!("harness: node {id} does not run"))
     }
 
@@ -279,11 +279,11 @@ impl Trio {
         self.take(id).kill();
     }
 
-    /// Stops a node in the middle of whatever it does, and waits until it stands still.
+    /// Sends SIGSTOP to a node, and waits until it is paused.
     pub fn pause(&self, id: u64) {
         self.node(id).signal(Signal::STOP);
         let status = format!("/proc/{}/status", self.node(id).process_id());
-        wait_until("the process stands still", || {
+        wait_until("the process is paused", || {
             std::fs::read_to_string(&status)
                 .unwrap_or_else(|error| panic!("harness: {status}: {error}"))
                 .contains("State:\tT")
@@ -291,7 +291,7 @@ impl Trio {
         });
     }
 
-    /// Lets a node go on.
+    /// Resumes a paused node.
     pub fn resume(&self, id: u64) {
         self.node(id).signal(Signal::CONT);
     }
@@ -299,19 +299,19 @@ impl Trio {
     /// A node's client address.
     #[must_use]
     pub fn resp(&self, id: u64) -> SocketAddr {
-        self.place(id).resp
+        self.member(id).resp
     }
 
     /// The address on which a node listens for peers.
     #[must_use]
     pub fn peer_listener(&self, id: u64) -> SocketAddr {
-        self.place(id).peer
+        self.member(id).peer
     }
 
     /// Where all of them serve clients, or will again.
     #[must_use]
     pub fn addresses(&self) -> Vec<SocketAddr> {
-        self.places.iter().map(|place| place.resp).collect()
+        self.nodes.iter().map(|member| member.resp).collect()
     }
 
     /// A new connection to a node.
@@ -320,7 +320,7 @@ impl Trio {
         Client::connect(self.resp(id))
     }
 
-    /// The leader of whom all these nodes are sure, one of themselves.
+    /// Waits until these nodes agree that one of them is the leader.
     #[expect(clippy::must_use_candidate, reason = "tests also call it only to wait")]
     pub fn leader_among(&self, ids: &[u64]) -> u64 {
         wait_until("the nodes know one leader", || {
@@ -330,11 +330,11 @@ impl Trio {
         })
     }
 
-    /// The leader of whom all running nodes are sure.
+    /// Waits until all running nodes agree on the leader.
     #[expect(clippy::must_use_candidate, reason = "tests also call it only to wait")]
     pub fn leader(&self) -> u64 {
-        let running = self.places.iter().filter(|place| place.node.is_some());
-        self.leader_among(&running.map(|place| place.id).collect::<Vec<_>>())
+        let running = self.nodes.iter().filter(|member| member.node.is_some());
+        self.leader_among(&running.map(|member| member.id).collect::<Vec<_>>())
     }
 
     fn leader_known_to(&self, id: u64) -> Option<u64> {
@@ -344,13 +344,13 @@ impl Trio {
         status.get("leader")?.as_u64()
     }
 
-    fn place(&self, id: u64) -> &Place {
-        let found = self.places.iter().find(|place| place.id == id);
+    fn member(&self, id: u64) -> &Member {
+        let found = self.nodes.iter().find(|member| member.id == id);
         found.unwrap_or_else(|| panic!("harness: no node {id}"))
     }
 
-    fn place_mut(&mut self, id: u64) -> &mut Place {
-        let found = self.places.iter_mut().find(|place| place.id == id);
+    fn member_mut(&mut self, id: u64) -> &mut Member {
+        let found = self.nodes.iter_mut().find(|member| member.id == id);
         found.unwrap_or_else(|| panic!("harness: no node {id}"))
     }
 }

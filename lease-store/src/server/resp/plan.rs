@@ -20,7 +20,7 @@ use super::pubsub::Topic::{Channel, Pattern};
 use super::rights::dismissed;
 use super::session::Mark;
 use super::table::{NO_AUTH, SUBSCRIBED, Spec, command};
-use super::verb::{Question, Verb, err, lowercase};
+use super::verb::{LocalCommand, Verb, err, lowercase};
 use super::{client_admin, keyspace, questions, scripts};
 use crate::api::service::{Attempt, CallError};
 use crate::node::error::StoreError;
@@ -148,7 +148,7 @@ impl Connection {
                 self.session.reset();
                 Plan::Now(RESET)
             }
-            Verb::Ask(Question::Ping) if self.is_subscribed_in_resp2() => {
+            Verb::Local(LocalCommand::Ping) if self.is_subscribed_in_resp2() => {
                 let said = Reply::bulk(request.arg(1).unwrap_or_default());
                 Plan::Now(Reply::Array(vec![Reply::word("pong"), said]))
             }
@@ -166,38 +166,40 @@ impl Connection {
             Verb::Scan => keyspace::scan(self, request).unwrap_or_else(Plan::Now),
             Verb::Dbsize => keyspace::size(self),
             Verb::Flushdb | Verb::Flushall => keyspace::flush(self, verb, request),
-            Verb::Ask(Question::Client) if client_admin::handles(request) => {
+            Verb::Local(LocalCommand::Client) if client_admin::handles(request) => {
                 client_admin::plan(&mut self.registration, &self.session, request)
             }
-            Verb::Ask(question) => Plan::Now(self.reply_locally(question, request)),
+            Verb::Local(local) => Plan::Now(self.reply_locally(local, request)),
         }
     }
 
     /// Runs a command that does not involve the store, also within a transaction.
-    pub(super) fn reply_locally(&mut self, question: Question, request: &Request) -> Reply {
-        match question {
-            Question::Auth => auth(&mut self.session, request),
-            Question::Hello => hello(&mut self.session, self.facts.mode, request).unwrap_or_else(identity),
-            Question::Client => client(&mut self.registration, &mut self.session, request),
-            Question::Command => command(request),
-            Question::Config => questions::config(self.session.databases, request),
-            Question::Disabled => questions::disabled(request),
-            Question::Info => self.info(request),
-            Question::Role => self.role(),
-            Question::Sentinel => self.sentinel(request),
-            Question::Echo => Reply::bulk(request.arg(1).unwrap_or_default()),
-            Question::Ping => request.arg(1).map_or(PONG, Reply::bulk),
-            Question::Pubsub => self.pubsub(request),
-            Question::Select => {
+    pub(super) fn reply_locally(&mut self, local: LocalCommand, request: &Request) -> Reply {
+        match local {
+            LocalCommand::Auth => auth(&mut self.session, request),
+            LocalCommand::Hello => {
+                hello(&mut self.session, self.facts.mode, request).unwrap_or_else(identity)
+            }
+            LocalCommand::Client => client(&mut self.registration, &mut self.session, request),
+            LocalCommand::Command => command(request),
+            LocalCommand::Config => questions::config(self.session.databases, request),
+            LocalCommand::Disabled => questions::disabled(request),
+            LocalCommand::Info => self.info(request),
+            LocalCommand::Role => self.role(),
+            LocalCommand::Sentinel => self.sentinel(request),
+            LocalCommand::Echo => Reply::bulk(request.arg(1).unwrap_or_default()),
+            LocalCommand::Ping => request.arg(1).map_or(PONG, Reply::bulk),
+            LocalCommand::Pubsub => self.pubsub(request),
+            LocalCommand::Select => {
                 let selected = self.session.select(request.arg(1).unwrap_or_default());
                 selected.err().unwrap_or(Reply::OK)
             }
-            Question::Time => questions::time(),
-            Question::Unwatch => {
+            LocalCommand::Time => questions::time(),
+            LocalCommand::Unwatch => {
                 self.session.watched.clear();
                 Reply::OK
             }
-            Question::Wait => questions::wait(request),
+            LocalCommand::Wait => questions::wait(request),
         }
     }
 }

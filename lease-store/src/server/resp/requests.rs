@@ -86,7 +86,7 @@ impl Connection {
             let plan = match self.decoder.next_request() {
                 Ok(Some(request)) => {
                     let (client, bytes) = (self.session.id, request.arg_bytes());
-                    tracing::debug!(client, command = %request.command().escape_ascii(), "asked");
+                    tracing::debug!(client, command = %request.command().escape_ascii(), "request");
                     pipeline.note_request(bytes);
                     self.queue.request_bytes = self.queue.request_bytes.saturating_add(bytes);
                     self.plan(&request, pipeline)

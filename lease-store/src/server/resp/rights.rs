@@ -8,7 +8,7 @@ use super::connection::Connection;
 use super::scripts::declared_keys;
 use super::sentinel::{Mode, is_reserved, matches_only_reserved, refuse_publish};
 use super::table::Spec;
-use super::verb::{Question, Verb, is};
+use super::verb::{LocalCommand, Verb, is};
 use crate::server::access::Group;
 
 /// Bytes of a name that an error text repeats.
@@ -105,7 +105,9 @@ impl Connection {
             Verb::Psubscribe => arguments()
                 .find(|pattern| !reach.has_channels_like(pattern) && !matches_only_reserved(pattern))
                 .map(owned("channel")),
-            Verb::Ask(Question::Pubsub) => (!reach.has_channels_like(b"*")).then(|| owned("channel")(b"*")),
+            Verb::Local(LocalCommand::Pubsub) => {
+                (!reach.has_channels_like(b"*")).then(|| owned("channel")(b"*"))
+            }
             Verb::Keys => arguments()
                 .find(|pattern| !reach.has_names_like(pattern))
                 .map(keys_like),
@@ -119,7 +121,7 @@ impl Connection {
             Verb::Dbsize | Verb::Flushall | Verb::Flushdb => {
                 (!reach.has_names_like(b"*")).then(|| keys_like(b"*"))
             }
-            Verb::Ask(_)
+            Verb::Local(_)
             | Verb::Discard
             | Verb::Exec
             | Verb::Multi
@@ -136,7 +138,7 @@ impl Connection {
 fn group(spec: Spec, request: &Request) -> Option<Group> {
     let flushes = || request.arg(1).is_some_and(|word| is(word, "FLUSH"));
     let is_admin = (spec.verb == Verb::Script && flushes())
-        || (spec.verb == Verb::Ask(Question::Client) && super::client_admin::handles(request));
+        || (spec.verb == Verb::Local(LocalCommand::Client) && super::client_admin::handles(request));
     if is_admin { Some(Group::Admin) } else { spec.group }
 }
 

@@ -6,7 +6,7 @@ use lease_core::redis::{self, Arity, Keys};
 use lease_core::wire::{LeaseVerb, Reply, Request};
 
 use super::scripts::Naming::{Digest, Text};
-use super::verb::{Question as Q, Verb, subcommand};
+use super::verb::{LocalCommand as L, Verb, subcommand};
 use crate::server::access::Group;
 
 /// Allowed before authentication.
@@ -41,14 +41,14 @@ const fn row(name: &'static str, verb: Verb, arity: Arity, group: Option<Group>,
 
 #[rustfmt::skip]
 const TABLE: [Spec; 42] = [
-    row("auth", Verb::Ask(Q::Auth), Arity::at_least(1), None, NO_AUTH),
-    row("client", Verb::Ask(Q::Client), Arity::at_least(1), None, QUEUED),
-    row("cluster", Verb::Ask(Q::Disabled), Arity::at_least(1), None, QUEUED),
-    row("command", Verb::Ask(Q::Command), Arity::at_least(0), None, QUEUED),
-    row("config", Verb::Ask(Q::Config), Arity::at_least(1), None, QUEUED),
+    row("auth", Verb::Local(L::Auth), Arity::at_least(1), None, NO_AUTH),
+    row("client", Verb::Local(L::Client), Arity::at_least(1), None, QUEUED),
+    row("cluster", Verb::Local(L::Disabled), Arity::at_least(1), None, QUEUED),
+    row("command", Verb::Local(L::Command), Arity::at_least(0), None, QUEUED),
+    row("config", Verb::Local(L::Config), Arity::at_least(1), None, QUEUED),
     row("dbsize", Verb::Dbsize, Arity::exactly(0), Some(Group::Read), 0),
     row("discard", Verb::Discard, Arity::exactly(0), None, UNQUEUED),
-    row("echo", Verb::Ask(Q::Echo), Arity::exactly(1), None, QUEUED),
+    row("echo", Verb::Local(L::Echo), Arity::exactly(1), None, QUEUED),
     row("eval", Verb::Eval(Text, ReadWrite), Arity::at_least(2), Some(Group::Hold), 0),
     row("eval_ro", Verb::Eval(Text, ReadOnly), Arity::at_least(2), Some(Group::Read), 0),
     row("evalsha", Verb::Eval(Digest, ReadWrite), Arity::at_least(2), Some(Group::Hold), 0),
@@ -56,32 +56,32 @@ const TABLE: [Spec; 42] = [
     row("exec", Verb::Exec, Arity::exactly(0), None, UNQUEUED),
     row("flushall", Verb::Flushall, Arity::at_least(0), Some(Group::Admin), 0),
     row("flushdb", Verb::Flushdb, Arity::at_least(0), Some(Group::Admin), 0),
-    row("function", Verb::Ask(Q::Disabled), Arity::at_least(1), None, QUEUED),
-    row("hello", Verb::Ask(Q::Hello), Arity::at_least(0), None, NO_AUTH),
-    row("info", Verb::Ask(Q::Info), Arity::at_least(0), None, QUEUED),
+    row("function", Verb::Local(L::Disabled), Arity::at_least(1), None, QUEUED),
+    row("hello", Verb::Local(L::Hello), Arity::at_least(0), None, NO_AUTH),
+    row("info", Verb::Local(L::Info), Arity::at_least(0), None, QUEUED),
     row("keys", Verb::Keys, Arity::exactly(1), Some(Group::Read), 0),
-    row("latency", Verb::Ask(Q::Disabled), Arity::at_least(1), None, QUEUED),
+    row("latency", Verb::Local(L::Disabled), Arity::at_least(1), None, QUEUED),
     row("lease.holders", Verb::Holders, Arity::at_least(0), Some(Group::Read), 0),
     row("lease.lock", Verb::Lock, Arity::at_least(0), Some(Group::Hold), 0),
     row("lease.reserved", Verb::Reserved, Arity::exactly(1), Some(Group::Read), 0),
     row("multi", Verb::Multi, Arity::exactly(0), None, UNQUEUED),
-    row("ping", Verb::Ask(Q::Ping), Arity { min: 0, max: 1 }, None, QUEUED | SUBSCRIBED),
+    row("ping", Verb::Local(L::Ping), Arity { min: 0, max: 1 }, None, QUEUED | SUBSCRIBED),
     row("psubscribe", Verb::Psubscribe, Arity::at_least(1), Some(Group::Read), SUBSCRIBED),
-    row("pubsub", Verb::Ask(Q::Pubsub), Arity::at_least(1), Some(Group::Read), 0),
+    row("pubsub", Verb::Local(L::Pubsub), Arity::at_least(1), Some(Group::Read), 0),
     row("punsubscribe", Verb::Punsubscribe, Arity::at_least(0), None, SUBSCRIBED),
     row("quit", Verb::Quit, Arity::at_least(0), None, NO_AUTH | UNQUEUED | SUBSCRIBED),
     row("reset", Verb::Reset, Arity::exactly(0), None, NO_AUTH | UNQUEUED | SUBSCRIBED),
-    row("role", Verb::Ask(Q::Role), Arity::exactly(0), None, QUEUED),
+    row("role", Verb::Local(L::Role), Arity::exactly(0), None, QUEUED),
     row("scan", Verb::Scan, Arity::at_least(1), Some(Group::Read), 0),
     row("script", Verb::Script, Arity::at_least(1), Some(Group::Hold), 0),
-    row("select", Verb::Ask(Q::Select), Arity::exactly(1), None, QUEUED),
-    row("sentinel", Verb::Ask(Q::Sentinel), Arity::at_least(1), None, QUEUED),
-    row("slowlog", Verb::Ask(Q::Disabled), Arity::at_least(1), None, QUEUED),
+    row("select", Verb::Local(L::Select), Arity::exactly(1), None, QUEUED),
+    row("sentinel", Verb::Local(L::Sentinel), Arity::at_least(1), None, QUEUED),
+    row("slowlog", Verb::Local(L::Disabled), Arity::at_least(1), None, QUEUED),
     row("subscribe", Verb::Subscribe, Arity::at_least(1), Some(Group::Read), SUBSCRIBED),
-    row("time", Verb::Ask(Q::Time), Arity::exactly(0), None, QUEUED),
+    row("time", Verb::Local(L::Time), Arity::exactly(0), None, QUEUED),
     row("unsubscribe", Verb::Unsubscribe, Arity::at_least(0), None, SUBSCRIBED),
-    row("unwatch", Verb::Ask(Q::Unwatch), Arity::exactly(0), None, QUEUED),
-    row("wait", Verb::Ask(Q::Wait), Arity::exactly(2), None, QUEUED),
+    row("unwatch", Verb::Local(L::Unwatch), Arity::exactly(0), None, QUEUED),
+    row("wait", Verb::Local(L::Wait), Arity::exactly(2), None, QUEUED),
     row("watch", Verb::Watch, Arity::at_least(1), Some(Group::Read), UNQUEUED),
 ];
 

@@ -13,7 +13,7 @@ use super::connection::Connection;
 use super::keys::{context, reply};
 use super::plan::Plan;
 use super::table::{Spec, UNQUEUED};
-use super::verb::{Part, err};
+use super::verb::{QueuedCommand, err};
 use crate::runtime::{Tokio, unix_millis};
 
 /// Bytes that one transaction holds until `EXEC`, at the most.
@@ -28,7 +28,7 @@ const QUEUED: Reply = Reply::Simple(Line::from_static("QUEUED"));
 /// The transaction that a connection has begun.
 #[derive(Debug, Default)]
 pub(super) struct Transaction {
-    requests: Vec<(Part, Request)>,
+    requests: Vec<(QueuedCommand, Request)>,
     bytes: usize,
     /// Something was refused on the way: `EXEC` does nothing.
     spoilt: bool,
@@ -50,7 +50,7 @@ impl Connection {
         let transaction = self.session.transaction.as_mut()?;
         let bytes = transaction.bytes.saturating_add(request.arg_bytes());
         let is_full = transaction.requests.len() >= TRANSACTION_COMMANDS_MAX || bytes > QUEUED_BYTES_MAX;
-        let refused = match spec.map(Spec::part) {
+        let refused = match spec.map(Spec::queued) {
             Err(refused) => refused.clone(),
             Ok(None) if spec.is_ok_and(|spec| spec.has(UNQUEUED)) => return None,
             Ok(None) => err("Command not allowed inside a transaction"),
@@ -61,9 +61,9 @@ impl Connection {
                 );
                 Reply::error(ErrorWord::Limit, text)
             }
-            Ok(Some(part)) => {
+            Ok(Some(queued)) => {
                 transaction.bytes = bytes;
-                transaction.requests.push((part, request.copied()));
+                transaction.requests.push((queued, request.copied()));
                 return Some(Plan::Now(QUEUED));
             }
         };
@@ -140,7 +140,7 @@ impl Connection {
         let steps: Vec<Prepared> = transaction
             .requests
             .iter()
-            .map(|(part, request)| self.prepare(*part, request))
+            .map(|(queued, request)| self.prepare(*queued, request))
             .collect();
         if watched.is_empty() && steps.iter().all(Result::is_err) {
             return Plan::Now(Reply::Array(steps.into_iter().filter_map(Result::err).collect()));
@@ -169,10 +169,10 @@ impl Connection {
         Plan::Exec { call, before }
     }
 
-    fn prepare(&mut self, part: Part, request: &Request) -> Prepared {
-        match part {
-            Part::Key(spec) => self.parse(spec, request).map_err(Reply::from),
-            Part::Ask(question) => Err(self.reply_locally(question, request)),
+    fn prepare(&mut self, queued: QueuedCommand, request: &Request) -> Prepared {
+        match queued {
+            QueuedCommand::Key(spec) => self.parse(spec, request).map_err(Reply::from),
+            QueuedCommand::Local(local) => Err(self.reply_locally(local, request)),
         }
     }
 }

@@ -18,7 +18,7 @@ const SHOWN_BYTES_MAX: usize = 128;
 pub(super) enum Verb {
     Lease(LeaseVerb),
     Key(&'static redis::Spec),
-    Ask(Question),
+    Local(LocalCommand),
     Dbsize,
     Discard,
     Eval(Naming, ScriptAccess),
@@ -41,9 +41,9 @@ pub(super) enum Verb {
     Watch,
 }
 
-/// What the connection answers by itself.
+/// A command that the connection answers without the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Question {
+pub(super) enum LocalCommand {
     Auth,
     Client,
     Command,
@@ -63,11 +63,11 @@ pub(super) enum Question {
     Wait,
 }
 
-/// What may be part of a transaction.
+/// A command that a transaction can queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum QueuedCommand {
     Key(&'static redis::Spec),
-    Ask(Question),
+    Local(LocalCommand),
 }
 
 impl Spec {
@@ -82,10 +82,10 @@ impl Spec {
 
     /// What a transaction queues for this command, if it can be queued.
     #[expect(clippy::wildcard_enum_match_arm, reason = "no other command has the flag")]
-    pub(super) const fn part(self) -> Option<Part> {
+    pub(super) const fn queued(self) -> Option<QueuedCommand> {
         match self.verb {
-            Verb::Key(verb) => Some(Part::Key(verb)),
-            Verb::Ask(question) if self.has(QUEUED) => Some(Part::Ask(question)),
+            Verb::Key(verb) => Some(QueuedCommand::Key(verb)),
+            Verb::Local(local) if self.has(QUEUED) => Some(QueuedCommand::Local(local)),
             _ => None,
         }
     }

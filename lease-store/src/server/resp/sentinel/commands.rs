@@ -73,11 +73,11 @@ impl Connection {
 
     /// Returns the error for a command that the second listener does not serve.
     pub(in crate::server::resp) fn refuse_in_sentinel_mode(&self, verb: Verb) -> Option<Reply> {
-        use Verb::{Ask, Psubscribe, Punsubscribe, Quit, Reset, Subscribe, Unsubscribe};
+        use Verb::{Local, Psubscribe, Punsubscribe, Quit, Reset, Subscribe, Unsubscribe};
         let is_served = self.facts.mode == Mode::Standalone
             || matches!(
                 verb,
-                Ask(_) | Subscribe | Psubscribe | Unsubscribe | Punsubscribe | Quit | Reset
+                Local(_) | Subscribe | Psubscribe | Unsubscribe | Punsubscribe | Quit | Reset
             );
         let text = "this is a Sentinel port and serves no data; connect to the address that \
                     SENTINEL GET-MASTER-ADDR-BY-NAME returns";
