@@ -57,7 +57,7 @@ final class LockBenchmark {
         return new LockBenchmark(servers, name -> () -> client.lease(name).waitUpTo(Duration.ofMinutes(1)).acquire().release());
     }
 
-    /** Arguments: lease-store, redis-server, data directory, rounds, seconds per round. */
+    /** Arguments: redis-server, data directory, rounds, seconds per round. */
     public static void main(String[] args) throws Exception {
         Runtime.getRuntime().addShutdownHook(new Thread(() -> ProcessHandle.current().children().forEach(child -> {
             child.destroyForcibly();
@@ -67,16 +67,16 @@ final class LockBenchmark {
             error.printStackTrace();
             System.exit(2);
         });
-        Path dir = Path.of(args[2]);
+        Path dir = Path.of(args[1]);
         if (Files.getFileStore(dir).type().equals("tmpfs")) {
             throw new IllegalArgumentException(dir + " is on tmpfs, where syncs are free; set BENCH_DIR to a directory on a disk");
         }
-        int rounds = Integer.parseInt(args[3]);
-        long nanos = (long) (Double.parseDouble(args[4]) * 1e9);
-        Servers nodes = Servers.leaseStore(args[0], dir);
+        int rounds = Integer.parseInt(args[2]);
+        long nanos = (long) (Double.parseDouble(args[3]) * 1e9);
+        Servers nodes = Servers.leaseStore();
         var client = fenceClient(nodes);
         var store = redisson(nodes);
-        var redis = redisson(Servers.redis(args[1], dir));
+        var redis = redisson(Servers.redis(args[0], dir));
         var systems = new ArrayList<>(List.of(client, store, redis));
 
         for (int round = 0; round < WARM_UP_ROUNDS; round++) {

@@ -10,18 +10,18 @@ import java.util.function.Predicate;
 import redis.clients.jedis.Jedis;
 import redis.clients.jedis.exceptions.JedisException;
 
-/** The child processes of one replicated system, and the ports on which they answer Sentinel requests. */
-record Servers(List<Process> processes, List<Integer> sentinels) {
+/** The processes of one replicated system, and the ports on which they answer Sentinel requests. */
+record Servers(List<ProcessHandle> processes, List<Integer> sentinels) {
     static final String HOST = "127.0.0.1";
     static final String SERVICE = "lease-store";
 
-    static Servers leaseStore(String program, Path dir) throws Exception {
-        List<Integer> ports = freePorts(6);
-        var servers = new Servers(new ArrayList<>(), ports.subList(0, 3));
-        String members = "1=%1$s:%2$d,2=%1$s:%3$d,3=%1$s:%4$d".formatted(HOST, ports.get(3), ports.get(4), ports.get(5));
-        for (int node = 1; node <= 3; node++) {
-            servers.start(dir.resolve("node-" + node), program, "--node-id", "" + node, "--data-dir", "data", "--cluster", members,
-                "--listen", HOST + ":" + ports.get(node - 1), "--peer-listen", HOST + ":" + ports.get(node + 2), "--admin", HOST + ":0");
+    /** The nodes that tests/clients/cluster.py has started. */
+    static Servers leaseStore() throws InterruptedException {
+        var servers = new Servers(new ArrayList<>(), new ArrayList<>());
+        for (String node : System.getenv("LEASE_NODES").split("\n")) {
+            String[] fields = node.split(" ");
+            servers.sentinels.add(Integer.parseInt(fields[0].split(":")[1]));
+            servers.processes.add(ProcessHandle.of(Long.parseLong(fields[2])).orElseThrow());
         }
         servers.awaitSentinels();
         return servers;
@@ -64,7 +64,7 @@ record Servers(List<Process> processes, List<Integer> sentinels) {
     private void start(Path dir, String... command) throws IOException {
         Files.createDirectories(dir);
         processes.add(new ProcessBuilder(command)
-            .directory(dir.toFile()).redirectErrorStream(true).redirectOutput(dir.resolve("log").toFile()).start());
+            .directory(dir.toFile()).redirectErrorStream(true).redirectOutput(dir.resolve("log").toFile()).start().toHandle());
     }
 
     private void awaitSentinels() throws InterruptedException {

@@ -8,15 +8,6 @@ use crate::{AcquireError, Leaders, Lease};
 
 const LONG: Duration = Duration::from_secs(60);
 
-async fn until(condition: impl Fn() -> bool) {
-    let reached = async {
-        while !condition() {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(LONG, reached).await.unwrap();
-}
-
 fn is_held<T>(acquired: &Result<T, AcquireError>) -> bool {
     matches!(acquired, Err(AcquireError::Held { .. }))
 }
@@ -73,7 +64,7 @@ async fn a_retry_that_finds_a_name_lost_gives_up_the_rest(real: &Real) {
         request.acquire_all().await,
         Err(AcquireError::Ended { .. })
     ));
-    until(|| real.store().stats().leases == 0).await;
+    eventually("all leases end", || real.store().stats().leases == 0).await;
 }
 
 async fn an_abandoned_request_leaves_nothing(real: &Real) {
@@ -81,9 +72,9 @@ async fn an_abandoned_request_leaves_nothing(real: &Real) {
     let _gate = kit.hold_next_answer(LeaseVerb::Acquire);
     tokio::select! {
         _ = client.leases(["a", "b"]).ttl(LONG * 10).acquire_all() => {}
-        () = until(|| real.store().stats().leases == 2) => {}
+        () = eventually("both names are held", || real.store().stats().leases == 2) => {}
     }
-    until(|| real.store().stats().leases == 0).await;
+    eventually("all leases end", || real.store().stats().leases == 0).await;
 }
 
 async fn co_holders_have_one_fence_and_their_own_leases(real: &Real) {
@@ -95,11 +86,11 @@ async fn co_holders_have_one_fence_and_their_own_leases(real: &Real) {
     assert!(first.token() < first.holder_token() && first.holder_token() < second.holder_token());
     let mut writer = JoinSet::new();
     writer.spawn(client.lease("season").wait(LONG).acquire());
-    until(|| real.store().stats().waiters == 1).await;
+    eventually("a caller waits", || real.store().stats().waiters == 1).await;
     assert!(is_held(&read().await));
 
     first.release().await.unwrap();
-    until(|| kit.sent(LeaseVerb::RenewMany) >= 2).await;
+    eventually("two renewals are sent", || kit.sent(LeaseVerb::RenewMany) >= 2).await;
     assert!(second.is_valid() && writer.try_join_next().is_none());
     let last = second.holder_token();
     drop(second);
@@ -136,7 +127,7 @@ async fn candidates_lead_in_turn(real: &Real) {
     assert_eq!(seen.as_deref(), Some("one"));
     let (first, mut second) = (first.unwrap(), JoinSet::new());
     second.spawn(async move { election.campaign("two").await });
-    until(|| real.store().stats().waiters == 1).await;
+    eventually("a caller waits", || real.store().stats().waiters == 1).await;
 
     let term = first.lease().token();
     let (seen, resigned) = tokio::join!(next_leader(&mut leaders), first.resign());

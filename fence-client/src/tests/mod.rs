@@ -75,7 +75,7 @@ impl Side {
 
 /// Waits for what other tasks do; in paused time the clock goes on meanwhile.
 async fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
-    for _ in 0..10_000 {
+    for _ in 0..30_000 {
         if is_so() {
             return;
         }

@@ -69,15 +69,13 @@ pub(crate) fn granted(reply: &AcquireReply) -> FenceToken {
     }
 }
 
-/// Lets other tasks run until `condition` holds. Bounded, so that a test fails instead of hanging.
-async fn until(condition: impl Fn() -> bool) {
-    for _ in 0..100_000 {
-        if condition() {
-            return;
-        }
-        tokio::task::yield_now().await;
+/// Waits for a condition, and fails if it does not hold within 30 s. A paused clock advances meanwhile.
+pub(crate) async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
+    while !holds() {
+        assert!(tokio::time::Instant::now() < deadline, "timed out: {what}");
+        tokio::time::sleep(Duration::from_millis(2)).await;
     }
-    panic!("the condition never held");
 }
 
 #[tokio::test]
@@ -145,7 +143,7 @@ async fn a_waiting_caller_is_granted_at_the_release_and_told_why_it_was_lost_by_
                 .unwrap()
         }
     });
-    until(|| store.stats().waiters == 1).await;
+    eventually("a caller waits", || store.stats().waiters == 1).await;
     store.release(DB, name("a"), first).await.unwrap();
     let second = granted(&waiter.await.unwrap());
     let forced = store

@@ -23,10 +23,13 @@ async fn a_plain_grant_whose_caller_is_gone_is_released_and_one_with_a_request_i
                 .await
                 .is_pending()
         );
-        until(|| store.events(&LeaseKey::new(DB, name(lease)), 1).len() == 1).await;
+        eventually("the lease is granted", || {
+            store.events(&LeaseKey::new(DB, name(lease)), 1).len() == 1
+        })
+        .await;
         drop(acquire);
     }
-    until(|| store.stats().leases == 1).await;
+    eventually("one lease is left", || store.stats().leases == 1).await;
     let retry = with_request("r", ask("named", "x", 60_000));
     let kept = granted(&store.acquire(DB, retry).await.unwrap());
     assert_eq!(kept, token(2), "the grant of the lost answer");
@@ -41,10 +44,10 @@ async fn a_caller_in_line_that_leaves_is_passed_over() {
         let store = store.clone();
         async move { store.acquire(DB, waiting("a", "plain", 60_000, 60_000)).await }
     });
-    until(|| store.stats().waiters == 1).await;
+    eventually("a caller waits", || store.stats().waiters == 1).await;
     plain.abort();
     let _ = plain.await;
-    until(|| store.stats().waiters == 0).await;
+    eventually("nobody waits", || store.stats().waiters == 0).await;
     store.release(DB, name("a"), holder).await.unwrap();
     let next = granted(&store.acquire(DB, ask("a", "y", 60_000)).await.unwrap());
     assert_eq!(next, token(2), "nobody was granted in between");
@@ -68,7 +71,7 @@ async fn what_nobody_can_use_any_more_is_released_before_the_node_stops() {
         let polled = poll_fn(|cx| Poll::Ready(acquire.as_mut().poll(cx))).await;
         assert!(polled.is_pending());
     }
-    until(|| store.stats().leases == 50).await;
+    eventually("50 leases are held", || store.stats().leases == 50).await;
     drop(asked);
     store.shutdown().await.unwrap();
 
@@ -97,7 +100,10 @@ async fn c26_an_acquire_dropped_at_any_moment_leaves_nothing_behind() {
         }
         drop(acquire);
     }
-    until(|| store.stats().leases == 0 && store.stats().waiters == 0).await;
+    eventually("all leases end", || {
+        store.stats().leases == 0 && store.stats().waiters == 0
+    })
+    .await;
     assert_eq!(store.parked_callers(), 0);
     granted(&store.acquire(DB, ask("a", "y", 1_000)).await.unwrap());
     store.shutdown().await.unwrap();

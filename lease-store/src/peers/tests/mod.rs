@@ -109,14 +109,6 @@ async fn request(
     peers.call(2, Lane::Request, Kind::Request, words, within).await
 }
 
-async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Tokio::now() + LONG;
-    while !holds() {
-        assert!(Tokio::now() < deadline, "waited in vain: {what}");
-        Tokio::sleep(Duration::from_millis(5)).await;
-    }
-}
-
 /// Asks node 2 again and again until it answers; answers how often it did not.
 async fn wait_for(peers: &impl PeerTransport, words: &'static str, within: Duration) -> u32 {
     let deadline = Tokio::now() + LONG;

@@ -7,6 +7,7 @@ use super::*;
 use crate::peers::frame::{Frame, FrameReader, FrameWriter};
 use crate::peers::handshake::{self, HandshakeRefusal};
 use crate::peers::transport::NotSent;
+use crate::tests::eventually;
 
 #[tokio::test]
 async fn a_call_is_answered_and_its_caller_known() {

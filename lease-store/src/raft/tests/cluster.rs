@@ -10,8 +10,9 @@ use super::super::error::{ProposeError, ReadError};
 use super::super::leadership::Role;
 use super::super::node::{NodeConfig, TransferError};
 use super::counter::{Node, add, adds, snapshot_everything};
-use super::trio::{Lead, NODES, Trio, eventually};
+use super::trio::{Lead, NODES, Trio};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
+use crate::tests::eventually;
 
 const fn as_it_is(_: &mut NodeConfig) {}
 

@@ -146,15 +146,6 @@ pub(super) async fn add(node: &Node, leading: &Lead, at: u64, number: u64) -> Re
     Ok(applied.outcome)
 }
 
-/// Waits until `holds`, which must become true.
-pub(super) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Tokio::now() + std::time::Duration::from_secs(20);
-    while !holds() {
-        assert!(Tokio::now() < deadline, "waited in vain: {what}");
-        tokio::task::yield_now().await;
-    }
-}
-
 /// Takes a snapshot that reaches to the end of the log. Raft ignores the request while it builds an earlier one.
 pub(super) async fn snapshot_everything(node: &Node) {
     let deadline = Tokio::now() + std::time::Duration::from_secs(30);

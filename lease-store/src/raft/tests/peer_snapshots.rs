@@ -16,9 +16,9 @@ use super::super::snapshot::SnapshotStore;
 use super::super::types::{Entry, LeaderId, Payload, Proposal, SnapshotMeta, StoredMembership, Types, Vote};
 use super::counter::{Count, Counter, Node, adds, in_dir, lead};
 use super::golden::{id, membership};
-use super::trio::eventually;
 use crate::peers::{Kind, PeerHandler as _, Refusal};
 use crate::runtime::Tokio;
+use crate::tests::eventually;
 
 const SENDER: u64 = 2;
 

@@ -10,7 +10,8 @@ use super::super::data_dir::DataDir;
 use super::super::error::{SnapshotError, StartError};
 use super::super::failure::NodeFailure;
 use super::super::node::{NodeConfig, NodeStatus, RaftNode, Storage};
-use super::counter::{Counter, NODE, Node, add, adds, in_dir, lead, snapshot_everything, start, until};
+use super::counter::{Counter, NODE, Node, add, adds, in_dir, lead, snapshot_everything, start};
+use crate::tests::eventually;
 
 fn config(storage: Storage) -> NodeConfig {
     NodeConfig {
@@ -113,7 +114,7 @@ async fn large_entries_behind_a_snapshot_are_bounded_by_their_bytes() {
     }
     // What is kept, what a group of the count holds, and what comes between two snapshots. Groups of four are dropped
     // whole, so one less than the bound may be left.
-    until("entries within the bound", || {
+    eventually("entries within the bound", || {
         (8 - 4..=8 + 4 + 2 * 4 + 4).contains(&kept(&node.status()))
     })
     .await;
@@ -248,7 +249,7 @@ async fn entries_go_on_being_applied_while_a_snapshot_is_written() {
     }
     assert_eq!(node.status().snapshot_index, None);
     go_on.send(()).unwrap();
-    until("the snapshot", || node.status().snapshot_index.is_some()).await;
+    eventually("the snapshot", || node.status().snapshot_index.is_some()).await;
     // Whatever else is being built is let go, so that the shutdown does not wait for it in vain.
     for _ in 0..8 {
         let _ = go_on.send(());

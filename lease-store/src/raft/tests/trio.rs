@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tempfile::TempDir;
 use tokio::sync::watch;
@@ -18,6 +17,7 @@ use super::counter::{Counter, Node};
 use crate::peers::testing::MemoryNet;
 use crate::peers::{PeerIdentity, TcpPeers, TcpServer};
 use crate::runtime::{AsyncRuntime, Rt, Tokio};
+use crate::tests::eventually;
 
 pub(super) const NODES: [u64; 3] = [1, 2, 3];
 const CLUSTER: u64 = 0xC1C1;
@@ -223,14 +223,5 @@ impl Trio {
                 .all(|running| running.counter.count().sum == sum)
         })
         .await;
-    }
-}
-
-/// Waits until `holds`, which must become true.
-pub(super) async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Tokio::now() + Duration::from_secs(30);
-    while !holds() {
-        assert!(Tokio::now() < deadline, "waited in vain: {what}");
-        Tokio::sleep(Duration::from_millis(10)).await;
     }
 }
