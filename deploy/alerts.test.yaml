@@ -98,6 +98,8 @@ tests:
       - {series: 'lease_quota_max{prefix="a"}', values: 100x30}
       - {series: 'lease_scripts_refused_total', values: 0x4 1x30}
       - {series: 'lease_requests_rate_limited_total', values: 0x4 1x30}
+      - {series: 'lease_requests_over_limit_total', values: 0x4 1x30}
+      - {series: 'lease_late_writes_total', values: 0x4 1x30}
     promql_expr_test:
       - *healthy
       - expr: *firing
@@ -111,6 +113,8 @@ tests:
           - {labels: '{alertname="LeaseStoreQuotaNearlyFull"}', value: 1}
           - {labels: '{alertname="LeaseStoreScriptsRefused"}', value: 1}
           - {labels: '{alertname="LeaseStoreRequestsRateLimited"}', value: 1}
+          - {labels: '{alertname="LeaseStoreRequestsOverLimit"}', value: 1}
+          - {labels: '{alertname="LeaseStoreLateWrites"}', value: 1}
           - {labels: '{alertname="LeaseStoreConnectionsNearlyFull"}', value: 1}
           - {labels: '{alertname="RewardLedgerConnectionsNearlyFull"}', value: 1}
 

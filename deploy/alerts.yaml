@@ -73,6 +73,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses requests above a quota's rate. A library that reads before it renews may lose its lock."
+      - alert: LeaseStoreRequestsOverLimit
+        expr: increase(lease_requests_over_limit_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} answers requests with LIMIT. The reply names the limit; check the clients' logs."
+      - alert: LeaseStoreLateWrites
+        expr: increase(lease_late_writes_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses late writes, which may be renewals. Check for pauses, disk and network faults."
       - alert: LeaseStoreConnectionsNearlyFull
         expr: lease_connections / lease_connections_max > 0.8
         for: 1m

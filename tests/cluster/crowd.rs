@@ -1,4 +1,4 @@
-//! One release that grants a crowd of shared waiters delays no renewal and causes no election.
+//! An expensive command, such as a release to a crowd of waiters, costs no other lease and causes no election.
 
 use std::time::Duration;
 
@@ -70,5 +70,25 @@ fn a_release_to_a_crowd_of_waiters_costs_no_other_lease_and_no_election() {
         }
     });
     println!("{count} waiters: the slowest renewal took {slowest:?}");
+    assert_eq!(NODES.map(|id| status(&trio, id, "term")), [term; 3]);
+}
+
+#[test]
+fn endless_scripts_cost_no_other_lease_and_no_election() {
+    let trio = Trio::form(NODES);
+    let leader = trio.leader();
+    let term = status(&trio, leader, "term");
+    let (mut neighbor, mut holder) = (trio.client(leader), trio.client(others(leader)[0]));
+    // The write sends the script through the log, and its arguments enlarge its budget.
+    let mut script = vec!["EVAL", "redis.call('set', 'k', 1) while true do end", "0"];
+    script.extend(["x"; 2_000]);
+    let held = granted_token(holder.call("LEASE.ACQUIRE unrelated holder 2000"));
+    for _ in 0..5 {
+        neighbor.send_raw(&tests::resp::encoded(&script));
+        let reply = holder.say(&format!("LEASE.RENEW unrelated {held}"));
+        assert!(reply.contains("renewed"), "{reply}");
+        let reply = neighbor.hear();
+        assert!(reply.starts_with("-LIMIT"), "{reply}");
+    }
     assert_eq!(NODES.map(|id| status(&trio, id, "term")), [term; 3]);
 }

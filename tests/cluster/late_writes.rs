@@ -153,6 +153,8 @@ fn a_release_that_waited_for_a_lagging_follower_does_not_end_the_next_hold() {
     }
     keys.retain(|key| retry(&mut elsewhere, &format!("GET {key}")) != "\"A\"");
     assert!(keys.is_empty(), "lost {keys:?} after the replies {replies:?}");
+    let counted = tests::http::metric(trio.node(lagging).admin(), "lease_late_writes_total");
+    assert!(counted > Some(0.0), "{counted:?} after the replies {replies:?}");
 }
 
 #[test]

@@ -32,6 +32,18 @@ fn the_defaults_serve_and_fail_over_at_a_round_trip_of_200_ms() {
     let _slow = trio.wires().impair(Impairment::Latency(100));
     assert_stable(&trio, &NODES);
     let leader = trio.leader();
+    // Each renewal also waits for the batch that its follower has in flight.
+    std::thread::scope(|scope| {
+        for holder in 0..8 {
+            let mut client = trio.client(others(leader)[0]);
+            scope.spawn(move || {
+                assert_eq!(client.say(&format!("SET {holder} me NX PX 60000")), "+OK");
+                for _ in 0..5 {
+                    assert_eq!(client.say(&format!("SET {holder} me IFEQ me PX 60000")), "+OK");
+                }
+            });
+        }
+    });
     trio.kill(leader);
     trio.wait_for_write(others(leader)[0]);
 }

@@ -393,6 +393,7 @@ fn clients_that_never_read_are_bounded_together() {
     let answered: Vec<Client> = (0..DEAF).filter_map(|_| ask()).collect();
     assert!((16..DEAF).contains(&answered.len()), "{}", answered.len());
     bystander.expect_served();
+    assert_eq!(bystander.0.say("SET bystander here IFEQ here PX 60000"), "+OK");
     drop(answered);
     wait_until("there is room again", ask);
 }

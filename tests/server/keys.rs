@@ -209,6 +209,8 @@ fn a_value_beyond_the_bound_is_refused_and_the_connection_goes_on() {
         assert!(refused.starts_with("-LIMIT "), "{refused}");
     }
     assert_eq!(client.call("GET a"), Reply::bulk(&fits));
+    let refusals = tests::http::metric(node.admin(), "lease_requests_over_limit_total");
+    assert_eq!(refusals, Some(5.0));
     // Far above it, the length alone ends the connection, before anything is buffered.
     client.send_raw(b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$536870912\r\n");
     assert_eq!(client.hear(), "-ERR Protocol error: invalid bulk length");

@@ -136,16 +136,16 @@ impl<R: Rt> Store<R> {
     /// Like [`Store::try_submit`], but waits for room.
     pub(crate) async fn submit(&self, request: Request) -> Result<Receipt<R::Instant>, StoreError> {
         let (proposer, times) = (&self.parts.proposer, self.times(&request));
-        let permit = proposer.reserve::<R>(&request, times.asked_at).await?;
+        let permit = proposer.reserve::<R>(&request, times.started_at).await?;
         Ok(proposer.submit(permit, request, Origin::Here, times))
     }
 
-    /// Dates a request that is submitted now. A read cannot be late.
+    /// Dates a request that is submitted now. A read is harmless when late, so its earlier delays do not count.
     fn times(&self, request: &Request) -> Times<R::Instant> {
-        let asked_at = R::now();
+        let started_at = R::now();
         let received_at = self.received_at.or_else(|| self.earliest_arrival());
         let Some(received_at) = received_at.filter(|_| !request.is_read) else {
-            return Times::all(asked_at);
+            return Times::all(started_at);
         };
         let turn_at = self.turn_at.as_ref();
         Times {
@@ -153,7 +153,7 @@ impl<R: Rt> Store<R> {
             turn_at: turn_at.map_or(received_at, |at| {
                 *at.lock().unwrap_or_else(PoisonError::into_inner)
             }),
-            asked_at,
+            started_at,
         }
     }
 

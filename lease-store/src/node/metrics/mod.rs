@@ -24,6 +24,8 @@ pub struct Metrics {
     connections_refused: AtomicU64,
     scripts_refused: AtomicU64,
     rate_limited: AtomicU64,
+    over_limit: AtomicU64,
+    late_writes: AtomicU64,
     commits: Histogram,
     /// Set at startup if peers use TLS, for the expiry gauge.
     pub(crate) peer_tls: OnceLock<lease_tls::Node>,
@@ -81,6 +83,14 @@ impl Metrics {
         self.rate_limited.fetch_add(1, Ordering::Relaxed);
     }
 
+    pub(crate) fn request_over_limit(&self) {
+        self.over_limit.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn write_late(&self) {
+        self.late_writes.fetch_add(1, Ordering::Relaxed);
+    }
+
     pub(crate) fn connection_accepted(&self) {
         self.connections.fetch_add(1, Ordering::Relaxed);
     }
@@ -130,6 +140,10 @@ impl Metrics {
         counter("lease_scripts_refused_total", help, &self.scripts_refused);
         let help = "Requests refused by a quota on the request rate.";
         counter("lease_requests_rate_limited_total", help, &self.rate_limited);
+        let help = "Requests refused by any limit or quota.";
+        counter("lease_requests_over_limit_total", help, &self.over_limit);
+        let help = "Writes of this node's clients that failed after waiting past their deadline.";
+        counter("lease_late_writes_total", help, &self.late_writes);
         let help = "Commit latency, from arrival at this node to the result.";
         self.commits.expose(&mut out, "lease_commit_seconds", help);
         gauges.expose(&mut out);

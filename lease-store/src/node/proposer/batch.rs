@@ -44,7 +44,7 @@ impl<I: Instant> Ask<I> {
     /// How long it waits for a leader.
     pub(super) fn waits_until(&self) -> I {
         match self.doubt {
-            Doubt::None => self.deadline.min(self.times.asked_at + LEADER_WITHIN),
+            Doubt::None => self.deadline.min(self.times.started_at + LEADER_WITHIN),
             Doubt::MayBeApplied => self.deadline,
         }
     }
@@ -85,7 +85,7 @@ impl<I: Instant> Whose<I> {
     pub(super) fn forwarded(&self, command: EncodedCommand, stalls: Option<&Stalls<I>>, now: I) -> Forwarded {
         let (age, deadline) = match self {
             Self::Caller(ask) => (
-                now - ask.times.asked_at,
+                now - ask.times.started_at,
                 stalls.and_then(|stalls| stalls.leader_time(ask.deadline)),
             ),
             Self::Orphans(_) => (Duration::ZERO, None),

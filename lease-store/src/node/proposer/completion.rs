@@ -185,6 +185,10 @@ impl<R: Rt> Proposer<R> {
                 }
                 outcome => outcome,
             };
+        if outcome.is_err() && ask.origin == Origin::Here && !ask.request.is_read && R::now() >= ask.deadline
+        {
+            self.metrics.write_late();
+        }
         let Ask {
             request,
             number,

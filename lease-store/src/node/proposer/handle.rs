@@ -78,7 +78,7 @@ pub(crate) struct Times<I> {
     /// When no request of its connection was ahead of it any more.
     pub(crate) turn_at: I,
     /// When its caller began to wait for the outcome.
-    pub(crate) asked_at: I,
+    pub(crate) started_at: I,
 }
 
 impl<I: Copy> Times<I> {
@@ -86,7 +86,7 @@ impl<I: Copy> Times<I> {
         Self {
             received_at: at,
             turn_at: at,
-            asked_at: at,
+            started_at: at,
         }
     }
 }
@@ -136,10 +136,10 @@ impl<I: Instant> ProposerHandle<I> {
             };
             let request = Request::idempotent(forwarded.command);
             let times = Times {
-                asked_at: arrived_at - forwarded.age.min(ANSWER_WITHIN),
+                started_at: arrived_at - forwarded.age.min(ANSWER_WITHIN),
                 ..Times::all(received_at)
             };
-            let permit = self.reserve::<R>(&request, times.asked_at).await;
+            let permit = self.reserve::<R>(&request, times.started_at).await;
             receipts.push(permit.map(|permit| self.submit(permit, request, Origin::Peer, times)));
         }
         drop(in_order);
@@ -208,7 +208,7 @@ impl<I: Instant> ProposerHandle<I> {
         let (reply, receiver) = oneshot::channel();
         let receipt = Receipt {
             receiver,
-            started_at: times.asked_at,
+            started_at: times.started_at,
             if_undelivered: request.if_undelivered.clone(),
             is_read: request.is_read,
             orphans: Arc::clone(&self.orphans),
@@ -220,7 +220,7 @@ impl<I: Instant> ProposerHandle<I> {
             doubt: Doubt::None,
             sequence: self.submitted.fetch_add(1, Ordering::Relaxed),
             times,
-            deadline: times.asked_at + ANSWER_WITHIN,
+            deadline: times.started_at + ANSWER_WITHIN,
             reply,
             _room: Some(room),
         });

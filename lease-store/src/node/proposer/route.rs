@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::batch::{Ask, Origin};
+use super::batch::Ask;
 use super::commit_delay::CommitDelay;
 use super::sequence::{Life, Numbers};
 use super::{Proposer, Route};
@@ -64,13 +64,12 @@ impl<I: Instant> State<I> {
     /// The time from which a command's wait for the leader counts. Waiting behind full batches does not count, and nor
     /// does waiting in the current leader's queue, because a retry queues behind it.
     pub(super) fn waits_since(&self, ask: &Ask<I>, now: I) -> I {
-        let (since, asked_at) = (ask.times.turn_at.max(self.full_batch_at), ask.times.asked_at);
-        match self.target {
-            // Its deadline was checked when it arrived.
-            Some(Target::Here(_)) if ask.origin == Origin::Peer => now,
-            Some(Target::Here(_)) if asked_at >= self.target_since => since + (now - asked_at),
-            _ => since,
-        }
+        let started_at = ask.times.started_at;
+        let excused_until = match self.target {
+            Some(Target::Here(_)) if started_at >= self.target_since => now,
+            _ => self.full_batch_at,
+        };
+        ask.times.turn_at + excused_until.saturating_duration_since(started_at)
     }
 
     /// When something is to be done although nothing happens.

@@ -245,6 +245,9 @@ impl Connection {
         self.served = self.served.saturating_add(1);
         if let Reply::Error(error) = &answer.reply {
             self.failed = self.failed.saturating_add(1);
+            if error.word() == Some(ErrorWord::Limit) {
+                self.store.metrics().request_over_limit();
+            }
             let denied = [ErrorWord::NoPerm, ErrorWord::NoAuth, ErrorWord::WrongPass];
             if error.word().is_some_and(|word| denied.contains(&word)) {
                 let user = self.session.user().map(User::name);

@@ -188,3 +188,61 @@ async fn a_refused_command_is_not_retried_after_a_later_one_was_applied() {
     );
     assert!(is_stored(&set) && others.holder("L").is_some());
 }
+
+/// Submits a write that has waited for longer than the stall limit.
+fn submit_late(node: &Follower, origin: Origin, queued_for: Duration) -> Receipt<Instant> {
+    let request = Request::new(&Command::Delete { key: key("L") }.into()).unwrap();
+    let permit = node.proposer.try_reserve(&request).unwrap();
+    let times = Times {
+        started_at: Tokio::now() - queued_for,
+        ..Times::all(Tokio::now() - SLOW_COMMIT)
+    };
+    node.proposer.submit(permit, request, origin, times)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_batch_does_not_excuse_a_delay_before_the_queue() {
+    let node = in_contact(&Others::losing([]), Release::Current).await;
+    Tokio::sleep(2 * SLOW_COMMIT).await;
+    assert!(is_stored(&node.set_if_absent("K", &"v".repeat(1 << 20)).await));
+    let outcome = submit_late(&node, Origin::Here, Duration::ZERO)
+        .outcome::<Tokio>()
+        .await;
+    assert!(
+        matches!(outcome, Err(StoreError::Unavailable { .. })),
+        "{outcome:?}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn time_in_a_leaders_queue_counts_once_it_is_deposed() {
+    let node = in_contact(&Others::losing([]), Release::Current).await;
+    node.lead().await;
+    Tokio::sleep(2 * SLOW_COMMIT).await;
+    for origin in [Origin::Here, Origin::Peer] {
+        let outcome = submit_late(&node, origin, SLOW_COMMIT).outcome::<Tokio>().await;
+        assert!(outcome.is_ok(), "{outcome:?}");
+    }
+    let mut receipt = submit_late(&node, Origin::Here, SLOW_COMMIT);
+    node.role.send_replace(Role::Following { leader: Some(2) });
+    let outcome = receipt.outcome::<Tokio>().await;
+    assert!(
+        matches!(outcome, Err(StoreError::Unavailable { .. })),
+        "{outcome:?}"
+    );
+    assert!(lock(&node.others.seen).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn time_in_the_queue_before_an_election_counts() {
+    let node = in_contact(&Others::losing([]), Release::Current).await;
+    Tokio::sleep(2 * SLOW_COMMIT).await;
+    node.lead().await;
+    for origin in [Origin::Here, Origin::Peer] {
+        let outcome = submit_late(&node, origin, SLOW_COMMIT).outcome::<Tokio>().await;
+        assert!(
+            matches!(outcome, Err(StoreError::Unavailable { .. })),
+            "{origin:?}: {outcome:?}"
+        );
+    }
+}
