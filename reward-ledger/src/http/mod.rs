@@ -29,6 +29,8 @@ mod problem;
 #[cfg(test)]
 mod query_tests;
 mod request;
+#[cfg(test)]
+mod request_tests;
 mod reversals;
 mod roles;
 mod search;

@@ -12,6 +12,8 @@ mod members;
 mod permission;
 mod problem;
 mod routes;
+#[cfg(test)]
+mod tests;
 mod text;
 
 use std::net::SocketAddr;
