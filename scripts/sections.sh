@@ -5,7 +5,8 @@
 #   skip WHAT WHY         says what is left out; an error under CI=true, where nothing may be skipped
 #   need PROGRAM PACKAGE WHY   finds PROGRAM, or installs the Debian PACKAGE if root and apt-get are there, or skips
 #   need_node WHY         the same for npm, with a Node.js that is recent enough for ESLint
-#   need_python WHY       the same for python3 with venv and pip, which Debian has in a package of their own
+#   need_java WHY         the same for JDK 17 or later, and Maven
+#   need_python WHY       the same for Python 3.10 or later with venv and pip, which Debian has in a package of their own
 #   need_postgres WHY     the same for PostgreSQL's server and psql
 #
 # With LEASE_TEST_INSTALL=no, nothing is installed, even as root.
@@ -78,9 +79,17 @@ need_node() {
     return 1
 }
 
+need_java() {
+    if ! there_or_installed default-jdk-headless "$1" javac --release 17 -version; then
+        skip "JDK 17" "$1; it is in the package default-jdk-headless"
+        return 1
+    fi
+    need mvn maven "$1"
+}
+
 need_python() {
-    there_or_installed python3-venv "$1" python3 -c 'import ensurepip, venv' && return 0
-    skip "python3 with venv" "$1; it is in the package python3-venv"
+    there_or_installed python3-venv "$1" python3 -c 'import ensurepip, sys, venv; assert sys.version_info >= (3, 10)' && return 0
+    skip "Python 3.10 with venv" "$1; it is in the package python3-venv"
     return 1
 }
 

@@ -71,6 +71,14 @@ jobs:
       - run: runuser --user tester -- env -u CI -u CARGO_HOME HOME=~tester scripts/test
         shell: bash
 
+  book:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo install --locked mdbook && mdbook build
+
   # An advisory appears without any change of ours: asked every day, and it never blocks a pull request.
   advisories:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
