@@ -271,3 +271,24 @@ fn a_healthy_node_refuses_nothing_of_a_half_closed_pipeline_behind_a_long_wait()
         });
     }
 }
+
+#[test]
+fn a_script_that_waits_behind_its_own_pipeline_and_full_batches_is_not_late() {
+    const SCRIPTS: usize = 250;
+    let trio = Trio::form_on_wires();
+    let [follower, _] = others(trio.leader());
+    let script = "EVAL return(redis.call('INCR','n')) 0";
+    retry(&mut trio.client(follower), script);
+    // Together they overfill the proposer's queue.
+    let mut clients: Vec<_> = (0..6).map(|_| connected(&trio, follower)).collect();
+    let _slow = trio.wires().impair(Impairment::Latency(100));
+    for client in &mut clients {
+        client.send_raw(&encoded(&words(script)).repeat(SCRIPTS));
+    }
+    for client in &mut clients {
+        for _ in 0..SCRIPTS {
+            let reply = client.hear();
+            assert!(reply.starts_with(':'), "{reply}");
+        }
+    }
+}

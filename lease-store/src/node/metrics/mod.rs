@@ -140,9 +140,9 @@ impl Metrics {
         counter("lease_scripts_refused_total", help, &self.scripts_refused);
         let help = "Requests refused by a quota on the request rate.";
         counter("lease_requests_rate_limited_total", help, &self.rate_limited);
-        let help = "Requests refused by any limit or quota.";
+        let help = "Requests answered with LIMIT.";
         counter("lease_requests_over_limit_total", help, &self.over_limit);
-        let help = "Writes of this node's clients that failed after waiting past their deadline.";
+        let help = "Queued writes of this node or its clients that missed their deadline.";
         counter("lease_late_writes_total", help, &self.late_writes);
         let help = "Commit latency, from arrival at this node to the result.";
         self.commits.expose(&mut out, "lease_commit_seconds", help);

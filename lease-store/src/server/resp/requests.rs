@@ -251,6 +251,8 @@ impl Connection {
                     Answer { unclaimed, ..answer }
                 }
                 Queued::Script(attempt, receipt) => {
+                    // It may be submitted only now, after the writes before it.
+                    self.store.begin_turn();
                     let reply = Box::pin(complete_script(&self.store, *attempt, receipt)).await;
                     reply.map(Reply::from).into()
                 }
