@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
-use std::{env, fs};
+use std::{env, fs, thread};
 
 use serde_json::{Value, json};
 
@@ -58,10 +58,14 @@ impl Items {
             child: command
                 .stdin(Stdio::null())
                 .stdout(Stdio::piped())
+                .stderr(Stdio::piped())
                 .spawn()
                 .unwrap(),
             address: String::new(),
         };
+        // Node.js makes an inherited pipe non-blocking for all processes, and does not undo that when it is killed.
+        let mut log = items.child.stderr.take().unwrap();
+        thread::spawn(move || std::io::copy(&mut log, &mut std::io::stderr()));
         let mut ready = String::new();
         BufReader::new(items.child.stdout.as_mut().unwrap())
             .read_line(&mut ready)
