@@ -107,7 +107,7 @@ final class LockBenchmark {
         boolean met = ratio >= CLIENT_TARGET;
         System.out.printf("Redisson on lease-store: median ratio to Redis %.2f%n", store.ratioTo(redis));
         System.out.printf("Java client on lease-store: median ratio to Redis %.2f, target %.1f: %s%n", ratio, CLIENT_TARGET, met ? "met" : "MISSED");
-        System.exit(met ? 0 : 1);
+        System.exit(met ? 0 : 3);
     }
 
     private double ratioTo(LockBenchmark redis) {
