@@ -118,7 +118,7 @@ pub(crate) fn eventually<T>(mut look: impl FnMut() -> Result<T, String>) -> T {
         if let Ok(found) = look() {
             return found;
         }
-        std::thread::park_timeout(PAUSE);
+        thread::park_timeout(PAUSE);
     }
     look().unwrap()
 }
