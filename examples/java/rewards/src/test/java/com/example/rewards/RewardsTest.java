@@ -25,8 +25,8 @@ import org.springframework.test.context.DynamicPropertyRegistry;
 import org.springframework.test.context.DynamicPropertySource;
 import org.springframework.transaction.annotation.Transactional;
 
-/** Needs an empty ledger in the schema ledger, and the wallet table, at the JDBC URL in DATABASE_URL. */
-@EnabledIfEnvironmentVariable(named = "DATABASE_URL", matches = ".+")
+/** Needs an empty ledger in the schema ledger, and the wallet table, at JDBC_URL. */
+@EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
 @SpringBootTest
 @Import(RewardsTest.Unfenced.class)
 class RewardsTest {
