@@ -9,6 +9,7 @@ use tests::load::{Load, has_no_outcome};
 use tests::show::show;
 
 use crate::kills::expect_order;
+use crate::waits::queue;
 
 const CLIENTS: u32 = 9;
 /// Longer than a node takes to answer at the most.
@@ -154,9 +155,8 @@ fn c09_a_holder_on_the_wrong_side_of_a_cut_knows_of_its_loss_before_anybody_else
         let alone = if leads { leader } else { follower };
         let name = format!("job-{leads}");
         let holder = Holder::acquire(&trio, alone, &name, TTL);
-        let mut next = trio.client(third);
-        next.send(&format!("LEASE.ACQUIRE {name} next 60000 WAIT 60000"));
-        trio.client(third).wait_for_waiters(&name, 1);
+        let request = format!("{name} next 60000 WAIT 60000");
+        let mut next = queue(&trio, third, &request, 1, &mut trio.client(third));
 
         trio.wires().isolate(alone);
         let cut_at = now();

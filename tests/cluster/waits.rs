@@ -26,12 +26,16 @@ fn granted(client: &mut Client) -> i64 {
     }
 }
 
-/// Asks for a lease and does not wait for the answer, but until it stands in the queue.
-fn queue(trio: &Trio, id: u64, arguments: &str, count: i64, watcher: &mut Client) -> Client {
+/// Requests a lease at node `id`, and returns once that node knows that the request is queued.
+pub(crate) fn queue(trio: &Trio, id: u64, arguments: &str, count: i64, watcher: &mut Client) -> Client {
     let name = arguments.split(' ').next().unwrap();
     let mut client = trio.client(id);
     client.send(&format!("LEASE.ACQUIRE {arguments}"));
     watcher.wait_for_waiters(name, count);
+    // The leader answers forwarded writes in order. If it failed before its answer, the request would get UNKNOWN.
+    wait_until("a later write is answered", || {
+        trio.client(id).say("INCR queued").starts_with(':').then_some(())
+    });
     client
 }
 
