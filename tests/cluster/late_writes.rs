@@ -153,8 +153,6 @@ fn a_release_that_waited_for_a_lagging_follower_does_not_end_the_next_hold() {
     }
     keys.retain(|key| retry(&mut elsewhere, &format!("GET {key}")) != "\"A\"");
     assert!(keys.is_empty(), "lost {keys:?} after the replies {replies:?}");
-    let counted = tests::http::metric(trio.node(lagging).admin(), "lease_late_writes_total");
-    assert!(counted > Some(0.0), "{counted:?} after the replies {replies:?}");
 }
 
 #[test]
@@ -173,6 +171,8 @@ fn an_acquire_that_waited_in_a_paused_node_is_refused_and_its_retry_succeeds() {
     for reply in [late.hear(), popper.hear()] {
         assert!(reply.starts_with("-CLUSTERDOWN"), "{reply}");
     }
+    let counted = tests::http::metric(trio.node(paused).admin(), "lease_late_writes_total");
+    assert!(counted > Some(0.0), "{counted:?}");
     assert_eq!(retry(&mut elsewhere, "EXISTS k"), ":0");
     assert_eq!(retry(&mut late, "SET k A NX PX 600000"), "+OK");
 }
