@@ -156,6 +156,41 @@ fn a_release_that_waited_for_a_lagging_follower_does_not_end_the_next_hold() {
 }
 
 #[test]
+fn a_distant_follower_accepts_a_release_before_it_has_applied_the_grant() {
+    let trio = Trio::form_on_wires();
+    let [follower, _] = others(trio.leader());
+    let mut elsewhere = trio.client(trio.leader());
+    retry(&mut elsewhere, &format!("EVAL {RELEASE_SCRIPT} 1 free A"));
+    let (mut reader, mut holder) = (connected(&trio, follower), connected(&trio, follower));
+    let _slow = trio.wires().impair(Impairment::Latency(100));
+    (0..3).for_each(|_| assert_eq!(reader.say("EXISTS other"), ":0"));
+    for (key, commands) in releases() {
+        hold(&mut elsewhere, key);
+        // Another ReadIndex would have to wait for this one.
+        reader.send("EXISTS other");
+        assert_eq!(holder.say("PING"), "+PONG");
+        for command in commands {
+            let reply = holder.say(&command);
+            assert!(!reply.starts_with('-'), "{command}: {reply}");
+        }
+        assert_eq!(reader.hear(), ":0");
+        assert_eq!(reader.say(&format!("EXISTS {key}")), ":0");
+    }
+    reader.send("EXISTS other");
+    assert_eq!(holder.say("PING"), "+PONG");
+    let digest = holder.say("SCRIPT LOAD return(redis.call('INCR','n'))");
+    assert_eq!(
+        holder.say(&format!("EVALSHA {} 0", digest.trim_matches('"'))),
+        ":1"
+    );
+    assert!(
+        holder
+            .say(&format!("EVALSHA {} 0", "0".repeat(40)))
+            .starts_with("-NOSCRIPT")
+    );
+}
+
+#[test]
 fn an_acquire_that_waited_in_a_paused_node_is_refused_and_its_retry_succeeds() {
     let trio = Trio::form(NODES);
     let [paused, other] = others(trio.leader());

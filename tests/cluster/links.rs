@@ -1,5 +1,7 @@
 //! Links between nodes with high latency or low bandwidth.
 
+use std::time::Duration;
+
 use tests::clock::{now, wait_until};
 use tests::cluster::{NODES, Trio, others};
 use tests::proxy::Impairment;
@@ -32,11 +34,14 @@ fn the_defaults_serve_and_fail_over_at_a_round_trip_of_200_ms() {
     let _slow = trio.wires().impair(Impairment::Latency(100));
     assert_stable(&trio, &NODES);
     let leader = trio.leader();
-    // Each renewal also waits for the batch that its follower has in flight.
+    // The holders start at different times, so that each write waits for a batch that its follower has in flight.
+    let began = now();
     std::thread::scope(|scope| {
         for holder in 0..8 {
             let mut client = trio.client(others(leader)[0]);
             scope.spawn(move || {
+                let turn = began + Duration::from_millis(70) * holder;
+                wait_until("the holder's turn", || (now() >= turn).then_some(()));
                 assert_eq!(client.say(&format!("SET {holder} me NX PX 60000")), "+OK");
                 for _ in 0..5 {
                     assert_eq!(client.say(&format!("SET {holder} me IFEQ me PX 60000")), "+OK");

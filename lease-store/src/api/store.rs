@@ -181,6 +181,13 @@ impl<R: Rt> Store<R> {
         self.outcome(&mut self.submit(request).await?).await
     }
 
+    /// Whether a client's write that seems to change nothing may be served as a read. A distant follower's replica
+    /// often lags, and the write would be late by the time a ReadIndex had shown that.
+    pub(crate) fn may_serve_as_read(&self) -> bool {
+        let stalls = self.parts.proposer.stalls.borrow();
+        !stalls.as_ref().is_some_and(Stalls::is_distant) || self.parts.role.borrow().leading().is_some()
+    }
+
     /// Like [`Store::commit`], but an operation that changes nothing is answered as a read, without a log entry.
     pub(crate) async fn probe_or_commit(&self, operation: Operation) -> Result<Outcome, StoreError> {
         if self.read_local(|machine| machine.probe(machine.now(), &operation).is_some()) {
@@ -391,10 +398,6 @@ impl<R: Rt> Store<R> {
 
     pub(crate) fn role(&self) -> watch::Receiver<Role<R::Instant>> {
         self.parts.role.clone()
-    }
-
-    pub(crate) fn orphans(&self) -> &Orphans {
-        &self.parts.orphans
     }
 
     pub(crate) fn metrics(&self) -> &Arc<Metrics> {

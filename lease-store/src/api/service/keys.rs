@@ -89,12 +89,18 @@ impl<R: Rt> Store<R> {
         watched: Vec<Watched>,
         commands: Vec<KeyCommand>,
     ) -> Result<Option<Vec<Outcome>>, CallError> {
-        self.exec(Command::Transaction { watched, commands }.into()).await
+        let transaction = Command::Transaction { watched, commands };
+        self.exec(transaction.into(), true).await
     }
 
-    /// Like [`Store::transaction`], for any Redis commands.
-    pub(crate) async fn exec(&self, transaction: Operation) -> Result<Option<Vec<Outcome>>, CallError> {
-        match self.execute_operation(transaction).await? {
+    /// Like [`Store::transaction`], for any Redis commands. Without `probe`, a no-op writes a log entry too.
+    pub(crate) async fn exec(&self, exec: Operation, probe: bool) -> Result<Option<Vec<Outcome>>, CallError> {
+        self.require(exec.since()).await?;
+        let outcome = match probe {
+            true => self.probe_or_commit(exec).await?,
+            false => self.commit(exec).await?,
+        };
+        match outcome {
             Outcome::Transaction(outcomes) => Ok(Some(outcomes)),
             Outcome::WatchFailed => Ok(None),
             other => Err(unexpected("EXEC", other)),

@@ -2,7 +2,8 @@
 //!
 //! A script is first tried on what this node holds. If it would change something there, it is proposed, and what the log
 //! makes of it counts. If not, it is tried once more on what a proof shows to be no older than the call, and its answer
-//! needs no entry. A trial changes nothing, so a wrong guess costs time alone. One that takes long is proposed as well.
+//! needs no entry. A trial changes nothing, so a wrong guess costs time alone. One that takes long is proposed as well,
+//! and so is any that may write on a distant follower.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -162,7 +163,8 @@ impl<R: Rt> Store<R> {
     }
 
     pub(crate) async fn attempt(&self, attempt: Attempt) -> Result<ScriptReply, CallError> {
-        if self.would_change(&attempt) {
+        let may_write = attempt.script.access == ScriptAccess::ReadWrite;
+        if (may_write && !self.may_serve_as_read()) || self.would_change(&attempt) {
             return self.propose_script(attempt).await;
         }
         let at = self.proven_time().await?;
@@ -175,7 +177,8 @@ impl<R: Rt> Store<R> {
 
     /// Runs a script through the log.
     pub(crate) async fn propose_script(&self, attempt: Attempt) -> Result<ScriptReply, CallError> {
-        let outcome = match self.read_local(|machine| machine.holds_script(attempt.digest())) {
+        let is_held = self.read_local(|machine| machine.holds_script(attempt.digest()));
+        let outcome = match is_held || attempt.text.is_none() {
             true => self.commit(attempt.operation(None)).await?,
             false => Outcome::NoScript,
         };
@@ -203,7 +206,7 @@ impl<R: Rt> Store<R> {
         }
     }
 
-    /// Caches a script so that it can be run by digest. No log entry is written if it is already cached.
+    /// Caches a script so that it can be run by digest. Loading it again usually writes no log entry.
     ///
     /// # Errors
     /// [`CallError`], which reports whether the command may have been applied. Retrying is safe.
@@ -212,8 +215,7 @@ impl<R: Rt> Store<R> {
     /// If the future is dropped, the command may or may not be applied. Retrying is safe.
     pub async fn load_script(&self, text: &SharedBytes) -> Result<ScriptDigest, CallError> {
         let digest = digest(text.as_slice());
-        self.proven_time().await?;
-        if self.read_local(|machine| machine.holds_script(digest)) {
+        if self.may_serve_as_read() && self.scripts_exist(&[Some(digest)]).await? == [true] {
             return Ok(digest);
         }
         let program = self.compile(text).await?;

@@ -51,22 +51,26 @@ impl<R: Rt> Detector<R> {
         }
     }
 
+    /// Pings overlap, so that a long round trip does not make contacts rarer.
     async fn ping(&self, mut roles: watch::Receiver<Role<R::Instant>>) {
+        let (mut pings, mut next_at) = (FuturesUnordered::new(), R::now());
         loop {
-            let role = *roles.borrow_and_update();
-            let round = async {
-                let began = R::now();
-                let contact = R::timeout(self.limit, self.contact(role, began))
-                    .await
-                    .ok()
-                    .flatten();
-                contact.into_iter().for_each(|contact| self.record(contact));
-                R::sleep_until(began + contact.map_or(TICK, |_| PING_INTERVAL)).await;
-            };
+            let (role, now) = (*roles.borrow(), R::now());
+            if now >= next_at {
+                pings.push(R::timeout(self.limit, self.contact(role, now)));
+                next_at = now + PING_INTERVAL;
+            }
             tokio::select! {
                 biased;
-                changed = roles.changed() => if changed.is_err() { return },
-                () = round => {}
+                changed = roles.changed() => match changed {
+                    Ok(()) => (pings, next_at) = (FuturesUnordered::new(), R::now()),
+                    Err(_) => return,
+                },
+                Some(contact) = pings.next() => match contact {
+                    Ok(Some(contact)) => self.record(contact),
+                    Ok(None) | Err(_) => next_at = next_at.min(R::now() + TICK),
+                },
+                () = R::sleep_until(next_at) => {}
             }
         }
     }

@@ -20,6 +20,9 @@ use crate::node::clock::ClusterClock;
 use crate::node::forward::{FORWARD_TIMEOUT, LeaderTime};
 use crate::runtime::Instant;
 
+/// Round trips that must fit in the limit for a leader to be near. A write after a ReadIndex can take seven.
+const NEAR_ROUND_TRIPS: u32 = 15;
+
 /// `None` on a node without peers, whose clients have nowhere else to retry. Receivers are notified of each contact.
 pub(crate) type SharedStalls<I> = watch::Sender<Option<Stalls<I>>>;
 
@@ -32,6 +35,10 @@ pub(crate) struct Stalls<I> {
     ticks: [I; 2],
     /// The latest time at which this node is known to have reached a leader that reached a quorum.
     contact_at: I,
+    /// When the latest answered ping was sent.
+    pinged_at: I,
+    /// When the latest ping was sent whose round trip showed the leader to be near.
+    near_at: I,
     /// When the latest stall that exceeded the limit ended.
     stall_ended_at: I,
     /// When the local clock was last found to have stopped. The age of an earlier write is unknown.
@@ -58,6 +65,8 @@ impl<I: Instant> Stalls<I> {
             limit,
             ticks: [now; 2],
             contact_at: now,
+            pinged_at: now,
+            near_at: now,
             stall_ended_at: now - limit,
             clock_resumed_at: now - limit,
             leader: None,
@@ -91,7 +100,12 @@ impl<I: Instant> Stalls<I> {
     /// Whether the leader has answered a ping that was sent after `at`. An older release does not count, because it may
     /// interleave two batches.
     pub(crate) fn has_answered_since(&self, at: I) -> bool {
-        self.clock.is_some() && self.contact_at > at
+        self.clock.is_some() && self.pinged_at > at
+    }
+
+    /// Whether round trips to the leader have been long for more than the limit.
+    pub(crate) fn is_distant(&self) -> bool {
+        self.pinged_at > self.near_at + self.limit
     }
 
     /// The time since the last contact; `None` during a stall that has lasted for the limit.
@@ -127,6 +141,10 @@ impl<I: Instant> Stalls<I> {
         let stalled = Some(now.saturating_duration_since(self.contact_at))
             .filter(|age| was_serving && *age > self.limit);
         self.contact_at = self.contact_at.max(contact.began.min(now - contact.quorum_age));
+        self.pinged_at = self.pinged_at.max(contact.began);
+        if now <= contact.began + self.limit / NEAR_ROUND_TRIPS {
+            self.near_at = contact.began;
+        }
         if stalled.is_some() {
             self.stall_ended_at = now;
         }

@@ -122,3 +122,24 @@ fn input_counts_as_received_before_a_pause_until_the_second_tick_after_it() {
         assert_eq!(follower.stalls.earliest_arrival(), follower.at(earliest));
     }
 }
+
+#[test]
+fn a_ping_follows_a_batch_whatever_the_age_of_the_leaders_quorum() {
+    let mut follower = Follower::new();
+    follower.quorum_age = Duration::from_millis(400);
+    follower.ping(1_100, 1_300, 51_200);
+    assert!(follower.stalls.has_answered_since(follower.at(1_099)));
+    assert!(!follower.stalls.has_answered_since(follower.at(1_100)));
+}
+
+#[test]
+fn a_leader_is_distant_after_slow_pings_for_the_limit_and_until_a_fast_one() {
+    let mut follower = Follower::new();
+    for began in (1_100..=1_800).step_by(100) {
+        assert!(!follower.stalls.is_distant());
+        follower.ping(began, began + 51, 50_000 + began);
+    }
+    assert!(follower.stalls.is_distant());
+    follower.ping(1_900, 1_950, 51_900);
+    assert!(!follower.stalls.is_distant());
+}

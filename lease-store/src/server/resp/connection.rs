@@ -168,7 +168,7 @@ impl Connection {
             let _ = self.socket.shutdown().await;
         }
         for (_, (key, token)) in self.unclaimed.drain(..) {
-            self.store.orphans().release(key, token);
+            self.store.parts().orphans.release(key, token);
         }
         if matches!(end, End::Broken) {
             tokio::select! {

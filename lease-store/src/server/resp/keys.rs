@@ -1,7 +1,8 @@
 //! Redis commands on keys, and how a pipeline of them is batched.
 //!
 //! With no write in flight, reads and writes that would change nothing are answered from this replica, and share one
-//! ReadIndex. Behind a write they join it in the log, which orders them without another round trip.
+//! ReadIndex. Behind a write they join it in the log, which orders them without another round trip. A distant follower
+//! logs every write.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -77,7 +78,7 @@ impl Pipeline {
                     }
                 }
                 Some(Err(error)) => return Plan::Now(CallError::from(error.clone()).to_reply()),
-                None if spec.writes() && store.read_local(would_write) => {}
+                None if spec.writes() && (store.read_local(would_write) || !store.may_serve_as_read()) => {}
                 None => return Plan::AfterReadIndex(Box::new(command)),
             }
         }

@@ -149,8 +149,9 @@ impl Connection {
         let operation = Operation::transaction(watched, commands.collect());
         let (store, pubsub) = (self.store.clone(), Arc::clone(&self.facts.pubsub));
         let protocol = self.session.protocol;
+        let probe = store.may_serve_as_read() || !steps.iter().flatten().any(|step| step.spec().writes());
         let reply = async move {
-            let Some(mut outcomes) = store.exec(operation).await?.map(Vec::into_iter) else {
+            let Some(mut outcomes) = store.exec(operation, probe).await?.map(Vec::into_iter) else {
                 return Ok(Reply::NilArray);
             };
             let context = &mut ReplyContext::new(protocol, unix_millis::<Tokio>());
