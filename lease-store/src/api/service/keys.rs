@@ -4,7 +4,7 @@ use std::slice;
 
 use lease_core::limits::KEYS_PER_CHANGE_MAX;
 use lease_core::machine::{
-    Command, Found, Holder, KeyCommand, LeaseKey, Operation, Outcome, Set, TtlCondition, Watched,
+    Command, Found, Holder, KeyCommand, LeaseKey, Outcome, Set, TtlCondition, Watched,
 };
 use lease_core::{FenceToken, OwnerId, Ttl};
 
@@ -90,16 +90,11 @@ impl<R: Rt> Store<R> {
         commands: Vec<KeyCommand>,
     ) -> Result<Option<Vec<Outcome>>, CallError> {
         let transaction = Command::Transaction { watched, commands };
-        self.exec(transaction.into(), true).await
+        Self::step_outcomes(self.execute_operation(transaction.into()).await?)
     }
 
-    /// Like [`Store::transaction`], for any Redis commands. Without `probe`, a no-op writes a log entry too.
-    pub(crate) async fn exec(&self, exec: Operation, probe: bool) -> Result<Option<Vec<Outcome>>, CallError> {
-        self.require(exec.since()).await?;
-        let outcome = match probe {
-            true => self.probe_or_commit(exec).await?,
-            false => self.commit(exec).await?,
-        };
+    /// The outcomes of a transaction's commands; `None` if a watched key changed.
+    pub(crate) fn step_outcomes(outcome: Outcome) -> Result<Option<Vec<Outcome>>, CallError> {
         match outcome {
             Outcome::Transaction(outcomes) => Ok(Some(outcomes)),
             Outcome::WatchFailed => Ok(None),

@@ -14,6 +14,7 @@ use super::keys::{context, reply};
 use super::plan::Plan;
 use super::table::{Spec, UNQUEUED};
 use super::verb::{QueuedCommand, err};
+use crate::api::store::LeaseStore;
 use crate::runtime::{Tokio, unix_millis};
 
 /// Bytes that one transaction holds until `EXEC`, at the most.
@@ -151,7 +152,12 @@ impl Connection {
         let protocol = self.session.protocol;
         let probe = store.may_serve_as_read() || !steps.iter().flatten().any(|step| step.spec().writes());
         let reply = async move {
-            let Some(mut outcomes) = store.exec(operation, probe).await?.map(Vec::into_iter) else {
+            store.require(operation.since()).await?;
+            let outcome = match probe {
+                true => store.probe_or_commit(operation).await?,
+                false => store.commit(operation).await?,
+            };
+            let Some(mut outcomes) = LeaseStore::step_outcomes(outcome)?.map(Vec::into_iter) else {
                 return Ok(Reply::NilArray);
             };
             let context = &mut ReplyContext::new(protocol, unix_millis::<Tokio>());
