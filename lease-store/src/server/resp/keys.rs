@@ -2,7 +2,7 @@
 //!
 //! With no write in flight, reads and writes that would change nothing are answered from this replica, and share one
 //! ReadIndex. Behind a write they join it in the log, which orders them without another round trip. A distant follower
-//! logs every write.
+//! logs these writes without testing them on its replica.
 
 use std::collections::HashMap;
 use std::sync::Arc;
