@@ -53,7 +53,8 @@ class LockConfiguration {
         var config = new Config();
         var sentinels = config.useSentinelServers().setMasterName("lease-store").setReadMode(ReadMode.MASTER)
             .setScanInterval(250).setTimeout(1000).setConnectTimeout(1000)
-            .setRetryDelay(new ConstantDelay(Duration.ofMillis(250)));
+            .setRetryDelay(new ConstantDelay(Duration.ofMillis(250)))
+            .setCheckSentinelsList(false); // allows a single node
         nodes.forEach(node -> sentinels.addSentinelAddress("redis://" + node));
         return Redisson.create(config);
     }
