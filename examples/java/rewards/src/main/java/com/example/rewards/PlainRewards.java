@@ -13,6 +13,7 @@ public record PlainRewards(FenceClient client, DataSource database) {
         try (Lease lease = client.lease("lock:player-" + player).waitUpTo(Duration.ofSeconds(10)).acquire();
              var connection = database.getConnection();
              var claim = connection.prepareStatement("SELECT outcome FROM ledger.ledger_claim(?, ?, ?, ?, 'gold', 500, ?)")) {
+            connection.setAutoCommit(false);
             claim.setString(1, lease.name());
             claim.setLong(2, lease.token());
             claim.setLong(3, player);
@@ -20,7 +21,10 @@ public record PlainRewards(FenceClient client, DataSource database) {
             claim.setObject(5, UUID.randomUUID());
             var row = claim.executeQuery();
             row.next();
-            return row.getString("outcome");
+            String outcome = row.getString("outcome");
+            // If it is "applied", make your own writes here.
+            connection.commit();
+            return outcome;
         }
     }
 }
