@@ -61,7 +61,8 @@ class Probe:
         try:
             wait_until(f"{self.name} renews its lock", steady, within_s)
         except (AssertionError, TimeoutError):
-            print(*(line for _, line in self.lines[-20:]), sep="\n")
+            without_stack_frames = [line for _, line in self.lines if not line.startswith("\t")]
+            print(*without_stack_frames[-40:], sep="\n")
             raise
         tokens = {int(line[3:]) for _, line in self.lines if line.startswith("ok ")}
         assert len(tokens) == 1 and min(tokens) > 0, f"{self.name} saw the tokens {tokens}"

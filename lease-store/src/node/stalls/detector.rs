@@ -15,7 +15,6 @@ use super::{Contact, SharedStalls};
 use crate::node::forward::{Forward, LeaderTime, Pong};
 use crate::node::replica::Node;
 use crate::node::role::Role;
-use crate::raft::node::Standing;
 use crate::runtime::Rt;
 
 const TICK: Duration = Duration::from_millis(50);
@@ -103,10 +102,7 @@ impl<R: Rt> Detector<R> {
         if let Some(ago) = status.quorum_heard_ago.filter(|ago| *ago < HEARTBEAT_AGE_MAX) {
             return Some(ago);
         }
-        let voters = status
-            .members
-            .iter()
-            .filter(|member| member.standing != Standing::Learner);
+        let voters = status.quorum_members();
         let needed = voters.clone().count() / 2;
         let peers = voters.filter(|member| member.node != status.node);
         let pings: FuturesUnordered<_> = peers.map(|peer| self.forward.ping(peer.node)).collect();

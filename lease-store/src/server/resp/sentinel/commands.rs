@@ -104,7 +104,8 @@ impl Connection {
                 Mode::Standalone => &node.addresses.client,
                 Mode::Sentinel => node.addresses.sentinel.as_ref()?,
             };
-            let flags = if node.is_reachable {
+            // Clients forget a flagged sentinel. An isolated node must not leave them with only its own address.
+            let flags = if node.is_reachable || !view.reaches_quorum {
                 "sentinel"
             } else {
                 "s_down,sentinel,disconnected"

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::tracker::{Node, Observation, TICK, Tracker};
 use crate::api::readiness::CONTACT_AGE_MAX;
-use crate::api::store::{LeaseStore, MemberStatus, Standing};
+use crate::api::store::{LeaseStore, MemberStatus};
 use crate::cluster::directory::{Addresses, Entry};
 use crate::config::sentinel::{HostPort, ServiceName};
 use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
@@ -28,6 +28,7 @@ pub(super) struct View {
     pub(super) others: Vec<Node>,
     pub(super) term: u64,
     pub(super) quorum: usize,
+    pub(super) reaches_quorum: bool,
 }
 
 /// The monitor's results, shared with connections.
@@ -133,16 +134,15 @@ impl Monitor {
             nodes: &nodes,
         });
         nodes.retain(|node| node.id != status.node);
-        let voters = status
-            .members
-            .iter()
-            .filter(|member| member.standing != Standing::Learner);
+        let quorum = (status.quorum_members().count() / 2).saturating_add(1);
+        let known_voters = status.quorum_members().filter_map(known);
         let view = View {
             master: self.tracker.master().cloned(),
             own: status.node,
             others: nodes,
             term: status.term,
-            quorum: (voters.count() / 2).saturating_add(1),
+            quorum,
+            reaches_quorum: known_voters.filter(|node| node.is_reachable).count() >= quorum,
         };
         // Before the events, because clients query in response to them.
         self.view.send_replace((now, view));
