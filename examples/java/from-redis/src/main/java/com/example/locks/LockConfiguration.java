@@ -54,7 +54,7 @@ class LockConfiguration {
         var sentinels = config.useSentinelServers().setMasterName("lease-store").setReadMode(ReadMode.MASTER)
             .setScanInterval(250).setTimeout(1000).setConnectTimeout(1000)
             .setRetryDelay(new ConstantDelay(Duration.ofMillis(250)))
-            .setCheckSentinelsList(false); // allows a single node
+            .setCheckSentinelsList(nodes.size() > 1);
         nodes.forEach(node -> sentinels.addSentinelAddress("redis://" + node));
         return Redisson.create(config);
     }
