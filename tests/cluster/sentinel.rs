@@ -163,15 +163,13 @@ fn a_partitioned_leader_names_nobody_and_disconnects_its_clients_until_it_is_bac
             .starts_with("-CLUSTERDOWN")
     );
     assert!(late.say("GET job").starts_with("-CLUSTERDOWN"));
-    assert_eq!(
-        records(&mut late, "SENTINEL SENTINELS lease-store"),
-        others(leader).map(|id| format!("{} sentinel", trio.resp(id))),
-        "Redisson forgets the sentinels that are flagged as down"
-    );
+    wait_for_sentinels(&mut late, &[]);
     assert_eq!(Client::connect(new).say("GET job"), "\"holder\"");
 
     trio.wires().heal();
     wait_until_named(&mut late, trio.resp(trio.leader()));
+    let reachable = others(leader).map(|id| format!("{} sentinel", trio.resp(id)));
+    wait_for_sentinels(&mut late, &reachable);
 }
 
 #[test]

@@ -106,7 +106,9 @@ fn change(step: MembershipStep, status: &NodeStatus) -> ChangeMembers<u64, Membe
         MembershipStep::Follow { node, address } => ChangeMembers::AddNodes(at(node, address)),
         MembershipStep::Locate { node, address } => ChangeMembers::SetNodes(at(node, address)),
         MembershipStep::Promote { node } => ChangeMembers::AddVoterIds([node].into()),
-        MembershipStep::Remove { node } if status.votes(node) => ChangeMembers::RemoveVoters([node].into()),
+        MembershipStep::Remove { node } if status.quorum_members().any(|member| member.node == node) => {
+            ChangeMembers::RemoveVoters([node].into())
+        }
         MembershipStep::Remove { node } => ChangeMembers::RemoveNodes([node].into()),
         MembershipStep::Finish => ChangeMembers::AddVoterIds([].into()),
     }

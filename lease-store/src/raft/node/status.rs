@@ -105,11 +105,6 @@ impl NodeStatus {
         }
     }
 
-    /// Whether a node counts for the quorum.
-    pub(super) fn votes(&self, node: u64) -> bool {
-        self.quorum_members().any(|member| member.node == node)
-    }
-
     /// The members that count for the quorum, including one that is leaving.
     pub(crate) fn quorum_members(&self) -> impl Iterator<Item = &MemberStatus> + Clone {
         let members = self.members.iter();

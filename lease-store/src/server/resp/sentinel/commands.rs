@@ -97,15 +97,16 @@ impl Connection {
         Reply::Map(fields)
     }
 
-    /// Lists the other nodes' listeners of the same kind as this one.
+    /// Lists the other nodes' listeners of the same kind as this one. Without a quorum, it lists none: Redisson
+    /// ignores an empty list, but forgets every node that any other list omits or flags.
     fn sentinels(&self, view: &View) -> impl Iterator<Item = Reply> {
         view.others.iter().filter_map(|node| {
             let address = match self.facts.mode {
+                _ if !view.reaches_quorum => return None,
                 Mode::Standalone => &node.addresses.client,
                 Mode::Sentinel => node.addresses.sentinel.as_ref()?,
             };
-            // Clients forget a flagged sentinel. An isolated node must not leave them with only its own address.
-            let flags = if node.is_reachable || !view.reaches_quorum {
+            let flags = if node.is_reachable {
                 "sentinel"
             } else {
                 "s_down,sentinel,disconnected"
