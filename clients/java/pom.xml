@@ -6,13 +6,17 @@
   <artifactId>fence-client-parent</artifactId>
   <version>${revision}</version>
   <packaging>pom</packaging>
+  <name>lease-store Java parent</name>
+  <description>Build settings for the Java libraries of lease-store</description>
 
   <licenses>
     <license>
       <name>MIT</name>
+      <url>https://opensource.org/licenses/MIT</url>
     </license>
     <license>
       <name>Apache-2.0</name>
+      <url>https://www.apache.org/licenses/LICENSE-2.0.txt</url>
     </license>
   </licenses>
 
@@ -110,6 +114,22 @@
         </configuration>
       </plugin>
       <plugin>
+        <artifactId>maven-source-plugin</artifactId>
+        <version>3.3.1</version>
+        <configuration>
+          <archive>
+            <addMavenDescriptor>false</addMavenDescriptor>
+          </archive>
+        </configuration>
+        <executions>
+          <execution>
+            <goals>
+              <goal>jar-no-fork</goal>
+            </goals>
+          </execution>
+        </executions>
+      </plugin>
+      <plugin>
         <artifactId>maven-javadoc-plugin</artifactId>
         <version>3.12.0</version>
         <configuration>
@@ -135,9 +155,8 @@
         <configuration>
           <outputDirectory>${project.build.directory}</outputDirectory>
           <flattenedPomFilename>${project.build.finalName}.pom</flattenedPomFilename>
-          <pomElements>
-            <description/>
-          </pomElements>
+          <!-- Keeps the elements that Maven Central requires. -->
+          <flattenMode>ossrh</flattenMode>
         </configuration>
         <executions>
           <execution>
@@ -151,6 +170,10 @@
       <plugin>
         <artifactId>maven-install-plugin</artifactId>
         <version>3.2.0</version>
+      </plugin>
+      <plugin>
+        <artifactId>maven-deploy-plugin</artifactId>
+        <version>3.1.4</version>
       </plugin>
     </plugins>
   </build>

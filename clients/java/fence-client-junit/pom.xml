@@ -7,6 +7,7 @@
     <version>${revision}</version>
   </parent>
   <artifactId>fence-client-junit</artifactId>
+  <name>lease-store JUnit extension</name>
   <description>A JUnit extension that runs lease-store for tests</description>
 
   <dependencies>

@@ -7,6 +7,7 @@
     <version>${revision}</version>
   </parent>
   <artifactId>fence-client-spring-boot</artifactId>
+  <name>lease-store Spring Boot integration</name>
   <description>Spring Boot auto-configuration and @WithLease for lease-store</description>
 
   <!-- Built against Spring Boot 3. The application supplies Spring, in version 3 or 4. -->

@@ -7,6 +7,7 @@
     <version>${revision}</version>
   </parent>
   <artifactId>fence-client</artifactId>
+  <name>lease-store Java client</name>
   <description>Leases with fencing tokens from lease-store</description>
 
   <dependencies>
