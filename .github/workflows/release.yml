@@ -21,6 +21,7 @@ jobs:
       - uses: actions/setup-java@v4
         with: {distribution: temurin, java-version: 17}
       - run: scripts/release --only clients --out files
+      - run: scripts/check-release --only clients files
       - uses: actions/upload-artifact@v4
         with: {name: clients, path: files}
 
@@ -38,7 +39,7 @@ jobs:
         run: >-
           docker run --rm --volume "$PWD:/source" --workdir /source --env CARGO_TARGET_DIR=/tmp/target
           --env RELEASE_IS_PUBLISHED=yes rust:1.95-bookworm scripts/release --only programs --out files
-      - run: sudo env CI=true scripts/check-release files
+      - run: sudo env CI=true scripts/check-release --only programs files
       - uses: actions/upload-artifact@v4
         with: {name: "programs-${{ matrix.runner }}", path: files}
 
@@ -80,7 +81,7 @@ jobs:
         with: {name: "image-${{ matrix.runner }}", path: files}
 
   draft:
-    needs: [linux, macos, image]
+    needs: [clients, linux, macos, image]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
