@@ -16,12 +16,14 @@ class ManualTest {
     private static final Pattern BLOCK = Pattern.compile("```(?:java|xml|properties)\n(.*?)```", Pattern.DOTALL);
 
     @ParameterizedTest
-    @CsvSource({"java.md, rewards", "from-redis.md, from-redis"})
-    void everyBlockIsPartOfTheExample(String page, String example) throws IOException {
+    @CsvSource({"java.md, rewards ../workers/java", "from-redis.md, from-redis"})
+    void everyBlockIsPartOfTheExample(String page, String examples) throws IOException {
         var sources = new StringBuilder();
-        try (var files = Files.walk(Path.of("..", example))) {
-            for (Path file : files.filter(path -> path.toString().matches("((?!/target/).)*\\.(java|xml|properties)")).toList()) {
-                sources.append(withoutSpace(Files.readString(file)));
+        for (String example : examples.split(" ")) {
+            try (var files = Files.walk(Path.of("..", example))) {
+                for (Path file : files.filter(path -> path.toString().matches("((?!/target/).)*\\.(java|xml|properties)")).toList()) {
+                    sources.append(withoutSpace(Files.readString(file)));
+                }
             }
         }
         List<String> blocks = BLOCK.matcher(Files.readString(Path.of("../../../docs/start", page))).results().map(block -> block.group(1)).toList();
