@@ -19,5 +19,6 @@ mod manifests;
 mod mutants;
 mod named_tests;
 mod purity;
+mod references;
 mod sleeping;
 mod walls;

@@ -1,0 +1,93 @@
+//! The ledger's reference pages list exactly the routes, functions and tables that its source defines.
+
+use std::collections::BTreeSet;
+
+use crate::finding::{Finding, expect_none};
+use crate::workspace::{TEXT_FILES, must_read};
+
+const API_PAGE: &str = "docs/reference/ledger-api.md";
+const SQL_PAGE: &str = "docs/reference/ledger-sql.md";
+const MIGRATIONS: &str = "reward-ledger/migrations/";
+/// Creates the table that records the migrations.
+const MIGRATION_RUNNER: &str = "reward-ledger/src/store/postgres/migrations.rs";
+
+/// The text of all files whose path starts with `prefix`.
+fn source(prefix: &str) -> String {
+    let files = TEXT_FILES.iter().filter(|file| file.path.starts_with(prefix));
+    files.map(|file| file.text.as_str()).collect()
+}
+
+/// Each route as `METHOD /path`.
+fn routes(rust: &str) -> BTreeSet<String> {
+    let attributes = rust.split("#[utoipa::path(").skip(1);
+    attributes
+        .map(|attribute| {
+            let (method, rest) = attribute.split_once(',').expect("the method comes first");
+            let path = rest.split('"').nth(1).expect("the path follows the method");
+            format!("{} {path}", method.trim().to_uppercase())
+        })
+        .collect()
+}
+
+/// The names of the objects of one kind, such as `TABLE`, that `sql` creates.
+fn created(sql: &str, kind: &str) -> BTreeSet<String> {
+    sql.replace("OR REPLACE ", "")
+        .replace("IF NOT EXISTS ", "")
+        .split(&format!("CREATE {kind} "))
+        .skip(1)
+        .filter_map(|rest| rest.split([' ', '(']).next())
+        .map(str::to_owned)
+        .collect()
+}
+
+/// The code spans that follow `marker` at the start of a line, in one second-level section of a page.
+fn listed(page: &str, heading: &str, marker: &str) -> BTreeSet<String> {
+    page.lines()
+        .skip_while(|line| *line != heading)
+        .skip(1)
+        .take_while(|line| !line.starts_with("## "))
+        .filter_map(|line| line.strip_prefix(marker)?.strip_prefix(" `")?.split_once('`'))
+        .map(|(name, _)| name.to_owned())
+        .collect()
+}
+
+#[track_caller]
+fn expect_same(page: &str, documented: &BTreeSet<String>, defined: &BTreeSet<String>) {
+    assert!(!defined.is_empty(), "found no definitions for {page}");
+    let missing = defined
+        .difference(documented)
+        .map(|name| Finding::new(page, 0, format!("lacks `{name}`")));
+    let unknown = documented
+        .difference(defined)
+        .map(|name| Finding::new(page, 0, format!("`{name}` is not in the source")));
+    expect_none(missing.chain(unknown).collect(), "Update the reference.");
+}
+
+#[test]
+fn the_api_reference_lists_every_route() {
+    let documented = listed(&must_read(API_PAGE), "## Routes", "|");
+    expect_same(API_PAGE, &documented, &routes(&source("reward-ledger/src/http/")));
+}
+
+#[test]
+fn the_sql_reference_lists_every_public_function() {
+    let documented = listed(&must_read(SQL_PAGE), "## Functions", "###");
+    let mut functions = created(&source(MIGRATIONS), "FUNCTION");
+    functions.retain(|name| !name.starts_with("reward_"));
+    expect_same(SQL_PAGE, &documented, &functions);
+}
+
+#[test]
+fn the_sql_reference_lists_every_table() {
+    let documented = listed(&must_read(SQL_PAGE), "## Tables", "|");
+    let sql = source(MIGRATIONS) + &must_read(MIGRATION_RUNNER);
+    expect_same(SQL_PAGE, &documented, &created(&sql, "TABLE"));
+}
+
+#[test]
+#[should_panic(expected = "a.md: `GET /old` is not in the source\n  a.md: lacks `POST /new`")]
+fn an_outdated_page_is_reported() {
+    let page = "## Routes\n| `GET /old` |\n## Other\n| `POST /new` |";
+    let rust = "#[utoipa::path(\n    post, path = \"/new\")]";
+    expect_same("a.md", &listed(page, "## Routes", "|"), &routes(rust));
+}
