@@ -1,4 +1,4 @@
-//! Every budget in one run: what is compared is measured in turns, side by side, and a miss fails the run.
+//! Measures the embedded store and the ledger, and fails if a figure is beyond its regression limit.
 //!
 //! `cargo bench -p benches --bench ratios [-- --quick] [-- --only SECTION] [-- --dir DIR]`; the sections are `memory`,
 //! `machine`, `store`, `ledger`, `postgres`, `publisher`, `scale`, `scale-postgres` and `stalls`. Figures go to stdout as Markdown, progress to stderr.
@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use benches::Error;
 use benches::bare_disk::BareDisk;
-use benches::budget::{Figure, Findings};
 use benches::claims::Claims;
 use benches::database::Database;
 use benches::deliveries;
 use benches::embedded::{Embedded, Flavour};
+use benches::findings::{Figure, Findings};
 use benches::hand_written::{HandWritten, Style};
 use benches::options::{Effort, Options};
 use benches::population::{BATCH, LEASES};
@@ -38,7 +38,7 @@ const LEASES_QUICK: u64 = 200_000;
 
 /// Callers of the claims in PostgreSQL, and connections of the transaction that they are compared with.
 const CALLERS_OF_DATABASE: u32 = 64;
-/// Claims that the budgets of a large ledger speak of, and those of a quick run.
+/// Claims that the limits of a large ledger speak of, and those of a quick run.
 const CLAIMS: (u32, u32) = (1_000_000, 100_000);
 /// Rows that a publisher delivers.
 const DELIVERED: (u32, u32) = (40_000, 4_000);
@@ -84,7 +84,7 @@ fn main() -> Result<ExitCode, Error> {
     if options.wants("stalls") {
         run.stalls(&mut findings)?;
     }
-    println!("## Budgets\n\n{}", findings.table());
+    println!("## Regression limits\n\n{}", findings.table());
     println!("final load average: {}", host::load());
     Ok(if findings.all_hold() {
         ExitCode::SUCCESS
@@ -438,7 +438,7 @@ impl Run {
                 findings.note(figure, millis(stall.acquires.max()));
             }
         }
-        println!("\nEach budget is checked against the round with the least CPU wait.");
+        println!("\nEach limit is checked against the round with the least CPU wait.");
         println!();
         Ok(())
     }

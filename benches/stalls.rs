@@ -1,6 +1,6 @@
 //! The longest acquire while a million leases end, and while a snapshot of a million is built, on both runtimes.
 //!
-//! `ratios` holds the default runtime to the budgets; this shows the other one too.
+//! `ratios` holds the default runtime to the limits; this shows the other one too.
 #![expect(clippy::print_stdout, reason = "the figures are what this program is for")]
 
 use std::path::PathBuf;

@@ -12,7 +12,7 @@ use lease_core::{Database, FenceToken, LeaseName, OwnerId, Timestamp, Ttl};
 use crate::Error;
 use crate::stopwatch::Stopwatch;
 
-/// Live leases that the budgets speak of.
+/// Live leases that the limits speak of.
 pub const LEASES: u64 = 1_000_000;
 /// Commands of one entry: half of 256 callers.
 pub const BATCH: usize = 128;
@@ -301,7 +301,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_owners_have_the_length_that_the_budget_names() {
+    fn names_and_owners_have_the_length_that_the_limit_names() {
         assert_eq!(name(7).unwrap().as_bytes().len(), 24);
         assert_eq!(owner(7).unwrap().as_bytes().len(), 24);
     }

@@ -36,9 +36,9 @@ pub(super) async fn run(starter: &Starter, row: &Row, rounds: usize) -> Result<V
             times.push(kill_leader(starter, build).await?);
         }
     }
-    let longest = row.target.show(millis(current.max()));
+    let longest = row.unit.show(millis(current.max()));
     let details = format!("Median of {} kills; longest {longest}", current.len());
-    let baseline = (!baseline.is_empty()).then(|| row.target.show(millis(baseline.median())));
+    let baseline = (!baseline.is_empty()).then(|| row.unit.show(millis(baseline.median())));
     Ok(row.verdict(millis(current.median()), details, baseline))
 }
 

@@ -96,7 +96,7 @@ pub(super) async fn run(starter: &Starter, rows: &[&Row]) -> Result<Vec<Verdict>
     };
     let ours = subject(System::OneNode, Build::Current).ok_or("lease-store was not measured")?;
     let judge = |row: &Row| {
-        let shown = |subject: &Subject| row.target.show(subject.figure(row));
+        let shown = |subject: &Subject| row.unit.show(subject.figure(row));
         let mut details = match row.figure {
             Figure::LeaseMemory => format!("{} in total", mebibytes(ours.one_million)),
             _ => format!(

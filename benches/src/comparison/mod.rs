@@ -1,6 +1,6 @@
 //! Compares lease-store with Redis and etcd.
 //!
-//! [`rows`] defines what is measured and the targets. One generator drives every system from one thread and checks every
+//! [`rows`] defines what is measured and the limits. One generator drives every system from one thread and checks every
 //! reply. `docs/operate/performance.md` describes the method.
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -25,11 +25,11 @@ mod redis;
 mod report;
 mod resp;
 mod results;
-mod rows;
+pub(crate) mod rows;
 pub mod run;
 mod servers;
 mod slow;
-mod sustained;
+pub(crate) mod sustained;
 mod systems;
 mod trial;
 mod work;

@@ -6,10 +6,11 @@ use serde_json::{Value, json};
 
 use super::options::Options;
 use super::results::{Cell, Results};
-use super::rows::{Group, Target};
+use super::rows::{Group, Unit};
 use super::systems::System;
 use super::work::Turn;
 use crate::host;
+use crate::limit::Limit;
 
 /// The columns that [`figures`] fills.
 const FIGURES: &str = "Clients | Per second | Median | p99 | Server CPU | Client CPU";
@@ -29,7 +30,7 @@ pub(super) struct Report {
     pub(super) appendix: String,
 }
 
-/// A measured figure and its target.
+/// A measured figure and its limit.
 #[derive(Debug)]
 pub(super) struct Verdict {
     pub(super) group: Group,
@@ -37,15 +38,20 @@ pub(super) struct Verdict {
     /// The table cells between the title and the figure.
     pub(super) details: String,
     pub(super) measured: f64,
-    pub(super) target: Target,
+    pub(super) unit: Unit,
+    pub(super) limit: Limit,
     /// The comparison with the baseline binary.
     pub(super) baseline: Option<String>,
 }
 
 impl Verdict {
-    /// Whether the required figure is met, if there is one.
+    /// Whether the figure is within its limit.
     pub(super) fn holds(&self) -> bool {
-        self.target.is_met_by(self.measured)
+        self.limit.allows(self.measured)
+    }
+
+    fn limit_text(&self) -> String {
+        self.limit.show(|limit| self.unit.show(limit))
     }
 }
 
@@ -63,30 +69,23 @@ pub(super) fn markdown(report: &Report, options: &Options) -> String {
             continue;
         };
         let mut head = match group {
-            Group::Resources | Group::Sustained => "Quantity | Details | Result".to_owned(),
-            _ => format!("Workload | {FIGURES} | Result"),
+            Group::Resources | Group::Sustained => "Quantity | Details | Result | Limit".to_owned(),
+            _ => format!("Workload | {FIGURES} | Result | Limit"),
         };
-        let has_required = verdicts.iter().any(|it| it.target.required.is_some());
-        let has_goal = verdicts.iter().any(|it| it.target.goal.is_some());
-        let shown = [has_required, has_goal, options.baseline.is_some()];
-        let optional = |cells: [&str; 3]| -> String {
-            let cells = cells.iter().zip(shown).filter(|(_, is_shown)| *is_shown);
-            cells.flat_map(|(cell, _)| [" | ", cell]).collect()
-        };
-        head += &optional(["Required", "Goal", "Against baseline"]);
+        if options.baseline.is_some() {
+            head += " | Against baseline";
+        }
         out += &table(group.title(), &head);
         for verdict in verdicts {
-            let Verdict {
-                what,
-                details,
-                target,
-                ..
-            } = verdict;
-            let missed = if verdict.holds() { "" } else { ", **missed**" };
-            let (required, goal) = (target.bound(target.required), target.bound(target.goal));
-            let rest = optional([&required, &goal, verdict.baseline.as_deref().unwrap_or_default()]);
-            let measured = target.show(verdict.measured);
-            let _ = writeln!(out, "| {what} | {details} | {measured}{missed}{rest} |");
+            let Verdict { what, details, .. } = verdict;
+            let measured = verdict.unit.show(verdict.measured);
+            let failed = if verdict.holds() { "" } else { ", **failed**" };
+            let limit = verdict.limit_text();
+            let _ = write!(out, "| {what} | {details} | {measured}{failed} | {limit} |");
+            if options.baseline.is_some() {
+                let _ = write!(out, " {} |", verdict.baseline.as_deref().unwrap_or_default());
+            }
+            out.push('\n');
         }
     }
     out + &report.appendix
@@ -209,8 +208,9 @@ pub(super) fn json(report: &Report, options: &Options) -> Value {
     let promises = report.verdicts.iter().map(|verdict| {
         json!({
             "what": verdict.what,
-            "bound": verdict.target.bound(verdict.target.required),
-            "goal": verdict.target.bound(verdict.target.goal),
+            "bound": verdict.limit_text(),
+            // Deprecated. An empty string has always meant that a row has no goal.
+            "goal": "",
             "details": verdict.details,
             "measured": verdict.measured,
             "holds": verdict.holds(),
@@ -246,11 +246,11 @@ mod tests {
     }
 
     #[test]
-    fn a_ratio_below_its_requirement_is_reported_as_missed() {
+    fn a_ratio_below_its_limit_is_reported_as_failed() {
         let row = ROWS.iter().find(|row| row.key == "poll").unwrap();
         let mut trial = Trial::default();
         assert!(row.judge(&trial).is_none());
-        for (cell, rate) in row.cells().into_iter().zip([1_500.0, 2_000.0]) {
+        for (cell, rate) in row.cells().into_iter().zip([1_200.0, 2_000.0]) {
             let turn = Turn {
                 rate,
                 median_us: 900.0,
@@ -268,11 +268,13 @@ mod tests {
         };
         let options: Options = clap::Parser::parse_from(["comparison"]);
         let text = markdown(&report, &options);
-        let line = "| 64 | 1,500 / 2,000 | 900 us / 900 us | 4.0 ms / 4.0 ms | 150 us / 200 us | 2.5 us / 2.5 us \
-                    | 0.75, **missed** | ≥ 0.95 | ≥ 1.20 |";
+        let line = "| 64 | 1,200 / 2,000 | 900 us / 900 us | 4.0 ms / 4.0 ms | 120 us / 200 us | 2.5 us / 2.5 us \
+                    | 0.60, **failed** | ≥ 0.71 |\n";
         assert!(text.contains(line), "{text}");
         let value = json(&report, &options);
         assert_eq!(value["cells"][0]["rounds"][0]["operations"], 10);
         assert_eq!(value["promises"][0]["holds"], false);
+        assert_eq!(value["promises"][0]["bound"], "≥ 0.71");
+        assert_eq!(value["promises"][0]["goal"], "");
     }
 }

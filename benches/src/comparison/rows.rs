@@ -1,4 +1,4 @@
-//! The rows of the report: what each one measures, and its targets.
+//! The rows of the report: what each one measures, and its regression limit.
 
 use super::report::{Verdict, figures, thousands};
 use super::results::{Cell, ratio};
@@ -11,6 +11,7 @@ use super::work::Work::{
     self, Acquire, AcquireRelease, HandOver, PipelinedGet, PipelinedSet, PipelinedToken, Poll, Set,
     SetRelease,
 };
+use crate::limit::{ABSOLUTE, Limit, RATIO, SIZE, ceiling, floor};
 
 /// A table of the report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,94 +66,53 @@ pub(super) enum Figure {
     Failover,
 }
 
-/// The unit of a figure, which also determines whether more is better.
+/// How a figure is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unit {
-    /// More is better.
     Ratio,
-    /// More is better. The text follows the number.
-    AtLeast(&'static str),
-    /// Less is better. The text follows the number.
-    AtMost(&'static str),
+    /// The text follows the number.
+    Suffix(&'static str),
 }
 
-/// A run fails if it misses `required`. `goal` is informational.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Target {
-    pub(super) unit: Unit,
-    pub(super) required: Option<f64>,
-    pub(super) goal: Option<f64>,
-}
-
-impl Target {
-    pub(super) const fn new(unit: Unit, required: f64) -> Self {
-        Self {
-            unit,
-            required: Some(required),
-            goal: None,
-        }
-    }
-
-    const fn goal(mut self, goal: f64) -> Self {
-        self.goal = Some(goal);
-        self
-    }
-
-    pub(super) fn is_met_by(self, measured: f64) -> bool {
-        self.required.is_none_or(|required| match self.unit {
-            Unit::Ratio | Unit::AtLeast(_) => measured >= required,
-            Unit::AtMost(_) => measured <= required,
-        })
-    }
-
+impl Unit {
     /// `value` with its unit.
     pub(super) fn show(self, value: f64) -> String {
-        match self.unit {
-            Unit::Ratio => format!("{value:.2}"),
-            Unit::AtLeast(unit) | Unit::AtMost(unit) if value >= 100.0 => thousands(value) + unit,
-            Unit::AtLeast(unit) | Unit::AtMost(unit) => format!("{}{unit}", (value * 10.0).round() / 10.0),
+        match self {
+            Self::Ratio => format!("{value:.2}"),
+            Self::Suffix(unit) if value >= 100.0 => thousands(value) + unit,
+            Self::Suffix(unit) => format!("{}{unit}", (value * 10.0).round() / 10.0),
         }
-    }
-
-    /// `bound` with its direction and unit; empty for `None`.
-    pub(super) fn bound(self, bound: Option<f64>) -> String {
-        let sign = if matches!(self.unit, Unit::AtMost(_)) {
-            '≤'
-        } else {
-            '≥'
-        };
-        bound.map_or_else(String::new, |bound| format!("{sign} {}", self.show(bound)))
     }
 }
 
 /// One line of the report.
 #[derive(Debug)]
-pub(super) struct Row {
+pub(crate) struct Row {
     pub(super) group: Group,
     /// The name for `--row`. Rows that differ only in their clients share it.
     pub(super) key: &'static str,
     pub(super) what: &'static str,
     pub(super) figure: Figure,
-    pub(super) target: Target,
+    pub(super) unit: Unit,
+    pub(crate) limit: Limit,
 }
 
-const NO_TARGET: Target = Target {
-    unit: Unit::Ratio,
-    required: None,
-    goal: None,
-};
-
-const fn times(required: f64) -> Target {
-    Target::new(Unit::Ratio, required)
-}
-
-const fn row(group: Group, key: &'static str, what: &'static str, figure: Figure, target: Target) -> Row {
+/// `reference` is the measurement from which the row's limit is derived.
+const fn row(group: Group, key: &'static str, what: &'static str, figure: Figure, reference: f64) -> Row {
+    let (unit, limit) = match figure {
+        Figure::Ratio(..) => (Unit::Ratio, floor(reference, RATIO)),
+        Figure::Latency(_) => (Unit::Suffix(" us"), ceiling(reference, ABSOLUTE)),
+        Figure::LeaseMemory => (Unit::Suffix(" bytes"), ceiling(reference, SIZE)),
+        Figure::ReturnedMemory => (Unit::Suffix("%"), floor(reference, SIZE)),
+        Figure::Failover => (Unit::Suffix(" ms"), ceiling(reference, ABSOLUTE)),
+    };
     Row {
         group,
         key,
         what,
         figure,
-        target,
+        unit,
+        limit,
     }
 }
 
@@ -181,55 +141,49 @@ const fn cluster(work: Work, clients: usize) -> Figure {
 
 /// All rows, in the order of the report.
 #[rustfmt::skip]
-pub(super) static ROWS: &[Row] = {
+pub(crate) static ROWS: &[Row] = {
     use Group::{Native, Pipelines, Redis, Resources, Slow};
-    use Unit::{AtLeast, AtMost};
     &[
-        row(Redis, "set", "One node, `SET NX PX`", single(Set, 1), times(1.0).goal(1.25)),
-        row(Redis, "set", "One node, `SET NX PX`", single(Set, 64), times(1.1).goal(1.35)),
-        row(Redis, "set", "One node, `SET NX PX`", single(Set, 256), times(1.1).goal(1.4)),
-        row(Redis, "set-release", "One node, `SET` and release script", single(SetRelease, 64), times(1.05).goal(1.3)),
-        row(Redis, "poll", "One node, polling one name", single(Poll, 64), times(0.95).goal(1.2)),
-        row(Redis, "pipelined-set", "One node, pipelined `SET`", single(PipelinedSet, 4), times(1.8).goal(3.0)),
-        row(Redis, "pipelined-get", "One node, pipelined `GET`", single(PipelinedGet, 4), times(0.8).goal(1.0)),
-        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 1), times(1.16).goal(1.4)),
-        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 64), times(2.12).goal(2.5)),
-        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 256), times(1.68).goal(2.5)),
+        row(Redis, "set", "One node, `SET NX PX`", single(Set, 1), 0.92),
+        row(Redis, "set", "One node, `SET NX PX`", single(Set, 64), 1.11),
+        row(Redis, "set", "One node, `SET NX PX`", single(Set, 256), 1.04),
+        row(Redis, "set-release", "One node, `SET` and release script", single(SetRelease, 64), 1.02),
+        row(Redis, "poll", "One node, polling one name", single(Poll, 64), 0.89),
+        row(Redis, "pipelined-set", "One node, pipelined `SET`", single(PipelinedSet, 4), 1.49),
+        row(Redis, "pipelined-get", "One node, pipelined `GET`", single(PipelinedGet, 4), 0.91),
+        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 1), 1.04),
+        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 64), 1.82),
+        row(Redis, "cluster-set", "Three nodes, `SET NX PX`", cluster(Set, 256), 1.79),
 
-        row(Resources, "lease-memory", "Resident memory per lease, at 1 million", Figure::LeaseMemory,
-            Target::new(AtMost(" bytes"), 240.0).goal(150.0)),
-        row(Resources, "returned-memory", "Growth returned 30 s after deleting 2 million leases", Figure::ReturnedMemory,
-            Target::new(AtLeast("%"), 50.0).goal(90.0)),
-        row(Resources, "failover", "First grant after `kill -9` of the leader", Figure::Failover,
-            Target::new(AtMost(" ms"), 700.0).goal(300.0)),
+        row(Resources, "lease-memory", "Resident memory per lease, at 1 million", Figure::LeaseMemory, 165.0),
+        row(Resources, "returned-memory", "Growth returned 30 s after deleting 2 million leases", Figure::ReturnedMemory, 57.0),
+        row(Resources, "failover", "First grant after `kill -9` of the leader", Figure::Failover, 4.3),
 
-        row(Pipelines, "token", "`SET NX` and token, one node / Redis", single(PipelinedToken, 1), times(1.0)),
+        row(Pipelines, "token", "`SET NX` and token, one node / Redis", single(PipelinedToken, 1), 1.07),
         row(Pipelines, "leader-reads", "`GET` / `SET`, three nodes, at the leader",
-            works(ThreeNodes, 4, PipelinedGet, PipelinedSet), times(1.5)),
+            works(ThreeNodes, 4, PipelinedGet, PipelinedSet), 4.84),
         row(Pipelines, "follower-reads", "`GET` / `SET`, three nodes, at a follower",
-            works(Follower, 4, PipelinedGet, PipelinedSet), times(1.5)),
+            works(Follower, 4, PipelinedGet, PipelinedSet), 5.36),
 
         row(Native, "client", "Acquire and release, `fence-client` on one node / Redis",
-            systems(AcquireRelease, 64, OneNodeClient, RedisSynced), NO_TARGET),
+            systems(AcquireRelease, 64, OneNodeClient, RedisSynced), 1.33),
         row(Native, "cluster-client", "Acquire and release, `fence-client` on three nodes / Redis",
-            systems(AcquireRelease, 64, ThreeNodesClient, RedisReplicated), NO_TARGET),
-        row(Native, "etcd", "Acquire, three nodes / etcd", systems(Acquire, 64, ThreeNodes, Etcd), times(10.0)),
-        row(Native, "acquire", "`LEASE.ACQUIRE` / `SET`, one node", works(OneNode, 64, Acquire, Set), times(0.9)),
-        row(Native, "acquire", "`LEASE.ACQUIRE` / `SET`, one node", works(OneNode, 256, Acquire, Set), times(0.9)),
-        row(Native, "cluster-acquire", "`LEASE.ACQUIRE` / `SET`, three nodes", works(ThreeNodes, 64, Acquire, Set), times(0.9)),
-        row(Native, "cluster-acquire", "`LEASE.ACQUIRE` / `SET`, three nodes", works(ThreeNodes, 256, Acquire, Set), times(0.9)),
-        row(Native, "tls", "`SET`, one node, with TLS / without", systems(Set, 64, OneNodeTls, OneNode), times(0.6)),
-        row(Native, "handover", "Handover, one node", Figure::Latency(Cell::new(HandOver, 64, OneNode)),
-            Target::new(AtMost(" us"), 2_000.0)),
-        row(Native, "embedded", "Acquire, embedded in memory", Figure::Latency(Cell::new(Acquire, 1, EmbeddedMemory)),
-            Target::new(AtMost(" us"), 15.0)),
+            systems(AcquireRelease, 64, ThreeNodesClient, RedisReplicated), 2.02),
+        row(Native, "etcd", "Acquire, three nodes / etcd", systems(Acquire, 64, ThreeNodes, Etcd), 14.2),
+        row(Native, "acquire", "`LEASE.ACQUIRE` / `SET`, one node", works(OneNode, 64, Acquire, Set), 0.93),
+        row(Native, "acquire", "`LEASE.ACQUIRE` / `SET`, one node", works(OneNode, 256, Acquire, Set), 0.93),
+        row(Native, "cluster-acquire", "`LEASE.ACQUIRE` / `SET`, three nodes", works(ThreeNodes, 64, Acquire, Set), 0.93),
+        row(Native, "cluster-acquire", "`LEASE.ACQUIRE` / `SET`, three nodes", works(ThreeNodes, 256, Acquire, Set), 0.93),
+        row(Native, "tls", "`SET`, one node, with TLS / without", systems(Set, 64, OneNodeTls, OneNode), 0.85),
+        row(Native, "handover", "Handover, one node", Figure::Latency(Cell::new(HandOver, 64, OneNode)), 101.0),
+        row(Native, "embedded", "Acquire, embedded in memory", Figure::Latency(Cell::new(Acquire, 1, EmbeddedMemory)), 11.8),
 
-        row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 1), NO_TARGET),
-        row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 64), NO_TARGET),
-        row(Slow, "slow-cluster-set", "`SET`, three nodes / Redis", cluster(Set, 1), NO_TARGET),
-        row(Slow, "slow-cluster-set", "`SET`, three nodes / Redis", cluster(Set, 64), NO_TARGET),
-        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", systems(Acquire, 1, ThreeNodes, Etcd), NO_TARGET),
-        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", systems(Acquire, 64, ThreeNodes, Etcd), NO_TARGET),
+        row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 1), 0.99),
+        row(Slow, "slow-set", "`SET`, one node / Redis", single(Set, 64), 1.39),
+        row(Slow, "slow-cluster-set", "`SET`, three nodes / Redis", cluster(Set, 1), 1.14),
+        row(Slow, "slow-cluster-set", "`SET`, three nodes / Redis", cluster(Set, 64), 1.86),
+        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", systems(Acquire, 1, ThreeNodes, Etcd), 1.79),
+        row(Slow, "slow-etcd", "Acquire, three nodes / etcd", systems(Acquire, 64, ThreeNodes, Etcd), 4.41),
     ]
 };
 
@@ -244,7 +198,7 @@ impl Row {
     }
 
     /// The values of `--row` that select it: its group, its key, and `key:clients` if the key has several rows.
-    pub(super) fn names(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = String> {
         let is_shared = ROWS.iter().filter(|row| row.key == self.key).count() > 1;
         let first = self.cells().first().copied().filter(|_| is_shared);
         let exact = first.map(|cell| format!("{}:{}", self.key, cell.connections));
@@ -260,7 +214,8 @@ impl Row {
             what: self.what,
             details,
             measured,
-            target: self.target,
+            unit: self.unit,
+            limit: self.limit,
             baseline,
         }
     }

@@ -16,7 +16,7 @@ use crate::progress::say;
 use crate::{Error, host};
 
 /// Prints the report, and writes it as Markdown, JSON and a chart. `files` is the default directory for data and reports.
-/// The exit code tells whether every required figure was met.
+/// The exit code tells whether every figure is within its limit.
 ///
 /// # Errors
 /// A system does not start, or sends an unexpected reply.

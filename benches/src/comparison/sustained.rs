@@ -15,17 +15,22 @@ use super::options::Options;
 use super::report::{Report, Verdict, mebibytes, thousands, time};
 use super::resp::{Connection, unexpected};
 use super::results::Cell;
-use super::rows::Unit::{AtLeast, AtMost};
-use super::rows::{Group, Target};
+use super::rows::{Group, Unit};
 use super::servers::{Build, Running, Starter};
 use super::slow::Speed;
 use super::systems::System;
 use super::trial;
 use super::work::{TTL_MS, Work};
+use crate::limit::Limit::{self, AtLeast, AtMost};
 use crate::progress::say;
 use crate::samples::micros;
 use crate::stopwatch::Stopwatch;
 use crate::{Error, host};
+
+/// The p99.9 latency divided by the p99. A higher ratio indicates stalls, at any rate.
+pub(crate) const TAIL_LIMIT: Limit = AtMost(4.0);
+/// The [`growth`] of memory or disk use. More indicates a leak, at any rate.
+pub(crate) const GROWTH_LIMIT: Limit = AtMost(10.0);
 
 const CLIENTS: usize = 256;
 /// The run is divided into this many equal periods.
@@ -252,12 +257,13 @@ pub(super) async fn run(
 }
 
 fn judge(replies: &Replies, usage: &Usage, held: i64, system: System) -> Vec<Verdict> {
-    let verdict = |what, details, measured, unit, required| Verdict {
+    let verdict = |what, details, measured, unit, limit| Verdict {
         group: Group::Sustained,
         what,
         details,
         measured,
-        target: Target::new(unit, required),
+        unit: Unit::Suffix(unit),
+        limit,
         baseline: None,
     };
     let [median, p99, p999, longest] = [2, 100, 1_000, u64::MAX].map(|n| replies.run.exceeded_by_one_in(n));
@@ -275,24 +281,24 @@ fn judge(replies: &Replies, usage: &Usage, held: i64, system: System) -> Vec<Ver
     let expired = (replies.run.len() - replies.errors) as f64 - held as f64;
     let held = format!("{} held at the end", thousands(held as f64));
     vec![
-        verdict("p99.9 latency / p99", latencies, p999 / p99, AtMost(""), 4.0),
-        verdict("Errors", errors, replies.errors as f64, AtMost(""), 0.0),
+        verdict("p99.9 latency / p99", latencies, p999 / p99, "", TAIL_LIMIT),
+        verdict("Errors", errors, replies.errors as f64, "", AtMost(0.0)),
         verdict(
             "Growth of peak memory",
             periods(),
             growth(&usage.memory),
-            AtMost("%"),
-            10.0,
+            "%",
+            GROWTH_LIMIT,
         ),
         verdict(
             "Growth of peak disk use",
             periods(),
             growth(&usage.disk),
-            AtMost("%"),
-            10.0,
+            "%",
+            GROWTH_LIMIT,
         ),
-        verdict("Snapshots", "Per node".to_owned(), snapshots, AtLeast(""), 1.0),
-        verdict("Expired leases", held, expired, AtLeast(""), 1.0),
+        verdict("Snapshots", "Per node".to_owned(), snapshots, "", AtLeast(1.0)),
+        verdict("Expired leases", held, expired, "", AtLeast(1.0)),
     ]
 }
 

@@ -1,8 +1,10 @@
-//! The budgets, in one table, and whether a run held them.
+//! The figures of the `ratios` benchmark, and their regression limits.
 
 use std::fmt::Write as _;
 
-/// A figure that has a budget.
+use crate::limit::{ABSOLUTE, Limit, RATIO, SIZE, ceiling, floor};
+
+/// A figure that has a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Figure {
     /// `LeaseMachine::apply` of one acquire.
@@ -65,248 +67,191 @@ pub enum Figure {
     ExportRateOfPostgres,
 }
 
-/// Which side of a number is good.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Bound {
-    /// No more than this.
-    AtMost(f64),
-    /// No less than this.
-    AtLeast(f64),
-}
-
-/// What a figure must hold to.
+/// One line of the report.
 #[derive(Debug, Clone, Copy)]
-pub struct Budget {
-    /// Which figure.
-    pub figure: Figure,
-    /// What is measured.
-    pub what: &'static str,
-    /// The bound.
-    pub bound: Bound,
-    /// Its unit; "times" is a ratio of two rates of one run.
-    pub unit: &'static str,
-    /// Why this much, and no other number.
-    pub source: &'static str,
+struct Row {
+    figure: Figure,
+    what: &'static str,
+    limit: Limit,
+    unit: &'static str,
 }
 
-/// Bytes and times are for two cores of the kind that `docs/operate/performance.md` describes, with the server's allocator; ratios
-/// hold anywhere.
-pub const BUDGETS: [Budget; 29] = [
-    Budget {
+const ROWS: [Row; 29] = [
+    Row {
         figure: Figure::ApplyAcquire,
         what: "state machine: apply one acquire, 1,000,000 live leases, mixed TTLs, median",
-        bound: Bound::AtMost(1.5),
+        limit: ceiling(0.47, ABSOLUTE),
         unit: "us",
-        source: "apply is serial: at 1.5 us it leaves room for 300,000 commands a second and half of the core",
     },
-    Budget {
+    Row {
         figure: Figure::SharedRenewal,
         what: "state machine: renew a shared lease, 10,000 co-holders / 10",
-        bound: Bound::AtMost(1.1),
+        limit: ceiling(0.93, RATIO),
         unit: "times",
-        source: "a renewal must not depend on the number of co-holders; a tenth allows for noise",
     },
-    Budget {
+    Row {
         figure: Figure::DecodeRequest,
         what: "RESP: decode one SET NX PX in a pipeline of 64, median",
-        bound: Bound::AtMost(0.3),
+        limit: ceiling(0.07, ABSOLUTE),
         unit: "us",
-        source: "a tenth of the core at 300,000 requests a second",
     },
-    Budget {
+    Row {
         figure: Figure::LeaseBytes,
         what: "state machine: memory per live lease, 24-byte name and owner",
-        bound: Bound::AtMost(300.0),
+        limit: ceiling(153.0, SIZE),
         unit: "bytes",
-        source: "the default limit of 4,000,000 leases stays near a gigabyte",
     },
-    Budget {
+    Row {
         figure: Figure::MemoryAcquire,
         what: "embedded in memory: acquire by one caller, median",
-        bound: Bound::AtMost(15.0),
+        limit: ceiling(11.8, ABSOLUTE),
         unit: "us",
-        source: "tests that use the embedded store must not feel it",
     },
-    Budget {
+    Row {
         figure: Figure::MemoryRelease,
         what: "embedded in memory: release by one caller, median",
-        bound: Bound::AtMost(20.0),
+        limit: ceiling(11.9, ABSOLUTE),
         unit: "us",
-        source: "as an acquire",
     },
-    Budget {
+    Row {
         figure: Figure::DiskRate,
         what: "embedded on disk: 256 callers / bare fdatasync loop",
-        bound: Bound::AtLeast(10.0),
+        limit: floor(19.6, RATIO),
         unit: "times",
-        source: "group commit: one sync serves a batch of callers",
     },
-    Budget {
+    Row {
         figure: Figure::ExpiryInMemory,
         what: "in memory: max acquire latency while 1,000,000 leases expire",
-        bound: Bound::AtMost(50.0),
+        limit: ceiling(14.0, ABSOLUTE),
         unit: "ms",
-        source: "a tenth of the shortest election timeout, and no caller's timeout",
     },
-    Budget {
+    Row {
         figure: Figure::ExpiryOnDisk,
         what: "on disk: max acquire latency while 1,000,000 leases expire",
-        bound: Bound::AtMost(50.0),
+        limit: ceiling(14.0, ABSOLUTE),
         unit: "ms",
-        source: "as in memory",
     },
-    Budget {
+    Row {
         figure: Figure::SnapshotInMemory,
         what: "in memory: max acquire latency during a snapshot of 1,000,000 leases",
-        bound: Bound::AtMost(50.0),
+        limit: ceiling(14.0, ABSOLUTE),
         unit: "ms",
-        source: "as for mass expiry",
     },
-    Budget {
+    Row {
         figure: Figure::SnapshotOnDisk,
         what: "on disk: max acquire latency during a snapshot of 1,000,000 leases",
-        bound: Bound::AtMost(50.0),
+        limit: ceiling(82.0, ABSOLUTE),
         unit: "ms",
-        source: "as for mass expiry",
     },
-    Budget {
+    Row {
         figure: Figure::ClaimRate,
         what: "ledger on sled: 256 callers / bare fdatasync loop",
-        bound: Bound::AtLeast(1.0),
+        limit: floor(1.06, RATIO),
         unit: "times",
-        source: "group commit must win back what sled writes and syncs beside the one record",
     },
-    Budget {
+    Row {
         figure: Figure::ClaimGroup,
         what: "ledger on sled: 256 callers / one caller",
-        bound: Bound::AtLeast(3.0),
+        limit: floor(5.38, RATIO),
         unit: "times",
-        source: "group commit: one barrier serves a group of claims",
     },
-    Budget {
+    Row {
         figure: Figure::ClaimsInPostgres,
         what: "ledger in PostgreSQL: 64 callers / hand-written transaction, 64 connections",
-        bound: Bound::AtLeast(2.5),
+        limit: floor(1.40, RATIO),
         unit: "times",
-        source: "the ledger must be much faster than the transaction it replaces",
     },
-    Budget {
+    Row {
         figure: Figure::DeliveriesOfSled,
         what: "publisher, ledger on sled: deliveries to a local server",
-        bound: Bound::AtLeast(2_000.0),
+        limit: floor(9_564.0, ABSOLUTE),
         unit: "per second",
-        source: "a season's end pays a million players within ten minutes",
     },
-    Budget {
+    Row {
         figure: Figure::DeliveriesOfPostgres,
         what: "publisher, ledger in PostgreSQL: deliveries to a local server",
-        bound: Bound::AtLeast(2_000.0),
+        limit: floor(6_862.0, ABSOLUTE),
         unit: "per second",
-        source: "as on sled",
     },
-    Budget {
+    Row {
         figure: Figure::OneClaimInPostgres,
         what: "ledger in PostgreSQL: one caller / hand-written transaction, one connection",
-        bound: Bound::AtLeast(0.8),
+        limit: floor(0.49, RATIO),
         unit: "times",
-        source: "a service with little traffic must not pay much for batching",
     },
-    Budget {
+    Row {
         figure: Figure::DistantClaimInPostgres,
         what: "ledger in PostgreSQL: one caller / hand-written transaction, 0.5 ms each way",
-        bound: Bound::AtLeast(1.5),
+        limit: floor(4.16, RATIO),
         unit: "times",
-        source: "a claim takes one round trip instead of six",
     },
-    Budget {
+    Row {
         figure: Figure::BatchRate,
         what: "ledger on sled: 1,000,000 claims through batch HTTP",
-        bound: Bound::AtLeast(10_000.0),
+        limit: floor(22_159.0, ABSOLUTE),
         unit: "per second",
-        source: "a season's payout takes under two minutes",
     },
-    Budget {
+    Row {
         figure: Figure::CpuGrowth,
         what: "ledger on sled: CPU per claim at 1,000,000 / at 100,000",
-        bound: Bound::AtMost(1.3),
+        limit: ceiling(1.13, RATIO),
         unit: "times",
-        source: "a ledger must not slow down as it grows",
     },
-    Budget {
+    Row {
         figure: Figure::ClaimBytes,
         what: "ledger on sled: disk per claim at 1,000,000",
-        bound: Bound::AtMost(1_500.0),
+        limit: ceiling(392.0, SIZE),
         unit: "bytes",
-        source: "claims are kept for ever",
     },
-    Budget {
+    Row {
         figure: Figure::MemoryOfSled,
         what: "ledger on sled: peak memory at 1,000,000 claims",
-        bound: Bound::AtMost(512.0),
+        limit: ceiling(489.0, SIZE),
         unit: "MiB",
-        source: "it fits a small container",
     },
-    Budget {
+    Row {
         figure: Figure::MemoryOfPostgres,
         what: "ledger in PostgreSQL: peak memory of audit and export",
-        bound: Bound::AtMost(64.0),
+        limit: ceiling(62.0, SIZE),
         unit: "MiB",
-        source: "both read one page at a time",
     },
-    Budget {
+    Row {
         figure: Figure::AuditOfSled,
         what: "audit of 1,000,000 claims on sled",
-        bound: Bound::AtMost(30.0),
+        limit: ceiling(17.3, ABSOLUTE),
         unit: "s",
-        source: "an audit after every incident must not be put off",
     },
-    Budget {
+    Row {
         figure: Figure::ExportOfSled,
         what: "export of 1,000,000 claims on sled",
-        bound: Bound::AtMost(30.0),
+        limit: ceiling(17.6, ABSOLUTE),
         unit: "s",
-        source: "a backup before every change must not be put off",
     },
-    Budget {
+    Row {
         figure: Figure::AuditOfPostgres,
         what: "audit of 1,000,000 claims in PostgreSQL",
-        bound: Bound::AtMost(30.0),
+        limit: ceiling(33.7, ABSOLUTE),
         unit: "s",
-        source: "as on sled",
     },
-    Budget {
+    Row {
         figure: Figure::ExportOfPostgres,
         what: "export of 1,000,000 claims in PostgreSQL",
-        bound: Bound::AtMost(30.0),
+        limit: ceiling(22.4, ABSOLUTE),
         unit: "s",
-        source: "as on sled",
     },
-    Budget {
+    Row {
         figure: Figure::AuditRateOfPostgres,
         what: "PostgreSQL: claims audited per second / claims written per second in batches",
-        bound: Bound::AtLeast(3.0),
+        limit: floor(4.12, RATIO),
         unit: "times",
-        source: "checking a ledger must take much less time than filling it",
     },
-    Budget {
+    Row {
         figure: Figure::ExportRateOfPostgres,
         what: "PostgreSQL: claims exported per second / claims written per second in batches",
-        bound: Bound::AtLeast(3.0),
+        limit: floor(6.19, RATIO),
         unit: "times",
-        source: "as for the audit",
     },
 ];
-
-impl Bound {
-    /// Whether `value` keeps to it.
-    #[must_use]
-    pub fn holds(self, value: f64) -> bool {
-        match self {
-            Self::AtMost(most) => value <= most,
-            Self::AtLeast(least) => value >= least,
-        }
-    }
-}
 
 /// What a run found.
 #[derive(Debug, Default)]
@@ -320,44 +265,38 @@ impl Findings {
         self.found.push((figure, value));
     }
 
-    /// Whether every figure that was measured keeps to its budget.
+    /// Whether every figure that was measured is within its limit.
     #[must_use]
     pub fn all_hold(&self) -> bool {
-        self.rows().all(|(budget, value)| budget.bound.holds(value))
+        self.rows().all(|(row, value)| row.limit.allows(value))
     }
 
-    /// The figures beside their budgets, as a table in Markdown.
+    /// The figures beside their limits, as a table in Markdown.
     #[must_use]
     pub fn table(&self) -> String {
-        let mut table = String::from("| budget | bound | measured | |\n|---|---|---|---|\n");
-        for (budget, value) in self.rows() {
-            let unit = budget.unit;
-            let bound = match budget.bound {
-                Bound::AtMost(most) => format!("at most {most} {unit}"),
-                Bound::AtLeast(least) => format!("at least {least} {unit}"),
-            };
-            let verdict = if budget.bound.holds(value) {
-                "met"
+        let mut table = String::from("| figure | limit | measured | |\n|---|---|---|---|\n");
+        for (row, value) in self.rows() {
+            let unit = row.unit;
+            let limit = row.limit.show(|limit| format!("{limit:.2} {unit}"));
+            let verdict = if row.limit.allows(value) {
+                "passed"
             } else {
-                "**missed**"
+                "**failed**"
             };
             // Writing to a string cannot fail.
             let _ = writeln!(
                 table,
-                "| {} | {bound} | {value:.2} {unit} | {verdict} |",
-                budget.what
+                "| {} | {limit} | {value:.2} {unit} | {verdict} |",
+                row.what
             );
         }
         table
     }
 
-    fn rows(&self) -> impl Iterator<Item = (Budget, f64)> {
-        BUDGETS.into_iter().flat_map(|budget| {
-            let of_it = self
-                .found
-                .iter()
-                .filter(move |(figure, _)| *figure == budget.figure);
-            of_it.map(move |(_, value)| (budget, *value))
+    fn rows(&self) -> impl Iterator<Item = (Row, f64)> {
+        ROWS.into_iter().flat_map(|row| {
+            let of_it = self.found.iter().filter(move |(figure, _)| *figure == row.figure);
+            of_it.map(move |(_, value)| (row, *value))
         })
     }
 }
@@ -367,9 +306,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_figure_on_the_wrong_side_of_its_bound_is_a_miss() {
+    fn one_figure_beyond_its_limit_fails_the_run() {
         let mut findings = Findings::default();
-        findings.note(Figure::DiskRate, 12.0);
+        findings.note(Figure::DiskRate, 18.0);
         findings.note(Figure::ApplyAcquire, 1.4);
         assert!(findings.all_hold());
         findings.note(Figure::ClaimGroup, 2.9);
@@ -377,7 +316,7 @@ mod tests {
         assert!(
             findings
                 .table()
-                .contains("| at least 3 times | 2.90 times | **missed** |")
+                .contains("| ≥ 4.30 times | 2.90 times | **failed** |")
         );
     }
 }

@@ -1,0 +1,174 @@
+//! Checks that the figures in the published tables pass their limits, and that clear regressions fail.
+
+use crate::comparison::rows::ROWS;
+use crate::comparison::sustained::{GROWTH_LIMIT, TAIL_LIMIT};
+use crate::findings::{Figure, Findings};
+use crate::limit::{Limit, RATIO};
+
+const MANUAL: &str = include_str!("../../docs/operate/performance.md");
+const README: &str = include_str!("../README.md");
+
+// Clear regressions, as factors of a published figure.
+const LOWER_RATIO: f64 = 0.75;
+const HIGHER_RATIO: f64 = 1.3;
+const LARGER_SIZE: f64 = 1.15;
+const LOWER_RATE: f64 = 0.2;
+const LONGER_TIME: f64 = 5.0;
+
+fn table_rows() -> impl Iterator<Item = Vec<&'static str>> {
+    let lines = MANUAL.lines().chain(README.lines());
+    lines
+        .filter_map(|line| line.strip_prefix('|')?.strip_suffix('|'))
+        .map(|line| line.split('|').map(str::trim).collect())
+}
+
+/// The numbers to the right of the first table cell that starts with `label`.
+fn published(label: &str) -> Vec<f64> {
+    let text = table_rows().find_map(|cells| {
+        let at = cells.iter().position(|cell| cell.starts_with(label))?;
+        Some(cells[at + 1..].join(" "))
+    });
+    let text = text.unwrap_or_else(|| panic!("no table has the row {label:?}"));
+    text.split_whitespace()
+        .filter_map(|word| word.replace([',', '%'], "").parse().ok())
+        .collect()
+}
+
+#[track_caller]
+fn check_limit(name: &str, limit: Limit, value: f64, regression: f64) {
+    assert!(limit.allows(value), "{name}: {value} fails {limit:?}");
+    let worse = value * regression;
+    assert!(!limit.allows(worse), "{name}: {worse} passes {limit:?}");
+}
+
+#[track_caller]
+fn check_row(name: &str, value: f64, regression: f64) {
+    let row = ROWS.iter().find(|row| row.names().any(|it| it == name));
+    check_limit(name, row.unwrap().limit, value, regression);
+}
+
+#[track_caller]
+fn check_figure(figure: Figure, value: f64, regression: f64) {
+    let mut findings = Findings::default();
+    findings.note(figure, value);
+    assert!(findings.all_hold(), "{}", findings.table());
+    findings.note(figure, value * regression);
+    assert!(!findings.all_hold(), "{}", findings.table());
+}
+
+#[test]
+fn comparison_limits_fit_the_published_figures() {
+    let names = [
+        "set:1",
+        "set:64",
+        "set:256",
+        "set-release",
+        "poll",
+        "pipelined-set",
+        "cluster-set:1",
+        "cluster-set:64",
+        "cluster-set:256",
+        "cluster-client",
+        "slow-set:1",
+        "slow-set:64",
+        "slow-cluster-set:1",
+        "slow-cluster-set:64",
+        "slow-etcd:1",
+        "slow-etcd:64",
+    ];
+    let ratios: Vec<f64> = table_rows()
+        .filter_map(|cells| match cells.as_slice() {
+            [_workload, _clients, ratio, _rates, _p99] => ratio.parse().ok(),
+            _ => None,
+        })
+        .collect();
+    assert_eq!(ratios.len(), names.len());
+    for (name, ratio) in names.into_iter().zip(ratios) {
+        check_row(name, ratio, LOWER_RATIO);
+    }
+    check_row("failover", published("`kill -9`")[0], LONGER_TIME);
+
+    // The manual gives these three in prose.
+    check_row("etcd", 14.0, LOWER_RATIO);
+    check_row("lease-memory", 165.0, LARGER_SIZE);
+    check_row("returned-memory", 57.0, 1.0 / LARGER_SIZE);
+}
+
+#[test]
+fn sustained_limits_fit_the_published_figures() {
+    let [_median, p99, p999, _longest] = published("Latency")[..] else {
+        panic!("expected four latencies");
+    };
+    check_limit("p99.9 / p99", TAIL_LIMIT, p999 / p99, LONGER_TIME);
+    for label in ["Peak memory", "Peak disk use"] {
+        let percent = published(label)[1];
+        assert!(GROWTH_LIMIT.allows(percent), "{label}");
+        assert!(!GROWTH_LIMIT.allows(percent + 10.0), "{label}");
+    }
+}
+
+#[test]
+fn ledger_limits_fit_the_published_figures() {
+    for (figure, label) in [
+        (Figure::ClaimRate, "Claims on sled, 256 callers / fdatasync"),
+        (Figure::ClaimGroup, "Claims on sled, 256 callers / one"),
+        (Figure::ClaimsInPostgres, "Claims in PostgreSQL"),
+        (Figure::OneClaimInPostgres, "One caller"),
+        (Figure::DistantClaimInPostgres, "One caller, 0.5 ms"),
+    ] {
+        check_figure(figure, published(label)[0], LOWER_RATIO);
+    }
+    for (figure, label) in [
+        (Figure::DeliveriesOfSled, "Deliveries per second"),
+        (Figure::DeliveriesOfPostgres, "In PostgreSQL"),
+        (Figure::BatchRate, "Claims per second"),
+    ] {
+        check_figure(figure, published(label)[0], LOWER_RATE);
+    }
+
+    let memory = published("Peak service memory");
+    check_figure(Figure::MemoryOfSled, memory[0].max(memory[1]), LARGER_SIZE);
+    check_figure(Figure::MemoryOfPostgres, memory[3], LARGER_SIZE);
+    check_figure(Figure::ClaimBytes, published("Disk per claim")[0], LARGER_SIZE);
+
+    let (audit, export) = (published("Audit"), published("Export"));
+    check_figure(Figure::AuditOfSled, audit[0], LONGER_TIME);
+    check_figure(Figure::ExportOfSled, export[0], LONGER_TIME);
+    check_figure(Figure::AuditOfPostgres, audit[1], LONGER_TIME);
+    check_figure(Figure::ExportOfPostgres, export[1], LONGER_TIME);
+
+    let filling = 1_000_000.0 / published("Claims per second")[1];
+    check_figure(Figure::AuditRateOfPostgres, filling / audit[1], LOWER_RATIO);
+    check_figure(Figure::ExportRateOfPostgres, filling / export[1], LOWER_RATIO);
+}
+
+#[test]
+fn embedded_store_limits_fit_the_published_figures() {
+    for (figure, label, index) in [
+        (Figure::ApplyAcquire, "Apply one acquire", 0),
+        (Figure::DecodeRequest, "Decode one", 0),
+        (Figure::MemoryAcquire, "Acquire / release", 0),
+        (Figure::MemoryRelease, "Acquire / release", 1),
+        (Figure::ExpiryInMemory, "Longest acquire while", 0),
+        (Figure::ExpiryOnDisk, "Longest acquire while", 0),
+        (Figure::SnapshotInMemory, "Longest acquire while", 0),
+        (Figure::SnapshotOnDisk, "Longest acquire during", 0),
+    ] {
+        check_figure(figure, published(label)[index], LONGER_TIME);
+    }
+    let renewal = published("Renew a shared lease");
+    check_figure(Figure::SharedRenewal, renewal[0] / renewal[1], HIGHER_RATIO);
+    check_figure(Figure::DiskRate, published("Embedded on disk")[0], LOWER_RATIO);
+}
+
+#[test]
+fn java_limits_follow_the_same_rule() {
+    let source = include_str!("../redisson/LockBenchmark.java");
+    for (constant, label) in [
+        ("CLIENT_LIMIT", "[The Java client]"),
+        ("REDISSON_LIMIT", "Redisson"),
+    ] {
+        let declaration = format!("{constant} = {:.2};", published(label)[0] / RATIO);
+        assert!(source.contains(&declaration), "expected {declaration}");
+    }
+}
