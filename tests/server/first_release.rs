@@ -3,22 +3,15 @@
 //! The data directory is that of a killed node, with two snapshots and later entries in its log. The backup was taken
 //! just before the kill.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use tests::{Client, Launch};
 
-use tests::{Client, Launch, run_command};
+use crate::released_data::{restore_backup, unpack_directory};
 
 const LAST_TOKEN: u64 = 126_968_461_107_355;
 /// `GET`, cached in the snapshot.
 const GET_SCRIPT: &str = "4e6d8fc8bb01276962cce5371fa795a7763657ae";
 /// `DEL`, cached by the log.
 const DEL_SCRIPT: &str = "98b2b88b1aa43ae891c8e2859ad7d9cd48c1c784";
-
-fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("data/0.1.0")
-        .join(name)
-}
 
 fn scripts_run_and_tokens_rise(client: &mut Client) {
     assert_eq!(client.say("SET new me NX"), "+OK");
@@ -35,10 +28,7 @@ fn scripts_run_and_tokens_rise(client: &mut Client) {
 #[test]
 fn a_data_directory_of_the_first_release_opens_whole() {
     let directory = tempfile::tempdir().unwrap();
-    let mut tar = Command::new("tar");
-    tar.arg("-xzf").arg(fixture("data-dir.tar.gz"));
-    assert!(tar.current_dir(directory.path()).status().unwrap().success());
-    let node = Launch::in_directory(&directory.path().join("data")).start();
+    let node = Launch::in_directory(&unpack_directory("0.1.0", directory.path())).start();
     let mut client = node.client();
     for number in 2..=150 {
         assert_eq!(
@@ -70,18 +60,6 @@ fn a_data_directory_of_the_first_release_opens_whole() {
 #[test]
 fn a_backup_of_the_first_release_restores() {
     let directory = tempfile::tempdir().unwrap();
-    let (backup, data) = (fixture("backup.bin"), directory.path().join("data"));
-    let backup = backup.to_str().unwrap();
-    let verified = run_command(["verify", backup]);
-    assert!(verified.stdout.contains("154 leases"), "{verified:?}");
-    run_command([
-        "restore",
-        backup,
-        "--hold-off",
-        "0s",
-        "--data-dir",
-        data.to_str().unwrap(),
-    ])
-    .expect_clean();
+    let data = restore_backup("0.1.0", 154, directory.path());
     scripts_run_and_tokens_rise(&mut Launch::in_directory(&data).start().client());
 }

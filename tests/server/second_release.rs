@@ -3,21 +3,14 @@
 //! The data directory is that of a killed node. The same keys were written under the prefix `snapshot:` before its last
 //! snapshot, and under `log:` after it. The backup was taken just before the kill.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use tests::{Client, Launch};
 
-use tests::{Client, Launch, run_command};
+use crate::released_data::{restore_backup, unpack_directory};
 
 const LAST_TOKEN: u64 = 127_498_763_587_720;
 /// Each prefix, with the first token that its keys drew.
 const PREFIXES: [(&str, u64); 2] = [("snapshot", 127_498_763_587_585), ("log", 127_498_763_587_708)];
 const HLEN_SCRIPT: &str = "da38961b580e0e5aa23e73cbb854fa0163d43c2a";
-
-fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("data/e336f5e")
-        .join(name)
-}
 
 fn the_latest_version_works_and_tokens_rise(client: &mut Client) {
     assert_eq!(client.say("HSET new me 1"), ":1");
@@ -30,10 +23,7 @@ fn the_latest_version_works_and_tokens_rise(client: &mut Client) {
 #[test]
 fn a_data_directory_of_the_second_release_opens_whole() {
     let directory = tempfile::tempdir().unwrap();
-    let mut tar = Command::new("tar");
-    tar.arg("-xzf").arg(fixture("data-dir.tar.gz"));
-    assert!(tar.current_dir(directory.path()).status().unwrap().success());
-    let node = Launch::in_directory(&directory.path().join("data")).start();
+    let node = Launch::in_directory(&unpack_directory("e336f5e", directory.path())).start();
     let mut client = node.client();
     assert_eq!(client.say("DBSIZE"), ":21");
     for (prefix, first) in PREFIXES {
@@ -68,10 +58,6 @@ fn a_data_directory_of_the_second_release_opens_whole() {
 #[test]
 fn a_backup_of_the_second_release_restores() {
     let directory = tempfile::tempdir().unwrap();
-    let (backup, data) = (fixture("backup.bin"), directory.path().join("data"));
-    let (backup, data_dir) = (backup.to_str().unwrap(), data.to_str().unwrap());
-    let verified = run_command(["verify", backup]);
-    assert!(verified.stdout.contains("23 leases"), "{verified:?}");
-    run_command(["restore", backup, "--hold-off", "0s", "--data-dir", data_dir]).expect_clean();
+    let data = restore_backup("e336f5e", 23, directory.path());
     the_latest_version_works_and_tokens_rise(&mut Launch::in_directory(&data).start().client());
 }

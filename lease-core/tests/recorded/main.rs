@@ -8,6 +8,6 @@ mod formats;
 mod parse;
 mod record;
 mod replay;
-mod replay_version_4;
+mod replay_versions;
 mod say;
 mod scripts;

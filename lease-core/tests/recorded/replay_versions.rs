@@ -1,8 +1,8 @@
-//! Generated logs of state machine version 4 replay to the outcomes, effects and snapshots that its release produced.
+//! Generated logs of state machine versions 4 and 5 replay to the outcomes, effects and snapshots of their releases.
 //!
-//! `tests/data/replay-version-4.txt` was written by running this file in commit `e336f5e`, so it may use only that API.
-//! Each line has a seed and the digests of the log, the results and the final snapshot. The logs include every input
-//! that version 5 treats differently.
+//! `tests/data/replay-version-4.txt` was written by the library of commit `e336f5e`, and `replay-version-5.txt` by that of
+//! `564680c`. Each line has a seed and the digests of the log, the results and the snapshots. The logs include every input
+//! that the two versions treat differently.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -23,7 +23,6 @@ use crate::replay::Generator;
 
 const SEEDS: u64 = 40;
 const ENTRIES: u64 = 100;
-const VERSION: MachineVersion = MachineVersion::LOCKS;
 
 /// `M` is a member and `N` a number.
 const CALLS: &str = "hset q:h M N,hincrby q:h M N,hdel q:h M,hkeys q:h,rpush q:l M M,lrem q:l N M,lpop q:l,\
@@ -37,6 +36,9 @@ const SCRIPTS: [&str; 4] = [
     "local s = 'x' for i = 1, 21 do s = s .. s end return #(s .. 'y')",
     "while true do end",
 ];
+/// Calls and a script that version 4 refuses before they reach the log.
+const CALLS_SINCE_5: &str = "ltrim q:l N N,hgetall q:h,zrank q:z M withscore";
+const SCRIPT_SINCE_5: &str = "return string.format('%s:%d:%.2f', 'a', 7, 0.125)";
 
 fn words(generator: &mut Generator, templates: &str) -> Vec<String> {
     let template = generator.pick(&Vec::from_iter(templates.split(',')));
@@ -48,10 +50,10 @@ fn words(generator: &mut Generator, templates: &str) -> Vec<String> {
     words.collect()
 }
 
-fn call(generator: &mut Generator) -> Operation {
-    let words = words(generator, CALLS);
+fn call(generator: &mut Generator, templates: &str, version: MachineVersion) -> Operation {
+    let words = words(generator, templates);
     let (name, arguments) = words.split_first().unwrap();
-    let spec = Spec::named(name.as_bytes()).unwrap().as_of(VERSION);
+    let spec = Spec::named(name.as_bytes()).unwrap().as_of(version);
     let context = Context {
         database: Database::ZERO,
         value_bytes_max: 1_024,
@@ -112,10 +114,12 @@ fn lock(names: std::ops::Range<u64>, sharing: Option<Sharing>, number: u64, for_
     }))
 }
 
-fn operation(generator: &mut Generator) -> Operation {
+fn operation(generator: &mut Generator, version: MachineVersion) -> Operation {
     let (first, number) = (generator.below(3), generator.below(200));
     match generator.below(40) {
-        0..=7 => call(generator),
+        0..=1 if version >= MachineVersion::SCALED_BUDGETS => call(generator, CALLS_SINCE_5, version),
+        2 if version >= MachineVersion::SCALED_BUDGETS => script(SCRIPT_SINCE_5, 0),
+        0..=7 => call(generator, CALLS, version),
         8..=17 => computed_calls(generator),
         18 => script(generator.pick(&SCRIPTS), generator.pick(&[0, 2_000])),
         19..=32 => {
@@ -150,10 +154,10 @@ fn crowd(for_ms: u64) -> Vec<Operation> {
         .collect()
 }
 
-fn replay(seed: u64) -> [u64; 3] {
+fn replay(seed: u64, version: MachineVersion) -> [u64; 3] {
     let (mut generator, mut machine) = (Generator(seed), LeaseMachine::new());
     let start = [
-        Command::Activate { version: VERSION },
+        Command::Activate { version },
         Command::RaiseTokenFloor { floor: 0 },
     ];
     machine.apply(Timestamp::ZERO, &start).unwrap();
@@ -163,7 +167,7 @@ fn replay(seed: u64) -> [u64; 3] {
         let operations = match (seed, number) {
             (0, 80) => crowd(10),
             (1, 80) => crowd(5_000),
-            _ => Vec::from_iter((0..=generator.below(3)).map(|_| operation(&mut generator))),
+            _ => Vec::from_iter((0..=generator.below(3)).map(|_| operation(&mut generator, version))),
         };
         let encoded = operations
             .iter()
@@ -180,19 +184,32 @@ fn replay(seed: u64) -> [u64; 3] {
             results.extend(codec::encode_outcome(outcome).unwrap());
         }
         results.extend(format!("{:?}", applied.effects).bytes());
+        // A snapshot marks the waiters that an entry left for the next tick, so the final one is not enough.
+        if version >= MachineVersion::SCALED_BUDGETS {
+            machine.view().encode(&mut snapshot).unwrap();
+        }
     }
     machine.view().encode(&mut snapshot).unwrap();
     [log, results, snapshot].map(|bytes| digest(&bytes))
 }
 
-#[test]
-fn generated_logs_of_version_4_replay_as_in_its_release() {
+fn compare_with_release(version: MachineVersion) {
     let mut lines = String::new();
     for seed in 0..SEEDS {
-        let [log, results, snapshot] = replay(seed);
+        let [log, results, snapshot] = replay(seed, version);
         writeln!(lines, "{seed} {log:016x} {results:016x} {snapshot:016x}").unwrap();
     }
     let remedy =
         "Replicas of different releases would diverge. Put the new behavior behind a machine version.";
-    record::compare("replay-version-4.txt", &lines, remedy);
+    record::compare(&format!("replay-version-{}.txt", version.get()), &lines, remedy);
+}
+
+#[test]
+fn generated_logs_of_version_4_replay_as_in_its_release() {
+    compare_with_release(MachineVersion::LOCKS);
+}
+
+#[test]
+fn generated_logs_of_version_5_replay_as_in_its_release() {
+    compare_with_release(MachineVersion::SCALED_BUDGETS);
 }

@@ -1,0 +1,65 @@
+//! Data written by release 0.2.0 (commit `564680c`), under state machine version 5, opens whole.
+//!
+//! `tests/data/0.2.0/generate` wrote the same keys under the prefix `snapshot:` before the node's snapshot, and under
+//! `log:` after it. It then took the backup and killed the node.
+
+use tests::{Client, Launch};
+
+use crate::released_data::{restore_backup, unpack_directory};
+
+const LAST_TOKEN: u64 = 128_428_640_301_127;
+/// Each prefix, with the token of its first `LEASE.LOCK`.
+const PREFIXES: [(&str, u64); 2] = [("snapshot", 128_428_640_301_065), ("log", 128_428_640_301_119)];
+const HLEN_SCRIPT: &str = "da38961b580e0e5aa23e73cbb854fa0163d43c2a";
+
+fn assert_scripts_run_and_tokens_rise(client: &mut Client) {
+    assert_eq!(client.say("HSET new me 1"), ":1");
+    assert_eq!(client.say(&format!("EVALSHA {HLEN_SCRIPT} 1 new")), ":1");
+    let token: u64 = client.say("LEASE.TOKEN new me")[1..].parse().unwrap();
+    assert!(token > LAST_TOKEN, "{token}");
+}
+
+#[test]
+fn a_data_directory_of_the_third_release_opens_whole() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Launch::in_directory(&unpack_directory("0.2.0", directory.path())).start();
+    let mut client = node.client();
+    assert_eq!(client.say("DBSIZE"), ":23");
+    for (prefix, first) in PREFIXES {
+        let granted = |offset: u64| format!(r#"["granted", :{}, "#, first + offset);
+        for (command, expected) in [
+            ("HGETALL $:hash", r#"["alice", "2"]"#),
+            ("ZSCORE $:sorted m", r#""1.5""#),
+            ("SMEMBERS $:set", r#"["x", "y"]"#),
+            ("GET $:counter", r#""7""#),
+            // These three need version 5: its number format, `LTRIM` and `string.format`.
+            ("GET $:number", r#""0.1""#),
+            ("LRANGE $:list 0 -1", r#"["b", "c"]"#),
+            ("GET $:formatted", &format!(r#""{prefix}-7""#)),
+            ("LEASE.TOKEN $:a pair", &format!(":{first}")),
+            ("LEASE.TOKEN $:b pair", &format!(":{}", first + 1)),
+            (
+                "LEASE.GET $:shared",
+                &format!(r#"["shared (2 holders)", :{}, "#, first + 2),
+            ),
+            ("LEASE.GET $:permits", r#"["semaphore (2 of 3 permits)", "#),
+            ("LEASE.LOCK 1 $:shared y 1000 r3 SHARED", &granted(4)),
+            ("SELECT 3", "+OK"),
+            ("LEASE.GET $:lease", r#""host-1"]"#),
+            ("LEASE.ACQUIRE $:lease worker 1000 REQ r5", &granted(8)),
+            ("SELECT 0", "+OK"),
+        ] {
+            let reply = client.say(&command.replace('$', prefix));
+            assert!(reply.contains(expected), "{prefix}, {command}: {reply}");
+        }
+    }
+    assert_scripts_run_and_tokens_rise(&mut client);
+    node.stop();
+}
+
+#[test]
+fn a_backup_of_the_third_release_restores() {
+    let directory = tempfile::tempdir().unwrap();
+    let data = restore_backup("0.2.0", 27, directory.path());
+    assert_scripts_run_and_tokens_rise(&mut Launch::in_directory(&data).start().client());
+}
