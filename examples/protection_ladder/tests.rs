@@ -29,28 +29,6 @@ async fn the_whole_ladder() -> Run {
     run
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn every_rung_holds_what_it_claims_and_fails_where_the_next_is_needed() {
-    let run = the_whole_ladder().await;
-    assert_eq!(run.cells.len(), run.rungs.len() * Scenario::ALL.len());
-    assert_eq!(surprises(&run), Vec::<String>::new());
-    assert!(
-        run.rungs.contains(&Rung::Outbox),
-        "the rungs that need nothing run everywhere"
-    );
-
-    everything_that_fails_is_explained(&run);
-    late_writes_are_refused_where_a_token_is_checked(&run);
-    the_page_stands_alone_and_draws_every_race(&run);
-    let told = json::of(&run);
-    assert_eq!(told["cells"].as_array().unwrap().len(), run.cells.len());
-    assert!(matrix::text(&run).lines().count() > run.rungs.len());
-    // A skipped rung adds a warning below the table.
-    let markdown = matrix::markdown(&run);
-    let rows = markdown.lines().filter(|line| line.starts_with('|'));
-    assert_eq!(rows.count(), run.scenarios.len() + 2);
-}
-
 fn everything_that_fails_is_explained(run: &Run) {
     for cell in run.cells.iter().filter(|cell| !cell.counts.are_zero()) {
         let reason = why(cell.rung, cell.scenario);
@@ -170,4 +148,31 @@ fn counts_of(cell: &str) -> Counts {
     }
     assert_eq!(counts.short(), cell);
     counts
+}
+
+/// Tests that depend on a short TTL.
+mod timed {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+    async fn every_rung_holds_what_it_claims_and_fails_where_the_next_is_needed() {
+        let run = the_whole_ladder().await;
+        assert_eq!(run.cells.len(), run.rungs.len() * Scenario::ALL.len());
+        assert_eq!(surprises(&run), Vec::<String>::new());
+        assert!(
+            run.rungs.contains(&Rung::Outbox),
+            "the rungs that need nothing run everywhere"
+        );
+
+        everything_that_fails_is_explained(&run);
+        late_writes_are_refused_where_a_token_is_checked(&run);
+        the_page_stands_alone_and_draws_every_race(&run);
+        let told = json::of(&run);
+        assert_eq!(told["cells"].as_array().unwrap().len(), run.cells.len());
+        assert!(matrix::text(&run).lines().count() > run.rungs.len());
+        // A skipped rung adds a warning below the table.
+        let markdown = matrix::markdown(&run);
+        let rows = markdown.lines().filter(|line| line.starts_with('|'));
+        assert_eq!(rows.count(), run.scenarios.len() + 2);
+    }
 }

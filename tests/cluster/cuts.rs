@@ -37,45 +37,6 @@ impl Side {
     }
 }
 
-#[test]
-fn c16_a_node_that_is_cut_off_grants_and_renews_nothing_and_says_so_while_the_others_go_on() {
-    let trio = Trio::form_on_wires();
-    let mut load = Load::start(trio.addresses(), CLIENTS, &[PATIENCE]);
-    load.mark();
-    load.wait_for_grants(60);
-    assert_eq!(trio.client(1).say("SET held me NX PX 600000"), "+OK");
-    let token = trio.client(2).say("LEASE.TOKEN held me");
-    let number = token.trim_start_matches(':');
-    for side in [Side::Both, Side::WhatItSends, Side::WhatItHears] {
-        // The leader, and a follower: which nodes these are changes as it goes.
-        for leads in [true, false] {
-            let leader = trio.leader();
-            let [follower, _] = others(leader);
-            let alone = if leads { leader } else { follower };
-            println!("cut off: node {alone}, {side:?}; node {leader} leads");
-            let at = load.mark();
-            side.cut(&trio, alone);
-            says_that_it_can_do_nothing(&trio, alone, number, &format!("{side:?}-{leads}"));
-            load.mark();
-            load.wait_for_grants(GOES_ON);
-            let healed_at = load.mark();
-            trio.wires().heal();
-            trio.leader();
-            load.wait_for_grants(GOES_ON);
-            load.was_disturbed(at);
-            println!(
-                "all are one again after {} ms",
-                (load.clock.micros() - healed_at) / 1_000
-            );
-            assert_eq!(served(&trio, alone, "LEASE.TOKEN held me"), token);
-        }
-    }
-    assert!(trio.wires().held_up() > 0, "nothing was ever cut");
-    load.stop();
-    load.expect_no_violation();
-    expect_order(&load.history.records());
-}
-
 /// All at once, each on a connection of its own.
 fn says_that_it_can_do_nothing(trio: &Trio, alone: u64, token: &str, name: &str) {
     let commands = [
@@ -201,5 +162,49 @@ impl Holder {
             lease,
             _client: client,
         }
+    }
+}
+
+/// Tests that depend on the time to report a lost quorum or a hung disk.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn c16_a_node_that_is_cut_off_grants_and_renews_nothing_and_says_so_while_the_others_go_on() {
+        let trio = Trio::form_on_wires();
+        let mut load = Load::start(trio.addresses(), CLIENTS, &[PATIENCE]);
+        load.mark();
+        load.wait_for_grants(60);
+        assert_eq!(trio.client(1).say("SET held me NX PX 600000"), "+OK");
+        let token = trio.client(2).say("LEASE.TOKEN held me");
+        let number = token.trim_start_matches(':');
+        for side in [Side::Both, Side::WhatItSends, Side::WhatItHears] {
+            // The leader, and a follower: which nodes these are changes as it goes.
+            for leads in [true, false] {
+                let leader = trio.leader();
+                let [follower, _] = others(leader);
+                let alone = if leads { leader } else { follower };
+                println!("cut off: node {alone}, {side:?}; node {leader} leads");
+                let at = load.mark();
+                side.cut(&trio, alone);
+                says_that_it_can_do_nothing(&trio, alone, number, &format!("{side:?}-{leads}"));
+                load.mark();
+                load.wait_for_grants(GOES_ON);
+                let healed_at = load.mark();
+                trio.wires().heal();
+                trio.leader();
+                load.wait_for_grants(GOES_ON);
+                load.was_disturbed(at);
+                println!(
+                    "all are one again after {} ms",
+                    (load.clock.micros() - healed_at) / 1_000
+                );
+                assert_eq!(served(&trio, alone, "LEASE.TOKEN held me"), token);
+            }
+        }
+        assert!(trio.wires().held_up() > 0, "nothing was ever cut");
+        load.stop();
+        load.expect_no_violation();
+        expect_order(&load.history.records());
     }
 }

@@ -63,64 +63,69 @@ fn log(trio: &Trio, id: u64) -> (PathBuf, u64) {
     (path, (last as u64 + 1).next_multiple_of(512))
 }
 
-#[test]
-fn l27_a_power_cut_that_takes_all_unsynced_writes_of_all_nodes_takes_nothing_that_was_acknowledged() {
-    let disks = Disks::new();
-    let mut trio = disks.form();
-    let leader = trio.leader();
-    let mut client = trio.client(leader);
-    // Without a deadline, so that nothing but these is ever written.
-    for number in 0..50 {
-        assert_eq!(client.say(&format!("SET kept-{number} v NX")), "+OK");
+/// Tests that depend on the length of a leader change.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn l27_a_power_cut_that_takes_all_unsynced_writes_of_all_nodes_takes_nothing_that_was_acknowledged() {
+        let disks = Disks::new();
+        let mut trio = disks.form();
+        let leader = trio.leader();
+        let mut client = trio.client(leader);
+        // Without a deadline, so that nothing but these is ever written.
+        for number in 0..50 {
+            assert_eq!(client.say(&format!("SET kept-{number} v NX")), "+OK");
+        }
+        for id in NODES {
+            assert_eq!(trio.client(id).say("GET kept-49"), "\"v\"");
+            disks.hang(id);
+        }
+        let synced = NODES.map(|id| log(&trio, id));
+        let asked: Vec<(Client, _)> = NODES
+            .iter()
+            .map(|id| {
+                let mut client = trio.client(*id);
+                client.send(&format!("SET lost-{id} v NX"));
+                (client, now())
+            })
+            .collect();
+        for (mut client, sent) in asked {
+            let reply = client.receive();
+            assert!(
+                has_no_outcome(&reply),
+                "acknowledged and on no disk: {}",
+                show(&reply)
+            );
+            assert!(sent.elapsed() < ANSWERED_WITHIN, "{:?}", sent.elapsed());
+        }
+        let nodes = NODES.map(|id| trio.take(id));
+        for node in nodes {
+            node.kill();
+        }
+        let mut lost = 0;
+        for ((path, bytes), id) in synced.iter().zip(NODES) {
+            lost += log(&trio, id).1 - bytes;
+            let file = std::fs::File::options().write(true).open(path).unwrap();
+            file.set_len(*bytes).unwrap();
+            disks.go_on(id);
+        }
+        println!("{lost} bytes were written and never synced");
+        assert!(lost > 0, "nothing was taken");
+        for id in NODES {
+            disks.spawn(&mut trio, id);
+        }
+        for id in NODES {
+            trio.wait_until_ready(id);
+        }
+        let mut client = trio.client(trio.leader());
+        for number in 0..50 {
+            assert_eq!(
+                client.say(&format!("GET kept-{number}")),
+                "\"v\"",
+                "kept-{number}"
+            );
+        }
+        assert_eq!(client.say("SET after v NX"), "+OK");
     }
-    for id in NODES {
-        assert_eq!(trio.client(id).say("GET kept-49"), "\"v\"");
-        disks.hang(id);
-    }
-    let synced = NODES.map(|id| log(&trio, id));
-    let asked: Vec<(Client, _)> = NODES
-        .iter()
-        .map(|id| {
-            let mut client = trio.client(*id);
-            client.send(&format!("SET lost-{id} v NX"));
-            (client, now())
-        })
-        .collect();
-    for (mut client, sent) in asked {
-        let reply = client.receive();
-        assert!(
-            has_no_outcome(&reply),
-            "acknowledged and on no disk: {}",
-            show(&reply)
-        );
-        assert!(sent.elapsed() < ANSWERED_WITHIN, "{:?}", sent.elapsed());
-    }
-    let nodes = NODES.map(|id| trio.take(id));
-    for node in nodes {
-        node.kill();
-    }
-    let mut lost = 0;
-    for ((path, bytes), id) in synced.iter().zip(NODES) {
-        lost += log(&trio, id).1 - bytes;
-        let file = std::fs::File::options().write(true).open(path).unwrap();
-        file.set_len(*bytes).unwrap();
-        disks.go_on(id);
-    }
-    println!("{lost} bytes were written and never synced");
-    assert!(lost > 0, "nothing was taken");
-    for id in NODES {
-        disks.spawn(&mut trio, id);
-    }
-    for id in NODES {
-        trio.wait_until_ready(id);
-    }
-    let mut client = trio.client(trio.leader());
-    for number in 0..50 {
-        assert_eq!(
-            client.say(&format!("GET kept-{number}")),
-            "\"v\"",
-            "kept-{number}"
-        );
-    }
-    assert_eq!(client.say("SET after v NX"), "+OK");
 }

@@ -16,36 +16,6 @@ const STOPS: usize = 3;
 /// some round trips; the rest is the machine's, which may be busy.
 const GAP_MAX: Duration = Duration::from_millis(1_500);
 
-#[test]
-fn a_leader_that_is_stopped_hands_over_and_nobody_sees_more_than_a_short_gap() {
-    let mut trio = Trio::form(NODES);
-    let mut gaps = Vec::new();
-    for round in 0..STOPS {
-        let leader = trio.leader();
-        let followers = others(leader);
-        let callers = Callers::of(&trio, (&followers, CLIENTS), round, slowest_call);
-        let stopped = trio.take(leader);
-        stopped.signal(Signal::TERM);
-        let exit = stopped.wait();
-        assert!(exit.stderr.contains("leadership transferred"), "{exit:#?}");
-        exit.expect_clean();
-        trio.leader_among(&followers);
-        wait_until("the others go on", || {
-            let set = |id| trio.client(id).say(&format!("SET after-{round}-{id} v PX 60000")) == "+OK";
-            followers.into_iter().all(set).then_some(())
-        });
-        gaps.extend(callers.stop());
-        trio.start(leader);
-    }
-    let worst = gaps.iter().max().unwrap();
-    println!(
-        "{STOPS} stops of the leader: the slowest call of {} clients took {} ms",
-        gaps.len(),
-        worst.as_millis()
-    );
-    assert!(*worst < GAP_MAX, "{gaps:?}");
-}
-
 /// Sets, reads and deletes keys of its own, one after the other, and answers with the longest that a call took. None fails.
 fn slowest_call(goes_on: &GoesOn, mut client: Client, name: &str) -> Duration {
     let mut slowest = Duration::ZERO;
@@ -64,4 +34,39 @@ fn slowest_call(goes_on: &GoesOn, mut client: Client, name: &str) -> Duration {
         }
     }
     slowest
+}
+
+/// Tests that depend on the length of a leader change.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn a_leader_that_is_stopped_hands_over_and_nobody_sees_more_than_a_short_gap() {
+        let mut trio = Trio::form(NODES);
+        let mut gaps = Vec::new();
+        for round in 0..STOPS {
+            let leader = trio.leader();
+            let followers = others(leader);
+            let callers = Callers::of(&trio, (&followers, CLIENTS), round, slowest_call);
+            let stopped = trio.take(leader);
+            stopped.signal(Signal::TERM);
+            let exit = stopped.wait();
+            assert!(exit.stderr.contains("leadership transferred"), "{exit:#?}");
+            exit.expect_clean();
+            trio.leader_among(&followers);
+            wait_until("the others go on", || {
+                let set = |id| trio.client(id).say(&format!("SET after-{round}-{id} v PX 60000")) == "+OK";
+                followers.into_iter().all(set).then_some(())
+            });
+            gaps.extend(callers.stop());
+            trio.start(leader);
+        }
+        let worst = gaps.iter().max().unwrap();
+        println!(
+            "{STOPS} stops of the leader: the slowest call of {} clients took {} ms",
+            gaps.len(),
+            worst.as_millis()
+        );
+        assert!(*worst < GAP_MAX, "{gaps:?}");
+    }
 }

@@ -9,7 +9,7 @@ use tests::cluster::{NODES, Trio, Wires, others};
 use tests::proxy::Impairment;
 use tests::resp::{encoded, words};
 
-/// The client timeout in `docs/start/from-redis.md`.
+/// The client timeout in `docs/reference/sentinel.md`.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// It has no spaces, so that it is one word of a command.
 const RELEASE_SCRIPT: &str = "return(redis.call('DELEX',KEYS[1],'IFEQ',ARGV[1]))";
@@ -156,41 +156,6 @@ fn a_release_that_waited_for_a_lagging_follower_does_not_end_the_next_hold() {
 }
 
 #[test]
-fn a_distant_follower_accepts_a_release_before_it_has_applied_the_grant() {
-    let trio = Trio::form_on_wires();
-    let [follower, _] = others(trio.leader());
-    let mut elsewhere = trio.client(trio.leader());
-    retry(&mut elsewhere, &format!("EVAL {RELEASE_SCRIPT} 1 free A"));
-    let (mut reader, mut holder) = (connected(&trio, follower), connected(&trio, follower));
-    let _slow = trio.wires().impair(Impairment::Latency(100));
-    (0..3).for_each(|_| assert_eq!(reader.say("EXISTS other"), ":0"));
-    for (key, commands) in releases() {
-        hold(&mut elsewhere, key);
-        // Another ReadIndex would have to wait for this one.
-        reader.send("EXISTS other");
-        assert_eq!(holder.say("PING"), "+PONG");
-        for command in commands {
-            let reply = holder.say(&command);
-            assert!(!reply.starts_with('-'), "{command}: {reply}");
-        }
-        assert_eq!(reader.hear(), ":0");
-        assert_eq!(reader.say(&format!("EXISTS {key}")), ":0");
-    }
-    reader.send("EXISTS other");
-    assert_eq!(holder.say("PING"), "+PONG");
-    let digest = holder.say("SCRIPT LOAD return(redis.call('INCR','n'))");
-    assert_eq!(
-        holder.say(&format!("EVALSHA {} 0", digest.trim_matches('"'))),
-        ":1"
-    );
-    assert!(
-        holder
-            .say(&format!("EVALSHA {} 0", "0".repeat(40)))
-            .starts_with("-NOSCRIPT")
-    );
-}
-
-#[test]
 fn an_acquire_that_waited_in_a_paused_node_is_refused_and_its_retry_succeeds() {
     let trio = Trio::form(NODES);
     let [paused, other] = others(trio.leader());
@@ -233,37 +198,6 @@ fn a_long_pipeline_that_waited_in_a_paused_node_is_refused_to_its_end() {
 }
 
 #[test]
-fn waiters_and_idle_connections_are_served_after_a_pause() {
-    let trio = Trio::form(NODES);
-    let [paused, other] = others(trio.leader());
-    let mut elsewhere = trio.client(other);
-    hold(&mut elsewhere, "k");
-    let [mut idle, mut popper, mut waiter] = [(); 3].map(|()| connected(&trio, paused));
-    let mut unused = trio.client(paused);
-    popper.send("BLPOP list 0");
-    waiter.send("LEASE.ACQUIRE k B 600000 WAIT 600000");
-    wait_until("the waiter is queued", || {
-        (tests::http::metric(trio.node(paused).admin(), "lease_waiters") == Some(1.0)).then_some(())
-    });
-    trio.wait_for_write(paused);
-    trio.pause(paused);
-    wait_until_elapsed(now(), CLIENT_TIMEOUT);
-    trio.resume(paused);
-    trio.wait_for_write(paused);
-
-    assert_eq!(idle.say("SET idle 1"), "+OK");
-    assert_eq!(unused.say("SET unused 1"), "+OK");
-    popper.send("SET behind 1");
-    trio.wait_for_write(paused);
-    assert_eq!(elsewhere.say("RPUSH list element"), ":1");
-    assert!(popper.hear().contains("element"));
-    assert_eq!(popper.hear(), "+OK");
-    assert_eq!(elsewhere.say("DEL k"), ":1");
-    assert!(waiter.hear().contains("granted"));
-    assert_eq!(waiter.say("SET waiter 1"), "+OK");
-}
-
-#[test]
 fn a_shared_connection_that_is_never_idle_recovers_from_a_pause() {
     let trio = Trio::form_on_wires();
     let [paused, _] = others(trio.leader());
@@ -285,45 +219,116 @@ fn a_shared_connection_that_is_never_idle_recovers_from_a_pause() {
     });
 }
 
-#[test]
-fn a_healthy_node_refuses_nothing_of_a_half_closed_pipeline_behind_a_long_wait() {
-    const COMMANDS: usize = 20_000;
-    let trio = Trio::form(NODES);
-    let leader = trio.leader();
-    for id in [leader, others(leader)[0]] {
-        let mut client = connected(&trio, id);
-        let mut socket = client.socket().try_clone().unwrap();
-        let pipeline = encoded(&words("SET k v")).repeat(COMMANDS);
-        client.send("BLPOP nothing 1.5");
-        std::thread::scope(|scope| {
-            scope.spawn(move || {
-                socket.write_all(&pipeline).unwrap();
-                socket.shutdown(std::net::Shutdown::Write).unwrap();
-            });
-            assert!(!client.hear().starts_with('-'));
-            let applied = (0..COMMANDS).filter(|_| client.hear() == "+OK");
-            assert_eq!(applied.count(), COMMANDS);
-        });
-    }
-}
+/// Tests that depend on the absence of stalls and elections.
+mod timed {
+    use super::*;
 
-#[test]
-fn a_script_that_waits_behind_its_own_pipeline_and_full_batches_is_not_late() {
-    const SCRIPTS: usize = 250;
-    let trio = Trio::form_on_wires();
-    let [follower, _] = others(trio.leader());
-    let script = "EVAL return(redis.call('INCR','n')) 0";
-    retry(&mut trio.client(follower), script);
-    // Together they overfill the proposer's queue.
-    let mut clients: Vec<_> = (0..6).map(|_| connected(&trio, follower)).collect();
-    let _slow = trio.wires().impair(Impairment::Latency(100));
-    for client in &mut clients {
-        client.send_raw(&encoded(&words(script)).repeat(SCRIPTS));
+    #[test]
+    fn a_distant_follower_accepts_a_release_before_it_has_applied_the_grant() {
+        let trio = Trio::form_on_wires();
+        let [follower, _] = others(trio.leader());
+        let mut elsewhere = trio.client(trio.leader());
+        retry(&mut elsewhere, &format!("EVAL {RELEASE_SCRIPT} 1 free A"));
+        let (mut reader, mut holder) = (connected(&trio, follower), connected(&trio, follower));
+        let _slow = trio.wires().impair(Impairment::Latency(100));
+        (0..3).for_each(|_| assert_eq!(reader.say("EXISTS other"), ":0"));
+        for (key, commands) in releases() {
+            hold(&mut elsewhere, key);
+            // Another ReadIndex would have to wait for this one.
+            reader.send("EXISTS other");
+            assert_eq!(holder.say("PING"), "+PONG");
+            for command in commands {
+                let reply = holder.say(&command);
+                assert!(!reply.starts_with('-'), "{command}: {reply}");
+            }
+            assert_eq!(reader.hear(), ":0");
+            assert_eq!(reader.say(&format!("EXISTS {key}")), ":0");
+        }
+        reader.send("EXISTS other");
+        assert_eq!(holder.say("PING"), "+PONG");
+        let digest = holder.say("SCRIPT LOAD return(redis.call('INCR','n'))");
+        assert_eq!(
+            holder.say(&format!("EVALSHA {} 0", digest.trim_matches('"'))),
+            ":1"
+        );
+        assert!(
+            holder
+                .say(&format!("EVALSHA {} 0", "0".repeat(40)))
+                .starts_with("-NOSCRIPT")
+        );
     }
-    for client in &mut clients {
-        for _ in 0..SCRIPTS {
-            let reply = client.hear();
-            assert!(reply.starts_with(':'), "{reply}");
+
+    #[test]
+    fn waiters_and_idle_connections_are_served_after_a_pause() {
+        let trio = Trio::form(NODES);
+        let [paused, other] = others(trio.leader());
+        let mut elsewhere = trio.client(other);
+        hold(&mut elsewhere, "k");
+        let [mut idle, mut popper, mut waiter] = [(); 3].map(|()| connected(&trio, paused));
+        let mut unused = trio.client(paused);
+        popper.send("BLPOP list 0");
+        waiter.send("LEASE.ACQUIRE k B 600000 WAIT 600000");
+        wait_until("the waiter is queued", || {
+            (tests::http::metric(trio.node(paused).admin(), "lease_waiters") == Some(1.0)).then_some(())
+        });
+        trio.wait_for_write(paused);
+        trio.pause(paused);
+        wait_until_elapsed(now(), CLIENT_TIMEOUT);
+        trio.resume(paused);
+        trio.wait_for_write(paused);
+
+        assert_eq!(idle.say("SET idle 1"), "+OK");
+        assert_eq!(unused.say("SET unused 1"), "+OK");
+        popper.send("SET behind 1");
+        trio.wait_for_write(paused);
+        assert_eq!(elsewhere.say("RPUSH list element"), ":1");
+        assert!(popper.hear().contains("element"));
+        assert_eq!(popper.hear(), "+OK");
+        assert_eq!(elsewhere.say("DEL k"), ":1");
+        assert!(waiter.hear().contains("granted"));
+        assert_eq!(waiter.say("SET waiter 1"), "+OK");
+    }
+
+    #[test]
+    fn a_healthy_node_refuses_nothing_of_a_half_closed_pipeline_behind_a_long_wait() {
+        const COMMANDS: usize = 20_000;
+        let trio = Trio::form(NODES);
+        let leader = trio.leader();
+        for id in [leader, others(leader)[0]] {
+            let mut client = connected(&trio, id);
+            let mut socket = client.socket().try_clone().unwrap();
+            let pipeline = encoded(&words("SET k v")).repeat(COMMANDS);
+            client.send("BLPOP nothing 1.5");
+            std::thread::scope(|scope| {
+                scope.spawn(move || {
+                    socket.write_all(&pipeline).unwrap();
+                    socket.shutdown(std::net::Shutdown::Write).unwrap();
+                });
+                assert!(!client.hear().starts_with('-'));
+                let applied = (0..COMMANDS).filter(|_| client.hear() == "+OK");
+                assert_eq!(applied.count(), COMMANDS);
+            });
+        }
+    }
+
+    #[test]
+    fn a_script_that_waits_behind_its_own_pipeline_and_full_batches_is_not_late() {
+        const SCRIPTS: usize = 250;
+        let trio = Trio::form_on_wires();
+        let [follower, _] = others(trio.leader());
+        let script = "EVAL return(redis.call('INCR','n')) 0";
+        retry(&mut trio.client(follower), script);
+        // Together they overfill the proposer's queue.
+        let mut clients: Vec<_> = (0..6).map(|_| connected(&trio, follower)).collect();
+        let _slow = trio.wires().impair(Impairment::Latency(100));
+        for client in &mut clients {
+            client.send_raw(&encoded(&words(script)).repeat(SCRIPTS));
+        }
+        for client in &mut clients {
+            for _ in 0..SCRIPTS {
+                let reply = client.hear();
+                assert!(reply.starts_with(':'), "{reply}");
+            }
         }
     }
 }

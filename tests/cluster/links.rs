@@ -29,31 +29,6 @@ fn assert_stable(trio: &Trio, nodes: &[u64]) {
 }
 
 #[test]
-fn the_defaults_serve_and_fail_over_at_a_round_trip_of_200_ms() {
-    let mut trio = Trio::form_on_wires();
-    let _slow = trio.wires().impair(Impairment::Latency(100));
-    assert_stable(&trio, &NODES);
-    let leader = trio.leader();
-    // The holders start at different times, so that each write waits for a batch that its follower has in flight.
-    let began = now();
-    std::thread::scope(|scope| {
-        for holder in 0..8 {
-            let mut client = trio.client(others(leader)[0]);
-            scope.spawn(move || {
-                let turn = began + Duration::from_millis(70) * holder;
-                wait_until("the holder's turn", || (now() >= turn).then_some(()));
-                assert_eq!(client.say(&format!("SET {holder} me NX PX 60000")), "+OK");
-                for _ in 0..5 {
-                    assert_eq!(client.say(&format!("SET {holder} me IFEQ me PX 60000")), "+OK");
-                }
-            });
-        }
-    });
-    trio.kill(leader);
-    trio.wait_for_write(others(leader)[0]);
-}
-
-#[test]
 fn a_longer_election_timeout_serves_at_a_round_trip_of_400_ms() {
     let trio = Trio::form_on_wires_with(&["--heartbeat-interval", "250ms", "--election-timeout", "2s"]);
     let _slow = trio.wires().impair(Impairment::Latency(200));
@@ -127,4 +102,34 @@ fn a_follower_catches_up_from_the_log_on_a_thin_link() {
 #[test]
 fn a_follower_catches_up_from_a_snapshot_on_a_thin_link() {
     catch_up_at_5_mbit(&["--snapshot-after", "1600000", "--entries-kept", "1"]);
+}
+
+/// Tests that depend on the absence of stalls and elections.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn the_defaults_serve_and_fail_over_at_a_round_trip_of_200_ms() {
+        let mut trio = Trio::form_on_wires();
+        let _slow = trio.wires().impair(Impairment::Latency(100));
+        assert_stable(&trio, &NODES);
+        let leader = trio.leader();
+        // The holders start at different times, so that each write waits for a batch that its follower has in flight.
+        let began = now();
+        std::thread::scope(|scope| {
+            for holder in 0..8 {
+                let mut client = trio.client(others(leader)[0]);
+                scope.spawn(move || {
+                    let turn = began + Duration::from_millis(70) * holder;
+                    wait_until("the holder's turn", || (now() >= turn).then_some(()));
+                    assert_eq!(client.say(&format!("SET {holder} me NX PX 60000")), "+OK");
+                    for _ in 0..5 {
+                        assert_eq!(client.say(&format!("SET {holder} me IFEQ me PX 60000")), "+OK");
+                    }
+                });
+            }
+        });
+        trio.kill(leader);
+        trio.wait_for_write(others(leader)[0]);
+    }
 }

@@ -12,50 +12,6 @@ use tests::show::show;
 /// A node answers after 2 s at the latest; the rest is the machine's, which may be busy.
 const ANSWERED_WITHIN: Duration = Duration::from_millis(2_500);
 
-#[test]
-fn c16_a_node_without_a_quorum_says_so_in_time_and_goes_on_when_the_others_are_back() {
-    let trio = Trio::form(NODES);
-    assert_eq!(trio.client(1).say("SET held me NX PX 600000"), "+OK");
-    let mut token = trio.client(2).say("LEASE.TOKEN held me");
-    // First the leader is left alone, then a follower.
-    for follows in [false, true] {
-        let leader = trio.leader();
-        let [follower, _] = others(leader);
-        let alone = if follows { follower } else { leader };
-        for id in others(alone) {
-            trio.pause(id);
-        }
-        let number = token.trim_start_matches(':');
-        let new = format!("new-{alone}-{follows}");
-        let plain = format!("plain-{alone}-{follows}");
-        let commands = [
-            format!("LEASE.ACQUIRE {new} me 600000 REQ r"),
-            format!("SET {plain} me NX PX 600000"),
-            format!("LEASE.RENEW held {number} 600000"),
-            format!("LEASE.RELEASE held {number}"),
-            "LEASE.GET held".to_owned(),
-            "LEASE.TOKEN held me".to_owned(),
-            "GET held".to_owned(),
-            "PTTL held".to_owned(),
-            "LEASE.LIST".to_owned(),
-            "LEASE.ACQUIRE held other 600000 WAIT 60000".to_owned(),
-        ];
-        // By the time of the second call Raft does not even take a proposal. The leadership is not over for that: once
-        // the others are back it goes on, since nobody else has so long a log.
-        nothing_is_done(&trio, alone, &["DEL nothing".to_owned()]);
-        nothing_is_done(&trio, alone, &commands);
-        for id in others(alone) {
-            trio.resume(id);
-        }
-        trio.leader();
-        goes_on(&mut trio.client(alone), &new, &plain);
-        // The release may have been applied: nobody knew.
-        let mut client = trio.client(alone);
-        assert_eq!(answered(&mut client, "SET held me PX 600000"), "+OK");
-        token = answered(&mut client, "LEASE.TOKEN held me");
-    }
-}
-
 /// Changes of one connection that are under way at once.
 const UNDER_WAY_MAX: usize = 256;
 /// How long each of them waits for a leader.
@@ -131,4 +87,53 @@ fn answered(client: &mut Client, command: &str) -> String {
         let reply = client.call(command);
         (!has_no_outcome(&reply)).then(|| show(&reply))
     })
+}
+
+/// Tests that depend on the time to report a lost quorum or a hung disk.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn c16_a_node_without_a_quorum_says_so_in_time_and_goes_on_when_the_others_are_back() {
+        let trio = Trio::form(NODES);
+        assert_eq!(trio.client(1).say("SET held me NX PX 600000"), "+OK");
+        let mut token = trio.client(2).say("LEASE.TOKEN held me");
+        // First the leader is left alone, then a follower.
+        for follows in [false, true] {
+            let leader = trio.leader();
+            let [follower, _] = others(leader);
+            let alone = if follows { follower } else { leader };
+            for id in others(alone) {
+                trio.pause(id);
+            }
+            let number = token.trim_start_matches(':');
+            let new = format!("new-{alone}-{follows}");
+            let plain = format!("plain-{alone}-{follows}");
+            let commands = [
+                format!("LEASE.ACQUIRE {new} me 600000 REQ r"),
+                format!("SET {plain} me NX PX 600000"),
+                format!("LEASE.RENEW held {number} 600000"),
+                format!("LEASE.RELEASE held {number}"),
+                "LEASE.GET held".to_owned(),
+                "LEASE.TOKEN held me".to_owned(),
+                "GET held".to_owned(),
+                "PTTL held".to_owned(),
+                "LEASE.LIST".to_owned(),
+                "LEASE.ACQUIRE held other 600000 WAIT 60000".to_owned(),
+            ];
+            // By the time of the second call Raft does not even take a proposal. The leadership is not over for that: once
+            // the others are back it goes on, since nobody else has so long a log.
+            nothing_is_done(&trio, alone, &["DEL nothing".to_owned()]);
+            nothing_is_done(&trio, alone, &commands);
+            for id in others(alone) {
+                trio.resume(id);
+            }
+            trio.leader();
+            goes_on(&mut trio.client(alone), &new, &plain);
+            // The release may have been applied: nobody knew.
+            let mut client = trio.client(alone);
+            assert_eq!(answered(&mut client, "SET held me PX 600000"), "+OK");
+            token = answered(&mut client, "LEASE.TOKEN held me");
+        }
+    }
 }

@@ -42,83 +42,88 @@ fn wait_until_all_are_ready(trio: &Trio) {
     });
 }
 
-#[test]
-fn a_leader_that_loses_both_followers_is_not_ready() {
-    let mut trio = Trio::form(NODES);
-    let leader = trio.leader();
-    for id in others(leader) {
-        trio.kill(id);
-    }
-    expect_not_ready(trio.node(leader), now());
-}
+/// Tests that depend on the time to report a lost quorum or a hung disk.
+mod timed {
+    use super::*;
 
-#[test]
-fn an_isolated_follower_or_leader_is_not_ready_until_the_partition_heals() {
-    let trio = Trio::form_on_wires();
-    let leader = trio.leader();
-    for id in [others(leader)[0], leader] {
-        trio.wires().isolate(id);
-        expect_not_ready(trio.node(id), now());
-        trio.wires().heal();
-        wait_until_all_are_ready(&trio);
-    }
-}
-
-#[test]
-fn a_node_is_not_ready_while_its_disk_or_a_majority_of_disks_hangs() {
-    let disks = Disks::new();
-    let trio = disks.form();
-    for case in ["follower", "leader", "majority"] {
+    #[test]
+    fn a_leader_that_loses_both_followers_is_not_ready() {
+        let mut trio = Trio::form(NODES);
         let leader = trio.leader();
-        let [first, second] = others(leader);
-        let (hung, observed) = match case {
-            "follower" => (vec![first], first),
-            "leader" => (vec![leader], leader),
-            _ => (vec![first, second], leader),
-        };
-        hung.iter().for_each(|id| disks.hang(*id));
-        let mut client = trio.client(leader);
-        client.send(&format!("SET {case} v"));
-        expect_not_ready(trio.node(observed), now());
-        hung.iter().for_each(|id| disks.go_on(*id));
-        wait_until_all_are_ready(&trio);
+        for id in others(leader) {
+            trio.kill(id);
+        }
+        expect_not_ready(trio.node(leader), now());
     }
-}
 
-#[test]
-fn an_idle_node_is_not_ready_while_its_disk_hangs() {
-    let disks = Disks::new();
-    let trio = disks.form();
-    let leader = trio.leader();
-    for id in [others(leader)[0], leader] {
-        disks.hang(id);
-        expect_not_ready(trio.node(id), now());
-        disks.go_on(id);
-        wait_until_all_are_ready(&trio);
+    #[test]
+    fn an_isolated_follower_or_leader_is_not_ready_until_the_partition_heals() {
+        let trio = Trio::form_on_wires();
+        let leader = trio.leader();
+        for id in [others(leader)[0], leader] {
+            trio.wires().isolate(id);
+            expect_not_ready(trio.node(id), now());
+            trio.wires().heal();
+            wait_until_all_are_ready(&trio);
+        }
     }
-}
 
-#[test]
-fn an_idle_single_node_is_not_ready_while_its_disk_hangs_or_fails_and_appends_nothing() {
-    let (data, orders) = (
-        tempfile::tempdir().unwrap(),
-        tempfile::NamedTempFile::new().unwrap(),
-    );
-    let node = Launch::in_directory(data.path())
-        .faults(data.path(), orders.path())
-        .start();
-    let applied = || http::metric(node.admin(), "lease_raft_applied_index").unwrap();
-    let mut indexes = Vec::new();
-    for fault in ["sync hangs", "write hangs", "sync EIO"] {
-        std::fs::write(&orders, fault).unwrap();
-        expect_not_ready(&node, now());
-        std::fs::write(&orders, "").unwrap();
-        wait_until("the node is ready", || {
-            (http::get(node.admin(), "/readyz").status == 200).then_some(())
-        });
-        indexes.push(applied());
+    #[test]
+    fn a_node_is_not_ready_while_its_disk_or_a_majority_of_disks_hangs() {
+        let disks = Disks::new();
+        let trio = disks.form();
+        for case in ["follower", "leader", "majority"] {
+            let leader = trio.leader();
+            let [first, second] = others(leader);
+            let (hung, observed) = match case {
+                "follower" => (vec![first], first),
+                "leader" => (vec![leader], leader),
+                _ => (vec![first, second], leader),
+            };
+            hung.iter().for_each(|id| disks.hang(*id));
+            let mut client = trio.client(leader);
+            client.send(&format!("SET {case} v"));
+            expect_not_ready(trio.node(observed), now());
+            hung.iter().for_each(|id| disks.go_on(*id));
+            wait_until_all_are_ready(&trio);
+        }
     }
-    indexes.dedup();
-    assert_eq!(indexes.len(), 1, "{indexes:?}");
-    node.stop();
+
+    #[test]
+    fn an_idle_node_is_not_ready_while_its_disk_hangs() {
+        let disks = Disks::new();
+        let trio = disks.form();
+        let leader = trio.leader();
+        for id in [others(leader)[0], leader] {
+            disks.hang(id);
+            expect_not_ready(trio.node(id), now());
+            disks.go_on(id);
+            wait_until_all_are_ready(&trio);
+        }
+    }
+
+    #[test]
+    fn an_idle_single_node_is_not_ready_while_its_disk_hangs_or_fails_and_appends_nothing() {
+        let (data, orders) = (
+            tempfile::tempdir().unwrap(),
+            tempfile::NamedTempFile::new().unwrap(),
+        );
+        let node = Launch::in_directory(data.path())
+            .faults(data.path(), orders.path())
+            .start();
+        let applied = || http::metric(node.admin(), "lease_raft_applied_index").unwrap();
+        let mut indexes = Vec::new();
+        for fault in ["sync hangs", "write hangs", "sync EIO"] {
+            std::fs::write(&orders, fault).unwrap();
+            expect_not_ready(&node, now());
+            std::fs::write(&orders, "").unwrap();
+            wait_until("the node is ready", || {
+                (http::get(node.admin(), "/readyz").status == 200).then_some(())
+            });
+            indexes.push(applied());
+        }
+        indexes.dedup();
+        assert_eq!(indexes.len(), 1, "{indexes:?}");
+        node.stop();
+    }
 }

@@ -30,50 +30,6 @@ fn token(reply: &str) -> Option<u64> {
 }
 
 #[test]
-fn a_survivors_directory_restores_with_its_token_floor_and_hold_off() {
-    for snapshot_after in ["1000", "1000000"] {
-        let mut trio = Trio::form_on_wires_with(&["--snapshot-after", snapshot_after, "--entries-kept", "1"]);
-        let [survivor, _] = others(trio.leader());
-        let (source, target) = (trio.directory(survivor), trio.directory(9));
-        let (from, to) = (source.to_str().unwrap(), target.to_str().unwrap());
-        // Without the wall clock's floor, only the directory can keep tokens increasing.
-        let restore = || run_command(["restore", from, "--data-dir", to, "--token-floor", "0"]);
-        restore().expect_failure(&["in use by process"]);
-        let mut client = trio.client(survivor);
-        let grant = |name| token(&client.say(&format!("LEASE.ACQUIRE {name} me 3000"))).unwrap();
-        let last = (0..40).map(grant).max().unwrap();
-        assert_eq!(client.say("EXISTS 39"), ":1");
-        for id in NODES {
-            trio.kill(id);
-        }
-
-        let contents = || Vec::from_iter(tree(&source).iter().map(|path| fs::read(path).ok()));
-        let before = contents();
-        let restored = restore();
-        assert!(restored.stdout.contains("grants nothing for 3s"), "{restored:?}");
-        assert!(before == contents(), "the source was modified");
-        assert_private(&source);
-        assert_private(&target);
-        let node = Launch::in_directory(&target).args(["--token-floor", "0"]).start();
-        let mut client = node.client();
-        assert!(client.say("LEASE.ACQUIRE 39 you 1000").starts_with("-HOLDOFF"));
-        let next = wait_until("the hold-off ends", || {
-            token(&client.say("LEASE.ACQUIRE 39 you 1000"))
-        });
-        assert!(next > last, "{next} after {last}");
-
-        let lost = source.join(if snapshot_after == "1000" {
-            "snapshots"
-        } else {
-            "log"
-        });
-        fs::remove_dir_all(&lost).unwrap();
-        fs::create_dir(&lost).unwrap();
-        run_command(["verify", from]).expect_failure(&[from, "use another node's directory"]);
-    }
-}
-
-#[test]
 fn a_restore_without_a_hold_off_warns() {
     let (source, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     Launch::in_directory(source.path()).start().stop();
@@ -109,4 +65,54 @@ fn the_sled_ledger_is_private() {
     let data = root.path().join("ledger");
     let _service = Service::start(&format!("sled:{}", data.display()), &[]);
     assert_private(&data);
+}
+
+/// Tests that depend on a short TTL.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn a_survivors_directory_restores_with_its_token_floor_and_hold_off() {
+        for snapshot_after in ["1000", "1000000"] {
+            let mut trio =
+                Trio::form_on_wires_with(&["--snapshot-after", snapshot_after, "--entries-kept", "1"]);
+            let [survivor, _] = others(trio.leader());
+            let (source, target) = (trio.directory(survivor), trio.directory(9));
+            let (from, to) = (source.to_str().unwrap(), target.to_str().unwrap());
+            // Without the wall clock's floor, only the directory can keep tokens increasing.
+            let restore = || run_command(["restore", from, "--data-dir", to, "--token-floor", "0"]);
+            restore().expect_failure(&["in use by process"]);
+            let mut client = trio.client(survivor);
+            let grant = |name| token(&client.say(&format!("LEASE.ACQUIRE {name} me 3000"))).unwrap();
+            let last = (0..40).map(grant).max().unwrap();
+            assert_eq!(client.say("EXISTS 39"), ":1");
+            for id in NODES {
+                trio.kill(id);
+            }
+
+            let contents = || Vec::from_iter(tree(&source).iter().map(|path| fs::read(path).ok()));
+            let before = contents();
+            let restored = restore();
+            assert!(restored.stdout.contains("grants nothing for 3s"), "{restored:?}");
+            assert!(before == contents(), "the source was modified");
+            assert_private(&source);
+            assert_private(&target);
+            let node = Launch::in_directory(&target).args(["--token-floor", "0"]).start();
+            let mut client = node.client();
+            assert!(client.say("LEASE.ACQUIRE 39 you 1000").starts_with("-HOLDOFF"));
+            let next = wait_until("the hold-off ends", || {
+                token(&client.say("LEASE.ACQUIRE 39 you 1000"))
+            });
+            assert!(next > last, "{next} after {last}");
+
+            let lost = source.join(if snapshot_after == "1000" {
+                "snapshots"
+            } else {
+                "log"
+            });
+            fs::remove_dir_all(&lost).unwrap();
+            fs::create_dir(&lost).unwrap();
+            run_command(["verify", from]).expect_failure(&[from, "use another node's directory"]);
+        }
+    }
 }

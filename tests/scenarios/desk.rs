@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use reward_ledger::testing::server::PostgresServer;
+use reward_ledger::testing::server::{PostgresServer, installed_or_skip};
 use reward_ledger::testing::{PostgresStage, Protection, Protections, Stage};
 use reward_ledger::{
     AuditReport, Claim, ClaimError, ClaimOutcome, Clock, Expectations, Ledger, MemoryStore, OutsideRecords,
@@ -30,9 +30,17 @@ pub(crate) enum Place {
 }
 
 impl Place {
-    pub(crate) const ALL: [Self; 3] = [Self::Memory, Self::Sled, Self::Postgres];
-    /// Those that outlive their process.
-    pub(crate) const DURABLE: [Self; 2] = [Self::Sled, Self::Postgres];
+    /// Every store that this host can run.
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        [Self::Memory].into_iter().chain(Self::durable())
+    }
+
+    /// The stores that outlive their process. A missing PostgreSQL is left out and reported as a skip.
+    pub(crate) fn durable() -> impl Iterator<Item = Self> {
+        [Self::Sled]
+            .into_iter()
+            .chain(installed_or_skip().then_some(Self::Postgres))
+    }
 
     /// A new ledger, as it is usually opened.
     pub(crate) async fn ledger(self) -> Desk {

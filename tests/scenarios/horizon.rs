@@ -43,76 +43,6 @@ async fn first_row(ledger: &Desk) -> Delivery {
     rows.await.unwrap().deliveries.remove(0)
 }
 
-/// Twelve hours but some minutes without a single item, and nobody has to do anything.
-#[tokio::test]
-async fn an_outage_that_is_shorter_than_the_horizon_needs_no_hand() {
-    for place in Place::ALL {
-        let wall = Wall::default();
-        let (ledger, items) = (granted(place, &wall).await, OutsideServer::of_items().await);
-        applied(claim(&ledger, gold(fence(101), quest_9())).await);
-        items.switch(Switches {
-            busy: true,
-            ..Switches::default()
-        });
-        let publisher = publish(&ledger, items.target());
-        for tries in 1..=70 {
-            until(&publisher, |published| published.again >= tries).await;
-            wall.pass(Duration::from_secs(600));
-        }
-        items.switch(Switches::default());
-        // Past the longest pause between tries.
-        wall.pass(Duration::from_secs(120));
-        let published = until(&publisher, |published| published.delivered == 2).await;
-        assert_eq!(published.dead, 0, "{place:?}: {published:?}");
-        let in_order = [rank_3(), quest_9()].map(|event| format!("grant/{PLAYER}/{event}"));
-        assert_eq!(items.effects(), in_order, "{place:?}");
-    }
-}
-
-/// The outside did it, its answer was lost, and by the time it tells anything it has forgotten: its "not done" is no proof,
-/// and the item is not sent again unless a person says why.
-#[tokio::test]
-async fn what_the_outside_may_have_forgotten_stays_unknown_until_a_person_says_why() {
-    for place in Place::ALL {
-        let wall = Wall::default();
-        let (ledger, items) = (granted(place, &wall).await, OutsideServer::of_items().await);
-        items.switch(Switches {
-            lose_answers: u64::MAX,
-            no_status: true,
-            ..Switches::default()
-        });
-        let publisher = publish(&ledger, items.target());
-        until(&publisher, |published| published.again >= 1).await;
-        wall.pass(WINDOW);
-        until(&publisher, |published| published.dead == 1).await;
-        items.switch(Switches {
-            forget_keys: true,
-            forget_status: true,
-            ..Switches::default()
-        });
-
-        let row = first_row(&ledger).await;
-        assert_eq!(row.progress.doubt(), Doubt::Unknown, "{place:?}: {row:?}");
-        let id = row.id;
-        let retried = ledger.ask(async move |ledger| ledger.retry_delivery(id).await);
-        assert!(matches!(retried.await, Ok(Amended::Done(_))), "{place:?}");
-        until(&publisher, |published| published.dead == 2).await;
-        let row = first_row(&ledger).await;
-        assert_eq!(row.progress.doubt(), Doubt::Unknown, "{place:?}: {row:?}");
-        assert_eq!(items.effects().len(), 1, "{place:?}: nothing was sent");
-
-        let reason = Reason::new("the player says that it never came").unwrap();
-        let why = reason.clone();
-        let resent = ledger.ask(async move |ledger| ledger.resend_delivery(id, why).await);
-        assert!(matches!(resent.await, Ok(Amended::Done(_))), "{place:?}");
-        until(&publisher, |published| published.delivered == 1).await;
-        assert_eq!(items.effects().len(), 2, "{place:?}: the person was wrong");
-        let row = first_row(&ledger).await;
-        assert!(matches!(row.progress.state(), DeliveryState::Delivered { .. }));
-        assert_eq!(row.progress.resend_reason(), Some(&reason), "{place:?}");
-    }
-}
-
 /// Has forgotten everything by the time it has answered a question.
 #[derive(Debug, Clone)]
 struct SlowToTell {
@@ -132,19 +62,94 @@ impl Target for SlowToTell {
     }
 }
 
-/// The horizon is over while the outside is asked: what would have been sent behind the question is not.
-#[tokio::test]
-async fn behind_a_question_that_took_past_the_horizon_nothing_is_sent() {
-    for place in Place::ALL {
-        let target = SlowToTell {
-            wall: Wall::default(),
-            items: Arc::new(MemoryTarget::new()),
-        };
-        target.items.be(Mood::LosesAnswers);
-        let ledger = granted(place, &target.wall).await;
-        let publisher = publish(&ledger, target.clone());
-        until(&publisher, |published| published.dead >= 1).await;
-        assert_eq!(target.items.requests(), 1, "{place:?}");
-        assert_eq!(first_row(&ledger).await.progress.doubt(), Doubt::Unknown);
+/// Tests that depend on a worker's or publisher's request timeout.
+mod timed {
+    use super::*;
+
+    /// Twelve hours but some minutes without a single item, and nobody has to do anything.
+    #[tokio::test]
+    async fn an_outage_that_is_shorter_than_the_horizon_needs_no_hand() {
+        for place in Place::all() {
+            let wall = Wall::default();
+            let (ledger, items) = (granted(place, &wall).await, OutsideServer::of_items().await);
+            applied(claim(&ledger, gold(fence(101), quest_9())).await);
+            items.switch(Switches {
+                busy: true,
+                ..Switches::default()
+            });
+            let publisher = publish(&ledger, items.target());
+            for tries in 1..=70 {
+                until(&publisher, |published| published.again >= tries).await;
+                wall.pass(Duration::from_secs(600));
+            }
+            items.switch(Switches::default());
+            // Past the longest pause between tries.
+            wall.pass(Duration::from_secs(120));
+            let published = until(&publisher, |published| published.delivered == 2).await;
+            assert_eq!(published.dead, 0, "{place:?}: {published:?}");
+            let in_order = [rank_3(), quest_9()].map(|event| format!("grant/{PLAYER}/{event}"));
+            assert_eq!(items.effects(), in_order, "{place:?}");
+        }
+    }
+
+    /// The outside did it, its answer was lost, and by the time it tells anything it has forgotten: its "not done" is no proof,
+    /// and the item is not sent again unless a person says why.
+    #[tokio::test]
+    async fn what_the_outside_may_have_forgotten_stays_unknown_until_a_person_says_why() {
+        for place in Place::all() {
+            let wall = Wall::default();
+            let (ledger, items) = (granted(place, &wall).await, OutsideServer::of_items().await);
+            items.switch(Switches {
+                lose_answers: u64::MAX,
+                no_status: true,
+                ..Switches::default()
+            });
+            let publisher = publish(&ledger, items.target());
+            until(&publisher, |published| published.again >= 1).await;
+            wall.pass(WINDOW);
+            until(&publisher, |published| published.dead == 1).await;
+            items.switch(Switches {
+                forget_keys: true,
+                forget_status: true,
+                ..Switches::default()
+            });
+
+            let row = first_row(&ledger).await;
+            assert_eq!(row.progress.doubt(), Doubt::Unknown, "{place:?}: {row:?}");
+            let id = row.id;
+            let retried = ledger.ask(async move |ledger| ledger.retry_delivery(id).await);
+            assert!(matches!(retried.await, Ok(Amended::Done(_))), "{place:?}");
+            until(&publisher, |published| published.dead == 2).await;
+            let row = first_row(&ledger).await;
+            assert_eq!(row.progress.doubt(), Doubt::Unknown, "{place:?}: {row:?}");
+            assert_eq!(items.effects().len(), 1, "{place:?}: nothing was sent");
+
+            let reason = Reason::new("the player says that it never came").unwrap();
+            let why = reason.clone();
+            let resent = ledger.ask(async move |ledger| ledger.resend_delivery(id, why).await);
+            assert!(matches!(resent.await, Ok(Amended::Done(_))), "{place:?}");
+            until(&publisher, |published| published.delivered == 1).await;
+            assert_eq!(items.effects().len(), 2, "{place:?}: the person was wrong");
+            let row = first_row(&ledger).await;
+            assert!(matches!(row.progress.state(), DeliveryState::Delivered { .. }));
+            assert_eq!(row.progress.resend_reason(), Some(&reason), "{place:?}");
+        }
+    }
+
+    /// The horizon is over while the outside is asked: what would have been sent behind the question is not.
+    #[tokio::test]
+    async fn behind_a_question_that_took_past_the_horizon_nothing_is_sent() {
+        for place in Place::all() {
+            let target = SlowToTell {
+                wall: Wall::default(),
+                items: Arc::new(MemoryTarget::new()),
+            };
+            target.items.be(Mood::LosesAnswers);
+            let ledger = granted(place, &target.wall).await;
+            let publisher = publish(&ledger, target.clone());
+            until(&publisher, |published| published.dead >= 1).await;
+            assert_eq!(target.items.requests(), 1, "{place:?}");
+            assert_eq!(first_row(&ledger).await.progress.doubt(), Doubt::Unknown);
+        }
     }
 }

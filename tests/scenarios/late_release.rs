@@ -12,7 +12,7 @@ use crate::stage::{GOLD, LOCK, PLAYER, Stage, TTL, key, name, rank_3};
 
 #[tokio::test(start_paused = true)]
 async fn s10_a_late_release_leaves_the_next_lease_untouched() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let (a, b, c) = (stage.worker("a"), stage.worker("b"), stage.worker("c"));
         let lease = a.acquire().await;

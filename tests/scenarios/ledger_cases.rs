@@ -20,7 +20,7 @@ use crate::stage::{GOLD, LOCK, PLAYER, claim, fence, gold, in_background, name, 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn l01_of_sixty_four_requests_at_once_one_is_granted_and_all_get_its_receipt() {
     const REQUESTS: usize = 64;
-    for place in Place::ALL {
+    for place in Place::all() {
         let ledger = place.ledger().await;
         let workers = [ledger.clone(), ledger.of_another_worker(Opening::usual()).await];
         let barrier = Arc::new(Barrier::new(REQUESTS));
@@ -51,7 +51,7 @@ async fn l01_of_sixty_four_requests_at_once_one_is_granted_and_all_get_its_recei
 /// L02: the key is used again, for another amount.
 #[tokio::test]
 async fn l02_a_key_used_again_for_another_amount_is_a_conflict_that_names_it() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let ledger = place.ledger().await;
         let first = applied(claim(&ledger, gold(fence(101), rank_3())).await);
         let other = Claim::builder(fence(101), PLAYER, rank_3(), GOLD + 1).item("gold");
@@ -72,7 +72,7 @@ async fn l02_a_key_used_again_for_another_amount_is_a_conflict_that_names_it() {
 /// L05: a client that hears nothing tries again and again, each time as a new attempt under a new lease.
 #[tokio::test]
 async fn l05_retries_that_are_new_attempts_each_are_one_grant_and_a_fresh_key_is_refused() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let ledger = place.ledger().await;
         let first = applied(claim(&ledger, gold(fence(101), rank_3()).attempt("try-101")).await);
         for token in 102..110 {
@@ -87,7 +87,7 @@ async fn l05_retries_that_are_new_attempts_each_are_one_grant_and_a_fresh_key_is
 /// L08: the client comes again when everything that is kept only for a time has been cleared.
 #[tokio::test]
 async fn l08_a_retry_after_a_year_gets_the_first_receipt() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let wall = Wall::default();
         let ledger = place.open(Opening::usual().by(&wall)).await;
         let request = || gold(fence(101), rank_3()).attempt("message-7");
@@ -128,7 +128,7 @@ pub(crate) fn held_at(point: Point) -> (Opening, oneshot::Receiver<()>, mpsc::Sy
 #[tokio::test]
 async fn l07_who_comes_before_the_winner_is_durable_waits_and_gets_its_receipt() {
     const LOSERS: usize = 8;
-    for place in Place::DURABLE {
+    for place in Place::durable() {
         let (opening, there, go_on) = held_at(Point::Written);
         let ledger = place.open(opening).await;
         let workers = [ledger.clone(), ledger.of_another_worker(Opening::usual()).await];
@@ -171,7 +171,7 @@ async fn act_on_an_old_read(workers: &[Desk; 2]) -> [ClaimOutcome; 2] {
 
 #[tokio::test]
 async fn l29_what_was_read_before_decides_nothing_neither_a_grant_nor_a_fence_nor_a_reversal() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let ledger = place.ledger().await;
         let workers = [ledger.clone(), ledger.of_another_worker(Opening::usual()).await];
         let [first, second] = act_on_an_old_read(&workers).await;
@@ -214,7 +214,7 @@ async fn l29_what_was_read_before_decides_nothing_neither_a_grant_nor_a_fence_no
 /// Control: where the transaction does not look again, both pay.
 #[tokio::test]
 async fn l29_where_the_old_read_is_trusted_both_pay() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let opening = || Opening::usual().without(Protection::UniqueEvent);
         let ledger = place.open(opening()).await;
         let workers = [ledger.clone(), ledger.of_another_worker(opening()).await];

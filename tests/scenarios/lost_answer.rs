@@ -62,7 +62,7 @@ pub(crate) async fn claimed_and_killed_at(point: Point, place: Place) -> Arc<Hom
 #[tokio::test]
 async fn s07_after_a_kill_between_commit_and_answer_the_retry_gets_the_first_receipt() {
     child::run_if_child(child_main);
-    for place in Place::DURABLE {
+    for place in Place::durable() {
         let home = claimed_and_killed_at(Point::Durable, place).await;
         let ledger = home.open(Opening::usual()).await;
         let first = ledger.get(PLAYER, &rank_3()).await.unwrap();
@@ -81,7 +81,7 @@ async fn s07_after_a_kill_between_commit_and_answer_the_retry_gets_the_first_rec
 #[tokio::test]
 async fn s07_whoever_takes_over_from_the_killed_process_gets_its_receipt() {
     child::run_if_child(child_main);
-    for place in Place::DURABLE {
+    for place in Place::durable() {
         let home = claimed_and_killed_at(Point::Durable, place).await;
         let ledger = home.open(Opening::usual()).await;
         let told = replayed(claim(&ledger, gold(fence(102), rank_3()).attempt("message-7")).await);
@@ -96,7 +96,7 @@ async fn s07_whoever_takes_over_from_the_killed_process_gets_its_receipt() {
 #[tokio::test]
 async fn s07_after_a_kill_before_the_commit_the_retry_is_the_first_grant() {
     child::run_if_child(child_main);
-    for place in Place::DURABLE {
+    for place in Place::durable() {
         for point in [Point::Undecided, Point::Decided] {
             let home = claimed_and_killed_at(point, place).await;
             let ledger = home.open(Opening::usual()).await;
@@ -113,7 +113,7 @@ async fn s07_after_a_kill_before_the_commit_the_retry_is_the_first_grant() {
 #[tokio::test]
 async fn s07_wherever_the_worker_is_killed_the_retry_ends_in_one_whole_grant() {
     child::run_if_child(child_main);
-    for place in Place::DURABLE {
+    for place in Place::durable() {
         for point in Point::ALL {
             let home = claimed_and_killed_at(point, place).await;
             let ledger = home.open(Opening::usual()).await;
@@ -129,7 +129,7 @@ async fn s07_wherever_the_worker_is_killed_the_retry_ends_in_one_whole_grant() {
 #[tokio::test]
 async fn s07_without_the_unique_key_the_retry_pays_twice() {
     child::run_if_child(child_main);
-    for place in Place::DURABLE {
+    for place in Place::durable() {
         let home = claimed_and_killed_at(Point::Durable, place).await;
         let ledger = home.open(Opening::usual().without(Protection::UniqueEvent)).await;
         applied(claim(&ledger, gold(fence(101), rank_3()).attempt("message-7 again")).await);

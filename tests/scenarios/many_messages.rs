@@ -31,7 +31,7 @@ fn receipts(told: &[(fence_client::Fence, ClaimOutcome)]) -> Vec<&Receipt> {
 
 #[tokio::test(start_paused = true)]
 async fn s06_many_messages_grant_once_and_all_get_the_same_receipt() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let told = deliver_all_at_once(&stage).await;
         let granted = told
@@ -58,7 +58,7 @@ async fn s06_many_messages_grant_once_and_all_get_the_same_receipt() {
 /// One message that is delivered again and again, to whoever holds the lease by then.
 #[tokio::test(start_paused = true)]
 async fn s06_one_message_delivered_again_under_new_tokens_is_replayed() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let worker = stage.worker("a");
         let mut first: Option<Receipt> = None;
@@ -76,7 +76,7 @@ async fn s06_one_message_delivered_again_under_new_tokens_is_replayed() {
 /// Control: every one of them held the lease, and held it rightly. Without the unique key each pays.
 #[tokio::test(start_paused = true)]
 async fn s06_without_the_unique_key_each_message_pays() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::with(place.ledger_without(Protection::UniqueEvent).await).await;
         let told = deliver_all_at_once(&stage).await;
         assert_eq!(receipts(&told).len(), MESSAGES);

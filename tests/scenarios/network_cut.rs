@@ -103,75 +103,80 @@ async fn cut_and_heal(net: &Net) -> ClaimOutcome {
     late
 }
 
-#[tokio::test]
-async fn s04_a_cut_network_loses_the_lease_in_time_and_the_client_comes_back_by_itself() {
-    for place in Place::ALL {
-        let net = Net::with(place.ledger().await).await;
-        let late = cut_and_heal(&net).await;
-        assert!(stale(late).2.is_some());
-        hold_exactly(&net.ledger, &[(PLAYER, rank_3(), GOLD)]).await;
-        net.stop().await;
+/// Tests that depend on a short TTL.
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn s04_a_cut_network_loses_the_lease_in_time_and_the_client_comes_back_by_itself() {
+        for place in Place::all() {
+            let net = Net::with(place.ledger().await).await;
+            let late = cut_and_heal(&net).await;
+            assert!(stale(late).2.is_some());
+            hold_exactly(&net.ledger, &[(PLAYER, rank_3(), GOLD)]).await;
+            net.stop().await;
+        }
     }
-}
 
-/// The loss does not wait for the network: when B is granted, A's clock has already ended A's lease.
-#[tokio::test]
-async fn s04_when_another_is_granted_the_cut_off_holder_knows_that_its_time_is_over() {
-    let net = Net::with(Place::Memory.ledger().await).await;
-    let lease = acquire(&net.a).await;
-    net.proxy.cut();
-    let next = acquire(&net.b).await;
-    assert_eq!(lease.remaining(), Duration::ZERO);
-    assert!(next.is_valid());
-    net.stop().await;
-}
-
-/// Nothing is broken, all packets are late: a renewal that was sent in time arrives after the end.
-#[tokio::test]
-async fn s04_packets_that_are_late_revive_nothing() {
-    for place in Place::ALL {
-        let net = Net::with(place.ledger().await).await;
+    /// The loss does not wait for the network: when B is granted, A's clock has already ended A's lease.
+    #[tokio::test]
+    async fn s04_when_another_is_granted_the_cut_off_holder_knows_that_its_time_is_over() {
+        let net = Net::with(Place::Memory.ledger().await).await;
         let lease = acquire(&net.a).await;
-        net.proxy.slow_down();
-        net.proxy.holds_a_packet_up().await;
-        assert!(lease.is_valid(), "its renewal is on its way");
-        assert_eq!(lease.lost().await, LossReason::DeadlinePassed);
+        net.proxy.cut();
         let next = acquire(&net.b).await;
-        applied(net.pays(&next).await);
-
-        net.proxy.heal();
-        // An answer to A: whatever was held up before it has arrived.
-        let view = net.a.get(LOCK).await.unwrap().unwrap();
-        assert_eq!(view.token, next.token());
-        assert!(next.is_valid() && !lease.is_valid());
-        let history = net
-            .server
-            .store()
-            .history(Database::ZERO, name(LOCK), None)
-            .unwrap()
-            .events;
-        let of_a: Vec<_> = history
-            .iter()
-            .filter(|entry| entry.token == lease.token())
-            .collect();
-        assert_eq!(
-            of_a.iter().map(|entry| entry.event).collect::<Vec<_>>(),
-            [HistoryEvent::Ended, HistoryEvent::Granted]
-        );
-        assert_eq!(of_a[0].reason, Some(EndReason::Expired));
-        stale(net.pays(&lease).await);
-        hold_exactly(&net.ledger, &[(PLAYER, rank_3(), GOLD)]).await;
+        assert_eq!(lease.remaining(), Duration::ZERO);
+        assert!(next.is_valid());
         net.stop().await;
     }
-}
 
-/// Control: the client has learnt of its loss, and the write that was under way is taken all the same.
-#[tokio::test]
-async fn s04_without_fencing_the_write_of_the_cut_off_holder_is_taken() {
-    for place in Place::ALL {
-        let net = Net::with(place.ledger_without(Protection::Fencing).await).await;
-        let late = cut_and_heal(&net).await;
-        assert!(late.is_accepted(), "{late:?}");
-        net.stop().await;
+    /// Nothing is broken, all packets are late: a renewal that was sent in time arrives after the end.
+    #[tokio::test]
+    async fn s04_packets_that_are_late_revive_nothing() {
+        for place in Place::all() {
+            let net = Net::with(place.ledger().await).await;
+            let lease = acquire(&net.a).await;
+            net.proxy.slow_down();
+            net.proxy.holds_a_packet_up().await;
+            assert!(lease.is_valid(), "its renewal is on its way");
+            assert_eq!(lease.lost().await, LossReason::DeadlinePassed);
+            let next = acquire(&net.b).await;
+            applied(net.pays(&next).await);
+
+            net.proxy.heal();
+            // An answer to A: whatever was held up before it has arrived.
+            let view = net.a.get(LOCK).await.unwrap().unwrap();
+            assert_eq!(view.token, next.token());
+            assert!(next.is_valid() && !lease.is_valid());
+            let history = net
+                .server
+                .store()
+                .history(Database::ZERO, name(LOCK), None)
+                .unwrap()
+                .events;
+            let of_a: Vec<_> = history
+                .iter()
+                .filter(|entry| entry.token == lease.token())
+                .collect();
+            assert_eq!(
+                of_a.iter().map(|entry| entry.event).collect::<Vec<_>>(),
+                [HistoryEvent::Ended, HistoryEvent::Granted]
+            );
+            assert_eq!(of_a[0].reason, Some(EndReason::Expired));
+            stale(net.pays(&lease).await);
+            hold_exactly(&net.ledger, &[(PLAYER, rank_3(), GOLD)]).await;
+            net.stop().await;
+        }
+    }
+
+    /// Control: the client has learnt of its loss, and the write that was under way is taken all the same.
+    #[tokio::test]
+    async fn s04_without_fencing_the_write_of_the_cut_off_holder_is_taken() {
+        for place in Place::all() {
+            let net = Net::with(place.ledger_without(Protection::Fencing).await).await;
+            let late = cut_and_heal(&net).await;
+            assert!(late.is_accepted(), "{late:?}");
+            net.stop().await;
+        }
     }
 }

@@ -72,7 +72,7 @@ async fn all_arrive_in_order(ledger: &Desk, publisher: &Publisher, items: &Outsi
 /// L10: the outbox is judged empty while a row is on its way into it.
 #[tokio::test]
 async fn l10_a_row_that_is_written_while_the_outbox_looks_empty_is_delivered_after_its_commit() {
-    for place in Place::DURABLE {
+    for place in Place::durable() {
         let (opening, there, go_on) = held_at(Point::Written);
         let (ledger, items) = (place.open(opening).await, OutsideServer::of_items().await);
         let other = ledger.of_another_worker(Opening::usual()).await;
@@ -97,7 +97,7 @@ async fn l10_a_row_that_is_written_while_the_outbox_looks_empty_is_delivered_aft
 /// L11: three workers drain the same rows while more come, and answers are lost.
 #[tokio::test]
 async fn l11_parallel_drains_and_retries_deliver_once_and_in_each_players_order() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let (ledger, items) = (place.ledger().await, OutsideServer::of_items().await);
         items.switch(Switches {
             lose_answers: 10,
@@ -119,7 +119,7 @@ async fn l11_parallel_drains_and_retries_deliver_once_and_in_each_players_order(
 /// L13: many rows share a commit, and whoever goes on has nothing but the database to tell where the last one stopped.
 #[tokio::test]
 async fn l13_a_new_publisher_goes_on_from_the_rows_alone_and_the_counts_match() {
-    for place in Place::DURABLE {
+    for place in Place::durable() {
         let (home, items) = (Home::new(place).await, OutsideServer::of_items().await);
         // It would do again whatever it was sent again.
         items.switch(Switches {

@@ -58,36 +58,6 @@ pub(crate) async fn both_agree(ledger: &Desk, items: &OutsideServer) {
     assert_eq!((report.delivered, report.outbox_open), (1, 0));
 }
 
-#[tokio::test]
-async fn s09_what_a_worker_had_committed_before_it_died_arrives_all_the_same() {
-    child::run_if_child(child_main);
-    for place in Place::DURABLE {
-        let home = claimed_and_killed_at(Point::Durable, place).await;
-        let items = OutsideServer::of_items().await;
-        let ledger = home.open(Opening::usual()).await;
-        let publisher = publisher(&ledger, &items);
-        until(&publisher, |published| published.delivered == 1).await;
-        publisher.stop().await;
-        assert_eq!(items.effects(), [key()], "{place:?}");
-        both_agree(&ledger, &items).await;
-    }
-}
-
-/// Control: a worker that calls the outside itself, after its commit, where the claim is new. It dies between the two, and to
-/// whoever comes after it the claim is not new.
-#[tokio::test]
-async fn s09_without_the_outbox_the_item_never_arrives() {
-    child::run_if_child(child_main);
-    for place in Place::DURABLE {
-        let home = claimed_and_killed_at(Point::Durable, place).await;
-        let items = OutsideServer::of_items().await;
-        let ledger = home.open(Opening::usual()).await;
-        replayed(claim(&ledger, gold(fence(102), rank_3())).await);
-        assert_eq!(items.has_done(&key()).await, Some(false));
-        assert_eq!(items.effects(), [""; 0], "{place:?}");
-    }
-}
-
 /// A first reward is delivered, so that the status route can be verified. The second gets no answer under these switches.
 async fn a_second_reward_arrives_once(place: Place, switches: Switches) {
     let (ledger, items) = (granted(place).await, OutsideServer::of_items().await);
@@ -105,98 +75,133 @@ async fn a_second_reward_arrives_once(place: Place, switches: Switches) {
     assert_eq!((report.delivered, report.outbox_open), (2, 0));
 }
 
-#[tokio::test]
-async fn s08_a_lost_answer_is_learnt_by_asking_and_the_item_is_handed_out_once() {
-    for place in Place::ALL {
-        // It would do the same again: only the question for the status keeps it from that.
-        let switches = Switches {
-            lose_answers: 1,
-            forget_keys: true,
-            ..Switches::default()
-        };
-        a_second_reward_arrives_once(place, switches).await;
+/// Tests that depend on a worker's or publisher's request timeout.
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn s09_what_a_worker_had_committed_before_it_died_arrives_all_the_same() {
+        child::run_if_child(child_main);
+        for place in Place::durable() {
+            let home = claimed_and_killed_at(Point::Durable, place).await;
+            let items = OutsideServer::of_items().await;
+            let ledger = home.open(Opening::usual()).await;
+            let publisher = publisher(&ledger, &items);
+            until(&publisher, |published| published.delivered == 1).await;
+            publisher.stop().await;
+            assert_eq!(items.effects(), [key()], "{place:?}");
+            both_agree(&ledger, &items).await;
+        }
     }
-}
 
-#[tokio::test]
-async fn s08_without_a_status_the_same_key_is_sent_again_and_the_item_is_handed_out_once() {
-    for place in Place::ALL {
-        let (ledger, items) = (granted(place).await, OutsideServer::of_items().await);
-        items.switch(Switches {
-            lose_answers: 2,
-            no_status: true,
-            ..Switches::default()
-        });
-        let publisher = publisher(&ledger, &items);
-        let published = until(&publisher, |published| published.delivered == 1).await;
-        assert!(published.again >= 2, "{place:?}: {published:?}");
-        assert_eq!(items.effects(), [key()], "{place:?}");
-        both_agree(&ledger, &items).await;
+    /// Control: a worker that calls the outside itself, after its commit, where the claim is new. It dies between the two, and to
+    /// whoever comes after it the claim is not new.
+    #[tokio::test]
+    async fn s09_without_the_outbox_the_item_never_arrives() {
+        child::run_if_child(child_main);
+        for place in Place::durable() {
+            let home = claimed_and_killed_at(Point::Durable, place).await;
+            let items = OutsideServer::of_items().await;
+            let ledger = home.open(Opening::usual()).await;
+            replayed(claim(&ledger, gold(fence(102), rank_3())).await);
+            assert_eq!(items.has_done(&key()).await, Some(false));
+            assert_eq!(items.effects(), [""; 0], "{place:?}");
+        }
     }
-}
 
-/// L03: the outside is slower than anybody waits, and does the work all the same.
-#[tokio::test]
-async fn l03_an_outside_that_answers_after_everybody_gave_up_has_done_it_once() {
-    for place in Place::ALL {
-        let switches = Switches {
-            slow_ms: u64::try_from(PATIENCE.as_millis()).unwrap() * 2,
-            ..Switches::default()
-        };
-        a_second_reward_arrives_once(place, switches).await;
+    #[tokio::test]
+    async fn s08_a_lost_answer_is_learnt_by_asking_and_the_item_is_handed_out_once() {
+        for place in Place::all() {
+            // It would do the same again: only the question for the status keeps it from that.
+            let switches = Switches {
+                lose_answers: 1,
+                forget_keys: true,
+                ..Switches::default()
+            };
+            a_second_reward_arrives_once(place, switches).await;
+        }
     }
-}
 
-/// Control of the three above: an outside that forgets its keys and tells no status is made to do it twice, and its books
-/// show that to the audit.
-#[tokio::test]
-async fn s08_an_outside_without_keys_and_status_does_it_twice_and_the_audit_says_so() {
-    for place in Place::ALL {
-        let (ledger, items) = (granted(place).await, OutsideServer::of_items().await);
-        items.switch(Switches {
-            lose_answers: 1,
-            no_status: true,
-            forget_keys: true,
-            ..Switches::default()
-        });
-        let publisher = publisher(&ledger, &items);
-        until(&publisher, |published| published.delivered == 1).await;
-        publisher.stop().await;
-        assert_eq!(items.effects(), [key(), key()], "{place:?}");
-        let report = ledger.audit_with(items.books()).await;
-        let found: Vec<_> = report.violations.iter().map(|found| found.check()).collect();
-        assert!(found.contains(&"C5"), "{place:?}: {found:?}");
+    #[tokio::test]
+    async fn s08_without_a_status_the_same_key_is_sent_again_and_the_item_is_handed_out_once() {
+        for place in Place::all() {
+            let (ledger, items) = (granted(place).await, OutsideServer::of_items().await);
+            items.switch(Switches {
+                lose_answers: 2,
+                no_status: true,
+                ..Switches::default()
+            });
+            let publisher = publisher(&ledger, &items);
+            let published = until(&publisher, |published| published.delivered == 1).await;
+            assert!(published.again >= 2, "{place:?}: {published:?}");
+            assert_eq!(items.effects(), [key()], "{place:?}");
+            both_agree(&ledger, &items).await;
+        }
     }
-}
 
-/// L32: what the outside refuses for good is listed and not dropped, what comes after it flows, and a person retries it.
-#[tokio::test]
-async fn l32_what_the_outside_refuses_is_listed_holds_up_nobody_and_is_retried_by_hand() {
-    for place in Place::ALL {
-        let (ledger, items) = (granted(place).await, OutsideServer::of_items().await);
-        items.switch(Switches {
-            refuse: true,
-            ..Switches::default()
-        });
-        let publisher = publisher(&ledger, &items);
-        until(&publisher, |published| published.dead == 1).await;
-        items.switch(Switches::default());
-        applied(claim(&ledger, gold(fence(101), quest_9())).await);
-        until(&publisher, |published| published.delivered == 1).await;
-        assert_eq!(items.effects(), [format!("grant/{PLAYER}/{}", quest_9())]);
+    /// L03: the outside is slower than anybody waits, and does the work all the same.
+    #[tokio::test]
+    async fn l03_an_outside_that_answers_after_everybody_gave_up_has_done_it_once() {
+        for place in Place::all() {
+            let switches = Switches {
+                slow_ms: u64::try_from(PATIENCE.as_millis()).unwrap() * 2,
+                ..Switches::default()
+            };
+            a_second_reward_arrives_once(place, switches).await;
+        }
+    }
 
-        let dead = ledger.ask(async |ledger| ledger.deliveries(OutboxQuery::Dead, None, 10).await);
-        let dead = dead.await.unwrap().deliveries;
-        assert_eq!(dead.len(), 1, "{place:?}: {dead:?}");
-        assert_eq!(dead[0].progress.doubt(), Doubt::NotDone);
-        let id = dead[0].id;
-        let retried = ledger
-            .ask(async move |ledger| ledger.retry_delivery(id).await)
-            .await;
-        assert!(matches!(retried, Ok(Amended::Done(_))), "{place:?}: {retried:?}");
-        until(&publisher, |published| published.delivered == 2).await;
-        assert_eq!(items.effects().len(), 2);
-        let report = ledger.audit_with(items.books()).await;
-        assert!(report.is_clean(), "{place:?}: {:?}", report.violations);
+    /// Control of the three above: an outside that forgets its keys and tells no status is made to do it twice, and its books
+    /// show that to the audit.
+    #[tokio::test]
+    async fn s08_an_outside_without_keys_and_status_does_it_twice_and_the_audit_says_so() {
+        for place in Place::all() {
+            let (ledger, items) = (granted(place).await, OutsideServer::of_items().await);
+            items.switch(Switches {
+                lose_answers: 1,
+                no_status: true,
+                forget_keys: true,
+                ..Switches::default()
+            });
+            let publisher = publisher(&ledger, &items);
+            until(&publisher, |published| published.delivered == 1).await;
+            publisher.stop().await;
+            assert_eq!(items.effects(), [key(), key()], "{place:?}");
+            let report = ledger.audit_with(items.books()).await;
+            let found: Vec<_> = report.violations.iter().map(|found| found.check()).collect();
+            assert!(found.contains(&"C5"), "{place:?}: {found:?}");
+        }
+    }
+
+    /// L32: what the outside refuses for good is listed and not dropped, what comes after it flows, and a person retries it.
+    #[tokio::test]
+    async fn l32_what_the_outside_refuses_is_listed_holds_up_nobody_and_is_retried_by_hand() {
+        for place in Place::all() {
+            let (ledger, items) = (granted(place).await, OutsideServer::of_items().await);
+            items.switch(Switches {
+                refuse: true,
+                ..Switches::default()
+            });
+            let publisher = publisher(&ledger, &items);
+            until(&publisher, |published| published.dead == 1).await;
+            items.switch(Switches::default());
+            applied(claim(&ledger, gold(fence(101), quest_9())).await);
+            until(&publisher, |published| published.delivered == 1).await;
+            assert_eq!(items.effects(), [format!("grant/{PLAYER}/{}", quest_9())]);
+
+            let dead = ledger.ask(async |ledger| ledger.deliveries(OutboxQuery::Dead, None, 10).await);
+            let dead = dead.await.unwrap().deliveries;
+            assert_eq!(dead.len(), 1, "{place:?}: {dead:?}");
+            assert_eq!(dead[0].progress.doubt(), Doubt::NotDone);
+            let id = dead[0].id;
+            let retried = ledger
+                .ask(async move |ledger| ledger.retry_delivery(id).await)
+                .await;
+            assert!(matches!(retried, Ok(Amended::Done(_))), "{place:?}: {retried:?}");
+            until(&publisher, |published| published.delivered == 2).await;
+            assert_eq!(items.effects().len(), 2);
+            let report = ledger.audit_with(items.books()).await;
+            assert!(report.is_clean(), "{place:?}: {:?}", report.violations);
+        }
     }
 }

@@ -45,7 +45,7 @@ fn with_no_lock() -> ClaimBuilder {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn s11_past_the_lock_the_unique_key_holds() {
     for show in [with_equal_tokens as fn() -> ClaimBuilder, with_no_lock] {
-        for place in Place::ALL {
+        for place in Place::all() {
             let opening = || Opening::usual().taking_unfenced();
             let ledger = place.open(opening()).await;
             let workers = [ledger.clone(), ledger.of_another_worker(opening()).await];
@@ -59,7 +59,7 @@ async fn s11_past_the_lock_the_unique_key_holds() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn s11_without_the_unique_key_each_pays() {
     for show in [with_equal_tokens as fn() -> ClaimBuilder, with_no_lock] {
-        for place in Place::ALL {
+        for place in Place::all() {
             let opening = || {
                 Opening::usual()
                     .without(Protection::UniqueEvent)

@@ -55,7 +55,7 @@ fn without_token(_: &Lease) -> ClaimBuilder {
 
 #[tokio::test(start_paused = true)]
 async fn s01_a_holder_that_was_paused_past_its_lease_is_refused_and_shown_the_receipt() {
-    for place in Place::ALL {
+    for place in Place::all() {
         for pause_ms in [5_001, 5_100, 30_000] {
             let stage = Stage::on(place).await;
             let told = a_pauses(&stage, Duration::from_millis(pause_ms), with_token).await;
@@ -70,7 +70,7 @@ async fn s01_a_holder_that_was_paused_past_its_lease_is_refused_and_shown_the_re
 /// Fencing orders writes; it does not end them at the deadline.
 #[tokio::test(start_paused = true)]
 async fn s01_a_late_write_before_any_other_grant_is_the_one_grant() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let (a, b) = (stage.worker("a"), stage.worker("b"));
         let lease = a.acquire().await;
@@ -86,7 +86,7 @@ async fn s01_a_late_write_before_any_other_grant_is_the_one_grant() {
 /// The token alone holds, too: a table without a unique key, as the next control has it.
 #[tokio::test(start_paused = true)]
 async fn s01_the_token_holds_also_where_no_key_is_unique() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::with(ledger_without_key(place).await).await;
         let told = a_pauses(&stage, Duration::from_millis(5_100), with_token).await;
         applied(told.b);
@@ -98,7 +98,7 @@ async fn s01_the_token_holds_also_where_no_key_is_unique() {
 /// Control: the same table, and a lock whose token does not reach it.
 #[tokio::test(start_paused = true)]
 async fn s01_without_fencing_pays_twice() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::with(ledger_without_key(place).await).await;
         let told = a_pauses(&stage, Duration::from_millis(5_100), without_token).await;
         applied(told.b);
@@ -112,7 +112,7 @@ async fn s01_without_fencing_pays_twice() {
 /// Control: with a unique key alone, the stale holder is told that all is well, and may go on to write something else.
 #[tokio::test(start_paused = true)]
 async fn s01_without_fencing_a_stale_holder_writes_on() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::with(place.ledger_without(Protection::Fencing).await).await;
         let told = a_pauses(&stage, Duration::from_millis(5_100), with_token).await;
         let first = applied(told.b);

@@ -84,7 +84,7 @@ async fn a_sleeps(stage: &Stage, a: &Worker, of_a: &Lease) -> Lease {
 
 #[tokio::test(start_paused = true)]
 async fn s14_a_worker_that_slept_changes_no_payment_and_the_order_is_charged_once() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let (stage, gateway) = (Stage::on(place).await, OutsideServer::of_payments().await);
         let ledger = &stage.ledger;
         let a = stage.worker("a");
@@ -157,64 +157,10 @@ async fn is_blocked(ledger: &Desk) {
     assert!(matches!(other, PaymentOutcome::Blocked(_)), "{other:?}");
 }
 
-#[tokio::test(start_paused = true)]
-async fn s14_an_unknown_charge_blocks_the_order_until_the_gateway_is_asked() {
-    for place in Place::ALL {
-        let (ledger, gateway) = (place.ledger().await, OutsideServer::of_payments().await);
-        the_answer_is_lost(&ledger, &gateway, Switches::default()).await;
-        let unknown = of_worker("try-1", PaymentResult::Unknown, &fence(101));
-        let noted = report(&ledger, unknown).await;
-        assert!(
-            matches!(noted, ReportOutcome::Recorded(_)),
-            "{place:?}: {noted:?}"
-        );
-        is_blocked(&ledger).await;
-
-        assert_eq!(gateway.has_done("try-1").await, Some(true));
-        let paid = of_worker("try-1", PaymentResult::Approved, &fence(101));
-        let settled = report(&ledger, paid).await;
-        assert!(
-            matches!(settled, ReportOutcome::Recorded(_)),
-            "{place:?}: {settled:?}"
-        );
-        assert_eq!(attempts(&ledger).await, [("try-1".to_owned(), "approved")]);
-        assert_eq!(gateway.effects(), ["try-1"], "{place:?}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn s14_where_the_gateway_tells_no_status_a_person_settles_the_charge() {
-    for place in Place::ALL {
-        let (ledger, gateway) = (place.ledger().await, OutsideServer::of_payments().await);
-        let silent = Switches {
-            no_status: true,
-            ..Switches::default()
-        };
-        the_answer_is_lost(&ledger, &gateway, silent).await;
-        let unknown = of_worker("try-1", PaymentResult::Unknown, &fence(101));
-        let noted = report(&ledger, unknown).await;
-        assert!(
-            matches!(noted, ReportOutcome::Recorded(_)),
-            "{place:?}: {noted:?}"
-        );
-        assert_eq!(gateway.has_done("try-1").await, None);
-        is_blocked(&ledger).await;
-        let reason = Reason::new("it is on the gateway's statement").unwrap();
-        let settled = PaymentReport::of_person(attempt("try-1"), Judgement::Approved, reason);
-        let settled = report(&ledger, settled).await;
-        assert!(
-            matches!(settled, ReportOutcome::Recorded(_)),
-            "{place:?}: {settled:?}"
-        );
-        is_blocked(&ledger).await;
-        assert_eq!(gateway.effects(), ["try-1"], "{place:?}");
-    }
-}
-
 /// What the gateway refuses makes room for another try.
 #[tokio::test(start_paused = true)]
 async fn s14_a_refused_charge_makes_room_for_another_attempt() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let (ledger, gateway) = (place.ledger().await, OutsideServer::of_payments().await);
         gateway.switch(Switches {
             refuse: true,
@@ -245,18 +191,77 @@ async fn s14_a_refused_charge_makes_room_for_another_attempt() {
     }
 }
 
-/// Control: who takes a lost answer for a failure charges twice, whatever the ledger does.
-#[tokio::test(start_paused = true)]
-async fn s14_where_unknown_is_taken_for_failed_the_order_is_charged_twice() {
-    for place in Place::ALL {
-        let (ledger, gateway) = (place.ledger().await, OutsideServer::of_payments().await);
-        the_answer_is_lost(&ledger, &gateway, Switches::default()).await;
-        let wrong = of_worker("try-1", PaymentResult::Failed, &fence(101));
-        let noted = report(&ledger, wrong).await;
-        assert!(matches!(noted, ReportOutcome::Recorded(_)), "{noted:?}");
-        let started = start(&ledger, "try-2", fence(101)).await;
-        assert!(matches!(started, PaymentOutcome::Started(_)), "{started:?}");
-        charge(&gateway, "try-2", Some(101)).await;
-        assert_eq!(gateway.effects(), ["try-1", "try-2"], "{place:?}");
+/// Tests that depend on a worker's or publisher's request timeout.
+mod timed {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn s14_an_unknown_charge_blocks_the_order_until_the_gateway_is_asked() {
+        for place in Place::all() {
+            let (ledger, gateway) = (place.ledger().await, OutsideServer::of_payments().await);
+            the_answer_is_lost(&ledger, &gateway, Switches::default()).await;
+            let unknown = of_worker("try-1", PaymentResult::Unknown, &fence(101));
+            let noted = report(&ledger, unknown).await;
+            assert!(
+                matches!(noted, ReportOutcome::Recorded(_)),
+                "{place:?}: {noted:?}"
+            );
+            is_blocked(&ledger).await;
+
+            assert_eq!(gateway.has_done("try-1").await, Some(true));
+            let paid = of_worker("try-1", PaymentResult::Approved, &fence(101));
+            let settled = report(&ledger, paid).await;
+            assert!(
+                matches!(settled, ReportOutcome::Recorded(_)),
+                "{place:?}: {settled:?}"
+            );
+            assert_eq!(attempts(&ledger).await, [("try-1".to_owned(), "approved")]);
+            assert_eq!(gateway.effects(), ["try-1"], "{place:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn s14_where_the_gateway_tells_no_status_a_person_settles_the_charge() {
+        for place in Place::all() {
+            let (ledger, gateway) = (place.ledger().await, OutsideServer::of_payments().await);
+            let silent = Switches {
+                no_status: true,
+                ..Switches::default()
+            };
+            the_answer_is_lost(&ledger, &gateway, silent).await;
+            let unknown = of_worker("try-1", PaymentResult::Unknown, &fence(101));
+            let noted = report(&ledger, unknown).await;
+            assert!(
+                matches!(noted, ReportOutcome::Recorded(_)),
+                "{place:?}: {noted:?}"
+            );
+            assert_eq!(gateway.has_done("try-1").await, None);
+            is_blocked(&ledger).await;
+            let reason = Reason::new("it is on the gateway's statement").unwrap();
+            let settled = PaymentReport::of_person(attempt("try-1"), Judgement::Approved, reason);
+            let settled = report(&ledger, settled).await;
+            assert!(
+                matches!(settled, ReportOutcome::Recorded(_)),
+                "{place:?}: {settled:?}"
+            );
+            is_blocked(&ledger).await;
+            assert_eq!(gateway.effects(), ["try-1"], "{place:?}");
+        }
+    }
+
+    /// Control: who takes a lost answer for a failure charges twice, whatever the ledger does.
+    #[tokio::test(start_paused = true)]
+    async fn s14_where_unknown_is_taken_for_failed_the_order_is_charged_twice() {
+        for place in Place::all() {
+            let (ledger, gateway) = (place.ledger().await, OutsideServer::of_payments().await);
+            the_answer_is_lost(&ledger, &gateway, Switches::default()).await;
+            let wrong = of_worker("try-1", PaymentResult::Failed, &fence(101));
+            let noted = report(&ledger, wrong).await;
+            assert!(matches!(noted, ReportOutcome::Recorded(_)), "{noted:?}");
+            let started = start(&ledger, "try-2", fence(101)).await;
+            assert!(matches!(started, PaymentOutcome::Started(_)), "{started:?}");
+            charge(&gateway, "try-2", Some(101)).await;
+            assert_eq!(gateway.effects(), ["try-1", "try-2"], "{place:?}");
+        }
     }
 }

@@ -178,7 +178,7 @@ async fn claim_all(ledger: &Desk, rank: i64) {
 /// what it leaves. Everything is done once.
 #[tokio::test]
 async fn publishers_share_the_partitions_by_leases_and_one_takes_over_what_the_other_leaves() {
-    for place in Place::DURABLE {
+    for place in Place::durable() {
         let (ledger, items) = (place.ledger().await, OutsideServer::of_items().await);
         let other = ledger.of_another_worker(Opening::usual()).await;
         let store = in_real_time(LeaseStore::start(StoreConfig::in_memory()))

@@ -18,7 +18,7 @@ fn looks_random(refused: Result<RewardEventId, InvalidEventId>) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn s12_an_id_that_looks_random_is_refused_and_a_typed_one_survives_the_retry() {
-    for place in Place::ALL {
+    for place in Place::all() {
         for drawn in DRAWN {
             assert!(looks_random(RewardEventId::parse(drawn)));
             assert!(looks_random(RewardEventId::parse(format!(
@@ -41,7 +41,7 @@ async fn s12_an_id_that_looks_random_is_refused_and_a_typed_one_survives_the_ret
 /// Control: where such ids are allowed by name, each try is another reward.
 #[tokio::test(start_paused = true)]
 async fn s12_where_random_ids_are_allowed_the_retry_pays_again() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let lease = stage.worker("a").acquire().await;
         for drawn in DRAWN {

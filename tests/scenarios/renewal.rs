@@ -46,7 +46,7 @@ async fn long_work() {
 
 #[tokio::test(start_paused = true)]
 async fn s02_the_holder_learns_of_the_loss_before_anybody_else_is_granted() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let (a, b) = (stage.worker("a"), stage.worker("b"));
         let lease = a.acquire().await;
@@ -85,7 +85,7 @@ async fn s02_the_holder_learns_of_the_loss_before_anybody_else_is_granted() {
 /// Control: a holder whose clock and timers stand still is not told in time. That is what the deadline is for.
 #[tokio::test(start_paused = true)]
 async fn s02_without_its_deadline_the_holder_believes_on_while_another_is_granted() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let (a, b) = (stage.worker("a"), stage.worker("b"));
         let lease = a.acquire().await;
@@ -103,7 +103,7 @@ async fn s02_without_its_deadline_the_holder_believes_on_while_another_is_grante
 /// Control: learning of the loss does not stop a write that is already under way.
 #[tokio::test(start_paused = true)]
 async fn s02_without_fencing_the_late_write_is_taken() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::with(place.ledger_without(Protection::Fencing).await).await;
         let (a, b) = (stage.worker("a"), stage.worker("b"));
         let lease = a.acquire().await;
@@ -143,7 +143,7 @@ async fn with_a_renewal_under_way(a: &Worker) -> (Lease, Gate) {
 
 #[tokio::test(start_paused = true)]
 async fn s03_a_renewal_that_arrives_after_the_end_is_refused_although_nobody_else_holds() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let (a, b) = (stage.worker("a"), stage.worker("b"));
         let (lease, packet) = with_a_renewal_under_way(&a).await;
@@ -171,7 +171,7 @@ async fn s03_a_renewal_that_arrives_after_the_end_is_refused_although_nobody_els
 
 #[tokio::test(start_paused = true)]
 async fn s03_a_renewal_that_arrives_after_the_next_grant_changes_nothing() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let (a, b) = (stage.worker("a"), stage.worker("b"));
         let (lease, packet) = with_a_renewal_under_way(&a).await;

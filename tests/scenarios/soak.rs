@@ -44,7 +44,7 @@ async fn claim_and_read(ledger: &Ledger, player: i64, until: Deadline) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn l18_reads_beside_claims_from_many_threads_never_hang_and_lose_nothing() {
     let seconds = std::env::var("LEDGER_SOAK_SECONDS").map_or(SECONDS, |text| text.parse().unwrap());
-    for place in Place::DURABLE {
+    for place in Place::durable() {
         let ledger = place.ledger().await;
         let until = Deadline::after(Duration::from_secs(seconds));
         let mut threads = tokio::task::JoinSet::new();

@@ -33,7 +33,7 @@ fn unfenced() -> ClaimBuilder {
 
 #[tokio::test(start_paused = true)]
 async fn s15_without_its_lease_store_a_worker_does_nothing() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let client = cut_off(&stage, UnavailablePolicy::default());
         for _ in 0..3 {
@@ -52,7 +52,7 @@ async fn s15_without_its_lease_store_a_worker_does_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn s15_fail_open_is_asked_for_by_name_is_limited_and_rests_on_the_unique_key() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::with(place.ledger_taking_unfenced().await).await;
         let client = cut_off(&stage, open_for_two());
         let ask = || client.lease(LOCK).ttl(TTL).acquire_or_unfenced();
@@ -91,7 +91,7 @@ async fn s15_a_store_that_says_no_is_not_unreachable() {
 /// Control: open, and no unique key to rest on.
 #[tokio::test(start_paused = true)]
 async fn s15_open_and_without_the_unique_key_pays_twice() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::with(place.ledger_without(Protection::UniqueEvent).await).await;
         let client = cut_off(&stage, open_for_two());
         for _ in 0..2 {

@@ -9,7 +9,7 @@ use crate::stage::{GOLD, PLAYER, Stage, claim, gold, quest_9, rank_3};
 
 #[tokio::test(start_paused = true)]
 async fn s13_two_rewards_of_one_player_are_both_granted() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let worker = stage.worker("a");
         let lease = worker.acquire().await;
@@ -30,7 +30,7 @@ async fn s13_two_rewards_of_one_player_are_both_granted() {
 /// Control: with the player alone as the key, whatever comes second is taken for the first.
 #[tokio::test(start_paused = true)]
 async fn s13_with_the_player_alone_as_the_key_the_second_reward_is_lost() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let lease = stage.worker("a").acquire().await;
         let by_player = |fence: Fence| -> ClaimBuilder {

@@ -19,7 +19,7 @@ fn die(worker: &Worker) {
 
 #[tokio::test(start_paused = true)]
 async fn s05_another_worker_takes_over_within_the_bound_and_finishes() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let (a, b) = (stage.worker("a"), stage.worker("b"));
         let lease = a.acquire().await;
@@ -39,7 +39,7 @@ async fn s05_another_worker_takes_over_within_the_bound_and_finishes() {
 
 #[tokio::test(start_paused = true)]
 async fn s05_who_takes_over_from_a_worker_that_had_finished_gets_its_receipt() {
-    for place in Place::ALL {
+    for place in Place::all() {
         let stage = Stage::on(place).await;
         let (a, b) = (stage.worker("a"), stage.worker("b"));
         let lease = a.acquire().await;

@@ -186,61 +186,6 @@ fn scripts_transactions_and_channels_are_no_way_around() {
 }
 
 #[test]
-fn c42_revoked_credentials_renew_nothing_and_leases_end_at_their_time() {
-    let guarded = Guarded::with(&usual());
-    let mut holder = guarded.user("worker");
-    let granted = holder.say("LEASE.ACQUIRE lock:reward:1 me 1500");
-    let token: String = granted
-        .chars()
-        .skip_while(|sign| *sign != ':')
-        .skip(1)
-        .take_while(char::is_ascii_digit)
-        .collect();
-    let mut waiting = guarded.user("worker");
-    waiting.send_raw(&tests::resp::encoded(&[
-        "LEASE.ACQUIRE",
-        "lock:reward:1",
-        "you",
-        "1000",
-        "WAIT",
-        "60000",
-    ]));
-    let mut listening = guarded.user("worker");
-    assert!(
-        listening
-            .say("SUBSCRIBE lease:lock:reward:1")
-            .contains("subscribe")
-    );
-    let mut looker = guarded.user("looker");
-    std::fs::write(
-        &guarded.file,
-        usual()
-            .lines()
-            .skip(1)
-            .map(|line| format!("{line}\n"))
-            .collect::<String>(),
-    )
-    .unwrap();
-    guarded.node.signal(Signal::HUP);
-    guarded.wait_for_log("reloaded credentials");
-    // Refused, reported as such, and logged; nobody else notices.
-    assert!(waiting.hear().starts_with("-NOAUTH "));
-    listening.expect_end();
-    assert!(
-        holder
-            .say(&format!("LEASE.RENEW lock:reward:1 {token}"))
-            .starts_with("-NOAUTH ")
-    );
-    assert_eq!(holder.say("AUTH worker worker-pass"), WRONG);
-    // The lease is not taken away, and ends at its time.
-    wait_until("the lease ends", || {
-        (looker.say("LEASE.GET lock:reward:1") == "nil").then_some(())
-    });
-    let mut ops = guarded.user("ops");
-    assert_eq!(ops.say("SET lock:reward:1 next NX"), "+OK");
-}
-
-#[test]
 fn c42_the_client_library_reports_revoked_credentials() {
     let guarded = Guarded::with(&usual());
     let runtime = tokio::runtime::Runtime::new().unwrap();
@@ -274,4 +219,64 @@ fn a_users_file_that_is_not_understood_changes_nothing_and_ends_a_start() {
     assert_eq!(worker.say("SET lock:reward:1 me"), "+OK");
     let start = Launch::in_memory().args(["--users-file".as_ref(), guarded.file.as_os_str()]);
     start.run_to_end().expect_failure(&["users:2:", "-@dangerous"]);
+}
+
+/// Tests that depend on a short TTL.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn c42_revoked_credentials_renew_nothing_and_leases_end_at_their_time() {
+        let guarded = Guarded::with(&usual());
+        let mut holder = guarded.user("worker");
+        let granted = holder.say("LEASE.ACQUIRE lock:reward:1 me 1500");
+        let token: String = granted
+            .chars()
+            .skip_while(|sign| *sign != ':')
+            .skip(1)
+            .take_while(char::is_ascii_digit)
+            .collect();
+        let mut waiting = guarded.user("worker");
+        waiting.send_raw(&tests::resp::encoded(&[
+            "LEASE.ACQUIRE",
+            "lock:reward:1",
+            "you",
+            "1000",
+            "WAIT",
+            "60000",
+        ]));
+        let mut listening = guarded.user("worker");
+        assert!(
+            listening
+                .say("SUBSCRIBE lease:lock:reward:1")
+                .contains("subscribe")
+        );
+        let mut looker = guarded.user("looker");
+        std::fs::write(
+            &guarded.file,
+            usual()
+                .lines()
+                .skip(1)
+                .map(|line| format!("{line}\n"))
+                .collect::<String>(),
+        )
+        .unwrap();
+        guarded.node.signal(Signal::HUP);
+        guarded.wait_for_log("reloaded credentials");
+        // Refused, reported as such, and logged; nobody else notices.
+        assert!(waiting.hear().starts_with("-NOAUTH "));
+        listening.expect_end();
+        assert!(
+            holder
+                .say(&format!("LEASE.RENEW lock:reward:1 {token}"))
+                .starts_with("-NOAUTH ")
+        );
+        assert_eq!(holder.say("AUTH worker worker-pass"), WRONG);
+        // The lease is not taken away, and ends at its time.
+        wait_until("the lease ends", || {
+            (looker.say("LEASE.GET lock:reward:1") == "nil").then_some(())
+        });
+        let mut ops = guarded.user("ops");
+        assert_eq!(ops.say("SET lock:reward:1 next NX"), "+OK");
+    }
 }

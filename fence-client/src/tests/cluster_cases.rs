@@ -26,16 +26,6 @@ fn list(servers: &[&FakeServer]) -> String {
 }
 
 #[tokio::test]
-async fn a_node_that_knows_no_leader_is_left_for_the_next_one() {
-    let (one, other) = two().await;
-    let client = quick().connect(&list(&[&one, &other])).await.unwrap();
-    one.set(Mode::NoLeader);
-    let lease = client.lease("l").try_acquire().await.unwrap();
-    assert_eq!((one.acquires(), other.acquires()), (0, 1));
-    assert_eq!(lease.release().await.unwrap(), Released::Now);
-}
-
-#[tokio::test]
 async fn a_holder_whose_node_loses_its_leader_renews_at_the_next_one() {
     let (one, other) = two().await;
     let client = quick().connect(&list(&[&one, &other])).await.unwrap();
@@ -182,4 +172,19 @@ async fn a_store_without_a_leader_for_longer_than_the_lease_is_a_loss_in_time() 
         Some(lease.token()),
         "the client gives up first"
     );
+}
+
+/// Tests that depend on a client's request timeout.
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_node_that_knows_no_leader_is_left_for_the_next_one() {
+        let (one, other) = two().await;
+        let client = quick().connect(&list(&[&one, &other])).await.unwrap();
+        one.set(Mode::NoLeader);
+        let lease = client.lease("l").try_acquire().await.unwrap();
+        assert_eq!((one.acquires(), other.acquires()), (0, 1));
+        assert_eq!(lease.release().await.unwrap(), Released::Now);
+    }
 }

@@ -192,12 +192,17 @@ async fn c03_nothing_outlives_a_release(real: &Real) {
     assert_eq!((kit.sent(LeaseVerb::RenewMany), client.held()), (sent, 0));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_suite_passes_on_the_embedded_store() {
-    suite(Real::embedded().await).await;
-}
+/// Tests that depend on a short TTL.
+mod timed {
+    use super::*;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_suite_passes_on_a_server() {
-    suite(Real::server().await).await;
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn the_suite_passes_on_the_embedded_store() {
+        suite(Real::embedded().await).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn the_suite_passes_on_a_server() {
+        suite(Real::server().await).await;
+    }
 }

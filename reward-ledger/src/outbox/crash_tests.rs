@@ -23,7 +23,7 @@ use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::store::{PostgresConfig, PostgresStage, PostgresStore, SledConfig, SledStore, Stage};
 use crate::testing::crash::{self, CrashPoint};
-use crate::testing::server::PostgresServer;
+use crate::testing::server::{PostgresServer, installed_or_skip};
 use crate::types::{Claim, Delivery, Partition};
 
 const DIR: &str = "REWARD_LEDGER_PUBLISHER_DIR";
@@ -190,9 +190,12 @@ struct Scene {
 }
 
 impl Scene {
-    async fn on_each_store() -> [Self; 2] {
-        let url = PostgresServer::shared().await.database().await;
-        [None, Some(url)].map(|url| Self {
+    async fn on_each_store() -> impl Iterator<Item = Self> {
+        let mut urls = vec![None];
+        if installed_or_skip() {
+            urls.push(Some(PostgresServer::shared().await.database().await));
+        }
+        urls.into_iter().map(|url| Self {
             dir: tempfile::tempdir().unwrap(),
             url,
         })

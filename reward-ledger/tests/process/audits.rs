@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use reward_ledger::testing::server::installed_or_skip;
 use serde_json::Value;
 
 use super::archive::{fails, fill, saved_forms, sled};
@@ -98,6 +99,9 @@ fn on_sled_all_input_is_compared() {
 
 #[tokio::test]
 async fn on_postgresql_all_input_is_compared() {
+    if !installed_or_skip() {
+        return;
+    }
     all_input_is_compared(&database().await);
 }
 

@@ -29,12 +29,13 @@ mod service;
 mod sheets;
 mod spellings;
 mod targets;
+mod third_release;
 mod upgrade;
 
 use std::io::{Read as _, Write as _};
 use std::process::Stdio;
 
-use reward_ledger::testing::server::PostgresServer;
+use reward_ledger::testing::server::{PostgresServer, installed_or_skip};
 
 use program::{Exit, Serving, program, run};
 
@@ -161,6 +162,9 @@ fn on_sled_it_serves_answers_the_same_again_and_stops_when_told() {
 
 #[tokio::test]
 async fn on_postgresql_it_serves_answers_the_same_again_and_stops_when_told() {
+    if !installed_or_skip() {
+        return;
+    }
     serves_and_stops(&database().await);
 }
 
@@ -172,11 +176,17 @@ fn on_sled_every_command_does_its_work() {
 
 #[tokio::test]
 async fn on_postgresql_every_command_does_its_work() {
+    if !installed_or_skip() {
+        return;
+    }
     every_command_does_its_work(&database().await);
 }
 
 #[tokio::test]
 async fn on_postgresql_a_ledger_that_is_served_is_used_by_other_processes_too() {
+    if !installed_or_skip() {
+        return;
+    }
     let store = database().await;
     let serving = Serving::start(&store);
     done(&claim(&store, "102", EVENT, "500"), "applied: ");
@@ -190,6 +200,9 @@ async fn on_postgresql_a_ledger_that_is_served_is_used_by_other_processes_too() 
 
 #[tokio::test]
 async fn a_ledger_moves_from_sled_to_postgresql_through_a_pipe() {
+    if !installed_or_skip() {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     let (from, to) = (format!("sled:{}", dir.path().display()), database().await);
     for rank in 1..=20 {
@@ -224,6 +237,9 @@ async fn a_ledger_moves_from_sled_to_postgresql_through_a_pipe() {
 /// More rows than one transaction of an import holds: answers rest on claims that came in an earlier one.
 #[tokio::test]
 async fn a_ledger_of_many_pages_is_imported_into_postgresql() {
+    if !installed_or_skip() {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     let (from, to) = (format!("sled:{}/ledger", dir.path().display()), database().await);
     let serving = Serving::start(&from);
@@ -254,6 +270,9 @@ async fn a_ledger_of_many_pages_is_imported_into_postgresql() {
 /// A nightly audit or backup of a mistyped store must not pass.
 #[tokio::test]
 async fn a_ledger_that_is_not_there_is_not_made_by_looking_at_it() {
+    if !installed_or_skip() {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     for store in [
         format!("sled:{}/mistyped", dir.path().display()),

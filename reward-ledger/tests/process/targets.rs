@@ -27,6 +27,9 @@ macro_rules! on_both_stores {
 
             #[tokio::test]
             async fn on_postgresql() {
+                if !reward_ledger::testing::server::installed_or_skip() {
+                    return;
+                }
                 super::$name(&super::database().await);
             }
         }

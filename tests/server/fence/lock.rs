@@ -90,24 +90,6 @@ fn who_comes_second_is_told_who_holds_it_or_waits() {
 }
 
 #[test]
-fn c43_nothing_of_the_command_is_left_when_somebody_else_is_granted() {
-    let node = Launch::in_memory().start();
-    let network = Proxy::before(node.resp());
-    let cut_off = fence(network.address(), lock(&["--ttl", "2s"], GREEDY));
-    let group = group_of(&cut_off);
-    network.cut();
-    let next = node.client().call("LEASE.ACQUIRE job next 5000 WAIT 30000");
-    assert!(is_gone(group), "it runs while somebody else holds the lease");
-    assert!(show(&next).contains("granted"), "{next:?}");
-    let exit = cut_off.wait();
-    assert_eq!(exit.code, Some(124), "{exit:?}");
-    assert!(
-        exit.stderr.contains("lost") && exit.stderr.contains("killed"),
-        "{exit:?}"
-    );
-}
-
-#[test]
 fn c43_signals_end_the_whole_group_and_free_the_lease() {
     let node = Launch::in_memory().start();
     for signal in [Signal::TERM, Signal::HUP, Signal::QUIT, Signal::INT] {
@@ -244,4 +226,27 @@ fn commands_share_a_name_up_to_its_limit() {
     client.say("DEL job");
     client.say("LEASE.LOCK 1 job me 60000 r2 SHARED");
     assert_eq!(attempt(&["--shared"]).stdout, "104\n");
+}
+
+/// Tests that depend on a client's safety margin.
+mod timed {
+    use super::*;
+
+    #[test]
+    fn c43_nothing_of_the_command_is_left_when_somebody_else_is_granted() {
+        let node = Launch::in_memory().start();
+        let network = Proxy::before(node.resp());
+        let cut_off = fence(network.address(), lock(&["--ttl", "2s"], GREEDY));
+        let group = group_of(&cut_off);
+        network.cut();
+        let next = node.client().call("LEASE.ACQUIRE job next 5000 WAIT 30000");
+        assert!(is_gone(group), "it runs while somebody else holds the lease");
+        assert!(show(&next).contains("granted"), "{next:?}");
+        let exit = cut_off.wait();
+        assert_eq!(exit.code, Some(124), "{exit:?}");
+        assert!(
+            exit.stderr.contains("lost") && exit.stderr.contains("killed"),
+            "{exit:?}"
+        );
+    }
 }

@@ -11,7 +11,7 @@ use super::{PostgresConfig, PostgresStage, PostgresStore};
 use crate::core::ClaimOutcome;
 use crate::ledger::Ledger;
 use crate::testing::crash::{self, Acknowledged, CrashPoint, acknowledge, say};
-use crate::testing::server::PostgresServer;
+use crate::testing::server::{PostgresServer, installed_or_skip};
 
 const URL: &str = "REWARD_LEDGER_CHILD_URL";
 /// Which worker this is, out of those that share the events.
@@ -113,6 +113,9 @@ async fn verify(told: &Acknowledged, url: &str, context: &str) {
 
 #[tokio::test]
 async fn whatever_was_acknowledged_survives_a_worker_that_dies_at_each_named_point() {
+    if !installed_or_skip() {
+        return;
+    }
     crash::run_if_child(child_main);
     for stage in [
         PostgresStage::BeforeTransaction,
@@ -133,6 +136,9 @@ async fn whatever_was_acknowledged_survives_a_worker_that_dies_at_each_named_poi
 
 #[tokio::test]
 async fn whatever_was_acknowledged_survives_workers_that_are_killed_beside_each_other() {
+    if !installed_or_skip() {
+        return;
+    }
     crash::run_if_child(child_main);
     let url = PostgresServer::shared().await.database().await;
     let mut told = Acknowledged::default();

@@ -10,7 +10,7 @@ use super::migrations::{MIGRATIONS, Migration, apply};
 use super::tests::{gold, is_sound};
 use super::{OpenPostgresError, PostgresConfig, PostgresStore};
 use crate::ledger::Ledger;
-use crate::testing::server::{PostgresServer, connect};
+use crate::testing::server::{PostgresServer, connect, installed_or_skip};
 
 const PATIENCE: Duration = Duration::from_secs(2);
 /// A step that takes longer than [`PATIENCE`].
@@ -42,6 +42,9 @@ async fn migrate(url: &str, more: Migration) -> Result<(), OpenPostgresError> {
 /// Several processes at once: one takes the step, and the others wait for it, however long it takes.
 #[tokio::test]
 async fn an_older_database_is_brought_forward_once_and_keeps_what_it_holds() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = older().await;
     let mut openers = JoinSet::new();
     for _ in 0..4 {
@@ -64,6 +67,9 @@ async fn an_older_database_is_brought_forward_once_and_keeps_what_it_holds() {
 
 #[tokio::test]
 async fn a_migration_that_fails_leaves_the_database_as_it_was() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = older().await;
     let broken = Migration {
         text: "CREATE TABLE half_done (); SELECT 1 / 0",
@@ -85,6 +91,9 @@ async fn a_migration_that_fails_leaves_the_database_as_it_was() {
 /// The last migration is killed while it waits for a lock, halfway through its statements.
 #[tokio::test]
 async fn a_killed_migration_leaves_nothing_and_can_be_run_again() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let config = PostgresConfig::builder(&url).build().unwrap();
     let mut link = Link::open(&config).await.unwrap();

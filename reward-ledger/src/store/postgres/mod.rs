@@ -62,6 +62,8 @@ mod scan;
 mod scan_tests;
 mod schema;
 #[cfg(test)]
+mod settings_tests;
+#[cfg(test)]
 #[cfg(feature = "sled")]
 mod spelling_tests;
 mod stage;

@@ -7,7 +7,7 @@ use super::migrations::{MIGRATIONS, apply};
 use super::tests::ledger;
 use super::{PostgresConfig, PostgresConfigBuilder, PostgresStore};
 use crate::error::StorageFailure;
-use crate::testing::server::{PostgresServer, execute};
+use crate::testing::server::{PostgresServer, execute, installed_or_skip};
 
 /// The error as the command line prints it.
 async fn refusal(config: PostgresConfigBuilder) -> String {
@@ -17,6 +17,9 @@ async fn refusal(config: PostgresConfigBuilder) -> String {
 
 #[tokio::test]
 async fn the_source_of_a_connection_error_is_a_storage_failure() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.url("absent");
     let error = PostgresStore::open(url).await.unwrap_err();
     assert_eq!(error.to_string(), "could not connect to the database");
@@ -29,6 +32,9 @@ async fn the_source_of_a_connection_error_is_a_storage_failure() {
 
 #[tokio::test]
 async fn a_connection_error_has_one_prefix() {
+    if !installed_or_skip() {
+        return;
+    }
     let server = PostgresServer::shared().await;
     let empty = tempfile::tempdir().unwrap();
     for (url, cause) in [
@@ -44,6 +50,9 @@ async fn a_connection_error_has_one_prefix() {
 
 #[tokio::test]
 async fn a_role_that_does_not_own_an_older_ledger_is_sent_to_its_owner() {
+    if !installed_or_skip() {
+        return;
+    }
     let server = PostgresServer::shared().await;
     let url = server.database().await;
     let (_, role) = url.rsplit_once('=').unwrap();
@@ -60,6 +69,9 @@ async fn a_role_that_does_not_own_an_older_ledger_is_sent_to_its_owner() {
 
 #[tokio::test]
 async fn a_command_that_creates_no_ledger_is_told_only_where_the_ledger_is() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let config = PostgresConfig::builder(&url).schema("game").build().unwrap();
     PostgresStore::open_with(config).await.unwrap();
@@ -75,6 +87,9 @@ async fn a_command_that_creates_no_ledger_is_told_only_where_the_ledger_is() {
 
 #[tokio::test]
 async fn a_schema_in_which_every_role_can_create_objects_gets_a_warning() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let log = tempfile::NamedTempFile::new().unwrap();
     let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap());

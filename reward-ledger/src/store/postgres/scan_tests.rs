@@ -14,7 +14,7 @@ use super::trouble::describe;
 use super::{PostgresConfig, PostgresStore};
 use crate::ledger::Ledger;
 use crate::store::{ArchiveTable, Store as _};
-use crate::testing::server::{PgBouncer, PostgresServer, connect, execute};
+use crate::testing::server::{PgBouncer, PostgresServer, connect, execute, installed_or_skip};
 
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Turns a hang into a failure.
@@ -22,6 +22,9 @@ const DEADLINE: Duration = Duration::from_secs(40);
 
 #[tokio::test]
 async fn an_export_fails_when_its_session_goes_silent() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     ledger(&url).await.close().await.unwrap();
     let config = PostgresConfig::builder(&url).patience(PATIENCE);
@@ -49,6 +52,9 @@ async fn an_export_fails_when_its_session_goes_silent() {
 
 #[tokio::test]
 async fn an_audit_outlasts_its_patience_while_the_server_works_on_it() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     ledger(&url).await.close().await.unwrap();
     // Each check of the audit's session is a transaction.
@@ -84,6 +90,9 @@ async fn idle_scan(url: String) -> (PostgresStore, Scan) {
 
 #[tokio::test]
 async fn a_check_that_gets_no_connection_to_a_live_server_is_inconclusive() {
+    if !installed_or_skip() {
+        return;
+    }
     let server = PostgresServer::shared().await;
     let role = server.restricted_database().await;
     let url = server.url(&role);
@@ -118,31 +127,6 @@ async fn a_check_that_gets_no_connection_to_a_live_server_is_inconclusive() {
     assert_eq!(scan.session.check().await, idle);
 }
 
-#[tokio::test]
-async fn a_check_is_inconclusive_while_a_pooler_is_full_and_fails_when_it_is_gone() {
-    let server = PostgresServer::shared().await;
-    let Some(pooler) = PgBouncer::start_without_prepared_statements(server).await else {
-        return;
-    };
-    let url = server.database().await;
-    ledger(&url).await.close().await.unwrap();
-    let pooled = pooler.uri("postgres", url.rsplit_once('=').unwrap().1);
-    let (_store, scan) = idle_scan(pooled.clone()).await;
-    // With the scan, they take all three server connections.
-    let holders = [connect(&pooled).await.unwrap(), connect(&pooled).await.unwrap()];
-    for holder in &holders {
-        holder.batch_execute("BEGIN").await.unwrap();
-    }
-    assert_eq!(scan.session.check().await, Check::Inconclusive);
-
-    drop(pooler);
-    let check = scan.session.check().await;
-    assert!(
-        matches!(&check, Check::Failed(cause) if cause.contains("port 6432")),
-        "{check:?}"
-    );
-}
-
 #[tokio::test(start_paused = true)]
 async fn only_two_failed_checks_without_a_success_between_them_end_the_wait() {
     let failed = |cause: &str| Check::Failed(cause.to_owned());
@@ -162,4 +146,36 @@ async fn only_two_failed_checks_without_a_success_between_them_end_the_wait() {
         error.ends_with("did not respond in time; last check: third"),
         "{error}"
     );
+}
+
+mod pgbouncer {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_check_is_inconclusive_while_a_pooler_is_full_and_fails_when_it_is_gone() {
+        if !installed_or_skip() {
+            return;
+        }
+        let server = PostgresServer::shared().await;
+        let Some(pooler) = PgBouncer::start_without_prepared_statements(server).await else {
+            return;
+        };
+        let url = server.database().await;
+        ledger(&url).await.close().await.unwrap();
+        let pooled = pooler.uri("postgres", url.rsplit_once('=').unwrap().1);
+        let (_store, scan) = idle_scan(pooled.clone()).await;
+        // With the scan, they take all three server connections.
+        let holders = [connect(&pooled).await.unwrap(), connect(&pooled).await.unwrap()];
+        for holder in &holders {
+            holder.batch_execute("BEGIN").await.unwrap();
+        }
+        assert_eq!(scan.session.check().await, Check::Inconclusive);
+
+        drop(pooler);
+        let check = scan.session.check().await;
+        assert!(
+            matches!(&check, Check::Failed(cause) if cause.contains("port 6432")),
+            "{check:?}"
+        );
+    }
 }

@@ -3,7 +3,7 @@
 use super::differential_tests::{Dice, UUID};
 use super::tests::ledger;
 use crate::event_id::RewardEventId;
-use crate::testing::server::{PostgresServer, connect};
+use crate::testing::server::{PostgresServer, connect, installed_or_skip};
 use crate::types::{Claim, PlayerId};
 
 /// A player id and an event id made of pieces that the rules treat specially.
@@ -48,6 +48,9 @@ fn spelling(dice: &mut Dice) -> (String, String) {
 
 #[tokio::test]
 async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let (_ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
     let select = "SELECT player, reward_event_parse($2, player, $3) FROM reward_player_parse($1) player \

@@ -1,4 +1,4 @@
-//! The store on a real server: the suite, many workers, lost connections and lost answers, migrations, settings.
+//! The store on a real server: the suite, many workers, lost connections and lost answers, and migrations.
 
 use std::io;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::outbox::{MemoryTarget, PublishPolicy, Publisher, Territory};
 use crate::store::{Health, conformance};
-use crate::testing::server::{PostgresServer, connect};
+use crate::testing::server::{PostgresServer, connect, installed_or_skip};
 use crate::types::{Claim, ClaimBuilder, Receipt};
 
 pub(super) fn gold(token: u64, player: i64, event: &str) -> ClaimBuilder {
@@ -24,7 +24,7 @@ pub(super) fn gold(token: u64, player: i64, event: &str) -> ClaimBuilder {
     Claim::builder(fence, player, RewardEventId::parse(event).unwrap(), 500).item("gold")
 }
 
-fn applied(outcome: ClaimOutcome) -> Receipt {
+pub(super) fn applied(outcome: ClaimOutcome) -> Receipt {
     assert!(matches!(outcome, ClaimOutcome::Applied(_)), "{outcome:?}");
     outcome.receipt().unwrap().clone()
 }
@@ -40,6 +40,9 @@ pub(super) async fn is_sound(ledger: &Ledger) {
 
 #[tokio::test]
 async fn the_postgres_store_passes_the_suite() {
+    if !installed_or_skip() {
+        return;
+    }
     let server = PostgresServer::shared().await;
     let open = async |protections: Protections| {
         let config = PostgresConfig::builder(server.database().await)
@@ -54,6 +57,9 @@ async fn the_postgres_store_passes_the_suite() {
 /// L01, with callers spread over workers that know nothing of each other, under locks of their own.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_sixty_four_callers_of_four_workers_one_is_granted_and_all_get_the_same_bytes() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let mut callers = tokio::task::JoinSet::new();
     for worker in 0..4 {
@@ -86,6 +92,9 @@ async fn of_sixty_four_callers_of_four_workers_one_is_granted_and_all_get_the_sa
 /// One attempt id under two locks at once: the fences do not order them, the attempt's own key does.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_attempt_id_used_at_once_for_two_events_is_granted_once() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let workers = [ledger(&url).await, ledger(&url).await];
     for round in 0..20_i64 {
@@ -121,6 +130,9 @@ async fn one_attempt_id_used_at_once_for_two_events_is_granted_once() {
 /// Workers that claim the same things in every order: nobody waits in a circle for long, and all agree.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workers_that_claim_the_same_events_in_any_order_all_agree() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let mut callers = tokio::task::JoinSet::new();
     for worker in 0..3_i64 {
@@ -164,6 +176,9 @@ pub(super) fn failing(stage: PostgresStage, times: u32) -> impl Fn(PostgresStage
 
 #[tokio::test]
 async fn a_connection_that_is_cut_at_any_stage_is_made_anew_and_the_claim_is_granted_once() {
+    if !installed_or_skip() {
+        return;
+    }
     let stages = [
         PostgresStage::BeforeTransaction,
         PostgresStage::BeforeWrites,
@@ -193,6 +208,9 @@ async fn a_connection_that_is_cut_at_any_stage_is_made_anew_and_the_claim_is_gra
 /// Patience ends while nothing is known of the commit: the caller is told so, and learns it by asking again.
 #[tokio::test]
 async fn a_commit_of_which_nothing_can_be_learnt_is_unknown_and_its_retry_gets_the_receipt() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let config = PostgresConfig::builder(&url)
         .patience(Duration::from_secs(2))
@@ -223,6 +241,9 @@ async fn a_commit_of_which_nothing_can_be_learnt_is_unknown_and_its_retry_gets_t
 
 #[tokio::test]
 async fn a_server_that_cannot_be_reached_is_unavailable_and_nothing_was_applied() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let config = PostgresConfig::builder(&url)
         .patience(Duration::from_secs(2))
@@ -243,6 +264,9 @@ async fn a_server_that_cannot_be_reached_is_unavailable_and_nothing_was_applied(
 /// The server ends every session under load: nobody is told an error, and nothing is granted twice.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sessions_that_the_server_ends_are_made_anew_under_load() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let ledger = ledger(&url).await;
     let admin = connect(&url).await.unwrap();
@@ -273,71 +297,10 @@ async fn sessions_that_the_server_ends_are_made_anew_under_load() {
 }
 
 #[tokio::test]
-async fn unsafe_settings_are_refused_and_named() {
-    let server = PostgresServer::start(&[("fsync", "off")]).await.unwrap();
-    let refused = PostgresStore::open(server.url("postgres")).await.unwrap_err();
-    assert!(
-        matches!(refused, OpenPostgresError::UnsafeSetting { setting: "fsync" }),
-        "{refused:?}"
-    );
-
-    let url = PostgresServer::shared().await.database().await;
-    let admin = connect(&url).await.unwrap();
-    let name: String = admin
-        .query_one("SELECT current_database()", &[])
-        .await
-        .unwrap()
-        .get(0);
-    let weaken = format!("ALTER DATABASE {name} SET synchronous_commit = off");
-    admin.batch_execute(&weaken).await.unwrap();
-    let refused = PostgresStore::open(&url).await.unwrap_err();
-    assert!(
-        matches!(
-            refused,
-            OpenPostgresError::UnsafeSetting {
-                setting: "synchronous_commit"
-            }
-        ),
-        "{refused:?}"
-    );
-    assert!(!refused.is_retryable());
-}
-
-/// A setting can change under an open connection; each transaction looks.
-#[tokio::test]
-async fn a_server_that_becomes_unsafe_is_refused_from_the_next_claim_on() {
-    let server = PostgresServer::start(&[]).await.unwrap();
-    let url = server.url("postgres");
-    let ledger = ledger(&url).await;
-    applied(
-        ledger
-            .claim(gold(1, 42, "week-34").build().unwrap())
-            .await
-            .unwrap(),
-    );
-    let admin = connect(&url).await.unwrap();
-    admin.batch_execute("ALTER SYSTEM SET fsync = off").await.unwrap();
-    admin.batch_execute("SELECT pg_reload_conf()").await.unwrap();
-    let mut week = 0;
-    let refused = loop {
-        week += 1;
-        match ledger
-            .claim(gold(1, 1, &format!("week-{week}")).build().unwrap())
-            .await
-        {
-            Ok(_) if week < 2_000 => {}
-            other => break other.unwrap_err(),
-        }
-    };
-    assert!(!refused.may_have_applied());
-    let ClaimError::Store(StoreError::Unavailable { failure, .. }) = &refused else {
-        panic!("{refused:?}");
-    };
-    assert!(failure.to_string().contains("fsync"), "{failure}");
-}
-
-#[tokio::test]
 async fn many_processes_open_an_empty_database_at_once_and_a_newer_one_is_refused() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let opened = Arc::new(AtomicU32::new(0));
     let mut openers = tokio::task::JoinSet::new();
@@ -369,30 +332,12 @@ async fn many_processes_open_an_empty_database_at_once_and_a_newer_one_is_refuse
     );
 }
 
-#[test]
-fn a_configuration_never_shows_its_password_and_holds_together() {
-    let config = PostgresConfig::builder("postgres://ledger:hunter2@db/rewards")
-        .build()
-        .unwrap();
-    assert!(!format!("{config:?}").contains("hunter2"));
-    let builder = PostgresConfig::builder("postgres://ledger:hunter2@db/rewards");
-    assert!(!format!("{builder:?}").contains("hunter2"));
-    for refused in [
-        PostgresConfig::builder("postgres://ledger:hunter2@db:port/rewards").build(),
-        PostgresConfig::builder("postgres://ledger:hunter2@db/rewards?sslmode=whatever").build(),
-        PostgresConfig::builder("host=db").writers(0).build(),
-        PostgresConfig::builder("host=db")
-            .patience(Duration::from_millis(1))
-            .build(),
-    ] {
-        let refused = refused.unwrap_err();
-        assert!(!format!("{refused} {refused:?}").contains("hunter2"), "{refused}");
-    }
-}
-
 /// Somebody's own program writes nonsense into our tables: the audit names it, and everybody else is served.
 #[tokio::test]
 async fn a_row_that_does_not_read_back_is_named_by_the_audit_and_hurts_nobody_else() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let ledger = ledger(&url).await;
     for player in 1..=3 {
@@ -431,6 +376,9 @@ async fn a_row_that_does_not_read_back_is_named_by_the_audit_and_hurts_nobody_el
 /// Tables grow faster than the server looks at them: a plan that was made while they were empty must not read them whole.
 #[tokio::test]
 async fn claims_never_read_a_table_whole() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let ledger = ledger(&url).await;
     for player in 1..=40 {
@@ -460,6 +408,9 @@ async fn claims_never_read_a_table_whole() {
 /// One player's row in the outbox is nonsense: that player waits for a person, and the others are delivered.
 #[tokio::test]
 async fn an_outbox_row_that_does_not_read_back_holds_up_its_player_alone() {
+    if !installed_or_skip() {
+        return;
+    }
     let url = PostgresServer::shared().await.database().await;
     let ledger = ledger(&url).await;
     for player in 1..=5 {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use super::payment_orders;
+use crate::testing::server::skip;
 use crate::tests::payment_orders::{Order, Payments, Step, check_every_order};
 
 const KIT: &str = include_str!("../../../sql/mariadb.sql");
@@ -21,6 +22,14 @@ struct Server {
 }
 
 impl Server {
+    fn start_or_skip() -> Option<Self> {
+        if Command::new("mariadbd").arg("--version").output().is_err() {
+            skip("MariaDB's server is not on the path; on Debian, mariadb-server puts it in /usr/sbin");
+            return None;
+        }
+        Some(Self::start())
+    }
+
     fn start() -> Self {
         let dir = tempfile::Builder::new()
             .prefix("ledger-mariadb-")
@@ -39,7 +48,7 @@ impl Server {
             .arg(format!("--datadir={}", dir.join("data").display()))
             .arg(&tmpdir)
             .output()
-            .expect("MariaDB's server is not installed; on Debian: apt-get install mariadb-server");
+            .unwrap();
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         let keeper = Command::new("sh")
             .args(["-c", KEEPER, "sh"])
@@ -151,7 +160,9 @@ fn failed(state: &str, lines: &[String]) {
 
 #[test]
 fn mariadb_refuses_stale_tokens_issues_rising_ones_and_judges_event_ids_as_the_library() {
-    let server = Server::start();
+    let Some(server) = Server::start_or_skip() else {
+        return;
+    };
     let (mut a, mut b) = (server.session(), server.session());
     a.run("CREATE DATABASE game; USE game");
     b.run("USE game");
@@ -210,7 +221,9 @@ fn mariadb_refuses_stale_tokens_issues_rising_ones_and_judges_event_ids_as_the_l
 /// The examples: a reward is granted once and never by a stale holder; an order has one active attempt.
 #[test]
 fn on_mariadb_a_reward_is_granted_once_and_an_order_charged_by_one_attempt() {
-    let server = Server::start();
+    let Some(server) = Server::start_or_skip() else {
+        return;
+    };
     let (mut a, mut b) = (server.session(), server.session());
     a.run("CREATE DATABASE game; USE game");
     b.run("USE game");
@@ -277,7 +290,9 @@ fn on_mariadb_a_reward_is_granted_once_and_an_order_charged_by_one_attempt() {
 
 #[test]
 fn an_upgraded_mariadb_kit_refuses_second_spellings_and_records_contradictions() {
-    let server = Server::start();
+    let Some(server) = Server::start_or_skip() else {
+        return;
+    };
     let mut session = server.session();
     session.run("CREATE DATABASE game; USE game");
     let call = |call: &str| format!("CALL {}", call.replace('#', ", @result"));
@@ -315,7 +330,9 @@ impl Payments for Session {
 
 #[tokio::test]
 async fn no_order_of_requests_drops_a_charge_in_the_mariadb_kit() {
-    let server = Server::start();
+    let Some(server) = Server::start_or_skip() else {
+        return;
+    };
     let mut session = server.session();
     session.run("CREATE DATABASE game; USE game; SET GLOBAL innodb_flush_log_at_trx_commit = 0");
     assert_eq!(session.run(&[KIT, PAYMENT].concat()), [""; 0]);
@@ -324,7 +341,9 @@ async fn no_order_of_requests_drops_a_charge_in_the_mariadb_kit() {
 
 #[test]
 fn on_mariadb_a_stale_approval_outlasts_the_callers_rollback() {
-    let server = Server::start();
+    let Some(server) = Server::start_or_skip() else {
+        return;
+    };
     let mut session = server.session();
     session.run("CREATE DATABASE game; USE game; CREATE TABLE shipped (id INT)");
     assert_eq!(session.run(&[KIT, PAYMENT].concat()), [""; 0]);
