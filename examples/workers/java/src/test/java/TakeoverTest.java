@@ -23,7 +23,7 @@ import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.extension.RegisterExtension;
 
 /** Runs workers as processes and plays the gateway, so it decides where each worker is when it loses its lease. */
-@EnabledIfEnvironmentVariable(named = "DATABASE_URL", matches = ".+")
+@EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
 class TakeoverTest {
     @RegisterExtension
     static final LeaseStoreExtension STORE = new LeaseStoreExtension();
@@ -80,6 +80,7 @@ class TakeoverTest {
     private Process worker(String order, String attempt) throws IOException {
         var builder = new ProcessBuilder(Path.of(System.getProperty("java.home"), "bin", "java").toString(), "-XX:TieredStopAtLevel=1",
             "-XX:+UseSerialGC", "-cp", System.getProperty("java.class.path"), "PaymentWorker", order, attempt, "4900");
+        builder.environment().put("DATABASE_URL", System.getenv("JDBC_URL"));
         builder.environment().put("LEASE_STORE_ADDRESSES", STORE.address());
         builder.environment().put("GATEWAY_URL", "http://127.0.0.1:" + gateway.getAddress().getPort() + "/charges");
         builder.environment().put("LEASE_TTL_MS", "6000");
@@ -117,7 +118,7 @@ class TakeoverTest {
     }
 
     private static String query(String sql) throws SQLException {
-        try (var connection = DriverManager.getConnection(System.getenv("DATABASE_URL"));
+        try (var connection = DriverManager.getConnection(System.getenv("JDBC_URL"));
              var rows = connection.createStatement().executeQuery(sql)) {
             rows.next();
             return rows.getString(1);
