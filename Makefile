@@ -8,8 +8,8 @@ verify:      ## Check format, lints, features, documentation, dependencies. Writ
 fix:         ## Rewrite format and lints.
 	scripts/fix
 
-test:        ## Everything: verify, all tests, the examples.
-	scripts/test
+test:        ## Every suite, as in CI.
+	scripts/test --all
 
 quick:       ## Format, lints, tests.
 	scripts/test --quick

@@ -16,16 +16,52 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  test:
+  suites:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
     steps:
       - uses: actions/checkout@v4
+      - id: list
+        shell: bash
+        run: |
+          names=$(scripts/test --list | jq --raw-input --null-input --compact-output '[inputs]')
+          echo "names=$names" >>"$GITHUB_OUTPUT"
+
+  test:
+    needs: suites
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: ${{ fromJSON(needs.suites.outputs.names) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install
+      # The suites that run tests share one build of the dependencies.
+      - uses: Swatinem/rust-cache@v2
+        with:
+          shared-key: ${{ (matrix.suite == 'lint' || matrix.suite == 'verify') && matrix.suite || 'tests' }}
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/lease-store
+            ~/.m2/repository
+            ~/.npm
+          key: tools-${{ matrix.suite }}-${{ hashFiles('scripts/**', '**/pom.xml', '**/package-lock.json') }}
+          restore-keys: tools-${{ matrix.suite }}-
       # scripts/test gets Redis 8 with it.
-      - uses: mamba-org/setup-micromamba@v2
-      # As root: it installs what the tests need beside Rust, and mounts a small disk to fill up. Nothing may be skipped.
-      - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run
+      - if: matrix.suite == 'server'
+        uses: mamba-org/setup-micromamba@v2
+      # As root, to install packages and to mount a small disk. Maven ignores HOME, so it is told where its cache is.
+      - run: >-
+          sudo env "PATH=$PATH" "HOME=$HOME" "MAVEN_OPTS=-Dmaven.repo.local=$HOME/.m2/repository" CI=true
+          scripts/test ${{ matrix.suite }}
+      - name: Let the cache steps read what root wrote
+        run: sudo chown -R --from=root "$USER" "$HOME"
 
   soak:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -64,11 +100,11 @@ jobs:
     container:
       image: rust:1.95-bookworm
       options: --init
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install && useradd --create-home tester && chown -R tester .
-      - run: runuser --user tester -- env -u CI -u CARGO_HOME HOME=~tester scripts/test
+      - run: runuser --user tester -- env -u CI -u CARGO_HOME HOME=~tester scripts/test --all
         shell: bash
 
   book:

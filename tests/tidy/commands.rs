@@ -106,7 +106,7 @@ fn every_command_of_the_documents_exists() {
 
 #[test]
 fn every_example_is_run_or_said_to_be_a_server() {
-    let script = must_read("scripts/test");
+    let script = must_read("scripts/suites/examples.sh");
     let listed: BTreeSet<&str> = array(&script, "EXAMPLES")
         .into_iter()
         .chain(array(&script, "SERVERS"))
@@ -117,7 +117,7 @@ fn every_example_is_run_or_said_to_be_a_server() {
     let there: BTreeSet<&str> = examples.map(|(_, target)| target.name.as_str()).collect();
     assert_eq!(
         listed, there,
-        "left: EXAMPLES and SERVERS of scripts/test; right: the targets of examples/"
+        "left: EXAMPLES and SERVERS of scripts/suites/examples.sh; right: the targets of examples/"
     );
 }
 

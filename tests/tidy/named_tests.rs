@@ -122,14 +122,6 @@ fn every_invariant_names_a_test_that_exists() {
 }
 
 #[test]
-fn every_test_that_is_run_alone_exists() {
-    expect_none(
-        missing_tests("tests/timed.md", &must_read("tests/timed.md"), &RUST_FILES),
-        "scripts/test selects these tests by name. Update the table.",
-    );
-}
-
-#[test]
 fn every_guarantee_that_names_a_test_names_a_real_one() {
     for document in ["docs/concepts/guarantees.md", "tests/properties.md"] {
         expect_none(

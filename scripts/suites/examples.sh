@@ -1,0 +1,42 @@
+# shellcheck shell=bash
+# Runs the Rust examples, and checks the project's pages in a browser.
+
+# Each must finish within EXAMPLE_SECONDS_MAX. tests/tidy compares the lists with examples/.
+EXAMPLES=(duplicate_reward embedded_store guarded_worker item_trade protection_ladder)
+# Examples that serve until they are stopped: built only.
+SERVERS=(item_server payment_gateway)
+EXAMPLE_SECONDS_MAX=120
+PAGES=target/pages
+
+run_examples() {
+    local name arguments
+    doc_tests
+    cargo build "${WORKSPACE[@]}" --examples
+    mkdir -p "$PAGES"
+    for name in "${EXAMPLES[@]}"; do
+        printf '\n>>> cargo run --example %s\n' "$name"
+        arguments=()
+        [[ $name != protection_ladder ]] || arguments=(--html "$PAGES/ladder.html")
+        bounded "$LEASE_TEST_PROGRAMS/examples/$name" ${arguments[@]+"${arguments[@]}"}
+    done
+    pages
+    printf '\n%d examples ran, %d were only built\n' "${#EXAMPLES[@]}" "${#SERVERS[@]}"
+}
+
+# The page that protection_ladder writes and a node's dashboard, in a browser: narrow and wide, light and dark.
+pages() {
+    need chromium chromium "the pages are tested in a browser" || return 0
+    need python3 python3 "it drives the browser" || return 0
+    printf '\n>>> the page of protection_ladder, in chromium\n'
+    bounded python3 tests/browser/ladder.py "$PAGES/ladder.html" "$PAGES"
+    printf '\n>>> the dashboard of a node, in chromium\n'
+    bounded python3 -B tests/browser/dashboard.py "$PAGES"
+}
+
+bounded() {
+    if command -v timeout >/dev/null; then
+        timeout "$EXAMPLE_SECONDS_MAX" "$@"
+    else
+        "$@"
+    fi
+}

@@ -1,0 +1,67 @@
+# shellcheck shell=bash
+# Builds the Rust tests, assigns each to a suite by the rules in tests/suites.txt, and runs those of one suite.
+
+RULES=tests/suites.txt
+# Every build uses these options, so that no suite recompiles a dependency with other features.
+WORKSPACE=(--locked --workspace --all-features)
+# The path of the inventory, once the tests are built.
+inventory=
+
+# Writes the inventory. It has a line for each test, with tabs between its suite, package directory, binary and name.
+build_rust_tests() {
+    local target=${CARGO_TARGET_DIR:-target} messages
+    messages=$(cargo build "${WORKSPACE[@]}" --lib --bins --tests --message-format json-render-diagnostics)
+    LEASE_TEST_PROGRAMS=$(cd "$target/debug" && pwd)
+    export LEASE_TEST_PROGRAMS
+    inventory=${LEASE_TEST_PROGRAMS%/*}/test-inventory.tsv
+    test_binaries <<<"$messages" | sort | list_tests |
+        awk -v suites="${ALL_SUITES[*]}" -f scripts/suites/assign.awk "$RULES" FS='\t' - >"$inventory"
+    printf 'each of the %d Rust tests belongs to a suite\n' "$(wc -l <"$inventory")"
+}
+
+# Reads Cargo's messages, and prints the package directory and the path of each test binary.
+test_binaries() {
+    local package='"manifest_path":"([^"]*)/Cargo.toml"'
+    local is_test='"profile":\{[^}]*"test":true'
+    local binary='"executable":"([^"]*)"'
+    sed -n -E "s|.*$package.*$is_test.*$binary.*|\1\t\2|p"
+}
+
+list_tests() {
+    local package binary line
+    while IFS=$'\t' read -r package binary; do
+        "$binary" --list --format terse </dev/null | while read -r line; do
+            printf '%s\t%s\t%s\n' "$package" "$binary" "${line%: test}"
+        done
+    done
+}
+
+# rust_tests SUITE [OPTION..]: runs all of the suite's tests even if one fails. The options go to the test harness.
+rust_tests() {
+    local suite=$1 log=${inventory%/*}/tests-$1.log package binary names code=0
+    shift
+    [[ -n $(tests_of "$suite") ]] || return 0
+    export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-$(seed_of_the_code)}
+    export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(getconf _NPROCESSORS_ONLN) * 2))}
+    printf 'PROPTEST_RNG_SEED=%s\n' "$PROPTEST_RNG_SEED" | tee "$log"
+    while IFS=$'\t' read -r package binary; do
+        mapfile -t names < <(tests_of "$suite" | grep -F "$binary"$'\t' | cut -f 3)
+        printf '\n>>> %s, in %s\n' "${binary##*/}" "${package##*/}"
+        (cd "$package" && "$binary" "$@" --exact "${names[@]}") </dev/null 2>&1 | tee -a "$log" || code=$?
+    done < <(tests_of "$suite" | cut -f 1,2 | uniq)
+    report_skipped_tests "$log"
+    if ((code != 0)); then
+        printf '\nFailures, from %s:\n' "$log"
+        grep '^test .* FAILED$' "$log" || echo "a test binary exited with $code"
+    fi
+    return "$code"
+}
+
+doc_tests() { cargo test "${WORKSPACE[@]}" --no-fail-fast --doc; }
+
+tests_of() { sed -n "s/^$1\t//p" "$inventory"; }
+
+# Tests report their own skips. The closing line names each reason once, because one reason can cover a hundred tests.
+report_skipped_tests() {
+    sed -n 's/.*!!! SKIPPED: //p' "$1" | sed -E 's/^[a-z0-9_:]+ \(/Rust tests (/' >>"$LEASE_TEST_SKIPS"
+}

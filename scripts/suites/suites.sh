@@ -1,0 +1,118 @@
+# shellcheck shell=bash
+# Defines the suites. A suite NAME has up to three parts, which run in this order:
+#
+#   prepare_NAME       installs the outside programs that its Rust tests use
+#   its Rust tests     tests/suites.txt selects them
+#   run_NAME           its other checks, which install their own tools
+
+# simulate COUNT: runs that many seeds, which follow from the committed code.
+simulate() {
+    local first=$(($(seed_of_the_code) * $1))
+    local seeds=${SIMULATED_SEEDS:-$first..$((first + $1))}
+    printf '\n>>> cargo run -p tests --bin sim -- --seeds %s\n' "$seeds"
+    "$LEASE_TEST_PROGRAMS/sim" --seeds "$seeds"
+}
+
+run_lint() {
+    need shellcheck shellcheck "it checks the shell scripts" || true
+    scripts/suites/check-reachable
+    scripts/verify --quick
+    need_targets lint
+}
+
+prepare_core() {
+    need_postgres "the ledger is tested on it" || true
+}
+
+run_core() {
+    simulate 3
+}
+
+run_clients() {
+    scripts/fence-clients --only tests node java
+    if need_node "the guides' programs need it" && need_python "it starts their nodes" &&
+        need_postgres "they write to it"; then
+        printf '\n>>> examples/workers/run\n'
+        examples/workers/run
+    fi
+}
+
+prepare_server() {
+    need_redis_8
+    need promtool prometheus "it tests the alert rules" || true
+}
+
+prepare_ledger() {
+    prepare_cluster
+    need mariadbd mariadb-server "the SQL kit is tested on MariaDB" || true
+}
+
+run_ledger() {
+    scripts/ledger
+}
+
+prepare_cluster() {
+    prepare_core
+    need curl curl "the documented recipes use it" || true
+    need openssl openssl "the documented TLS procedures use it" || true
+    need_targets
+    need_pgbouncer
+}
+
+run_cluster() {
+    scripts/fence-clients --only scenarios
+}
+
+run_libraries() {
+    scripts/clients
+    if need_java "the migration example needs it" && need_python "it starts that example's nodes"; then
+        clients/java/test --from-redis
+    fi
+}
+
+prepare_examples() {
+    prepare_core
+    need redis-server redis-server "the examples reproduce the race on it" || true
+}
+
+# examples.sh defines run_examples.
+
+# One round of every fault, then the negative controls.
+run_nemesis() {
+    if [[ $(uname) != Linux ]]; then
+        skip "the nemesis" "it needs Linux"
+        return
+    fi
+    if ! need_postgres "the nemesis runs a ledger on it"; then
+        skip "the nemesis" "it needs PostgreSQL"
+        return
+    fi
+    local run=("$LEASE_TEST_PROGRAMS/nemesis" --minutes 0) control said
+    "${run[@]}"
+    for control in fencing:F1 sync:C2 idempotency:C5 token-floor:K8; do
+        printf '\n>>> without %s, %s must be violated\n' "${control%:*}" "${control#*:}"
+        if said=$("${run[@]}" --without "${control%:*}" --logs target/nemesis/controls) ||
+            ! grep -m 1 "^violation of ${control#*:} " <<<"$said"; then
+            printf '%s\n' "$said"
+            return 1
+        fi
+    done
+    rm -r target/nemesis/controls
+}
+
+run_simulation() {
+    simulate 10
+}
+
+prepare_verify() {
+    need shellcheck shellcheck "it checks the shell scripts" || true
+    need_python "it installs the link checker" || true
+}
+
+run_verify() {
+    scripts/verify
+}
+
+prepare_timed() {
+    prepare_examples
+}
