@@ -10,7 +10,9 @@ use crate::program::{Serving, run};
 pub(crate) async fn on_each_store(test: impl Fn(&str)) {
     let dir = tempfile::tempdir().unwrap();
     test(&format!("sled:{}", dir.path().display()));
-    test(&database().await);
+    if installed_or_skip() {
+        test(&database().await);
+    }
 }
 
 pub(crate) fn post(service: &Serving, path: &str, body: &Value) -> (u16, Value) {
@@ -62,9 +64,6 @@ const SPELLINGS: [&str; 10] = [
 
 #[tokio::test]
 async fn any_spelling_is_granted_first_and_no_other_after_it() {
-    if !installed_or_skip() {
-        return;
-    }
     on_each_store(|store| {
         let service = Serving::start(store);
         for (player, first) in (1..).zip(SPELLINGS) {
@@ -94,9 +93,6 @@ async fn any_spelling_is_granted_first_and_no_other_after_it() {
 
 #[tokio::test]
 async fn free_form_ids_keep_their_case_and_are_normalized() {
-    if !installed_or_skip() {
-        return;
-    }
     on_each_store(|store| {
         let service = Serving::start(store);
         for distinct in [
@@ -118,9 +114,6 @@ async fn free_form_ids_keep_their_case_and_are_normalized() {
 
 #[tokio::test]
 async fn batches_retries_and_the_command_line_name_the_earlier_spelling() {
-    if !installed_or_skip() {
-        return;
-    }
     on_each_store(|store| {
         let service = Serving::start(store);
         let (first, second) = ("s:player-42:Quest", "s:player-42:quest");
@@ -158,9 +151,6 @@ async fn batches_retries_and_the_command_line_name_the_earlier_spelling() {
 
 #[tokio::test]
 async fn expected_amounts_apply_to_every_spelling() {
-    if !installed_or_skip() {
-        return;
-    }
     on_each_store(|store| {
         let service = Serving::start(store);
         for event in ["s:player-1:a:Gems:", "s:player-1:Rank-3"] {
@@ -182,9 +172,6 @@ async fn expected_amounts_apply_to_every_spelling() {
 
 #[tokio::test]
 async fn an_order_has_one_active_payment_in_all_its_spellings() {
-    if !installed_or_skip() {
-        return;
-    }
     on_each_store(|store| {
         let service = Serving::start(store);
         let uuid = "5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11";
@@ -251,9 +238,6 @@ async fn processes_that_race_on_postgres_let_one_spelling_through() {
 
 #[tokio::test]
 async fn a_repeated_key_is_refused_on_every_route_and_at_any_depth() {
-    if !installed_or_skip() {
-        return;
-    }
     on_each_store(|store| {
         let service = Serving::start(store);
         let good = claim_body(42, "week-34").to_string();

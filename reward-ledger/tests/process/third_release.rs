@@ -128,9 +128,6 @@ async fn a_database_of_the_third_release_opens_whole() {
 
 #[tokio::test]
 async fn exports_of_the_third_release_import_into_each_store() {
-    if !installed_or_skip() {
-        return;
-    }
     for export in ["sled.jsonl", "postgres.jsonl"] {
         on_each_store(|store| {
             done(
