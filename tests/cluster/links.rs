@@ -116,17 +116,18 @@ mod timed {
         let leader = trio.leader();
         // The holders start at different times, so that each write waits for a batch that its follower has in flight.
         let began = now();
+        let hold = |holder: u32, mut client: tests::Client| {
+            let turn = began + Duration::from_millis(70) * holder;
+            wait_until("the holder's turn", || (now() >= turn).then_some(()));
+            assert_eq!(client.say(&format!("SET {holder} me NX PX 60000")), "+OK");
+            for _ in 0..5 {
+                assert_eq!(client.say(&format!("SET {holder} me IFEQ me PX 60000")), "+OK");
+            }
+        };
         std::thread::scope(|scope| {
             for holder in 0..8 {
-                let mut client = trio.client(others(leader)[0]);
-                scope.spawn(move || {
-                    let turn = began + Duration::from_millis(70) * holder;
-                    wait_until("the holder's turn", || (now() >= turn).then_some(()));
-                    assert_eq!(client.say(&format!("SET {holder} me NX PX 60000")), "+OK");
-                    for _ in 0..5 {
-                        assert_eq!(client.say(&format!("SET {holder} me IFEQ me PX 60000")), "+OK");
-                    }
-                });
+                let client = trio.client(others(leader)[0]);
+                scope.spawn(move || hold(holder, client));
             }
         });
         trio.kill(leader);

@@ -104,6 +104,52 @@ async fn the_service_and_the_application_replay_each_others_claims() {
     is_sound(&ledger).await;
 }
 
+/// Arguments of `ledger_claim`, and their results when they are called in this order.
+const CLAIMS: &[(&str, &str)] = &[
+    (
+        "'r', 5, 1, 's:player-1:a', 'gold', 9, 'a', 'key', true",
+        "applied",
+    ),
+    ("'r', 4, 1, 'b', 'gold', 9, 'b'", "FN001"),
+    ("'r', 0, 1, 'b', 'gold', 9, 'b'", "FN002"),
+    ("'r', NULL, 1, 'b', 'gold', 9, 'b'", "FN002"),
+    ("'r', 5, 1, 'b', 'gold', 9, 'a'", "FN003 attempt_id"),
+    (
+        "'r', 5, 1, 's:player-1:a', 'gold', 8, 'b'",
+        "FN003 reward_event_id",
+    ),
+    (
+        "'r', 5, 1, 'S:player-1:A', 'gold', 9, 'b'",
+        "FN003 reward_event_id",
+    ),
+    (
+        "'r', 5, 1, 'b', 'gold', 9, 'b', source_key => 'key'",
+        "FN003 source_key",
+    ),
+    ("'r', 5, 1, 'refunded', 'gold', 9, 'b'", "FN003 void"),
+    ("NULL, 5, 1, 'b', 'gold', 9, 'b'", "23514"),
+    ("'', 5, 1, 'b', 'gold', 9, 'b'", "23514"),
+    ("repeat('r', 1025), 5, 1, 'b', 'gold', 9, 'b'", "23514"),
+    ("'r', 5, NULL, 'b', 'gold', 9, 'b'", "23514"),
+    ("'r', 5, 1, NULL, 'gold', 9, 'b'", "23514"),
+    ("'r', 5, 1, '보상', 'gold', 9, 'b'", "23514"),
+    ("'r', 5, 1, 'b', NULL, 9, 'b'", "23514"),
+    ("'r', 5, 1, 'b', repeat('금', 43), 9, 'b'", "23514"),
+    ("'r', 5, 1, 'b', E'gold\\n', 9, 'b'", "23514"),
+    ("'r', 5, 1, 'b', 'gold', 0, 'b'", "23514"),
+    ("'r', 5, 1, 'b', 'gold', NULL, 'b'", "23514"),
+    ("'r', 5, 1, 'b', 'gold', 9, NULL", "23514"),
+    ("'r', 5, 1, 'b', 'gold', 9, E'b\\u0085'", "23514"),
+    ("'r', 5, 1, 'b', 'gold', 9, 'b', 'padded '", "23514"),
+    ("'r', 5, 1, 'b', 'gold', 9, 'b', repeat('k', 513)", "23514"),
+    ("'r', 5, 1, 'b', 'gold', 9, 'b', source_once => true", "23514"),
+    ("'r', 5, 1, md5('b'), 'gold', 9, 'b'", "23514"),
+    (
+        "'r', 5, 1, md5('b'), '금화', 9, 'b', allow_random_look => true",
+        "applied",
+    ),
+];
+
 #[tokio::test]
 async fn each_refusal_has_its_sqlstate() {
     if !installed_or_skip() {
@@ -111,50 +157,7 @@ async fn each_refusal_has_its_sqlstate() {
     }
     let (_, ledger, session) = opened().await;
     ledger.void(1, &event("refunded"), refund()).await.unwrap();
-    for (arguments, expected) in [
-        (
-            "'r', 5, 1, 's:player-1:a', 'gold', 9, 'a', 'key', true",
-            "applied",
-        ),
-        ("'r', 4, 1, 'b', 'gold', 9, 'b'", "FN001"),
-        ("'r', 0, 1, 'b', 'gold', 9, 'b'", "FN002"),
-        ("'r', NULL, 1, 'b', 'gold', 9, 'b'", "FN002"),
-        ("'r', 5, 1, 'b', 'gold', 9, 'a'", "FN003 attempt_id"),
-        (
-            "'r', 5, 1, 's:player-1:a', 'gold', 8, 'b'",
-            "FN003 reward_event_id",
-        ),
-        (
-            "'r', 5, 1, 'S:player-1:A', 'gold', 9, 'b'",
-            "FN003 reward_event_id",
-        ),
-        (
-            "'r', 5, 1, 'b', 'gold', 9, 'b', source_key => 'key'",
-            "FN003 source_key",
-        ),
-        ("'r', 5, 1, 'refunded', 'gold', 9, 'b'", "FN003 void"),
-        ("NULL, 5, 1, 'b', 'gold', 9, 'b'", "23514"),
-        ("'', 5, 1, 'b', 'gold', 9, 'b'", "23514"),
-        ("repeat('r', 1025), 5, 1, 'b', 'gold', 9, 'b'", "23514"),
-        ("'r', 5, NULL, 'b', 'gold', 9, 'b'", "23514"),
-        ("'r', 5, 1, NULL, 'gold', 9, 'b'", "23514"),
-        ("'r', 5, 1, '보상', 'gold', 9, 'b'", "23514"),
-        ("'r', 5, 1, 'b', NULL, 9, 'b'", "23514"),
-        ("'r', 5, 1, 'b', repeat('금', 43), 9, 'b'", "23514"),
-        ("'r', 5, 1, 'b', E'gold\\n', 9, 'b'", "23514"),
-        ("'r', 5, 1, 'b', 'gold', 0, 'b'", "23514"),
-        ("'r', 5, 1, 'b', 'gold', NULL, 'b'", "23514"),
-        ("'r', 5, 1, 'b', 'gold', 9, NULL", "23514"),
-        ("'r', 5, 1, 'b', 'gold', 9, E'b\\u0085'", "23514"),
-        ("'r', 5, 1, 'b', 'gold', 9, 'b', 'padded '", "23514"),
-        ("'r', 5, 1, 'b', 'gold', 9, 'b', repeat('k', 513)", "23514"),
-        ("'r', 5, 1, 'b', 'gold', 9, 'b', source_once => true", "23514"),
-        ("'r', 5, 1, md5('b'), 'gold', 9, 'b'", "23514"),
-        (
-            "'r', 5, 1, md5('b'), '금화', 9, 'b', allow_random_look => true",
-            "applied",
-        ),
-    ] {
+    for &(arguments, expected) in CLAIMS {
         let call = format!("ledger_claim({arguments})");
         assert_eq!(outcome(&session, &call).await, expected, "{call}");
     }
