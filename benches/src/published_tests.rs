@@ -14,6 +14,8 @@ const HIGHER_RATIO: f64 = 1.3;
 const LARGER_SIZE: f64 = 1.15;
 const LOWER_RATE: f64 = 0.2;
 const LONGER_TIME: f64 = 5.0;
+/// A failover that waits for the election timeout takes longer than this.
+const SLOW_FAILOVER_MS: f64 = 200.0;
 
 fn table_rows() -> impl Iterator<Item = Vec<&'static str>> {
     let lines = MANUAL.lines().chain(README.lines());
@@ -86,7 +88,8 @@ fn comparison_limits_fit_the_published_figures() {
     for (name, ratio) in names.into_iter().zip(ratios) {
         check_row(name, ratio, LOWER_RATIO);
     }
-    check_row("failover", published("`kill -9`")[0], LONGER_TIME);
+    let failover = published("`kill -9`")[0];
+    check_row("failover", failover, SLOW_FAILOVER_MS / failover);
 
     // The manual gives these three in prose.
     check_row("etcd", 14.0, LOWER_RATIO);

@@ -157,7 +157,8 @@ pub(crate) static ROWS: &[Row] = {
 
         row(Resources, "lease-memory", "Resident memory per lease, at 1 million", Figure::LeaseMemory, 165.0),
         row(Resources, "returned-memory", "Growth returned 30 s after deleting 2 million leases", Figure::ReturnedMemory, 57.0),
-        row(Resources, "failover", "First grant after `kill -9` of the leader", Figure::Failover, 4.3),
+        // The slowest median on record, because scheduling delays can multiply a time of a few milliseconds.
+        row(Resources, "failover", "First grant after `kill -9` of the leader", Figure::Failover, 47.4),
 
         row(Pipelines, "token", "`SET NX` and token, one node / Redis", single(PipelinedToken, 1), 1.07),
         row(Pipelines, "leader-reads", "`GET` / `SET`, three nodes, at the leader",
