@@ -13,6 +13,8 @@
 
 export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-auto}"
 repository=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# Debian puts servers there, and only root has it on the path.
+PATH=$PATH:/usr/sbin
 
 # rustup may have the pinned compiler under another name, such as `stable`, and be unable to download it again.
 use_installed_toolchain() {

@@ -80,7 +80,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
-      - run: scripts/compat
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true scripts/compat
 
   mutants:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

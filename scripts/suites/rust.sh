@@ -15,7 +15,9 @@ build_rust_tests() {
     export LEASE_TEST_PROGRAMS
     inventory=${LEASE_TEST_PROGRAMS%/*}/test-inventory.tsv
     test_binaries <<<"$messages" | sort | list_tests |
-        awk -v suites="${ALL_SUITES[*]}" -f scripts/suites/assign.awk "$RULES" FS='\t' - >"$inventory"
+        awk -v suites="${ALL_SUITES[*]}" -f scripts/suites/assign.awk "$RULES" FS='\t' - >"$inventory.$$"
+    # Another run in this tree must never read a partial inventory.
+    mv "$inventory.$$" "$inventory"
     printf 'each of the %d Rust tests belongs to a suite\n' "$(wc -l <"$inventory")"
 }
 
