@@ -22,8 +22,9 @@ fn routes(rust: &str) -> BTreeSet<String> {
     let attributes = rust.split("#[utoipa::path(").skip(1);
     attributes
         .map(|attribute| {
-            let (method, rest) = attribute.split_once(',').expect("the method comes first");
-            let path = rest.split('"').nth(1).expect("the path follows the method");
+            let Some((method, path)) = attribute.split(',').next().zip(attribute.split('"').nth(1)) else {
+                panic!("a route must begin with its method and its path");
+            };
             format!("{} {path}", method.trim().to_uppercase())
         })
         .collect()
