@@ -27,7 +27,8 @@ jobs:
       - id: list
         shell: bash
         run: |
-          names=$(scripts/test --list | jq --raw-input --null-input --compact-output '[inputs]')
+          suites=$(scripts/test --list)
+          names=$(jq --raw-input --null-input --compact-output '[inputs]' <<<"$suites")
           echo "names=$names" >>"$GITHUB_OUTPUT"
 
   test:
