@@ -17,7 +17,7 @@ const RAFT: Confined = Confined {
 
 /// The runtime traits are the seam itself: the files that time and chance enter through.
 const RAFT_RUNTIME: Confined = Confined {
-    crates: &["openraft_rt", "openraft_rt_tokio", "openraft_rt_sim"],
+    crates: &["openraft_rt", "openraft_rt_tokio"],
     homes: &[
         "lease-store/src/raft/",
         "lease-store/src/runtime.rs",
@@ -89,7 +89,7 @@ fn strays(rule: &Confined, files: &[RustFile]) -> Vec<Finding> {
 fn only_the_raft_folder_knows_openraft() {
     expect_none(
         strays(&RAFT, &RUST_FILES),
-        "openraft is an alpha and must stay replaceable: give lease-store/src/raft/ a function of ours for this.",
+        "openraft must stay replaceable: give lease-store/src/raft/ a function of ours for this.",
     );
 }
 

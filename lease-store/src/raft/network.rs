@@ -7,13 +7,11 @@ use std::marker::PhantomData;
 
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2, Snapshot};
 
 use super::snapshot::SnapshotData;
-use super::types::{LeaderId, Member, Types, Vote};
+use super::types::{LeaderId, Member, Membership, Types, Vote};
 use crate::runtime::Rt;
 
 /// Makes clients that reach nobody.
@@ -48,7 +46,7 @@ impl<R: Rt, O: Send + Sync + 'static> RaftNetworkV2<Types<R, O>> for OutOfReach<
         &mut self,
         _request: AppendEntriesRequest<Types<R, O>>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types<R, O>>, RPCError<Types<R, O>>> {
+    ) -> Result<AppendResult<Types<R, O>>, RPCError<Types<R, O>>> {
         Err(self.error().into())
     }
 
@@ -72,7 +70,7 @@ impl<R: Rt, O: Send + Sync + 'static> RaftNetworkV2<Types<R, O>> for OutOfReach<
     async fn full_snapshot(
         &mut self,
         _vote: Vote,
-        _snapshot: Snapshot<LeaderId, u64, Member, SnapshotData>,
+        _snapshot: Snapshot<LeaderId, Membership, SnapshotData>,
         _cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types<R, O>>, StreamingError<Types<R, O>>> {

@@ -15,8 +15,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{Backoff, RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2, Snapshot};
 use openraft_rt::Select2;
@@ -24,13 +24,13 @@ use openraft_rt::Select2;
 use super::codec::CodecError;
 use super::commit_notices::CommitNotices;
 use super::peer_rpc::{
-    SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd, decode, decode_append_answer,
-    decode_transfer_answer, decode_vote_answer, encode, encode_append, encode_transfer, encode_vote,
+    AppendAnswer, SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd, decode, decode_transfer_answer,
+    decode_vote_answer, encode, encode_append, encode_transfer, encode_vote,
 };
 use super::records::SnapshotRecord;
 use super::snapshot::{SnapshotData, SnapshotError};
 use super::throughput::Throughput;
-use super::types::{LeaderId, Member, Types, Vote};
+use super::types::{LeaderId, Member, Membership, Types, Vote};
 use crate::peers::{Kind, Lane, NotSent, PeerError, PeerTransport};
 use crate::runtime::Rt;
 
@@ -47,7 +47,7 @@ const CHUNK_WITHIN: Duration = Duration::from_secs(5);
 /// peer that is back is not kept waiting until it stands for election.
 const PAUSES_MS: [u64; 4] = [50, 100, 200, 400];
 
-type Appended<'s, C> = BoxStream<'s, Result<StreamAppendResult<C>, RPCError<C>>>;
+type Appended<'s, C> = BoxStream<'s, Result<AppendResult<C>, RPCError<C>>>;
 
 /// Makes clients that reach their nodes over `T`.
 #[derive(Debug, Clone)]
@@ -55,14 +55,17 @@ pub(super) struct PeerNetwork<T> {
     node: u64,
     transport: T,
     notices: CommitNotices,
+    /// The deadline of a heartbeat or a vote request.
+    timeout: Duration,
 }
 
 impl<T> PeerNetwork<T> {
-    pub(super) const fn new(node: u64, transport: T, notices: CommitNotices) -> Self {
+    pub(super) const fn new(node: u64, transport: T, notices: CommitNotices, timeout: Duration) -> Self {
         Self {
             node,
             transport,
             notices,
+            timeout,
         }
     }
 }
@@ -74,6 +77,8 @@ pub(super) struct PeerClient<R, O, T> {
     lane: Lane,
     transport: T,
     notices: CommitNotices,
+    /// The deadline of a heartbeat or a vote request.
+    timeout: Duration,
     throughput: Throughput,
     types: PhantomData<Types<R, O>>,
 }
@@ -87,6 +92,7 @@ impl<T: PeerTransport> PeerNetwork<T> {
             lane,
             transport: self.transport.clone(),
             notices: self.notices.clone(),
+            timeout: self.timeout,
             throughput: Throughput::UNKNOWN,
             types: PhantomData,
         }
@@ -153,7 +159,7 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> PeerClient<R, O, T> {
     async fn send_snapshot(
         &mut self,
         vote: &Vote,
-        snapshot: Snapshot<LeaderId, u64, Member, SnapshotData>,
+        snapshot: Snapshot<LeaderId, Membership, SnapshotData>,
     ) -> Result<Vote, StreamingError<Types<R, O>>> {
         let Snapshot { meta, snapshot } = snapshot;
         let opened = R::run_blocking(move || snapshot.outgoing()).await;
@@ -235,26 +241,23 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types<R, O>>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types<R, O>>, RPCError<Types<R, O>>> {
+        _option: RPCOption,
+    ) -> Result<AppendResult<Types<R, O>>, RPCError<Types<R, O>>> {
         let (body, count) =
             encode_append(&request, self.throughput.budget()).map_err(|error| unreachable(&error))?;
         let within = if self.lane == Lane::Heartbeat {
-            deadline(&option)
+            self.timeout
         } else {
-            APPEND_WITHIN.max(option.hard_ttl())
+            APPEND_WITHIN.max(self.timeout)
         };
         let path = (self.lane, Kind::Append);
         let answer = self.call(path, RPCTypes::AppendEntries, Ok(body), within).await?;
-        let answer = decode_append_answer(&answer).map_err(|error| unreachable(&error))?;
-        let sent = request.entries.get(..count).and_then(<[_]>::last);
-        Ok(match (answer, sent) {
-            // The rest follows in the next call.
-            (AppendEntriesResponse::Success, Some(last)) if count < request.entries.len() => {
-                AppendEntriesResponse::PartialSuccess(Some(last.log_id))
-            }
-            (answer, _) => answer,
-        })
+        let answer: AppendAnswer = decode(&answer).map_err(|error| unreachable(&error))?;
+        // Entries beyond `count` follow in the next call.
+        let last_sent = request.entries.get(..count).and_then(<[_]>::last);
+        let last = last_sent.map(|entry| entry.log_id).or(request.prev_log_id);
+        let result = answer.into_result(request.prev_log_id, last);
+        result.ok_or_else(|| unreachable(&"the peer's answer does not match the request"))
     }
 
     fn stream_append<'s, S>(
@@ -277,27 +280,27 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
     async fn vote(
         &mut self,
         request: VoteRequest<Types<R, O>>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<Types<R, O>>, RPCError<Types<R, O>>> {
         let (path, body) = ((Lane::Heartbeat, Kind::Vote), encode_vote(&request));
-        let answer = self.call(path, RPCTypes::Vote, body, deadline(&option)).await?;
+        let answer = self.call(path, RPCTypes::Vote, body, self.timeout).await?;
         decode_vote_answer(&answer).map_err(|error| unreachable(&error))
     }
 
     async fn pre_vote(
         &mut self,
         request: VoteRequest<Types<R, O>>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<Types<R, O>>, RPCError<Types<R, O>>> {
         let (path, body) = ((Lane::Heartbeat, Kind::PreVote), encode_vote(&request));
-        let answer = self.call(path, RPCTypes::Vote, body, deadline(&option)).await?;
+        let answer = self.call(path, RPCTypes::Vote, body, self.timeout).await?;
         decode_vote_answer(&answer).map_err(|error| unreachable(&error))
     }
 
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<LeaderId, u64, Member, SnapshotData>,
+        snapshot: Snapshot<LeaderId, Membership, SnapshotData>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types<R, O>>, StreamingError<Types<R, O>>> {
@@ -312,11 +315,11 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<Types<R, O>>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types<R, O>>, RPCError<Types<R, O>>> {
         let (path, body) = ((Lane::Heartbeat, Kind::TransferLeader), encode_transfer(&request));
         let answer = self
-            .call(path, RPCTypes::TransferLeader, body, deadline(&option))
+            .call(path, RPCTypes::TransferLeader, body, self.timeout)
             .await?;
         decode_transfer_answer(&answer).map_err(|error| unreachable(&error))
     }
@@ -328,11 +331,6 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
             .chain(std::iter::repeat_with(move || last.unwrap_or(1)));
         Some(Backoff::new(pauses.map(Duration::from_millis)))
     }
-}
-
-/// Just short of openraft's own deadline, so that the transport sees the timeout and can replace a dead connection.
-fn deadline(option: &RPCOption) -> Duration {
-    option.hard_ttl() * 15 / 16
 }
 
 /// How long a snapshot of this size may take to install.

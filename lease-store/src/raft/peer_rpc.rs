@@ -8,7 +8,7 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
@@ -38,7 +38,7 @@ struct EntryRecord {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-enum AppendAnswer {
+pub(super) enum AppendAnswer {
     Success,
     Conflict,
     HigherVote(VoteRecord),
@@ -192,28 +192,33 @@ pub(super) fn decode_append<R: Rt, O: Send + Sync + 'static>(
     })
 }
 
-pub(super) fn encode_append_answer<R: Rt, O: Send + Sync + 'static>(
-    answer: AppendEntriesResponse<Types<R, O>>,
-) -> Result<Bytes, CodecError> {
-    encode(&match answer {
-        AppendEntriesResponse::Success => AppendAnswer::Success,
-        AppendEntriesResponse::PartialSuccess(last) => {
-            AppendAnswer::PartialSuccess(last.as_ref().map(Into::into))
+impl AppendAnswer {
+    /// A follower accepts a request whole or not at all. The protocol has no field for openraft's conflict hint.
+    pub(super) fn of<R: Rt, O: Send + Sync + 'static>(result: &AppendResult<Types<R, O>>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
         }
-        AppendEntriesResponse::Conflict => AppendAnswer::Conflict,
-        AppendEntriesResponse::HigherVote(vote) => AppendAnswer::HigherVote((&vote).into()),
-    })
-}
+    }
 
-pub(super) fn decode_append_answer<R: Rt, O: Send + Sync + 'static>(
-    bytes: &[u8],
-) -> Result<AppendEntriesResponse<Types<R, O>>, CodecError> {
-    Ok(match decode(bytes)? {
-        AppendAnswer::Success => AppendEntriesResponse::Success,
-        AppendAnswer::PartialSuccess(last) => AppendEntriesResponse::PartialSuccess(last.map(Into::into)),
-        AppendAnswer::Conflict => AppendEntriesResponse::Conflict,
-        AppendAnswer::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
-    })
+    /// Interprets the answer to a request for the entries after `previous`, up to `last`. Returns `None` if that request
+    /// cannot have this answer.
+    pub(super) fn into_result<R: Rt, O: Send + Sync + 'static>(
+        self,
+        previous: Option<LogId>,
+        last: Option<LogId>,
+    ) -> Option<AppendResult<Types<R, O>>> {
+        match self {
+            Self::Success => Some(Ok(last)),
+            Self::PartialSuccess(accepted) => {
+                let accepted = accepted.map(LogId::from);
+                (previous..=last).contains(&accepted).then_some(Ok(accepted))
+            }
+            Self::Conflict => previous.map(|log_id| Err(AppendError::Conflict { log_id, hint: None })),
+            Self::HigherVote(vote) => Some(Err(AppendError::HigherVote(vote.into()))),
+        }
+    }
 }
 
 pub(super) fn encode_vote<R: Rt, O: Send + Sync + 'static>(
@@ -222,17 +227,20 @@ pub(super) fn encode_vote<R: Rt, O: Send + Sync + 'static>(
     encode(&VoteAsk {
         vote: (&request.vote).into(),
         last: request.last_log_id.as_ref().map(Into::into),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     })
 }
 
+/// The protocol does not say which leader authorized a transfer, so it counts as authorized by the `current` one. That
+/// only overrides openraft's leader lease, on which no read or expiry relies.
 pub(super) fn decode_vote<R: Rt, O: Send + Sync + 'static>(
     from: u64,
     bytes: &[u8],
+    current: Vote,
 ) -> Result<VoteRequest<Types<R, O>>, Nonsense> {
     let ask: VoteAsk = decode(bytes)?;
     let mut request = VoteRequest::new(ask.vote.of_candidate(from)?, ask.last.map(Into::into));
-    request.leadership_transfer = ask.leadership_transfer;
+    request.leadership_transfer_from = ask.leadership_transfer.then_some(current);
     Ok(request)
 }
 

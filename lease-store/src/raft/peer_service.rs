@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::applier::Applier;
 use super::node::RaftNode;
 use super::peer_rpc::{
-    Nonsense, decode, decode_append, decode_transfer, decode_vote, encode, encode_append_answer,
+    AppendAnswer, Nonsense, decode, decode_append, decode_transfer, decode_vote, encode,
     encode_transfer_answer, encode_vote_answer,
 };
 use super::peer_snapshots::PeerSnapshots;
@@ -65,18 +65,19 @@ impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {
         let answer = match kind {
             Kind::Append => {
                 let mut request = decode_append::<R, A::Outcome>(from, body).map_err(sense)?;
-                // A deposed leader can send its own entries with a successor's commit (openraft #2245). Only a commit
-                // of the sender's own entry proves that the entries before it in the sender's log are committed.
+                // A deposed leader of release 0.2.0 or earlier can send its own entries with a successor's commit (openraft
+                // #2245). Only a commit of the sender's own entry proves that the entries before it are committed.
                 let sender = request.vote.leader_id;
                 request.leader_commit.take_if(|commit| commit.leader_id != sender);
-                encode_append_answer(raft.append_entries(request).await.map_err(|_| Refusal::Stopped)?)
+                let result = raft.append_entries(request).await.map_err(|_| Refusal::Stopped)?;
+                encode(&AppendAnswer::of(&result))
             }
             Kind::Vote => {
-                let request = decode_vote::<R, A::Outcome>(from, &body).map_err(sense)?;
+                let request = decode_vote::<R, A::Outcome>(from, &body, node.vote()).map_err(sense)?;
                 encode_vote_answer(&raft.vote(request).await.map_err(|_| Refusal::Stopped)?)
             }
             Kind::PreVote => {
-                let request = decode_vote::<R, A::Outcome>(from, &body).map_err(sense)?;
+                let request = decode_vote::<R, A::Outcome>(from, &body, node.vote()).map_err(sense)?;
                 encode_vote_answer(&node.pre_vote(request).await.map_err(|_| Refusal::Stopped)?)
             }
             Kind::TransferLeader => {

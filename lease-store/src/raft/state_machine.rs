@@ -261,7 +261,7 @@ impl<R: Rt, A: Applier> RaftStateMachine<Types<R, A::Outcome>> for StateMachine<
     }
 }
 
-type CurrentSnapshot = Snapshot<LeaderId, u64, super::types::Member, SnapshotData>;
+type CurrentSnapshot = Snapshot<LeaderId, super::types::Membership, SnapshotData>;
 
 /// Writes one view down, in a task of its own.
 pub(super) struct SnapshotBuilder<R: Rt, A: Applier> {

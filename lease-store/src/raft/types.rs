@@ -54,11 +54,11 @@ pub struct Member {
 pub(super) type LeaderId = leader_id_adv::LeaderId<u64, u64>;
 pub(super) type Vote = openraft::Vote<LeaderId>;
 pub(super) type LogId = openraft::LogId<LeaderId>;
-pub(super) type Payload = EntryPayload<Proposal, u64, Member>;
+pub(super) type Payload = EntryPayload<Proposal, Membership>;
 pub(super) type Entry = openraft::Entry<LeaderId, Payload>;
 pub(super) type Membership = openraft::Membership<u64, Member>;
-pub(super) type StoredMembership = openraft::StoredMembership<LeaderId, u64, Member>;
-pub(super) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, u64, Member>;
+pub(super) type StoredMembership = openraft::StoredMembership<LeaderId, Membership>;
+pub(super) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, Membership>;
 
 /// Bytes that an entry takes beside its body, about.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
@@ -106,6 +106,8 @@ impl<R: Rt, O: Send + Sync + 'static> RaftTypeConfig for Types<R, O> {
     type R = Answer<O>;
     type NodeId = u64;
     type Node = Member;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<u64, Member>;
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = Vote;

@@ -4,8 +4,10 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use openraft_rt::AsyncRuntime as _;
-use openraft_rt_sim::{SimRuntime, SimSleep};
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
+
+use super::executor::Sleep;
 
 thread_local! {
     static CHAOS: RefCell<State> = const {
@@ -47,7 +49,7 @@ impl Chaos {
 pub(super) enum Step {
     Now,
     Again,
-    Late(SimSleep),
+    Late(Sleep),
 }
 
 /// Counts the panics of tasks: one in a task that nobody joins is not seen otherwise.
@@ -86,6 +88,11 @@ pub fn panics() -> u64 {
     CHAOS.with(|state| state.borrow().panics)
 }
 
+/// Returns a new generator, seeded from the run's own.
+pub(super) fn generator() -> SmallRng {
+    SmallRng::seed_from_u64(CHAOS.with_borrow_mut(|state| splitmix(&mut state.random)))
+}
+
 pub(super) fn next_step() -> Step {
     let (chaos, bits) = CHAOS.with(|state| {
         let mut state = state.borrow_mut();
@@ -101,7 +108,7 @@ pub(super) fn next_step() -> Step {
             .unwrap_or(u64::MAX)
             .max(1);
         let late = Duration::from_nanos((bits >> 10) % span);
-        return Step::Late(SimRuntime::sleep(late));
+        return Step::Late(Sleep::new(late));
     }
     Step::Now
 }

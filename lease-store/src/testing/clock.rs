@@ -4,9 +4,7 @@ use std::fmt;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::Duration;
 
-use openraft_rt_sim::SimInstant;
-
-use super::group;
+use super::{executor, group};
 use crate::runtime::Instant;
 
 /// Parts of a million.
@@ -39,7 +37,7 @@ pub struct NodeInstant(u64);
 
 impl NodeClock {
     pub(super) fn start(rate: ClockRate) -> Self {
-        let started_nanos = true_nanos();
+        let started_nanos = executor::now_nanos();
         Self { rate, started_nanos }
     }
 
@@ -62,7 +60,7 @@ impl NodeClock {
 
     /// What it shows now.
     pub(super) fn now(self) -> NodeInstant {
-        let passed = u128::from(true_nanos().saturating_sub(self.started_nanos));
+        let passed = u128::from(executor::now_nanos().saturating_sub(self.started_nanos));
         let shown = passed.saturating_mul(self.parts()) / MILLION;
         let start = START_NANOS.saturating_add(nanos_of(self.rate.ahead));
         NodeInstant(start.saturating_add(saturated(shown)))
@@ -81,11 +79,7 @@ impl NodeClock {
 /// The simulation's own time since its start.
 #[must_use]
 pub fn true_time() -> Duration {
-    SimInstant::try_now().map_or(Duration::ZERO, SimInstant::elapsed_since_start)
-}
-
-fn true_nanos() -> u64 {
-    nanos_of(true_time())
+    Duration::from_nanos(executor::now_nanos())
 }
 
 fn nanos_of(span: Duration) -> u64 {
@@ -99,6 +93,14 @@ fn saturated(nanos: u128) -> u64 {
 impl Instant for NodeInstant {
     fn now() -> Self {
         group::clock().now()
+    }
+
+    fn checked_add(&self, span: Duration) -> Option<Self> {
+        self.0.checked_add(span.as_nanos().try_into().ok()?).map(Self)
+    }
+
+    fn checked_sub(&self, span: Duration) -> Option<Self> {
+        self.0.checked_sub(span.as_nanos().try_into().ok()?).map(Self)
     }
 }
 

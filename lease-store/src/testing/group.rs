@@ -10,10 +10,9 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use openraft_rt_sim::SimSleep;
-
 use super::chaos::{self, Step};
 use super::clock::{ClockRate, NodeClock};
+use super::executor::Sleep;
 
 thread_local! {
     /// Whose task is being polled.
@@ -83,7 +82,7 @@ pub(super) struct Shell<F: Future> {
     number: u64,
     slot: Arc<Slot<F>>,
     /// Until when the next step is put off.
-    late: Option<SimSleep>,
+    late: Option<Sleep>,
 }
 
 impl Group {

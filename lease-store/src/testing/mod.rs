@@ -7,11 +7,13 @@
 
 mod chaos;
 mod clock;
+mod executor;
 mod group;
 mod probe;
 mod runtime;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 pub use chaos::{Chaos, panics, set_chaos};
 pub use clock::{ClockRate, NodeInstant, true_time};

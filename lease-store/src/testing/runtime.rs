@@ -1,19 +1,25 @@
 //! The seam on the simulated runtime: spawn, sleep, now and random as a node of the simulation has them.
 
+use std::any::Any;
 use std::fmt;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime};
 
 use openraft_rt::OptionalSend;
-use openraft_rt_sim::{SimJoinError, SimJoinHandle, SimRuntime};
+use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot};
 use rand::Rng as _;
+use rand::rngs::SmallRng;
+use tokio::sync::oneshot;
 
 use super::chaos::{self, Chaos};
 use super::clock::{NodeInstant, true_time};
+use super::executor::{self, Executor, Sleep};
 use super::group;
+use super::watch::OrderedWatch;
 use crate::runtime::{AsyncRuntime, Instant as _, Rt};
 
 /// When simulations take place: 2026-12-01T00:00:00Z, in seconds since 1970.
@@ -24,7 +30,7 @@ const BLOCKING_WORK_MAX: Duration = Duration::from_millis(3);
 /// The runtime of a simulation. All of it happens on one thread, in virtual time, and the same seed gives the same run.
 #[derive(Debug)]
 pub struct NodeRt {
-    runtime: SimRuntime,
+    executor: Executor,
 }
 
 impl NodeRt {
@@ -32,26 +38,27 @@ impl NodeRt {
     #[must_use]
     pub fn with_seed(seed: u64, chaos: Chaos) -> Self {
         chaos::begin(seed, chaos);
-        let runtime = SimRuntime::with_seed(seed);
-        Self { runtime }
+        Self {
+            executor: Executor::default(),
+        }
     }
 
     /// Has every step of the executor written down, for [`NodeRt::take_trace`].
     pub fn record_trace(&mut self) {
-        self.runtime.record_trace(true);
+        self.executor.record_trace();
     }
 
     /// What the executor did since the last call.
     #[must_use]
     pub fn take_trace(&self) -> Vec<String> {
-        self.runtime.take_trace()
+        self.executor.take_trace()
     }
 }
 
 impl Drop for NodeRt {
     fn drop(&mut self) {
         // Within the runtime: what is dropped may have timers.
-        self.runtime.block_on(async { group::end_all() });
+        self.executor.block_on(async { group::end_all() });
     }
 }
 
@@ -74,7 +81,7 @@ impl fmt::Display for NodeJoinError {
 }
 
 /// The result of a task, once there is one.
-pub struct NodeJoinHandle<T>(SimJoinHandle<Option<T>>);
+pub struct NodeJoinHandle<T>(oneshot::Receiver<Result<T, NodeJoinError>>);
 
 impl<T> fmt::Debug for NodeJoinHandle<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -86,12 +93,53 @@ impl<T> Future for NodeJoinHandle<T> {
     type Output = Result<T, NodeJoinError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.0).poll(cx).map(|end| match end {
-            Ok(Some(output)) => Ok(output),
-            Ok(None) | Err(SimJoinError::Cancelled) => Err(NodeJoinError::Cancelled),
-            Err(SimJoinError::Panic(message)) => Err(NodeJoinError::Panicked(message)),
-        })
+        Pin::new(&mut self.0)
+            .poll(cx)
+            .map(|end| end.unwrap_or(Err(NodeJoinError::Cancelled)))
     }
+}
+
+/// A future with a deadline in virtual time.
+#[derive(Debug)]
+pub struct Timeout<F> {
+    future: Pin<Box<F>>,
+    deadline: Sleep,
+}
+
+/// The deadline of a [`Timeout`] has passed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the deadline has passed")]
+pub struct Elapsed;
+
+impl<F: Future> Future for Timeout<F> {
+    type Output = Result<F::Output, Elapsed>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        match self.future.as_mut().poll(cx) {
+            Poll::Ready(output) => Poll::Ready(Ok(output)),
+            Poll::Pending => Pin::new(&mut self.deadline).poll(cx).map(|()| Err(Elapsed)),
+        }
+    }
+}
+
+/// Starts a task, which returns `None` if its process crashes.
+fn start<T: Send + 'static>(task: impl Future<Output = Option<T>> + Send + 'static) -> NodeJoinHandle<T> {
+    let (sender, receiver) = oneshot::channel();
+    let mut task = Box::pin(task);
+    let result = poll_fn(
+        move |cx| match catch_unwind(AssertUnwindSafe(|| task.as_mut().poll(cx))) {
+            Ok(poll) => poll.map(|output| output.ok_or(NodeJoinError::Cancelled)),
+            Err(panic) => Poll::Ready(Err(NodeJoinError::Panicked(panic_text(&*panic)))),
+        },
+    );
+    executor::spawn(Box::pin(async { drop(sender.send(result.await)) }));
+    NodeJoinHandle(receiver)
+}
+
+fn panic_text(panic: &dyn Any) -> String {
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    let literal = panic.downcast_ref::<&str>().copied();
+    formatted.or(literal).unwrap_or_default().to_owned()
 }
 
 fn spawn_in<F>(group: Option<std::sync::Arc<group::Group>>, future: F) -> NodeJoinHandle<F::Output>
@@ -99,24 +147,22 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    NodeJoinHandle(match group.and_then(|group| group.adopt(future)) {
-        Some(shell) => SimRuntime::spawn(shell),
-        None => SimRuntime::spawn(std::future::ready(None)),
-    })
+    let shell = group.and_then(|group| group.adopt(future));
+    start(async { shell?.await })
 }
 
 impl AsyncRuntime for NodeRt {
     type JoinError = NodeJoinError;
     type JoinHandle<T: OptionalSend + 'static> = NodeJoinHandle<T>;
-    type Sleep = <SimRuntime as AsyncRuntime>::Sleep;
+    type Sleep = Sleep;
     type Instant = NodeInstant;
-    type TimeoutError = <SimRuntime as AsyncRuntime>::TimeoutError;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> = <SimRuntime as AsyncRuntime>::Timeout<R, T>;
-    type ThreadLocalRng = <SimRuntime as AsyncRuntime>::ThreadLocalRng;
-    type Mpsc = <SimRuntime as AsyncRuntime>::Mpsc;
-    type Watch = <SimRuntime as AsyncRuntime>::Watch;
-    type Oneshot = <SimRuntime as AsyncRuntime>::Oneshot;
-    type Mutex<T: OptionalSend + 'static> = <SimRuntime as AsyncRuntime>::Mutex<T>;
+    type TimeoutError = Elapsed;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> = Timeout<T>;
+    type ThreadLocalRng = SmallRng;
+    type Mpsc = TokioMpsc;
+    type Watch = OrderedWatch;
+    type Oneshot = TokioOneshot;
+    type Mutex<T: OptionalSend + 'static> = TokioMutex<T>;
 
     fn spawn<T>(future: T) -> Self::JoinHandle<T::Output>
     where
@@ -126,12 +172,12 @@ impl AsyncRuntime for NodeRt {
         match group::current() {
             Some(group) => spawn_in(Some(group), future),
             // The harness itself.
-            None => NodeJoinHandle(SimRuntime::spawn(async { Some(future.await) })),
+            None => start(async { Some(future.await) }),
         }
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
-        SimRuntime::sleep(group::clock().true_span(duration))
+        Sleep::new(group::clock().true_span(duration))
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
@@ -142,7 +188,10 @@ impl AsyncRuntime for NodeRt {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        SimRuntime::timeout(group::clock().true_span(duration), future)
+        Timeout {
+            future: Box::pin(future),
+            deadline: Self::sleep(duration),
+        }
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
@@ -157,7 +206,7 @@ impl AsyncRuntime for NodeRt {
     }
 
     fn thread_rng() -> Self::ThreadLocalRng {
-        SimRuntime::thread_rng()
+        chaos::generator()
     }
 
     fn new(_threads: usize) -> Self {
@@ -168,7 +217,7 @@ impl AsyncRuntime for NodeRt {
     where
         F: Future<Output = T>,
     {
-        self.runtime.block_on(future)
+        self.executor.block_on(future)
     }
 }
 

@@ -89,6 +89,12 @@ impl Timings {
     pub(super) const fn heartbeat(self) -> Duration {
         Duration::from_millis(self.heartbeat_ms)
     }
+
+    /// The deadline of a heartbeat or a vote request. It leaves time to replace a dead connection before the leader's
+    /// lease ends.
+    pub(super) const fn call_timeout(self) -> Duration {
+        Duration::from_millis(self.election_max_ms * 3 / 4)
+    }
 }
 
 impl Default for Timings {
@@ -145,19 +151,13 @@ impl NodeConfig {
 }
 
 pub(super) fn raft_config(config: &NodeConfig) -> Result<Arc<openraft::Config>, StartError> {
-    let heartbeat_interval = match config.formation {
-        // It also sets the tick, which a single node waits for before it elects itself.
-        Formation::Alone => config.timings.heartbeat_ms,
-        // Serves as the heartbeat deadline (see `heartbeat`), and must be below the shortest election timeout.
-        Formation::With(_) | Formation::Wait => config.timings.election_min_ms * 7 / 8,
-    };
     let checked = openraft::Config {
         cluster_name: "lease-store".to_owned(),
-        heartbeat_interval,
+        heartbeat_interval: config.timings.heartbeat_ms,
         election_timeout_min: config.timings.election_min_ms,
         election_timeout_max: config.timings.election_max_ms,
         enable_pre_vote: Some(true),
-        // A leader that came back in its old term would answer reads before its older entries are committed.
+        // A restarted leader would campaign without a pre-vote, and could depose its successor.
         enable_leader_restore: Some(false),
         quorum_loss_probe_interval: Some(config.timings.election_max_ms * 10 / 3),
         // Taken when the state machine asks for one: it counts bytes.

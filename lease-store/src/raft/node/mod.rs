@@ -3,9 +3,9 @@
 //! Owns: the log, the snapshots, the data directory's lock, and openraft. Everything here may be called from any
 //! task; handles are cheap to clone. What this leaves to others: batching, the cluster clock, forwarding to a leader.
 
+mod addresses;
 mod config;
 mod early_election;
-mod heartbeat;
 mod membership;
 mod pending;
 mod status;
@@ -47,7 +47,7 @@ use super::peer_network::PeerNetwork;
 use super::retention::{Droppable, Retention};
 use super::snapshot::{SnapshotData, SnapshotStore};
 use super::state_machine::{StateMachine, Surroundings};
-use super::types::{LeadershipId, Member, Proposal, Reply, Types};
+use super::types::{LeadershipId, Member, Proposal, Reply, Types, Vote};
 use super::work_gate::{WorkGate, WorkPass};
 use crate::peers::PeerTransport;
 use crate::runtime::Rt;
@@ -106,11 +106,16 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         transport: T,
     ) -> Result<Self, StartError> {
         let notices = CommitNotices::default();
-        let network = PeerNetwork::new(config.node, transport.clone(), notices.clone());
         let timings = config.timings;
+        let network = PeerNetwork::new(
+            config.node,
+            transport.clone(),
+            notices.clone(),
+            timings.call_timeout(),
+        );
         let node = Self::start_on(config, applier, network).await?;
         node.shared.peers.get_or_init(|| Some(notices));
-        node.spawn_heartbeat(transport.clone(), timings.heartbeat());
+        node.spawn_address_updates(transport.clone());
         node.spawn_early_election(transport, timings);
         Ok(node)
     }
@@ -343,6 +348,10 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
 
     pub(super) fn core(&self) -> &Core<R, A> {
         &self.shared.raft
+    }
+
+    pub(super) fn vote(&self) -> Vote {
+        self.shared.raft.server_metrics().borrow_watched().vote
     }
 
     pub(super) fn snapshots(&self) -> &Arc<SnapshotStore> {

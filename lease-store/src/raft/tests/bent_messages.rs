@@ -1,14 +1,14 @@
 //! What Raft's nodes say to each other: any of it comes back, and what is bent is refused or read as something.
 
 use bytes::Bytes;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::super::peer_rpc::{
-    SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd, decode, decode_append, decode_append_answer,
+    AppendAnswer, SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd, decode, decode_append,
     decode_transfer, decode_transfer_answer, decode_vote, decode_vote_answer, encode, encode_append,
-    encode_append_answer, encode_transfer, encode_transfer_answer, encode_vote, encode_vote_answer,
+    encode_transfer, encode_transfer_answer, encode_vote, encode_vote_answer,
 };
 use super::super::records::{SnapshotRecord, VoteRecord};
 use super::super::types::{Entry, LogId, Payload, Types, Vote, next_index};
@@ -75,7 +75,10 @@ fn any_message_comes_back() {
 
         let request = VoteRequest::<T>::new(stands(random), random.maybe(log_id));
         let bytes = encode_vote(&request).unwrap();
-        assert_eq!(decode_vote::<Tokio, u64>(SENDER, &bytes).unwrap(), request);
+        assert_eq!(
+            decode_vote::<Tokio, u64>(SENDER, &bytes, Vote::new(0, 0)).unwrap(),
+            request
+        );
 
         let answer = VoteResponse::<T>::new(
             Vote::from(vote(random)),
@@ -85,9 +88,9 @@ fn any_message_comes_back() {
         let bytes = encode_vote_answer(&answer).unwrap();
         assert_eq!(decode_vote_answer::<Tokio, u64>(&bytes).unwrap(), answer);
 
-        let answer = AppendEntriesResponse::<T>::PartialSuccess(random.maybe(log_id));
-        let bytes = encode_append_answer(answer.clone()).unwrap();
-        assert_eq!(decode_append_answer::<Tokio, u64>(&bytes).unwrap(), answer);
+        let answer = AppendAnswer::PartialSuccess(random.maybe(log_id).as_ref().map(Into::into));
+        let bytes = encode(&answer).unwrap();
+        assert_eq!(decode::<AppendAnswer>(&bytes).unwrap(), answer);
     });
 }
 
@@ -105,13 +108,12 @@ const READERS: [fn(&[u8]) -> bool; 10] = [
         })
     },
     |bytes| {
-        let read = |bytes: &[u8]| decode_append_answer::<Tokio, u64>(bytes).ok();
-        let write =
-            |answer: &AppendEntriesResponse<T>| encode_append_answer(answer.clone()).unwrap().to_vec();
+        let read = |bytes: &[u8]| decode::<AppendAnswer>(bytes).ok();
+        let write = |answer: &AppendAnswer| encode(answer).unwrap().to_vec();
         settles(bytes, read, write)
     },
     |bytes| {
-        let read = |bytes: &[u8]| decode_vote::<Tokio, u64>(SENDER, bytes).ok();
+        let read = |bytes: &[u8]| decode_vote::<Tokio, u64>(SENDER, bytes, Vote::new(0, 0)).ok();
         settles(bytes, read, |request| encode_vote(request).unwrap().to_vec())
     },
     |bytes| {

@@ -3,17 +3,15 @@
 use bytes::Bytes;
 use lease_core::Timestamp;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::super::peer_rpc::{
-    Nonsense, SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd, decode, decode_append,
-    decode_append_answer, decode_transfer, decode_transfer_answer, decode_vote, decode_vote_answer, encode,
-    encode_append, encode_append_answer, encode_transfer, encode_transfer_answer, encode_vote,
-    encode_vote_answer,
+    AppendAnswer, Nonsense, SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd, decode, decode_append,
+    decode_transfer, decode_transfer_answer, decode_vote, decode_vote_answer, encode, encode_append,
+    encode_transfer, encode_transfer_answer, encode_vote, encode_vote_answer,
 };
 use super::super::records::SnapshotRecord;
 use super::super::types::{Entry, LeaderId, Payload, Proposal, SnapshotMeta, StoredMembership, Types, Vote};
@@ -79,29 +77,37 @@ fn an_append() {
 
 #[test]
 fn the_answers_to_an_append() {
-    for (name, answer) in [
-        ("peer-append-success", AppendEntriesResponse::<T>::Success),
-        ("peer-append-conflict", AppendEntriesResponse::Conflict),
-        (
-            "peer-append-higher-vote",
-            AppendEntriesResponse::HigherVote(LEADS),
-        ),
-        (
-            "peer-append-partial",
-            AppendEntriesResponse::PartialSuccess(Some(id(7, 2, 41))),
-        ),
+    let (previous, partial, last) = (id(7, 2, 40), id(7, 2, 41), id(7, 2, 42));
+    let conflict = AppendError::<T>::Conflict {
+        log_id: previous,
+        hint: None,
+    };
+    let read = |bytes: &[u8], previous| {
+        decode::<AppendAnswer>(bytes)
+            .unwrap()
+            .into_result::<Tokio, u64>(previous, Some(last))
+    };
+    for (name, result) in [
+        ("peer-append-success", Ok(Some(last))),
+        ("peer-append-conflict", Err(conflict)),
+        ("peer-append-higher-vote", Err(AppendError::HigherVote(LEADS))),
     ] {
-        let bytes = golden(name, &encode_append_answer(answer.clone()).unwrap());
-        assert_eq!(decode_append_answer::<Tokio, u64>(&bytes).unwrap(), answer);
+        let bytes = golden(name, &encode(&AppendAnswer::of(&result)).unwrap());
+        assert_eq!(read(&bytes, Some(previous)), Some(result));
     }
+    let answer = AppendAnswer::PartialSuccess(Some((&partial).into()));
+    let bytes = golden("peer-append-partial", &encode(&answer).unwrap());
+    assert_eq!(read(&bytes, Some(previous)), Some(Ok(Some(partial))));
+    assert_eq!(read(&bytes, Some(last)), None);
+    assert_eq!(read(&encode(&AppendAnswer::Conflict).unwrap(), None), None);
 }
 
 #[test]
 fn a_vote_and_its_answer() {
     let mut request = VoteRequest::<T>::new(STANDS, Some(id(6, 1, 40)));
-    request.leadership_transfer = true;
+    request.leadership_transfer_from = Some(LEADS);
     let bytes = golden("peer-vote", &encode_vote(&request).unwrap());
-    assert_eq!(decode_vote::<Tokio, u64>(LEADER, &bytes).unwrap(), request);
+    assert_eq!(decode_vote::<Tokio, u64>(LEADER, &bytes, LEADS).unwrap(), request);
     let answer = VoteResponse::<T>::new(STANDS, Some(id(6, 1, 40)), true);
     let bytes = golden("peer-vote-answer", &encode_vote_answer(&answer).unwrap());
     assert_eq!(decode_vote_answer::<Tokio, u64>(&bytes).unwrap(), answer);
@@ -208,7 +214,7 @@ fn what_raft_takes_for_granted_is_checked() {
     assert!(matches!(of_another, Err(Nonsense::Vote)));
     let bytes = encode_vote(&VoteRequest::<T>::new(LEADS, None)).unwrap();
     assert!(matches!(
-        decode_vote::<Tokio, u64>(LEADER, &bytes),
+        decode_vote::<Tokio, u64>(LEADER, &bytes, LEADS),
         Err(Nonsense::Vote)
     ));
     let asks = TransferLeaderRequest::<T>::new(LEADS, 3, None);

@@ -60,7 +60,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         &self,
         request: VoteRequest<Types<R, A::Outcome>>,
     ) -> Result<VoteResponse<Types<R, A::Outcome>>, Fatal<Types<R, A::Outcome>>> {
-        let is_poll = request.leadership_transfer;
+        let is_poll = request.leadership_transfer_from.is_some();
         let response = self.core().pre_vote(request).await;
         let mut response = response.map_err(|_| Fatal::Stopped)?;
         response.vote_granted |= is_poll && *self.shared.suspicion.suspected() == Some(response.vote);
@@ -114,7 +114,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
             let request = VoteRequest {
                 vote: Vote::new(leadership.leader_id.term.saturating_add(1), own),
                 last_log_id: self.core().data_metrics().borrow_watched().last_log,
-                leadership_transfer: true,
+                leadership_transfer_from: Some(leadership),
             };
             let ask = |to| Self::poll(transport, to, &request, within);
             let probe = Probe::of(leadership, &ask(leader).await);
