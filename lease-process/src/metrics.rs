@@ -45,8 +45,20 @@ impl Exposition {
         help: &str,
         samples: impl IntoIterator<Item = ([(&'static str, String); N], u64)>,
     ) {
+        let samples = samples.into_iter().map(|(labels, value)| (labels, value as f64));
+        self.float_labeled(kind, name, help, samples);
+    }
+
+    /// Like [`Exposition::labeled`], for fractional values.
+    pub fn float_labeled<const N: usize>(
+        &mut self,
+        kind: Kind,
+        name: &str,
+        help: &str,
+        samples: impl IntoIterator<Item = ([(&'static str, String); N], f64)>,
+    ) {
         let samples = samples.into_iter().map(|(labels, value)| {
-            let mut metric = sample(kind, value as f64);
+            let mut metric = sample(kind, value);
             metric.set_label(labels.into_iter().map(label).collect());
             metric
         });

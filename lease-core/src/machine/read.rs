@@ -105,6 +105,12 @@ impl LeaseMachine {
         self.state.held_off_until.millis_since(self.state.now)
     }
 
+    /// Returns whether this store began with a restore. Only a restore sets a hold-off.
+    #[must_use]
+    pub const fn was_restored(&self) -> bool {
+        self.state.held_off_until.as_millis() > 0
+    }
+
     /// Returns the number of waiters in the longest queue. Takes time proportional to the number of queues.
     #[must_use]
     pub fn longest_queue(&self) -> u64 {

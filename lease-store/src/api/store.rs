@@ -51,6 +51,7 @@ pub(crate) type LastContact<I> = Mutex<Option<(I, Timestamp)>>;
 /// What a handle reaches.
 #[derive(Debug)]
 pub(crate) struct Parts<R: Rt> {
+    pub(crate) cluster: u64,
     pub(crate) proposer: ProposerHandle<R::Instant>,
     pub(crate) reader: ReaderHandle<R::Instant>,
     pub(crate) replica: Replica,
@@ -341,6 +342,13 @@ impl<R: Rt> Store<R> {
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
         self.parts.role.borrow().leader()
+    }
+
+    /// Returns the cluster id: 16 hexadecimal digits, the same on every member. A restore creates a new id, as does
+    /// each start of an in-memory store.
+    #[must_use]
+    pub fn cluster_id(&self) -> String {
+        format!("{:016x}", self.parts.cluster)
     }
 
     /// Returns this node's Raft status.

@@ -275,7 +275,7 @@ impl StoreConfig {
     }
 
     /// Sets where the token counter starts. Keep the default, [`TokenFloor::WallClock`], except in tests that need
-    /// small tokens ([`TokenFloor::At`] 0) or on a host whose clock is known to be wrong.
+    /// small tokens ([`TokenFloor::At`] 0).
     #[must_use]
     pub const fn token_floor(mut self, floor: TokenFloor) -> Self {
         self.floor = floor;

@@ -5,6 +5,7 @@
 //! all that an earlier life can have issued, unless it granted 4,096 leases in each millisecond of its life. It stays
 //! below 2^53 until 2095. This is the only place where a wall clock matters.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use lease_core::limits::ISSUED_TOKEN_MAX;
@@ -24,14 +25,19 @@ const TOKENS_PER_MS_LOG2: u32 = 12;
 /// How long the wall clock may take to leave its millisecond. A slew takes some more of it, a step back for ever.
 const LEFT_WITHIN: Duration = Duration::from_secs(1);
 
-const _: () = assert!((LATEST_MS - EPOCH_MS) << TOKENS_PER_MS_LOG2 < ISSUED_TOKEN_MAX);
+/// The floors that a plausible wall clock can give.
+pub(crate) const CLOCK_FLOORS: Range<u64> =
+    (EARLIEST_MS - EPOCH_MS) << TOKENS_PER_MS_LOG2..(LATEST_MS - EPOCH_MS) << TOKENS_PER_MS_LOG2;
+
+const _: () = assert!(CLOCK_FLOORS.end < ISSUED_TOKEN_MAX);
 
 /// Where the token counter starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenFloor {
     /// Above any token that an earlier incarnation could have issued, derived from the system clock.
     WallClock,
-    /// At an operator-supplied value. Tests use 0.
+    /// At a fixed value, for tests. Every new store with this setting issues the same tokens. The exception is a value
+    /// that the wall-clock floor has had since November 2026: then the current wall-clock floor applies.
     At(u64),
     /// At the value in the cluster's log. A new cluster, which has none, uses the system clock.
     Keep,
@@ -56,7 +62,7 @@ pub(crate) struct Floor {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
     "the system clock reads {shown_ms} ms since 1970, which is before this build or decades ahead, so \
-     fencing tokens could decrease or run out; correct the clock or set --token-floor"
+     fencing tokens could decrease or run out; correct the clock"
 )]
 pub struct FloorError {
     /// The clock reading.
@@ -78,7 +84,7 @@ impl TokenFloor {
         match self {
             Self::Keep if opened == Opened::No => floor_at(wall_clock_ms::<R>()).map(Some),
             Self::WallClock => floor_at(wall_clock_ms::<R>()).map(Some),
-            Self::At(token) => Ok(Some(Floor { token, from_ms: None })),
+            Self::At(token) => Ok(Some(configured_floor(token, wall_clock_ms::<R>()))),
             Self::Keep => Ok(None),
         }
     }
@@ -106,6 +112,14 @@ impl Floor {
     fn behind_ms(self, now_ms: u64) -> Option<u64> {
         let left = self.from_ms?.saturating_add(1);
         left.checked_sub(now_ms).filter(|behind| *behind > 0)
+    }
+}
+
+/// A real token that was left in the settings must not become the floor of a rebuilt store.
+fn configured_floor(token: u64, now_ms: u64) -> Floor {
+    match floor_at(now_ms) {
+        Ok(floor) if (CLOCK_FLOORS.start..floor.token).contains(&token) => floor,
+        _ => Floor { token, from_ms: None },
     }
 }
 
@@ -175,9 +189,24 @@ mod tests {
     }
 
     #[test]
+    fn the_wall_clock_overtakes_a_configured_real_token_but_not_a_tests_floor() {
+        let now_ms = EARLIEST_MS + 1_000;
+        let current = floor_at(now_ms).unwrap().token;
+        for (configured, floor) in [
+            (0, 0),
+            (100, 100),
+            (current - 1, current),
+            (current + 1, current + 1),
+        ] {
+            assert_eq!(configured_floor(configured, now_ms).token, floor);
+        }
+        assert_eq!(configured_floor(current - 1, 0).token, current - 1);
+    }
+
+    #[test]
     fn an_absurd_wall_clock_is_refused() {
         let refused = floor_at(EARLIEST_MS - 1).unwrap_err();
-        assert!(refused.to_string().contains("--token-floor"));
+        assert!(refused.to_string().contains("correct the clock"));
         assert!(floor_at(LATEST_MS).is_err());
         assert!(floor_at(0).is_err());
     }

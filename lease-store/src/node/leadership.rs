@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use lease_core::Timestamp;
 use lease_core::machine::codec::{self, EncodedCommand};
-use lease_core::machine::{Command, LeaseMachine, Limits, MachineVersion, Outcome, Quota};
+use lease_core::machine::{Command, LeaseMachine, Limits, MachineVersion, Outcome, Quota, Refusal};
 use tokio::sync::watch;
 
 use crate::config::limit_overrides::LimitOverrides;
@@ -22,27 +22,23 @@ use crate::node::error::StoreError;
 use crate::node::forward::{Forward, Forwarded};
 use crate::node::replica::{Node, Replica};
 use crate::node::role::{Leading, Role};
+use crate::raft::data_dir::Quarantine;
 use crate::raft::leadership::{LeadershipWatch, Leading as Elected, Role as RaftRole};
 use crate::raft::node::Standing;
-use crate::runtime::{Instant, Rt};
+use crate::runtime::Rt;
 
 /// How long until a role that could not be taken up is tried again.
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 /// How often a new node looks whether its addition is committed.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// Whether the machine knows of this life of the node.
+/// How far this node has come in registering its incarnation with the state machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Known {
-    No,
-    Yes,
-}
-
-impl Known {
-    /// Whoever serves has told the machine of its life.
-    const fn or_by<I: Instant>(self, taken: &Role<I>) -> Self {
-        if taken.leader().is_some() { Self::Yes } else { self }
-    }
+enum Registration {
+    Unchecked,
+    /// No earlier process has used the incarnation. From here on, this one may have.
+    Checked,
+    Done,
 }
 
 /// What the leadership actor works with.
@@ -64,19 +60,25 @@ pub(crate) struct Leadership<R: Rt> {
 impl<R: Rt> Leadership<R> {
     pub(crate) async fn run(self) {
         let mut watched: LeadershipWatch<R, _> = self.node.leadership();
-        let mut known = Known::No;
+        let mut registration = Registration::Unchecked;
         while let Some(role) = watched.changed().await {
             while watched.role() == role {
                 let follows = matches!(role, RaftRole::Following { leader: Some(_) });
-                if follows && known == Known::No && !self.is_admitted() {
+                if follows && registration != Registration::Done && !self.is_admitted() {
                     R::sleep(LOOK_EVERY).await;
                     continue;
                 }
-                match self.take_up(role, known).await {
+                match self.take_up(role, &mut registration).await {
                     Ok(taken) => {
-                        known = known.or_by(&taken);
                         self.publish(taken);
                         break;
+                    }
+                    Err(OpenError::Refused(Refusal::StaleIncarnation { .. })) => {
+                        let incarnation = self.incarnation;
+                        return self
+                            .node
+                            .quarantine(Quarantine::RepeatedIncarnation { incarnation })
+                            .await;
                     }
                     Err(error) => tracing::warn!(%error, "node is not ready yet"),
                 }
@@ -88,23 +90,53 @@ impl<R: Rt> Leadership<R> {
     }
 
     /// What this node may do in a role that Raft gave it, once the cluster knows of its life.
-    async fn take_up(&self, role: RaftRole<R::Instant>, known: Known) -> Result<Role<R::Instant>, OpenError> {
-        match role {
-            RaftRole::Leading(elected) => Ok(Role::Leading(self.open(elected).await?)),
-            RaftRole::Following { leader: Some(leader) } => {
-                if known == Known::No {
-                    self.introduce(leader).await?;
-                }
-                Ok(Role::Following { leader: Some(leader) })
+    async fn take_up(
+        &self,
+        role: RaftRole<R::Instant>,
+        registration: &mut Registration,
+    ) -> Result<Role<R::Instant>, OpenError> {
+        let leader = match role {
+            RaftRole::Leading(_) => self.id,
+            RaftRole::Following { leader: Some(leader) } => leader,
+            RaftRole::Following { leader: None } => return Ok(Role::Following { leader: None }),
+        };
+        if *registration == Registration::Unchecked {
+            self.check_incarnation(role, leader).await?;
+            *registration = Registration::Checked;
+        }
+        let taken = if let RaftRole::Leading(elected) = role {
+            Role::Leading(self.open(elected).await?)
+        } else {
+            if *registration != Registration::Done {
+                self.introduce(leader, self.incarnation).await?;
             }
-            RaftRole::Following { leader: None } => Ok(Role::Following { leader: None }),
+            Role::Following { leader: Some(leader) }
+        };
+        *registration = Registration::Done;
+        Ok(taken)
+    }
+
+    /// Fails if an earlier process has used this incarnation, as when a copy of the directory is put back. This node
+    /// would then be given the cached outcomes of that process's commands.
+    async fn check_incarnation(&self, role: RaftRole<R::Instant>, leader: u64) -> Result<(), OpenError> {
+        let previous = self.incarnation.saturating_sub(1);
+        if matches!(role, RaftRole::Following { .. }) {
+            // A follower's replica may be behind. The leader's refuses the previous incarnation if it knows a later one.
+            return self.introduce(leader, previous).await;
+        }
+        match self
+            .replica
+            .look(|machine| machine.lives().get(&self.id).copied())
+        {
+            Some(known) if known > previous => Err(OpenError::Refused(Refusal::StaleIncarnation { known })),
+            _ => Ok(()),
         }
     }
 
     /// Has the leader tell the machine which life of this node parks callers from now on.
-    async fn introduce(&self, leader: u64) -> Result<(), OpenError> {
+    async fn introduce(&self, leader: u64, incarnation: u64) -> Result<(), OpenError> {
         let introduction = Forwarded {
-            command: EncodedCommand::new(&self.node_started())?,
+            command: EncodedCommand::new(&self.node_started(incarnation))?,
             age: Duration::ZERO,
             deadline: None,
         };
@@ -133,10 +165,10 @@ impl<R: Rt> Leadership<R> {
             .count()
     }
 
-    const fn node_started(&self) -> Command {
+    const fn node_started(&self, incarnation: u64) -> Command {
         Command::NodeStarted {
             node: self.id,
-            incarnation: self.incarnation,
+            incarnation,
             knows: MachineVersion::LATEST,
         }
     }
@@ -155,7 +187,7 @@ impl<R: Rt> Leadership<R> {
         // The floor comes first: what is due may be granted to others in this very entry.
         let raise = floor.map(|floor| Command::RaiseTokenFloor { floor: floor.token });
         let mut commands: Vec<Command> = raise.into_iter().collect();
-        commands.push(self.node_started());
+        commands.push(self.node_started(self.incarnation));
         let stored = self.replica.look(LeaseMachine::limits);
         let limits = self.limit_overrides.apply(self.limits.unwrap_or(stored));
         if self.limits.is_some() || limits != stored {
@@ -210,7 +242,7 @@ enum OpenError {
     #[error(transparent)]
     Codec(#[from] codec::CodecError),
     #[error(transparent)]
-    Refused(lease_core::machine::Refusal),
+    Refused(Refusal),
     #[error(transparent)]
     Forward(StoreError),
     #[error(transparent)]

@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use thiserror::Error;
+use tokio::sync::SetOnce;
 
 /// The node, how it shows that it is that one, and the cluster once it is in one. Clones share it.
 #[derive(Debug, Clone)]
@@ -11,6 +12,8 @@ pub struct PeerIdentity {
     cluster: Arc<OnceLock<u64>>,
     /// Whether the node joins the cluster of the first peer that calls it.
     is_waiting: bool,
+    /// The first other cluster that has called this node by its id.
+    listed_by: Arc<SetOnce<u64>>,
     tls: Option<lease_tls::Node>,
 }
 
@@ -32,6 +35,7 @@ impl PeerIdentity {
             node,
             cluster: Arc::default(),
             is_waiting: false,
+            listed_by: Arc::default(),
             tls: None,
         }
     }
@@ -84,6 +88,14 @@ impl PeerIdentity {
         if self.is_waiting {
             self.cluster.get_or_init(|| cluster);
         }
+        if self.cluster().is_some_and(|own| own != cluster) {
+            let _ = self.listed_by.set(cluster);
+        }
+    }
+
+    /// Waits until another cluster calls this node as one of its members, and returns that cluster's id. Cancel safe.
+    pub(crate) async fn listed_by_other_cluster(&self) -> u64 {
+        *self.listed_by.wait().await
     }
 
     /// Makes the cluster known, for this node's calls and for those of its peers.

@@ -63,13 +63,13 @@ type Answering<'a> = Pin<Box<dyn Future<Output = Result<Bytes, Refusal>> + Send 
 
 /// [`PeerHandler`] behind a pointer.
 trait AnyHandler: Send + Sync {
-    fn handle(&self, from: u64, kind: Kind, body: Bytes) -> Answering<'_>;
+    fn handle(&self, lane: Lane, from: u64, kind: Kind, body: Bytes) -> Answering<'_>;
     fn disconnected(&self, from: u64);
 }
 
 impl<H: PeerHandler> AnyHandler for H {
-    fn handle(&self, from: u64, kind: Kind, body: Bytes) -> Answering<'_> {
-        Box::pin(PeerHandler::handle(self, from, kind, body))
+    fn handle(&self, lane: Lane, from: u64, kind: Kind, body: Bytes) -> Answering<'_> {
+        Box::pin(PeerHandler::handle_on(self, lane, from, kind, body))
     }
 
     fn disconnected(&self, from: u64) {
@@ -265,7 +265,7 @@ impl<R: Rt> MemoryNet<R> {
         // On the called node: it goes on when the caller has given up, and ends when that node crashes.
         drop(R::spawn_on(to, async move {
             // A caller that has given up needs no answer.
-            let _ = tell.send(handler.handle(from, kind, body).await);
+            let _ = tell.send(handler.handle(lane, from, kind, body).await);
         }));
         let answer = told.await;
         if matches!(answer, Ok(Ok(_))) {

@@ -60,6 +60,23 @@ pub trait PeerHandler: Send + Sync + 'static {
         body: Bytes,
     ) -> impl Future<Output = Result<Bytes, Refusal>> + Send;
 
+    /// Like [`PeerHandler::handle`], for a handler that must know the lane. Transports call this.
+    ///
+    /// # Errors
+    /// The peer is told the refusal.
+    ///
+    /// # Cancel safety
+    /// It must be cancel safe.
+    fn handle_on(
+        &self,
+        _lane: Lane,
+        from: u64,
+        kind: Kind,
+        body: Bytes,
+    ) -> impl Future<Output = Result<Bytes, Refusal>> + Send {
+        self.handle(from, kind, body)
+    }
+
     /// Called when a connection from a peer has closed. The peer may still be running.
     fn disconnected(&self, _from: u64) {}
 }
@@ -72,6 +89,16 @@ impl<H: PeerHandler> PeerHandler for Arc<H> {
         body: Bytes,
     ) -> impl Future<Output = Result<Bytes, Refusal>> + Send {
         self.as_ref().handle(from, kind, body)
+    }
+
+    fn handle_on(
+        &self,
+        lane: Lane,
+        from: u64,
+        kind: Kind,
+        body: Bytes,
+    ) -> impl Future<Output = Result<Bytes, Refusal>> + Send {
+        self.as_ref().handle_on(lane, from, kind, body)
     }
 
     fn disconnected(&self, from: u64) {

@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
 
 use super::applier::CannotApply;
+use super::data_dir::REJOIN;
 use super::snapshot::SnapshotError;
 
 /// A fatal error that stopped a node.
@@ -60,6 +61,12 @@ pub enum NodeFailure {
     Task {
         /// The name of the task.
         name: &'static str,
+    },
+    /// The cluster contradicts this node's data directory. The node will not start on it again.
+    #[error("{reason}. {REJOIN}")]
+    Quarantined {
+        /// The contradiction.
+        reason: String,
     },
 }
 

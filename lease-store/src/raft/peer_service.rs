@@ -3,18 +3,20 @@
 //! It decodes, asks Raft, and encodes the answer; snapshots go through [`super::peer_snapshots`]. What this leaves to
 //! others: requests of the application and probes, which it refuses as unserved.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
 use super::applier::Applier;
+use super::data_dir::Quarantine;
 use super::node::RaftNode;
 use super::peer_rpc::{
     AppendAnswer, Nonsense, decode, decode_append, decode_transfer, decode_vote, encode,
     encode_transfer_answer, encode_vote_answer,
 };
 use super::peer_snapshots::PeerSnapshots;
-use crate::peers::{Kind, PeerHandler, Refusal};
+use crate::peers::{Kind, Lane, PeerHandler, Refusal};
 use crate::runtime::Rt;
 
 /// The serving side of Raft's network. It may serve before Raft runs: then it says so. Clones share it.
@@ -27,6 +29,7 @@ pub struct RaftService<R: Rt, A: Applier> {
 struct Served<R: Rt, A: Applier> {
     node: RaftNode<R, A>,
     snapshots: PeerSnapshots<R, A>,
+    has_accepted_heartbeat: AtomicBool,
 }
 
 impl<R: Rt, A: Applier> RaftService<R, A> {
@@ -43,7 +46,32 @@ impl<R: Rt, A: Applier> RaftService<R, A> {
         self.served.get_or_init(|| Served {
             node: node.clone(),
             snapshots: PeerSnapshots::new(node),
+            has_accepted_heartbeat: AtomicBool::new(false),
         });
+    }
+
+    /// Answers an append, and stops the node if that shows it to have lost entries.
+    ///
+    /// A heartbeat names the last entry that this node acknowledged, so it never conflicts with an intact log. Other
+    /// appends can. Their conflicts are withheld until a heartbeat has passed, because a leader cannot handle a log that
+    /// has become shorter.
+    pub(crate) async fn append_checked(&self, lane: Lane, from: u64, body: Bytes) -> Result<Bytes, Refusal> {
+        let served = self.served.get().ok_or(Refusal::NotReady)?;
+        let answer = append(&served.node, from, body).await?;
+        match (lane, &answer) {
+            (Lane::Heartbeat, AppendAnswer::Success) => {
+                served.has_accepted_heartbeat.store(true, Ordering::Relaxed)
+            }
+            (Lane::Heartbeat, AppendAnswer::Conflict) => {
+                served.node.quarantine(Quarantine::LostEntries).await;
+                return Err(Refusal::Stopped);
+            }
+            (_, AppendAnswer::Conflict) if !served.has_accepted_heartbeat.load(Ordering::Relaxed) => {
+                return Err(Refusal::NotReady);
+            }
+            _ => {}
+        }
+        encode(&answer).map_err(|_| Refusal::Other)
     }
 
     /// Reports that a peer has sent a client's request.
@@ -56,22 +84,14 @@ impl<R: Rt, A: Applier> RaftService<R, A> {
 
 impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {
     async fn handle(&self, from: u64, kind: Kind, body: Bytes) -> Result<Bytes, Refusal> {
-        let Some(Served { node, snapshots }) = self.served.get() else {
+        let Some(Served { node, snapshots, .. }) = self.served.get() else {
             return Err(Refusal::NotReady);
         };
         let raft = node.core();
         let sense = |error| nonsense(from, kind, &error);
         // Raft answers unless it has stopped.
         let answer = match kind {
-            Kind::Append => {
-                let mut request = decode_append::<R, A::Outcome>(from, body).map_err(sense)?;
-                // A deposed leader of release 0.2.0 or earlier can send its own entries with a successor's commit (openraft
-                // #2245). Only a commit of the sender's own entry proves that the entries before it are committed.
-                let sender = request.vote.leader_id;
-                request.leader_commit.take_if(|commit| commit.leader_id != sender);
-                let result = raft.append_entries(request).await.map_err(|_| Refusal::Stopped)?;
-                encode(&AppendAnswer::of(&result))
-            }
+            Kind::Append => encode(&append(node, from, body).await?),
             Kind::Vote => {
                 let request = decode_vote::<R, A::Outcome>(from, &body, node.vote()).map_err(sense)?;
                 encode_vote_answer(&raft.vote(request).await.map_err(|_| Refusal::Stopped)?)
@@ -110,6 +130,21 @@ impl<R: Rt, A: Applier> PeerHandler for RaftService<R, A> {
             served.node.peer_disconnected(from);
         }
     }
+}
+
+async fn append<R: Rt, A: Applier>(
+    node: &RaftNode<R, A>,
+    from: u64,
+    body: Bytes,
+) -> Result<AppendAnswer, Refusal> {
+    let request = decode_append::<R, A::Outcome>(from, body);
+    let mut request = request.map_err(|error| nonsense(from, Kind::Append, &error))?;
+    // A deposed leader of release 0.2.0 or earlier can send its own entries with a successor's commit (openraft #2245).
+    // Only a commit of the sender's own entry proves that the entries before it are committed.
+    let sender = request.vote.leader_id;
+    request.leader_commit.take_if(|commit| commit.leader_id != sender);
+    let result = node.core().append_entries(request).await;
+    Ok(AppendAnswer::of(&result.map_err(|_| Refusal::Stopped)?))
 }
 
 pub(super) fn nonsense(from: u64, kind: Kind, error: &Nonsense) -> Refusal {

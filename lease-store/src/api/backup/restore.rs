@@ -19,7 +19,7 @@ use crate::config::StoreConfig;
 use crate::config::token_floor::TokenFloor;
 use crate::disk::{private_files, sync_directory};
 use crate::node::error::StoreError;
-use crate::runtime::{Rt, Tokio};
+use crate::runtime::{AsyncRuntime as _, Rt, Tokio};
 
 /// The folder in which the new store is made.
 const DRAFT: &str = "restoring";
@@ -120,6 +120,8 @@ pub async fn restore(backup: &Path, config: RestoreConfig) -> Result<Restored, R
     let draft = directory.join(DRAFT);
     let store = StoreConfig::in_directory(&draft).node(config.node);
     let store = LeaseStore::start(store.token_floor(config.floor)).await?;
+    // A hold-off of zero must still end after time zero, because that marks the store as restored.
+    Tokio::sleep(Duration::from_millis(1)).await;
     let hold_off_ms = u64::try_from(hold_off.as_millis()).unwrap_or(u64::MAX);
     let written = write_all(&store, &machine.remains(hold_off_ms)).await;
     let floor = store.stats().last_token;

@@ -26,9 +26,17 @@ use crate::node::waiters::Waiters;
 use crate::raft::error::StartError as RaftStartError;
 use crate::runtime::{Rt, Tasks};
 
+/// Which cluster a node belongs to, and which of its starts this is.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Identity {
+    pub(super) cluster: u64,
+    pub(super) incarnation: u64,
+}
+
 /// The parts of a store whose Raft node runs. Its actors do not run yet.
 pub(super) struct Assembly<R: Rt> {
     config: StoreConfig,
+    cluster: u64,
     incarnation: u64,
     pub(super) node: Node<R>,
     schedule: watch::Receiver<Schedule>,
@@ -57,7 +65,7 @@ impl<R: Rt> Assembly<R> {
     /// Creates the state machine and starts Raft on it. The result has no peers until the caller sets them.
     pub(super) async fn start<F: Future<Output = Result<Node<R>, RaftStartError>>>(
         config: StoreConfig,
-        incarnation: u64,
+        Identity { cluster, incarnation }: Identity,
         start_raft: impl FnOnce(LeaseApplier) -> F,
     ) -> Result<Self, StartError> {
         let orphans = Arc::new(Orphans::default());
@@ -68,6 +76,7 @@ impl<R: Rt> Assembly<R> {
         Ok(Self {
             node: start_raft(applier).await?,
             config,
+            cluster,
             incarnation,
             schedule,
             replica,
@@ -119,6 +128,7 @@ impl<R: Rt> Assembly<R> {
         // The supervisor joins the others; it ends with the last handle, and nobody joins it.
         drop(R::spawn_on(self.config.node, keep));
         Store::new(Parts {
+            cluster: self.cluster,
             proposer,
             reader,
             replica: self.replica,

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::assemble::Assembly;
+use super::assemble::{Assembly, Identity};
 use super::peer_handler::NodeHandler;
+use super::second_cluster::listen_before_forming;
 use super::{StartError, on_directory};
 use crate::api::store::{LeaseStore, Store};
 use crate::cluster::formation::{Decision, OwnStanding, Stage, Standing, await_agreement, settle};
@@ -47,8 +48,18 @@ pub(super) async fn start(config: StoreConfig, cluster: ClusterConfig) -> Result
     .warn_above(config.timeouts.round_trip_max());
     let handler = Arc::clone(&bootstrap.handler);
     let serving = serve(&cluster, identity, peers.clone(), handler).await?;
-    match bootstrap.join_cluster(config, peers).await {
+    let is_alone = cluster.beginning == Beginning::Alone;
+    let joined = async {
+        if is_alone && matches!(bootstrap.standing.get().stage, Stage::Empty { .. }) {
+            listen_before_forming::<Tokio>(&bootstrap.identity).await?;
+        }
+        bootstrap.join_cluster(config, peers).await
+    };
+    match Box::pin(joined).await {
         Ok(assembly) => bootstrap.complete(assembly, serving).await.inspect(|store| {
+            if is_alone {
+                store.stop_if_listed_elsewhere(bootstrap.identity.clone());
+            }
             if let Some(tls) = tls {
                 store.metrics().peer_tls.get_or_init(|| tls);
             }
@@ -111,7 +122,8 @@ impl<R: Rt> Bootstrap<R> {
         raft.timings = config.timeouts.into();
         let transport = peers.clone();
         let start_raft = move |applier| RaftNode::start_with_peers(raft, applier, transport);
-        let mut assembly = Assembly::start(config, incarnation, start_raft).await?;
+        let cluster = self.standing.get().stage.cluster();
+        let mut assembly = Assembly::start(config, Identity { cluster, incarnation }, start_raft).await?;
         self.handler.raft.serve(&assembly.node);
         assembly.forward = Arc::new(OverPeers(peers));
         assembly.directory = Arc::clone(&self.handler.directory);
@@ -202,6 +214,7 @@ impl<R: Rt> Bootstrap<R> {
             controller: store.parts().controller.clone(),
         });
         let ready = store.wait_until_serving().await;
+        let ready = ready.and_then(|()| store.check_member_list(&self.cluster));
         store.or_shut_down(ready).await
     }
 }

@@ -3,6 +3,7 @@
 mod assemble;
 mod cluster;
 mod peer_handler;
+mod second_cluster;
 #[cfg(any(test, feature = "test-util"))]
 mod testing;
 
@@ -14,7 +15,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use self::assemble::Assembly;
+use self::assemble::{Assembly, Identity};
 use crate::api::store::{LeaseStore, Store};
 use crate::cluster::formation::FormationError;
 use crate::config::token_floor::{FloorError, Opened};
@@ -128,11 +129,11 @@ impl<R: Rt> Store<R> {
     pub(crate) async fn start_alone(config: StoreConfig) -> Result<Self, StartError> {
         // An absurd clock is told at once, and not as a leadership that never opens.
         config.floor.at_start::<R>(Opened::Yes)?;
-        let (storage, incarnation) = open_storage::<R>(&config).await?;
+        let (storage, identity) = open_storage::<R>(&config).await?;
         let raft = NodeConfig::alone(config.node, storage)
             .with_snapshots(config.snapshots.after_bytes, config.snapshots.entries_kept);
         let lead_within = config.lead_within;
-        let assembly = Assembly::start(config, incarnation, |applier| RaftNode::start(raft, applier));
+        let assembly = Assembly::start(config, identity, |applier| RaftNode::start(raft, applier));
         let store = assembly.await?.complete();
         let ready = store.wait_until_leading(lead_within).await;
         store.or_shut_down(ready).await
@@ -153,9 +154,9 @@ impl<R: Rt> Store<R> {
         let leading = role.wait_for(|role| role.leading().is_some());
         tokio::select! {
             biased;
+            failure = self.failed() => Err(StartError::Failed(Arc::new(failure))),
             led = leading => led.map(|_| ()).map_err(|_| StartError::NotLeading { within }),
             members = self.has_peers() => Err(StartError::HasPeers { members }),
-            failure = self.failed() => Err(StartError::Failed(Arc::new(failure))),
             () = R::sleep(within) => Err(StartError::NotLeading { within }),
         }
     }
@@ -172,14 +173,23 @@ impl<R: Rt> Store<R> {
     }
 }
 
-async fn open_storage<R: Rt>(config: &StoreConfig) -> Result<(Storage, u64), StartError> {
+async fn open_storage<R: Rt>(config: &StoreConfig) -> Result<(Storage, Identity), StartError> {
     match &config.storage {
-        StorageConfig::Memory => Ok((Storage::Memory, FIRST_INCARNATION)),
+        StorageConfig::Memory => {
+            let identity = Identity {
+                cluster: R::random_u64(),
+                incarnation: FIRST_INCARNATION,
+            };
+            Ok((Storage::Memory, identity))
+        }
         StorageConfig::Directory(directory) => {
             let node = config.node;
             let data_dir = on_directory::<R, _>(directory, move |path| DataDir::open(path, node)).await?;
-            let incarnation = data_dir.incarnation();
-            Ok((Storage::Directory(data_dir), incarnation))
+            let identity = Identity {
+                cluster: data_dir.agreed()?.unwrap_or_else(|| data_dir.cluster()),
+                incarnation: data_dir.incarnation(),
+            };
+            Ok((Storage::Directory(data_dir), identity))
         }
     }
 }

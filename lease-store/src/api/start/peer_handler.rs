@@ -8,7 +8,7 @@ use crate::cluster::directory::Directory;
 use crate::cluster::formation::{OwnStanding, Stage};
 use crate::cluster::forward::{PING, RequestHandler};
 use crate::node::replica::LeaseApplier;
-use crate::peers::{Kind, PeerHandler, Refusal};
+use crate::peers::{Kind, Lane, PeerHandler, Refusal};
 use crate::raft::data_dir::DataDir;
 use crate::raft::peer_service::RaftService;
 use crate::runtime::Rt;
@@ -66,6 +66,14 @@ impl<R: Rt> PeerHandler for NodeHandler<R> {
             | Kind::SnapshotBegin
             | Kind::SnapshotChunk
             | Kind::SnapshotEnd => self.raft.handle(from, kind, body).await,
+        }
+    }
+
+    async fn handle_on(&self, lane: Lane, from: u64, kind: Kind, body: Bytes) -> Result<Bytes, Refusal> {
+        if kind == Kind::Append {
+            self.raft.append_checked(lane, from, body).await
+        } else {
+            self.handle(from, kind, body).await
         }
     }
 

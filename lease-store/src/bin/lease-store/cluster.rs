@@ -59,6 +59,13 @@ enum Action {
         #[command(flatten)]
         asked: Asked,
     },
+    /// Make all later fencing tokens greater than TOKEN. Cannot be undone
+    RaiseTokenFloor {
+        /// The highest token that a resource has seen
+        token: u64,
+        #[command(flatten)]
+        asked: Asked,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -93,6 +100,8 @@ impl FromStr for NewNode {
 /// The cluster as a node sees it.
 #[derive(Debug, Deserialize)]
 struct Cluster {
+    /// Absent before release 0.3.0.
+    cluster_id: Option<String>,
     node: u64,
     leader: Option<u64>,
     term: u64,
@@ -131,6 +140,7 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<Shown> {
         }
         Action::Remove { node, asked } => (asked, "/v1/cluster/remove", Some(json!({"node": node}))),
         Action::Transfer { to, asked } => (asked, "/v1/cluster/transfer", Some(json!({"to": to}))),
+        Action::RaiseTokenFloor { token, asked } => return raise_token_floor(*token, asked).await,
     };
     let body = body.map(|body| body.to_string());
     let response = asked.admin.request(path, body.as_deref(), patience).await?;
@@ -144,6 +154,22 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<Shown> {
         },
         note: args.action.note(&cluster),
     })
+}
+
+async fn raise_token_floor(token: u64, asked: &Asked) -> anyhow::Result<Shown> {
+    let body = json!({"above": token}).to_string();
+    let response = asked
+        .admin
+        .request("/v1/cluster/token-floor", Some(&body), SILENCE_MAX);
+    let answer: Value = response.await?.json().await?;
+    let above = answer
+        .get("above")
+        .ok_or_else(|| unexpected_response(&asked.admin.admin))?;
+    let output = match asked.json {
+        true => format!("{answer:#}\n"),
+        false => format!("new grants get tokens above {above}; leases that are held keep theirs\n"),
+    };
+    Ok(Shown { output, note: None })
 }
 
 impl Action {
@@ -162,7 +188,7 @@ impl Action {
                 "peers now dial node {} at {}; restart it if it does not listen there yet",
                 node.id, node.address
             )),
-            Self::Status(_) | Self::Add { .. } | Self::Transfer { .. } => None,
+            Self::Status(_) | Self::Add { .. } | Self::Transfer { .. } | Self::RaiseTokenFloor { .. } => None,
         }
     }
 }

@@ -6,6 +6,7 @@ mod backup;
 mod certs;
 mod cluster;
 mod config_file;
+mod data_dir;
 mod duration;
 mod limits;
 mod logging;
@@ -68,6 +69,9 @@ struct ServeArgs {
     /// TOML configuration file. Flags and environment variables override the file
     #[arg(long, env = "LEASE_STORE_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
+    /// Data directory to use unless another setting names one; for service definitions and images
+    #[arg(long, env = "LEASE_STORE_DEFAULT_DATA_DIR", value_name = "DIR")]
+    default_data_dir: Option<PathBuf>,
     #[command(flatten)]
     settings: Settings,
 }
@@ -76,7 +80,10 @@ impl ServeArgs {
     /// Resolves the settings and serves until the server stops.
     fn run(self) -> Result<()> {
         let file = self.config.as_deref().map(config_file::read).transpose()?;
-        let resolved = self.settings.over(file.unwrap_or_default())?.resolve()?;
+        let file = file.unwrap_or_default();
+        let mut settings = self.settings.over(file.clone())?;
+        data_dir::choose(&mut settings, file.data_dir.as_deref(), self.default_data_dir)?;
+        let resolved = settings.resolve()?;
         Ok(runtime(resolved.workers)?.block_on(serve(resolved))?)
     }
 }

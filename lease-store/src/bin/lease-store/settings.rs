@@ -88,7 +88,7 @@ pub(crate) struct Settings {
     #[arg(long, env = "LEASE_STORE_INSECURE", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_name = "BOOL", value_parser = BoolishValueParser::new())]
     pub(crate) insecure: Option<bool>,
-    /// Start fencing tokens above this number instead of deriving the floor from the system clock. Cannot be undone
+    /// Start fencing tokens above this number, for tests. In production, use `lease-store cluster raise-token-floor`
     #[arg(long, env = "LEASE_STORE_TOKEN_FLOOR", value_name = "N")]
     pub(crate) token_floor: Option<u64>,
     /// Maximum number of client connections; reduced if the open file limit is too low [default: 10000]
@@ -211,6 +211,12 @@ impl Settings {
             return Err(SettingsError::Workers { asked: workers });
         }
         let floor = self.token_floor.map_or(TokenFloor::WallClock, TokenFloor::At);
+        if self.token_floor.is_some() && !in_memory {
+            tracing::warn!(
+                "--token-floor is meant for tests: a store that is rebuilt with it can repeat tokens; remove it, and use \
+                 `lease-store cluster raise-token-floor` instead"
+            );
+        }
         let cadence = SnapshotCadence {
             after_bytes: self.snapshot_after,
             entries_kept: self.entries_kept,

@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 
 use thiserror::Error;
 
+use crate::raft::data_dir::REJOIN;
+
 /// The members that a node was given: ids and peer addresses.
 pub(crate) type MemberList = BTreeMap<u64, String>;
 
@@ -98,6 +100,30 @@ pub enum FormationError {
         /// The peer.
         peer: u64,
     },
+    /// This node has no data and would form a cluster alone, but an existing cluster lists it as a member.
+    #[error("the data directory is empty, but cluster {cluster:016x} lists this node as a member. {REJOIN}")]
+    ListedElsewhere {
+        /// That cluster's id.
+        cluster: u64,
+    },
+    /// The directory holds a single-node store, which never belonged to the configured cluster.
+    #[error(
+        "the data directory holds a single-node store that never belonged to the cluster in --cluster. To form that \
+         cluster, start every node with an empty data directory. To keep this store, replace --cluster with --join \
+         and add the other nodes, empty, with `lease-store cluster add`"
+    )]
+    RanAlone,
+    /// Most of the listed nodes belong to a cluster other than this directory's.
+    #[error(
+        "the data directory belongs to cluster {own:016x}, but most nodes in --cluster belong to cluster \
+         {listed:016x}; check --data-dir and --cluster. {REJOIN}"
+    )]
+    ForeignDirectory {
+        /// The directory's cluster id.
+        own: u64,
+        /// The cluster id of the listed nodes.
+        listed: u64,
+    },
 }
 
 /// Decides for the node `own` on its list, by what the others answered (`None`: not reached).
@@ -110,7 +136,7 @@ pub(crate) fn decide(
         return Err(FormationError::NotListed { node: own });
     }
     let known = match standing.stage {
-        Stage::Member { cluster } => return Ok(Decision::GoOn { cluster }),
+        Stage::Member { cluster } => return rejoin(cluster, &standing.list, peers),
         Stage::Adopted { cluster } => Some(cluster),
         Stage::Empty { .. } => None,
     };
@@ -144,6 +170,20 @@ pub(crate) fn decide(
     Ok(proposal.map_or(Decision::Wait, |lowest| Decision::Form {
         cluster: lowest.stage.cluster(),
     }))
+}
+
+/// A member waits for no peer, but must not contradict a majority of its list.
+fn rejoin(
+    own: u64,
+    list: &MemberList,
+    peers: &BTreeMap<u64, Option<Standing>>,
+) -> Result<Decision, FormationError> {
+    let clusters = || peers.values().flatten().map(|peer| peer.stage.cluster());
+    let has_majority = |cluster: &u64| is_most_of(list, clusters().filter(|other| other == cluster).count());
+    match clusters().find(has_majority) {
+        Some(listed) if listed != own => Err(FormationError::ForeignDirectory { own, listed }),
+        _ => Ok(Decision::GoOn { cluster: own }),
+    }
 }
 
 /// Whether all others have agreed to the cluster of `ours`.
@@ -354,6 +394,19 @@ mod tests {
         assert_eq!(all_agree(&ours, &peers(agreed, None)), Ok(false));
         let other = all_agree(&ours, &peers(agreed, Some(Stage::Adopted { cluster: 11 })));
         assert_eq!(other, Err(FormationError::OtherCluster { peer: 3 }));
+    }
+
+    #[test]
+    fn a_member_is_refused_only_if_most_of_its_list_is_in_one_other_cluster() {
+        let member = |cluster| Stage::Member { cluster };
+        let decide = |two, three| decide(1, &at(member(10)), &peers(Some(member(two)), Some(member(three))));
+        assert_eq!(
+            decide(7, 7),
+            Err(FormationError::ForeignDirectory { own: 10, listed: 7 })
+        );
+        for (two, three) in [(10, 10), (10, 7), (7, 8)] {
+            assert_eq!(decide(two, three), Ok(Decision::GoOn { cluster: 10 }));
+        }
     }
 
     #[test]

@@ -8,6 +8,9 @@ use super::FORMAT;
 const REPLACE: &str =
     "In a cluster, remove this node and join it again under a new id; restore a single node from a backup";
 
+pub(crate) const REJOIN: &str = "To rejoin, remove this node's id with `lease-store cluster remove`, start the node \
+     with --join, an unused --node-id and an empty data directory, and add it with `lease-store cluster add`";
+
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -72,6 +75,14 @@ pub enum DataDirError {
         /// The operating system's error.
         #[source]
         source: io::Error,
+    },
+    /// An earlier run found that the cluster contradicts this directory.
+    #[error("{} is quarantined, because {reason}. {REJOIN}", dir.display())]
+    Quarantined {
+        /// The directory.
+        dir: PathBuf,
+        /// What that run found.
+        reason: String,
     },
 }
 

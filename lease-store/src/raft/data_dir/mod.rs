@@ -6,6 +6,7 @@
 //! DIR/incarnation  how many processes have served from here
 //! DIR/member       this node has voted: from now on an empty log means a lost log
 //! DIR/cluster      the cluster that this node agreed to form with others, before its first entry
+//! DIR/quarantine   why the node must not start from here again; normally absent
 //! DIR/log/         the Raft log
 //! DIR/snapshots/   the snapshots
 //! ```
@@ -13,6 +14,7 @@
 //! the contents of `log` and `snapshots`.
 
 mod error;
+mod quarantine;
 #[cfg(any(test, feature = "test-util"))]
 mod testing;
 #[cfg(test)]
@@ -25,6 +27,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use self::error::DataDirError;
+pub(crate) use self::error::REJOIN;
+pub(crate) use self::quarantine::Quarantine;
 use crate::disk::crash_point::CrashPoint;
 use crate::disk::{private_files, sync_directory};
 
@@ -111,6 +115,7 @@ impl DataDir {
         } else {
             create(&dir, node)?
         };
+        quarantine::check(&dir)?;
         if stored != node {
             let asked = node;
             return Err(DataDirError::OtherNode { dir, stored, asked });
@@ -149,6 +154,12 @@ impl DataDir {
         create(dir, node)?;
         drop(lock);
         Self::open(dir, node)
+    }
+
+    /// Whether a store has been created in `dir`.
+    #[must_use]
+    pub fn exists(dir: &Path) -> bool {
+        dir.join(IDENTITY).exists()
     }
 
     /// Where it is, as an absolute path.
@@ -276,7 +287,7 @@ impl Held {
 /// Whether a node has used the directory. An unused one holds at most the remains of an interrupted creation; any other
 /// content is an error.
 fn is_used(dir: &Path) -> Result<bool, DataDirError> {
-    if dir.join(IDENTITY).exists() {
+    if DataDir::exists(dir) {
         return Ok(true);
     }
     let listed = |source| io_error("list", dir, source);

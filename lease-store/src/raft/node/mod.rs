@@ -38,6 +38,7 @@ pub use self::transfer::TransferError;
 use super::applied::AppliedMark;
 use super::applier::Applier;
 use super::commit_notices::CommitNotices;
+use super::data_dir::Quarantine;
 use super::error::{ProposeError, ReadError, Refusal, StartError};
 use super::failure::{FirstFailure, NodeFailure};
 use super::leadership::{LeadershipWatch, Started};
@@ -290,6 +291,25 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
     /// Fails the node because an essential task ended.
     pub(crate) fn task_ended(&self, name: &'static str) {
         self.shared.failure.set(NodeFailure::Task { name });
+    }
+
+    /// Fails the node, and marks its directory so that it cannot start again.
+    pub(crate) async fn quarantine(&self, reason: Quarantine) {
+        // The shutdown that follows the failure waits for the mark.
+        let pass = self.enter_gate();
+        self.shared.failure.set(NodeFailure::Quarantined {
+            reason: reason.to_string(),
+        });
+        let Storage::Directory(dir) = self.shared.storage.clone() else {
+            return;
+        };
+        let mark = move || {
+            let _pass = pass;
+            dir.quarantine(reason).map_err(std::io::Error::other)
+        };
+        if let Err(error) = R::run_blocking(mark).await.flatten() {
+            tracing::error!(%error, "cannot quarantine the data directory; do not start this node again");
+        }
     }
 
     /// The index after the last entry applied here; it never falls while the node runs.

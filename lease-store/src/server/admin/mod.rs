@@ -15,6 +15,7 @@ mod routes;
 #[cfg(test)]
 mod tests;
 mod text;
+mod token_floor;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

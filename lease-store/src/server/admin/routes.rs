@@ -11,7 +11,7 @@ use axum::{Json, Router};
 use serde::Serialize;
 
 use super::permission::required;
-use super::{AdminState, backup, dashboard, health, leases, live, members};
+use super::{AdminState, backup, dashboard, health, leases, live, members, token_floor};
 use crate::api::store::{LeaseStore, MemberStatus, Standing};
 use crate::node::metrics::Gauges;
 use crate::server::access::Group;
@@ -29,6 +29,7 @@ pub(super) fn routes(state: AdminState) -> Router {
         .route("/v1/cluster/add", post(members::add))
         .route("/v1/cluster/update", post(members::update))
         .route("/v1/cluster/remove", post(members::remove))
+        .route("/v1/cluster/token-floor", post(token_floor::raise))
         .route("/v1/cluster/transfer", post(members::transfer));
     Router::new()
         .route("/", get(dashboard::page))
@@ -83,6 +84,7 @@ async fn metrics(State(state): State<AdminState>) -> Response {
 /// `/v1/cluster`. Ids and terms are small numbers; they are numbers here.
 #[derive(Debug, Serialize)]
 pub(super) struct Cluster {
+    cluster_id: String,
     node: u64,
     leader: Option<u64>,
     term: u64,
@@ -115,6 +117,7 @@ impl Cluster {
         let status = store.status();
         let members = status.members.into_iter();
         Self {
+            cluster_id: store.cluster_id(),
             node: status.node,
             // Who serves, not who was elected a moment ago.
             leader: store.confirmed_leader(),

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use lease_core::Database;
 use lease_core::limits::DATABASES_MAX;
+use lease_core::machine::LeaseMachine;
 use lease_core::wire::{Reply, Request};
 
 use super::REDIS_VERSION;
@@ -26,7 +27,7 @@ const STANDALONE: &[Section] = &[
     ("Replication", |_| {
         lines(&[("role", &"master"), ("connected_slaves", &0)])
     }),
-    ("Cluster", |_| lines(&[("cluster_enabled", &0)])),
+    ("Cluster", cluster),
     ("Keyspace", keyspace),
 ];
 
@@ -112,6 +113,15 @@ fn stats(connection: &Connection) -> String {
         ("lease_last_token", &stats.last_token),
         ("lease_waiters", &stats.waiters),
         ("number_of_cached_scripts", &connection.store.scripts_held()),
+    ])
+}
+
+fn cluster(connection: &Connection) -> String {
+    let was_restored = connection.store.read_local(LeaseMachine::was_restored);
+    lines(&[
+        ("cluster_enabled", &0),
+        ("lease_cluster_id", &connection.store.cluster_id()),
+        ("lease_cluster_restored", &u8::from(was_restored)),
     ])
 }
 

@@ -1,0 +1,43 @@
+//! A mark that keeps a node from starting again on a directory which its cluster has contradicted.
+//!
+//! The evidence does not survive a restart, and a service manager restarts a failed node.
+
+use std::path::Path;
+
+use super::{DataDir, DataDirError, read_small};
+
+const QUARANTINE: &str = "quarantine";
+
+/// Why a directory must not be used again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+pub(crate) enum Quarantine {
+    #[display(
+        "the data directory is an old copy or was emptied: the cluster has already seen start number {incarnation} \
+         of this node, or has removed the node"
+    )]
+    RepeatedIncarnation { incarnation: u64 },
+    #[display(
+        "the data directory is an old copy or was emptied: it lacks log entries that this node acknowledged"
+    )]
+    LostEntries,
+    #[display("this node formed a cluster of its own, but cluster {cluster:016x} lists it as a member")]
+    ListedElsewhere { cluster: u64 },
+}
+
+impl DataDir {
+    /// Marks the directory durably. It blocks.
+    pub(in crate::raft) fn quarantine(&self, reason: Quarantine) -> Result<(), DataDirError> {
+        self.held.write(QUARANTINE, &format!("{reason}\n"))
+    }
+}
+
+/// Fails if the directory is marked.
+pub(super) fn check(dir: &Path) -> Result<(), DataDirError> {
+    if !dir.join(QUARANTINE).exists() {
+        return Ok(());
+    }
+    Err(DataDirError::Quarantined {
+        dir: dir.to_owned(),
+        reason: read_small(dir, QUARANTINE)?.trim_end().to_owned(),
+    })
+}
