@@ -19,11 +19,11 @@ use crate::node::events::{Events, Feed, LeaseEvent, Listened};
 use crate::node::forward::Forward;
 use crate::node::metrics::Metrics;
 use crate::node::orphans::{IfUndelivered, Orphans};
-use crate::node::proposer::{Origin, ProposerHandle, Receipt, Request, Times};
+use crate::node::proposer::{Origin, ProposerHandle, Receipt, Request};
 use crate::node::reader::ReaderHandle;
 use crate::node::replica::{Node, Replica};
 use crate::node::role::Role;
-use crate::node::stalls::Stalls;
+use crate::node::stalls::{Arrival, Deadline, IfLate, Stalls};
 use crate::node::supervisor::SupervisorHandle;
 use crate::node::waiters::Waiters;
 use crate::raft::failure::NodeFailure;
@@ -127,35 +127,32 @@ impl<R: Rt> Store<R> {
     /// Submits a request if the proposer has room for it now, and otherwise returns it. Requests are applied in the
     /// order in which they were submitted.
     pub(crate) fn try_submit(&self, request: Request) -> Result<Receipt<R::Instant>, Request> {
-        let (proposer, times) = (&self.parts.proposer, self.times(&request));
+        let (proposer, deadline) = (&self.parts.proposer, self.deadline(&request));
         match proposer.try_reserve(&request) {
-            Some(permit) => Ok(proposer.submit(permit, request, Origin::Here, times)),
+            Some(permit) => Ok(proposer.submit(permit, request, Origin::Here, deadline)),
             None => Err(request),
         }
     }
 
     /// Like [`Store::try_submit`], but waits for room.
     pub(crate) async fn submit(&self, request: Request) -> Result<Receipt<R::Instant>, StoreError> {
-        let (proposer, times) = (&self.parts.proposer, self.times(&request));
-        let permit = proposer.reserve::<R>(&request, times.started_at).await?;
-        Ok(proposer.submit(permit, request, Origin::Here, times))
+        let (proposer, deadline) = (&self.parts.proposer, self.deadline(&request));
+        let permit = proposer.reserve::<R>(&request, deadline.started_at()).await?;
+        Ok(proposer.submit(permit, request, Origin::Here, deadline))
     }
 
-    /// Dates a request that is submitted now. A read is harmless when late, so its earlier delays do not count.
-    fn times(&self, request: &Request) -> Times<R::Instant> {
-        let started_at = R::now();
-        let received_at = self.received_at.or_else(|| self.earliest_arrival());
-        let Some(received_at) = received_at.filter(|_| !request.is_read) else {
-            return Times::all(started_at);
+    /// Dates a request that is submitted now.
+    fn deadline(&self, request: &Request) -> Deadline<R::Instant> {
+        let now = R::now();
+        let received_at = self
+            .received_at
+            .or_else(|| self.earliest_arrival())
+            .unwrap_or(now);
+        let turn_at = match &self.turn_at {
+            Some(at) => *at.lock().unwrap_or_else(PoisonError::into_inner),
+            None => received_at,
         };
-        let turn_at = self.turn_at.as_ref();
-        Times {
-            received_at,
-            turn_at: turn_at.map_or(received_at, |at| {
-                *at.lock().unwrap_or_else(PoisonError::into_inner)
-            }),
-            started_at,
-        }
+        Deadline::of_client(Arrival { received_at, turn_at }, request.if_late, now)
     }
 
     /// Waits for the outcome of a submitted request.
@@ -176,7 +173,7 @@ impl<R: Rt> Store<R> {
     /// Commits a command that only expires overdue leases for a read.
     async fn expire(&self, command: Command) -> Result<Outcome, StoreError> {
         let request = Request {
-            is_read: true,
+            if_late: IfLate::Invisible,
             ..Request::new(&command.into())?
         };
         self.outcome(&mut self.submit(request).await?).await

@@ -8,12 +8,11 @@ use lease_core::machine::Outcome;
 use lease_core::machine::codec::EncodedCommand;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
-use super::LEADER_WITHIN;
-use super::handle::{Request, Times};
+use super::handle::Request;
 use crate::node::error::StoreError;
 use crate::node::forward::Forwarded;
 use crate::node::orphans::{Orphans, Undoing};
-use crate::node::stalls::Stalls;
+use crate::node::stalls::{Deadline, Queue, Stalls};
 use crate::runtime::Instant;
 
 /// Bytes of one entry, unless a single command is larger: keeps the log's cache and a follower's frame small.
@@ -32,9 +31,7 @@ pub(super) struct Ask<I> {
     pub(super) doubt: Doubt,
     /// Its place among all that was asked here.
     pub(super) sequence: u64,
-    pub(super) times: Times<I>,
-    /// It is not sent or proposed from this time on.
-    pub(super) deadline: I,
+    pub(super) deadline: Deadline<I>,
     pub(super) reply: ReplyTo,
     /// Holds the bytes of its command.
     pub(super) _room: Option<OwnedSemaphorePermit>,
@@ -44,15 +41,8 @@ impl<I: Instant> Ask<I> {
     /// How long it waits for a leader.
     pub(super) fn waits_until(&self) -> I {
         match self.doubt {
-            Doubt::None => self.deadline.min(self.times.started_at + LEADER_WITHIN),
-            Doubt::MayBeApplied => self.deadline,
-        }
-    }
-
-    /// Applies the stall limit to a command that has reached the head of the queue. Retries cannot extend its deadline.
-    pub(super) fn limit_deadline(&mut self, stalls: Option<&Stalls<I>>) {
-        if let Some(stalls) = stalls {
-            self.deadline = self.deadline.min(stalls.deadline(self.times.received_at));
+            Doubt::None => self.deadline.for_leader(),
+            Doubt::MayBeApplied => self.deadline.at(),
         }
     }
 }
@@ -85,8 +75,8 @@ impl<I: Instant> Whose<I> {
     pub(super) fn forwarded(&self, command: EncodedCommand, stalls: Option<&Stalls<I>>, now: I) -> Forwarded {
         let (age, deadline) = match self {
             Self::Caller(ask) => (
-                now - ask.times.started_at,
-                stalls.and_then(|stalls| stalls.leader_time(ask.deadline)),
+                now - ask.deadline.started_at(),
+                stalls.and_then(|stalls| stalls.leader_time(ask.deadline.at())),
             ),
             Self::Orphans(_) => (Duration::ZERO, None),
         };
@@ -159,19 +149,13 @@ impl<I: Instant> Batch<I> {
         }
     }
 
-    /// Takes out the commands that have missed their deadlines. `waits_since` gives the start of a command's wait.
-    pub(super) fn take_late(
-        &mut self,
-        stalls: Option<&Stalls<I>>,
-        waits_since: impl Fn(&Ask<I>) -> I,
-        now: I,
-    ) -> Vec<Ask<I>> {
+    /// Takes out the commands that have missed their deadlines.
+    pub(super) fn take_late(&mut self, stalls: Option<&Stalls<I>>, queue: Queue<I>, now: I) -> Vec<Ask<I>> {
         self.take(|ask| {
             if let Some(stalls) = stalls {
-                ask.deadline = ask.deadline.min(stalls.wait_deadline(waits_since(ask)));
+                ask.deadline.dequeue(stalls, queue, now);
             }
-            ask.limit_deadline(stalls);
-            now >= ask.deadline
+            now >= ask.deadline.at()
         })
     }
 
@@ -204,7 +188,7 @@ mod tests {
     use lease_core::{Attachment, limits};
 
     use super::*;
-    use crate::node::proposer::handle::ANSWER_WITHIN;
+    use crate::node::stalls::ANSWER_WITHIN;
     use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
 
     type Instant = <Tokio as AsyncRuntime>::Instant;
@@ -219,8 +203,7 @@ mod tests {
                 number: None,
                 doubt: Doubt::None,
                 sequence,
-                times: Times::all(Tokio::now()),
-                deadline: Tokio::now() + ANSWER_WITHIN,
+                deadline: Deadline::starting(Tokio::now()),
                 reply,
                 _room: None,
             };
@@ -279,10 +262,14 @@ mod tests {
         let (mut waiting, _answers) = asks(2, &EncodedCommand::tick());
         let (_mailbox, mut inbox) = mpsc::channel(1);
         let late = Tokio::now() + ANSWER_WITHIN;
-        waiting.back_mut().unwrap().deadline = late + ANSWER_WITHIN;
+        waiting.back_mut().unwrap().deadline = Deadline::starting(late);
+        let queue = Queue {
+            leading_since: None,
+            full_batch_at: late,
+        };
         let mut batch = Batch::fill(&orphans(0), None, &mut waiting, &mut inbox);
         assert_eq!(
-            (batch.take_late(None, |_| late, late).len(), batch.whose.len()),
+            (batch.take_late(None, queue, late).len(), batch.whose.len()),
             (1, 1)
         );
     }

@@ -120,7 +120,9 @@ impl<R: Rt> Proposer<R> {
 
     /// Keeps a caller until there is a leader, or its time is over.
     pub(super) fn put_aside(&self, mut ask: Ask<R::Instant>, state: &mut State<R::Instant>) {
-        ask.limit_deadline(self.stalls.borrow().as_ref());
+        if let Some(stalls) = &*self.stalls.borrow() {
+            ask.deadline.hold(stalls);
+        }
         let late = R::now() >= ask.waits_until();
         if late || ask.origin == Origin::Peer || self.node.failure().is_some() {
             self.refuse(ask, state);
@@ -185,8 +187,8 @@ impl<R: Rt> Proposer<R> {
                 }
                 outcome => outcome,
             };
-        if outcome.is_err() && ask.origin == Origin::Here && !ask.request.is_read && R::now() >= ask.deadline
-        {
+        let is_own_write = ask.origin == Origin::Here && !ask.request.is_read();
+        if outcome.is_err() && is_own_write && R::now() >= ask.deadline.at() {
             self.metrics.write_late();
         }
         let Ask {

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use lease_core::machine::codec::EncodedCommand;
 use lease_core::machine::{Operation, Outcome, Repeat};
@@ -11,15 +10,11 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use super::BYTES_ASKED_MAX;
 use super::batch::{Ask, Doubt, Origin};
 use crate::node::error::StoreError;
-use crate::node::forward::{Forwarded, LeaderTime, Outcomes};
+use crate::node::forward::{Forwarded, Outcomes};
 use crate::node::orphans::{IfUndelivered, Orphans};
 use crate::node::role::Role;
-use crate::node::stalls::SharedStalls;
+use crate::node::stalls::{ANSWER_WITHIN, Deadline, IfLate, SharedStalls};
 use crate::runtime::{Instant, Rt};
-
-/// How long a caller waits for an outcome. It exceeds the wait for a leader, so that a command that was certainly not
-/// applied is reported as such.
-pub(super) const ANSWER_WITHIN: Duration = Duration::from_millis(2_000);
 
 /// An encoded operation, and how the proposer must treat it.
 #[derive(Debug, Clone)]
@@ -27,8 +22,7 @@ pub(crate) struct Request {
     pub(crate) command: EncodedCommand,
     pub(crate) repeat: Repeat,
     pub(crate) if_undelivered: IfUndelivered,
-    /// Whether it serves a read, and so is harmless however late it is applied.
-    pub(crate) is_read: bool,
+    pub(crate) if_late: IfLate,
 }
 
 impl Request {
@@ -42,7 +36,7 @@ impl Request {
             command,
             repeat: operation.repeat(),
             if_undelivered: IfUndelivered::of(operation),
-            is_read: false,
+            if_late: IfLate::of(operation),
         })
     }
 
@@ -50,7 +44,7 @@ impl Request {
     pub(crate) fn read(operation: &Operation) -> Result<Self, StoreError> {
         Ok(Self {
             repeat: Repeat::NeedsNumber,
-            is_read: true,
+            if_late: IfLate::Invisible,
             ..Self::new(operation)?
         })
     }
@@ -61,33 +55,16 @@ impl Request {
             command,
             repeat: Repeat::Harmless,
             if_undelivered: IfUndelivered::Keep,
-            is_read: false,
+            if_late: IfLate::Harmful,
         }
+    }
+
+    pub(super) fn is_read(&self) -> bool {
+        self.if_late == IfLate::Invisible
     }
 
     fn bytes(&self) -> u32 {
         u32::try_from(self.command.body_len().min(BYTES_ASKED_MAX)).unwrap_or(u32::MAX)
-    }
-}
-
-/// The times from which a command's deadlines count.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Times<I> {
-    /// The earliest time at which its request may have reached the cluster.
-    pub(crate) received_at: I,
-    /// When no request of its connection was ahead of it any more.
-    pub(crate) turn_at: I,
-    /// When its caller began to wait for the outcome.
-    pub(crate) started_at: I,
-}
-
-impl<I: Copy> Times<I> {
-    pub(crate) const fn all(at: I) -> Self {
-        Self {
-            received_at: at,
-            turn_at: at,
-            started_at: at,
-        }
     }
 }
 
@@ -113,7 +90,7 @@ impl<I: Instant> ProposerHandle<I> {
     pub(crate) async fn propose<R: Rt<Instant = I>>(&self, request: Request) -> Result<Outcome, StoreError> {
         let now = R::now();
         let permit = self.reserve::<R>(&request, now).await?;
-        self.submit(permit, request, Origin::Here, Times::all(now))
+        self.submit(permit, request, Origin::Here, Deadline::starting(now))
             .outcome::<R>()
             .await
     }
@@ -128,19 +105,17 @@ impl<I: Instant> ProposerHandle<I> {
         let arrived_at = R::now();
         let mut receipts = Vec::with_capacity(commands.len());
         let in_order = self.peer_order.lock().await;
+        let stalls = *self.stalls.borrow();
         for forwarded in commands {
-            let Some(received_at) = self.received_at(forwarded.deadline, role, arrived_at) else {
+            let Some(deadline) = Deadline::of_peer(&forwarded, stalls.as_ref(), role.leading(), arrived_at)
+            else {
                 let leader = role.leader();
                 receipts.push(Err(StoreError::Unavailable { leader }));
                 continue;
             };
             let request = Request::idempotent(forwarded.command);
-            let times = Times {
-                started_at: arrived_at - forwarded.age.min(ANSWER_WITHIN),
-                ..Times::all(received_at)
-            };
-            let permit = self.reserve::<R>(&request, times.started_at).await;
-            receipts.push(permit.map(|permit| self.submit(permit, request, Origin::Peer, times)));
+            let permit = self.reserve::<R>(&request, deadline.started_at()).await;
+            receipts.push(permit.map(|permit| self.submit(permit, request, Origin::Peer, deadline)));
         }
         drop(in_order);
         let mut outcomes = Vec::with_capacity(receipts.len());
@@ -151,18 +126,6 @@ impl<I: Instant> ProposerHandle<I> {
             });
         }
         outcomes
-    }
-
-    /// When a forwarded command that arrives at `now` counts as received; `None` if it has missed its deadline.
-    fn received_at(&self, deadline: Option<LeaderTime>, role: Role<I>, now: I) -> Option<I> {
-        let (Some(deadline), Some(stalls)) = (deadline, *self.stalls.borrow()) else {
-            return Some(now);
-        };
-        let leading = role
-            .leading()
-            .filter(|leading| leading.id.term == deadline.term)?;
-        let left = leading.clock.until(deadline.time, now).min(ANSWER_WITHIN);
-        (!left.is_zero()).then(|| stalls.received_at(now + left))
     }
 
     /// Reserves room for a command, if there is some now.
@@ -203,14 +166,14 @@ impl<I: Instant> ProposerHandle<I> {
         Permit(room, slot): Permit<'_, I>,
         request: Request,
         origin: Origin,
-        times: Times<I>,
+        deadline: Deadline<I>,
     ) -> Receipt<I> {
         let (reply, receiver) = oneshot::channel();
         let receipt = Receipt {
             receiver,
-            started_at: times.started_at,
+            started_at: deadline.started_at(),
             if_undelivered: request.if_undelivered.clone(),
-            is_read: request.is_read,
+            is_read: request.is_read(),
             orphans: Arc::clone(&self.orphans),
         };
         slot.send(Ask {
@@ -219,8 +182,7 @@ impl<I: Instant> ProposerHandle<I> {
             number: None,
             doubt: Doubt::None,
             sequence: self.submitted.fetch_add(1, Ordering::Relaxed),
-            times,
-            deadline: times.started_at + ANSWER_WITHIN,
+            deadline,
             reply,
             _room: Some(room),
         });

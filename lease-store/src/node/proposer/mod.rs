@@ -7,10 +7,8 @@
 //! leadership that stamped it, so nothing that waited here through a change of leaders can commit. A follower forwards
 //! the commands alone.
 //!
-//! Nobody waits here for long: without a leader a caller is refused after [`LEADER_WITHIN`], and a caller whose command
-//! has no outcome after [`handle::ANSWER_WITHIN`] is told that it is unknown. Its grant, if one comes later, is an orphan.
-//!
-//! In a cluster, a command that has waited through a pause or a partition is refused sooner; see [`crate::node::stalls`].
+//! Every command has a [deadline](crate::node::stalls::Deadline), after which it is refused if it was not sent. A caller
+//! that gets no outcome in time is told that it is unknown. Its grant, if one comes later, is an orphan.
 //!
 //! What a follower forwards can be forwarded again when no answer came: it is harmless twice, or goes under a number by
 //! which the machine knows it ([`sequence`]). So a leader that is killed is not noticed by who waits, as long as another one
@@ -50,7 +48,7 @@ use crate::node::waiters::Waiters;
 use crate::raft::error::{ProposeError, Refusal};
 use crate::runtime::{Rt, unix_millis};
 
-pub(crate) use self::handle::{ProposerHandle, Receipt, Request, Times};
+pub(crate) use self::handle::{ProposerHandle, Receipt, Request};
 pub(crate) use self::sequence::Life;
 
 /// Two full batches: what waits beyond that waits at its caller.
@@ -70,8 +68,7 @@ const FORWARD_AGAIN_AFTER: Duration = Duration::from_millis(50);
 const PROPOSE_AGAIN_AFTER: Duration = Duration::from_millis(50);
 /// How long a command that undoes something waits after it was hindered.
 const UNDO_AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// How long a caller waits for a leader to be known: an election takes about as long.
-const LEADER_WITHIN: Duration = Duration::from_millis(1_500);
+
 type OnItsWay<I> = Pin<Box<dyn Future<Output = Done<I>> + Send>>;
 type UnderWay<I> = FuturesUnordered<OnItsWay<I>>;
 
@@ -203,7 +200,7 @@ impl<R: Rt> Proposer<R> {
         state: &mut State<R::Instant>,
     ) -> Option<OnItsWay<R::Instant>> {
         let (stalls, now, is_full) = (*self.stalls.borrow(), R::now(), batch.is_full());
-        let late = batch.take_late(stalls.as_ref(), |ask| state.waits_since(ask, now), now);
+        let late = batch.take_late(stalls.as_ref(), state.queue(), now);
         if is_full && late.is_empty() {
             state.full_batch_at = now;
         }

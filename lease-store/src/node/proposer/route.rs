@@ -1,7 +1,6 @@
 //! Where commands go now, and what the proposer remembers between batches.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use tokio::sync::oneshot;
 
@@ -10,12 +9,9 @@ use super::commit_delay::CommitDelay;
 use super::sequence::{Life, Numbers};
 use super::{Proposer, Route};
 use crate::node::role::{Leading, Role};
+use crate::node::stalls::{Queue, SLOW_COMMIT};
 use crate::raft::types::LeadershipId;
 use crate::runtime::{Instant, Rt};
-
-/// How long a forwarded batch holds back the next one. It must be well below the stall limit. A batch that was followed
-/// cannot be retried, so it must also be well above a usual commit.
-const SLOW_COMMIT: Duration = Duration::from_millis(200);
 
 /// What the proposer remembers between batches.
 pub(super) struct State<I> {
@@ -61,15 +57,11 @@ impl<I: Instant> State<I> {
         }
     }
 
-    /// The time from which a command's wait for the leader counts. Waiting behind full batches does not count, and nor
-    /// does waiting in the current leader's queue, because a retry queues behind it.
-    pub(super) fn waits_since(&self, ask: &Ask<I>, now: I) -> I {
-        let started_at = ask.times.started_at;
-        let excused_until = match self.target {
-            Some(Target::Here(_)) if started_at >= self.target_since => now,
-            _ => self.full_batch_at,
-        };
-        ask.times.turn_at + excused_until.saturating_duration_since(started_at)
+    pub(super) fn queue(&self) -> Queue<I> {
+        Queue {
+            leading_since: matches!(self.target, Some(Target::Here(_))).then_some(self.target_since),
+            full_batch_at: self.full_batch_at,
+        }
     }
 
     /// When something is to be done although nothing happens.

@@ -95,8 +95,8 @@ impl<R: Rt> Detector<R> {
         })
     }
 
-    /// Returns the age of a recent round trip to a quorum. Heartbeats usually provide one, but their replies wait for
-    /// the followers' disks, and a slow disk is not a stall.
+    /// Returns the age of a recent round trip to a quorum. Heartbeats usually provide one, but they do not overlap on a
+    /// slow link, and followers of release 0.2.0 answer them only after a sync.
     async fn reach_quorum(&self) -> Option<Duration> {
         let status = self.node.status();
         if let Some(ago) = status.quorum_heard_ago.filter(|ago| *ago < HEARTBEAT_AGE_MAX) {

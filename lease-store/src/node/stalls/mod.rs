@@ -5,8 +5,9 @@
 //! stall for a fixed time. The same limit applies to any other delay before the write reaches the leader's queue, except
 //! for waiting behind full batches or behind requests of its own connection, which happens on healthy nodes too.
 //!
-//! [`Stalls`] is the pure record, [`Detector`] keeps it current, and the proposer applies it to every batch.
+//! [`Stalls`] is the pure record, [`Detector`] keeps it current, and [`Deadline`] applies it to one write.
 
+mod deadline;
 mod detector;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+pub(crate) use self::deadline::{ANSWER_WITHIN, Arrival, Deadline, IfLate, Queue, SLOW_COMMIT};
 pub(crate) use self::detector::Detector;
 use crate::node::clock::ClusterClock;
 use crate::node::forward::{FORWARD_TIMEOUT, LeaderTime};
@@ -92,11 +94,6 @@ impl<I: Instant> Stalls<I> {
         }
     }
 
-    /// The time until which a write that has waited since `since` may reach the leader, even without a stall.
-    pub(crate) fn wait_deadline(&self, since: I) -> I {
-        since + self.limit
-    }
-
     /// Whether the leader has answered a ping that was sent after `at`. An older release does not count, because it may
     /// interleave two batches.
     pub(crate) fn has_answered_since(&self, at: I) -> bool {
@@ -111,11 +108,6 @@ impl<I: Instant> Stalls<I> {
     /// The time since the last contact; `None` during a stall that has lasted for the limit.
     pub(crate) fn contact_age(&self, now: I) -> Option<Duration> {
         Some(now.saturating_duration_since(self.contact_at)).filter(|age| *age < self.limit)
-    }
-
-    /// The time at which a write with this deadline counts as received.
-    pub(crate) fn received_at(&self, deadline: I) -> I {
-        deadline - self.limit
     }
 
     /// Whether `leader` was the last to answer, so that deadlines can be given on its clock.

@@ -1,4 +1,5 @@
-use lease_core::Timestamp;
+use lease_core::machine::{Command, LeaseKey, ReleaseCause, Renewal};
+use lease_core::{Database, FenceToken, LeaseName, OwnerId, Timestamp, Ttl};
 
 use super::*;
 use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
@@ -142,4 +143,80 @@ fn a_leader_is_distant_after_slow_pings_for_the_limit_and_until_a_fast_one() {
     assert!(follower.stalls.is_distant());
     follower.ping(1_900, 1_950, 51_900);
     assert!(!follower.stalls.is_distant());
+}
+
+#[test]
+fn a_writes_deadline_counts_stalls_and_unexcused_waits() {
+    use IfLate::{Harmful, Harmless, Invisible};
+    // The node is stalled from 1,000 to 3,000 ms. Every write leaves the queue at 5,000 ms.
+    let mut follower = Follower::new();
+    follower.pings(3_000..=5_000);
+    // [received, turn, submitted], leading since, last full batch, and the deadline.
+    let cases = [
+        ("no wait", Harmful, [5_000, 5_000, 5_000], None, 0, 5_750),
+        ("in the socket", Harmful, [4_000, 4_000, 5_000], None, 0, 4_750),
+        (
+            "behind its connection",
+            Harmful,
+            [3_500, 4_900, 4_900],
+            None,
+            0,
+            5_650,
+        ),
+        (
+            "through the stall",
+            Harmful,
+            [2_000, 4_900, 4_900],
+            None,
+            0,
+            2_750,
+        ),
+        ("a renewal", Harmless, [2_000, 2_000, 4_900], None, 0, 5_650),
+        ("a read", Invisible, [2_000, 2_000, 4_900], None, 0, 5_650),
+        ("a follower's queue", Harmful, [4_000; 3], None, 0, 4_750),
+        ("behind full batches", Harmful, [4_000; 3], None, 4_800, 5_550),
+        ("the leader's queue", Harmful, [4_000; 3], Some(3_000), 0, 5_750),
+        ("before the election", Harmful, [4_000; 3], Some(4_500), 0, 4_750),
+        ("the caller's timeout", Harmful, [3_100; 3], Some(3_000), 0, 5_100),
+    ];
+    let at = |ms| follower.at(ms);
+    for (case, if_late, times, leading_since, full_batch, expected) in cases {
+        let [received_at, turn_at, submitted_at] = times.map(at);
+        let queue = Queue {
+            leading_since: leading_since.map(at),
+            full_batch_at: at(full_batch),
+        };
+        let mut deadline = Deadline::of_client(Arrival { received_at, turn_at }, if_late, submitted_at);
+        deadline.dequeue(&follower.stalls, queue, at(5_000));
+        assert_eq!(deadline.at(), at(expected), "{case}");
+        deadline.dequeue(&follower.stalls, queue, at(5_500));
+        assert_eq!(deadline.at(), at(expected), "{case}, retried");
+    }
+}
+
+#[test]
+fn only_commands_that_name_a_token_and_shorten_no_renewal_are_harmless_when_late() {
+    let key = LeaseKey::new(Database::ZERO, LeaseName::new("a").unwrap());
+    let (token, owner) = (FenceToken::MIN, OwnerId::new("me").unwrap());
+    let renewal = |ttl| Renewal {
+        key: key.clone(),
+        token,
+        ttl,
+    };
+    let (same, shorter) = (renewal(None), renewal(Ttl::from_millis(1_000).ok()));
+    let release = Command::Release {
+        key: key.clone(),
+        token,
+        cause: ReleaseCause::Holder,
+    };
+    for (command, expected) in [
+        (Command::Renew(same.clone()), IfLate::Harmless),
+        (Command::RenewMany(vec![same.clone()]), IfLate::Harmless),
+        (release, IfLate::Harmless),
+        (Command::Renew(shorter.clone()), IfLate::Harmful),
+        (Command::RenewMany(vec![same, shorter]), IfLate::Harmful),
+        (Command::ReleaseByOwner { key, owner }, IfLate::Harmful),
+    ] {
+        assert_eq!(IfLate::of(&command.clone().into()), expected, "{command:?}");
+    }
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::node::forward::LeaderTime;
-use crate::node::stalls::{Contact, Stalls};
+use crate::node::stalls::{Arrival, Contact, Deadline, Stalls};
 
 const STALL_LIMIT: Duration = Duration::from_millis(750);
 const PING_INTERVAL: Duration = Duration::from_millis(100);
@@ -193,11 +193,13 @@ async fn a_refused_command_is_not_retried_after_a_later_one_was_applied() {
 fn submit_late(node: &Follower, origin: Origin, queued_for: Duration) -> Receipt<Instant> {
     let request = Request::new(&Command::Delete { key: key("L") }.into()).unwrap();
     let permit = node.proposer.try_reserve(&request).unwrap();
-    let times = Times {
-        started_at: Tokio::now() - queued_for,
-        ..Times::all(Tokio::now() - SLOW_COMMIT)
+    let received_at = Tokio::now() - SLOW_COMMIT;
+    let arrival = Arrival {
+        received_at,
+        turn_at: received_at,
     };
-    node.proposer.submit(permit, request, origin, times)
+    let deadline = Deadline::of_client(arrival, request.if_late, Tokio::now() - queued_for);
+    node.proposer.submit(permit, request, origin, deadline)
 }
 
 #[tokio::test(start_paused = true)]

@@ -20,6 +20,7 @@ use crate::node::clock::ClusterClock;
 use crate::node::events::Events;
 use crate::node::forward::{Attempt, Barrier, Change, Forwarded, Outcomes};
 use crate::node::replica::{LeaseApplier, Replica};
+use crate::node::stalls::ANSWER_WITHIN;
 use crate::raft::leadership::Role as RaftRole;
 use crate::raft::node::{NodeConfig, RaftNode, Storage};
 use crate::runtime::{AsyncRuntime, Instant as _, Tokio};
@@ -423,9 +424,9 @@ async fn the_leader_is_told_how_old_a_request_is_and_leaves_out_what_comes_too_l
     );
 
     follower.lead().await;
-    let late = follower.of_peer(handle::ANSWER_WITHIN).await;
+    let late = follower.of_peer(ANSWER_WITHIN).await;
     assert!(matches!(late, Err(StoreError::Unavailable { .. })), "{late:?}");
-    let in_time = follower.of_peer(handle::ANSWER_WITHIN / 2).await;
+    let in_time = follower.of_peer(ANSWER_WITHIN / 2).await;
     assert!(in_time.is_ok(), "{in_time:?}");
 }
 
