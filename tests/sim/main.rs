@@ -5,7 +5,9 @@ mod model;
 use std::ops::Range;
 use std::time::Duration;
 
-use tests::sim::{Coverage, Fault, Length, Plan, Run, Safeguard, Scene, missing, play, run, run_recorded};
+use tests::sim::{
+    Coverage, Fault, Length, Plan, Run, Safeguard, Scene, Sickness, missing, play, run, run_recorded,
+};
 
 /// Each seed takes some seconds of an unoptimised build. `LEASE_SIM_SEEDS=A..B` runs others.
 const SEEDS: Range<u64> = 0..8;
@@ -82,6 +84,32 @@ fn a_killed_leader_is_replaced_in_one_election_before_the_election_timeout() {
 #[test]
 fn reset_connections_and_one_refused_follower_do_not_depose_a_live_leader() {
     expect_played(Scene::FalseAlarms);
+}
+
+#[test]
+fn a_leader_whose_traffic_is_held_costs_no_holder_its_lease() {
+    for ms in [700, 900] {
+        expect_played(Scene::SickLeader(Sickness::Held(ms)));
+    }
+}
+
+#[test]
+fn a_leader_with_slow_links_costs_no_holder_its_lease() {
+    for ms in [500, 1_000] {
+        expect_played(Scene::SickLeader(Sickness::Distant(ms)));
+    }
+}
+
+#[test]
+fn a_leader_that_is_stopped_repeatedly_costs_no_holder_its_lease() {
+    for ms in [700, 900, 950] {
+        expect_played(Scene::SickLeader(Sickness::Stopped(ms)));
+    }
+}
+
+#[test]
+fn no_leader_is_replaced_when_all_links_are_slow() {
+    expect_played(Scene::AllLinksSlow);
 }
 
 #[test]

@@ -29,7 +29,12 @@ impl<R: Rt> Store<R> {
     /// Returns the leader, provided that this node can serve through it.
     pub(crate) fn confirmed_leader(&self) -> Option<u64> {
         self.leader()
-            .filter(|_| self.contact_age() < CONTACT_AGE_MAX && self.failure().is_none())
+            .filter(|_| self.contact_age() < CONTACT_AGE_MAX && self.failure().is_none() && !self.is_sick())
+    }
+
+    /// Whether this node is too slow to serve while another one can; see [`crate::node::health`].
+    pub(crate) fn is_sick(&self) -> bool {
+        self.parts().health.borrow().is_sick()
     }
 
     /// Returns the time since the last successful probe.

@@ -17,6 +17,7 @@ use crate::cluster::members::ControllerHandle;
 use crate::node::error::StoreError;
 use crate::node::events::{Events, Feed, LeaseEvent, Listened};
 use crate::node::forward::Forward;
+use crate::node::health::SharedHealth;
 use crate::node::metrics::Metrics;
 use crate::node::orphans::{IfUndelivered, Orphans};
 use crate::node::proposer::{Origin, ProposerHandle, Receipt, Request};
@@ -64,6 +65,7 @@ pub(crate) struct Parts<R: Rt> {
     pub(crate) controller: ControllerHandle,
     pub(crate) forward: Arc<dyn Forward>,
     pub(crate) directory: Arc<Directory>,
+    pub(crate) health: SharedHealth<R::Instant>,
     pub(crate) last_contact: LastContact<R::Instant>,
     pub(crate) role: watch::Receiver<Role<R::Instant>>,
 }

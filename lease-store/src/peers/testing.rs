@@ -89,6 +89,8 @@ struct Shared<I> {
     every_link: Link,
     /// When the last message of a way arrives: the next one does not overtake it.
     ways: BTreeMap<Way, I>,
+    /// Until when the messages from and to a node are held.
+    held_until: BTreeMap<u64, I>,
     carried: u64,
     lost: u64,
     /// Calls that each node has answered well, by kind.
@@ -120,6 +122,7 @@ impl<R: Rt> MemoryNet<R> {
             links: BTreeMap::new(),
             every_link: Link::default(),
             ways: BTreeMap::new(),
+            held_until: BTreeMap::new(),
             carried: 0,
             lost: 0,
             served: BTreeMap::new(),
@@ -201,6 +204,15 @@ impl<R: Rt> MemoryNet<R> {
     /// Cuts one direction. What is under way is lost too.
     pub fn cut(&self, from: u64, to: u64) {
         self.set_passage(from, to, Passage::Cut);
+    }
+
+    /// Holds back the messages that `node` sends or is sent during the next `span`, and then delivers them.
+    pub fn hold(&self, node: u64, span: Duration) {
+        let net = self.clone();
+        // The time must be read on the clock of the wires.
+        drop(R::spawn_on(WIRES, async move {
+            net.lock().held_until.insert(node, R::now() + span);
+        }));
     }
 
     /// Refuses the calls of one direction.
@@ -323,7 +335,8 @@ impl<I: Instant> Shared<I> {
             span_us => R::random_u64() % span_us.saturating_add(1),
         };
         let delay = link.delay_min.saturating_add(Duration::from_micros(extra_us));
-        let arrives_at = R::now() + delay;
+        let holds = [from, to].map(|node| self.held_until.get(&node).copied());
+        let arrives_at = holds.into_iter().flatten().fold(R::now(), I::max) + delay;
         let after = self.ways.entry(way).or_insert(arrives_at);
         *after = arrives_at.max(*after);
         Some(*after)

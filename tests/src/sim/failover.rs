@@ -79,7 +79,7 @@ pub(super) async fn false_alarms(stage: &Stage) {
     }
 }
 
-fn term(stage: &Stage) -> u64 {
+pub(super) fn term(stage: &Stage) -> u64 {
     let terms = stage.stores().into_iter().map(|(_, store)| store.status().term);
     terms.max().unwrap_or_default()
 }

@@ -20,7 +20,7 @@ use crate::random::Random;
 
 pub(super) const CLIENTS: u32 = 2;
 /// `docs/concepts/guarantees.md` promises that this timeout is safe on a cluster that is not overloaded.
-const TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Locks and unlocks until the faults end.
 pub(super) async fn reuse_owner(stage: Stage, id: u32, mut random: Random) {
@@ -55,7 +55,12 @@ pub(super) async fn reuse_owner(stage: Stage, id: u32, mut random: Random) {
     }
 }
 
-fn request(stage: &Stage, node: u64, name: &str, step: Step) -> impl Future<Output = Effect> + use<> {
+pub(super) fn request(
+    stage: &Stage,
+    node: u64,
+    name: &str,
+    step: Step,
+) -> impl Future<Output = Effect> + use<> {
     let (key, value) = (key(name), owner_id(name));
     let command = match step {
         Step::Lock => KeyCommand::Set(Set {

@@ -13,6 +13,7 @@ use lease_store::{ClusterConfig, MemberChange};
 
 use super::client::{lease_name, millis, owner_id, ttl_of};
 use super::note::{now, wait_until};
+use super::sick_node::{self, Sickness};
 use super::stage::{NODES, SimStore, Stage, address};
 use super::{failover, late_writes, recovery};
 use crate::random::Random;
@@ -53,6 +54,10 @@ pub enum Scene {
     LostSnapshotReply,
     /// The disk of a restarting node fails while it waits for a leader.
     DiskFailsDuringStart,
+    /// The leader becomes sick while holders renew through every node.
+    SickLeader(Sickness),
+    /// Every link is as slow as those of a sick node.
+    AllLinksSlow,
 }
 
 pub(super) async fn act(scene: Scene, stage: &Stage) {
@@ -68,6 +73,8 @@ pub(super) async fn act(scene: Scene, stage: &Stage) {
         Scene::SlowDisks => late_writes::slow_disks(stage).await,
         Scene::LostSnapshotReply => recovery::lost_snapshot_reply(stage).await,
         Scene::DiskFailsDuringStart => recovery::disk_fails_during_start(stage).await,
+        Scene::SickLeader(sickness) => sick_node::sick_leader(stage, sickness).await,
+        Scene::AllLinksSlow => sick_node::all_links_slow(stage).await,
     }
 }
 

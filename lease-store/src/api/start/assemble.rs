@@ -12,6 +12,7 @@ use crate::config::{ClusterConfig, StoreConfig};
 use crate::node::events::Events;
 use crate::node::failure_detector::FailureDetector;
 use crate::node::forward::{Forward, NobodyElse};
+use crate::node::health::{Health, Prober, SharedHealth};
 use crate::node::leadership::Leadership;
 use crate::node::metrics::Metrics;
 use crate::node::orphans::Orphans;
@@ -94,6 +95,7 @@ impl<R: Rt> Assembly<R> {
     pub(super) fn complete(self) -> Store<R> {
         let mut tasks = Tasks::new(self.config.node);
         let mut roles = Roles(Vec::new());
+        let health = self.probe_health(&mut tasks, &mut roles);
         let stalls = self.detect_stalls(&mut tasks, &mut roles);
         let (proposer, propose) = self.proposer(roles.add(), stalls).with_mailbox();
         let reader = Reader::<R> {
@@ -141,6 +143,7 @@ impl<R: Rt> Assembly<R> {
             controller,
             forward: self.forward,
             directory: self.directory,
+            health,
             last_contact: LastContact::default(),
             role,
         })
@@ -161,6 +164,20 @@ impl<R: Rt> Assembly<R> {
         };
         tasks.spawn("stall_detector", detector.run(roles.add()));
         stalls
+    }
+
+    /// Starts the health prober, if this node has peers.
+    fn probe_health(&self, tasks: &mut Tasks<R>, roles: &mut Roles<R::Instant>) -> SharedHealth<R::Instant> {
+        let health = SharedHealth::new(Health::new(self.config.timeouts.stall_limit(), R::now()));
+        if self.peers.is_some() {
+            let prober = Prober {
+                node: self.node.clone(),
+                forward: Arc::clone(&self.forward),
+                health: health.clone(),
+            };
+            tasks.spawn("health_prober", prober.run(roles.add()));
+        }
+        health
     }
 
     fn proposer(

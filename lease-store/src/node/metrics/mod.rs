@@ -91,6 +91,10 @@ impl Metrics {
         self.late_writes.fetch_add(1, Ordering::Relaxed);
     }
 
+    pub(crate) fn late_writes(&self) -> u64 {
+        self.late_writes.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn connection_accepted(&self) {
         self.connections.fetch_add(1, Ordering::Relaxed);
     }

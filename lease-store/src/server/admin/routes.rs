@@ -16,7 +16,8 @@ use crate::api::store::{LeaseStore, MemberStatus, Standing};
 use crate::node::metrics::Gauges;
 use crate::server::access::Group;
 
-const NOT_READY: &str = "no leader: this node has no contact with a quorum, or its disk is stalled\n";
+const NOT_READY: &str =
+    "no leader: this node has no contact with a quorum, is too slow to serve, or its disk is stalled\n";
 
 pub(super) fn routes(state: AdminState) -> Router {
     let requires = |group| from_fn_with_state((state.permission.clone(), group), required);

@@ -9,7 +9,8 @@ use lease_store::simulation::{self, NodeRt};
 
 use super::{One, USUAL_LINK};
 use crate::sim::run::CLIENTS_FROM;
-use crate::sim::stage::Standing;
+use crate::sim::sick_node::Sickness;
+use crate::sim::stage::{Phase, Standing};
 use crate::sim::wire::at_node;
 
 impl One {
@@ -62,6 +63,18 @@ impl One {
         simulation::pause(node);
         self.last(100, 3_500).await;
         simulation::resume(node);
+    }
+
+    pub(super) async fn sick_node(&mut self) {
+        let (node, ms) = (self.node(), 300 + self.random.below(680));
+        let sickness =
+            *self
+                .random
+                .choose(&[Sickness::Held(ms), Sickness::Distant(ms), Sickness::Stopped(ms)]);
+        let lasts = self.long.take().unwrap_or_else(|| self.span(2_000, 5_000));
+        for _ in (0..lasts.as_secs()).take_while(|_| self.stage.phase() == Phase::Safety) {
+            sickness.strike(&self.stage, node).await;
+        }
     }
 
     pub(super) async fn pause_client(&mut self) {

@@ -15,6 +15,8 @@ pub enum Fault {
     AllDown,
     /// A node is paused.
     PauseNode,
+    /// A node is stopped or cut off for most of every second, or its links are slow.
+    SickNode,
     /// A client is paused.
     PauseClient,
     /// A node is cut off from all others.
@@ -86,6 +88,7 @@ impl Fault {
                 (Part::Leases, 4)
             }
             Self::Restart
+            | Self::SickNode
             | Self::AllDown
             | Self::CutOneWay
             | Self::CutPair

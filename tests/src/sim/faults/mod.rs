@@ -115,6 +115,7 @@ impl One {
             Fault::Crash => self.crash().await,
             Fault::AllDown => self.all_down().await,
             Fault::PauseNode => self.pause_node().await,
+            Fault::SickNode => self.sick_node().await,
             Fault::PauseClient => self.pause_client().await,
             Fault::Isolate => self.isolate().await,
             Fault::CutOneWay => self.cut_one_way().await,

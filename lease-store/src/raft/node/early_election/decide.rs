@@ -19,7 +19,7 @@ pub(super) struct Answer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Probe {
     Leading,
-    /// It accepts no connection, is stopping, or has restarted.
+    /// It accepts no connection, is stopping, has restarted, or is sick.
     Gone,
     /// A live leader can cause this result.
     Inconclusive,

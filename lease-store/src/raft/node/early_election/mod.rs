@@ -1,8 +1,8 @@
-//! Replaces a leader whose process has ended without waiting for the election timeout.
+//! Replaces a leader whose process has ended, or which is sick, without waiting for the election timeout.
 //!
-//! When a connection from the leader closes, a follower calls the leader. If the call is refused, the follower suspects
-//! it and polls the other voters. The voter with the newest log campaigns once a quorum suspects the leader. Silence is
-//! never evidence, so partitions, pauses and slow links are left to the election timeout.
+//! When a connection from the leader closes, a follower calls the leader, and suspects it if the call is refused. It also
+//! suspects a leader that is reported as sick. It then polls the other voters, and the voter with the newest log
+//! campaigns once a quorum suspects the leader.
 //!
 //! A poll is a pre-vote request with the `leadership_transfer` flag, which openraft ignores there: a node without this
 //! module answers it as an ordinary pre-vote. The campaign is a leadership transfer to this node, because voters grant
@@ -26,7 +26,7 @@ use super::{RaftNode, Timings};
 use crate::peers::{Kind, Lane, PeerError, PeerTransport};
 use crate::raft::applier::Applier;
 use crate::raft::peer_rpc::{decode_vote_answer, encode_vote};
-use crate::raft::types::{Types, Vote};
+use crate::raft::types::{LeadershipId, Types, Vote};
 use crate::runtime::Rt;
 
 /// The pause after the first poll, which can arrive before the other voters have called the leader. It doubles up to the
@@ -36,12 +36,18 @@ const FIRST_PAUSE: Duration = Duration::from_millis(5);
 /// The state shared by the task and the handlers of peer requests.
 #[derive(Debug, Default)]
 pub(super) struct Suspicion {
-    disconnected: Arc<Notify>,
+    raised: Arc<Notify>,
+    /// The leadership that is reported as sick.
+    sick: Mutex<Option<Vote>>,
     /// The leadership whose leader refused the latest call.
     suspected: Mutex<Option<Vote>>,
 }
 
 impl Suspicion {
+    fn sick(&self) -> MutexGuard<'_, Option<Vote>> {
+        self.sick.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn suspected(&self) -> MutexGuard<'_, Option<Vote>> {
         self.suspected.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -51,7 +57,15 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
     /// Reports that a connection from `peer` has closed.
     pub(in crate::raft) fn peer_disconnected(&self, peer: u64) {
         if self.core().server_metrics().borrow_watched().current_leader == Some(peer) {
-            self.shared.suspicion.disconnected.notify_one();
+            self.shared.suspicion.raised.notify_one();
+        }
+    }
+
+    /// Reports which leadership is too slow to serve, if any.
+    pub(crate) fn report_sick_leader(&self, leadership: Option<LeadershipId>) {
+        *self.shared.suspicion.sick() = leadership.map(|id| Vote::new_committed(id.term, id.node));
+        if leadership.is_some() {
+            self.shared.suspicion.raised.notify_one();
         }
     }
 
@@ -63,6 +77,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         let is_poll = request.leadership_transfer_from.is_some();
         let response = self.core().pre_vote(request).await;
         let mut response = response.map_err(|_| Fatal::Stopped)?;
+        response.vote_granted |= is_poll && *self.shared.suspicion.sick() == Some(response.vote);
         response.vote_granted |= is_poll && *self.shared.suspicion.suspected() == Some(response.vote);
         Ok(response)
     }
@@ -70,25 +85,25 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
     /// Starts the task, which ends when Raft does.
     pub(super) fn spawn_early_election(&self, transport: impl PeerTransport, timings: Timings) {
         let shared = Arc::downgrade(&self.shared);
-        let disconnected = Arc::clone(&self.shared.suspicion.disconnected);
+        let raised = Arc::clone(&self.shared.suspicion.raised);
         let mut server = self.core().server_metrics();
         drop(R::spawn_on(self.node(), async move {
             loop {
                 tokio::select! {
                     biased;
                     changed = server.changed() => if changed.is_ok() { continue } else { return },
-                    () = disconnected.notified() => {}
+                    () = raised.notified() => {}
                 }
                 let Some(node) = shared.upgrade().map(|shared| Self { shared }) else {
                     return;
                 };
-                node.on_disconnect(&transport, timings).await;
+                node.on_suspicion(&transport, timings).await;
             }
         }));
     }
 
     /// Investigates until the vote changes, Raft stops or an ordinary election is due.
-    async fn on_disconnect(&self, transport: &impl PeerTransport, timings: Timings) {
+    async fn on_suspicion(&self, transport: &impl PeerTransport, timings: Timings) {
         let mut server = self.core().server_metrics();
         let leadership = server.borrow_watched().vote;
         if !leadership.is_committed() || leadership.leader_id.node_id == self.node() {
@@ -117,7 +132,11 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
                 leadership_transfer_from: Some(leadership),
             };
             let ask = |to| Self::poll(transport, to, &request, within);
-            let probe = Probe::of(leadership, &ask(leader).await);
+            let is_sick = *self.shared.suspicion.sick() == Some(leadership);
+            let probe = match is_sick {
+                true => Probe::Gone,
+                false => Probe::of(leadership, &ask(leader).await),
+            };
             *self.shared.suspicion.suspected() = (probe == Probe::Gone).then_some(leadership);
             match probe {
                 Probe::Leading => return,
@@ -171,7 +190,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         let leader = leadership.leader_id.node_id;
         tracing::info!(
             leader,
-            "a quorum has lost its connections to the leader; starting an election"
+            "a quorum finds the leader gone or too slow; starting an election"
         );
         let request = TransferLeaderRequest::new(leadership, self.node(), None);
         // Raft ignores this if the vote has changed. After any failure, the election timeout applies.

@@ -102,6 +102,7 @@ impl Monitor {
     /// Runs until `stop` is set or closed.
     pub(crate) async fn run(mut self, mut stop: watch::Receiver<()>) {
         let (mut role, mut directory) = (self.store.role(), self.store.parts().directory.subscribe());
+        let mut health = self.store.parts().health.subscribe();
         loop {
             let leader = role.borrow_and_update().leader();
             let entries = directory.borrow_and_update().clone();
@@ -111,6 +112,7 @@ impl Monitor {
                 _ = stop.changed() => return,
                 Ok(()) = role.changed() => {}
                 Ok(()) = directory.changed() => {}
+                Ok(()) = health.changed() => {}
                 () = Tokio::sleep(TICK) => {}
             }
         }
@@ -131,6 +133,7 @@ impl Monitor {
             } else {
                 self.store.contact_age()
             },
+            refusals_if_sick: self.store.is_sick().then(|| self.store.metrics().late_writes()),
             nodes: &nodes,
         });
         nodes.retain(|node| node.id != status.node);
@@ -153,7 +156,9 @@ impl Monitor {
             }
         }
         if actions.disconnects {
-            tracing::warn!("closing all client connections: this node has lost contact with a quorum");
+            tracing::warn!(
+                "closing all client connections: this node has lost contact with a quorum, or is too slow to serve"
+            );
             self.disconnect.send_replace(());
         }
     }

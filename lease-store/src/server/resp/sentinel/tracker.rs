@@ -31,6 +31,8 @@ pub(super) struct Observation<'a> {
     pub(super) leader: Option<u64>,
     /// The time since this node last confirmed that it can serve.
     pub(super) contact_age: Duration,
+    /// While this node is sick, the number of late writes that it has refused so far.
+    pub(super) refusals_if_sick: Option<u64>,
     /// In order of id.
     pub(super) nodes: &'a [Node],
 }
@@ -39,7 +41,7 @@ pub(super) struct Observation<'a> {
 pub(super) struct Actions {
     /// Channels and messages, in order.
     pub(super) events: Vec<(&'static str, String)>,
-    /// Set once per loss of quorum.
+    /// Set once per loss of quorum, when the node becomes sick, and whenever it then refuses a write.
     pub(super) disconnects: bool,
 }
 
@@ -52,6 +54,7 @@ pub(super) struct Tracker {
     leader_age: Duration,
     /// The time without contact, excluding pauses of this process: after one it gets a full grace period to catch up.
     isolated_for: Duration,
+    refusals_if_sick: Option<u64>,
     /// The last master named, and whether it is named now.
     named: Option<Node>,
     is_up: bool,
@@ -65,6 +68,7 @@ impl Tracker {
             leader: None,
             leader_age: Duration::ZERO,
             isolated_for: Duration::ZERO,
+            refusals_if_sick: None,
             named: None,
             is_up: false,
         }
@@ -84,13 +88,16 @@ impl Tracker {
         let was_within_grace = self.isolated_for < self.grace;
         let ran_for = seen.elapsed.min(TICK.saturating_mul(2));
         self.isolated_for = self.isolated_for.saturating_add(ran_for).min(contact_age);
-        let master = self.choose(seen.nodes).filter(|_| contact_age < CONTACT_AGE_MAX);
+        let has_worsened = seen.refusals_if_sick > self.refusals_if_sick;
+        self.refusals_if_sick = seen.refusals_if_sick;
+        let can_serve = contact_age < CONTACT_AGE_MAX && seen.refusals_if_sick.is_none();
+        let master = self.choose(seen.nodes).filter(|_| can_serve);
         let events = self.events(master.as_ref().map(|node| &node.addresses.client));
         self.is_up = master.is_some();
         self.named = master.or(self.named.take());
         Actions {
             events,
-            disconnects: was_within_grace && self.isolated_for >= self.grace,
+            disconnects: has_worsened || (was_within_grace && self.isolated_for >= self.grace),
         }
     }
 
@@ -132,6 +139,7 @@ mod tests {
         tracker: Tracker,
         nodes: Vec<Node>,
         contact_age: Duration,
+        refusals_if_sick: Option<u64>,
     }
 
     impl Cluster {
@@ -148,6 +156,7 @@ mod tests {
                 tracker: Tracker::new(ServiceName::default(), Duration::from_millis(election_ms)),
                 nodes: vec![node(1), node(2)],
                 contact_age: Duration::ZERO,
+                refusals_if_sick: None,
             };
             assert!(cluster.contact(1).is_empty());
             cluster
@@ -159,6 +168,7 @@ mod tests {
                 elapsed,
                 leader,
                 contact_age: self.contact_age,
+                refusals_if_sick: self.refusals_if_sick,
                 nodes: &self.nodes,
             });
             let events = actions
@@ -225,5 +235,15 @@ mod tests {
         cluster.nodes[0].is_reachable = false;
         assert!(cluster.silence(10, Some(3)).is_empty());
         assert_eq!(cluster.silence(1, Some(3)), [DOWN_1, SWITCH]);
+    }
+
+    #[test]
+    fn a_sick_node_names_no_master_and_disconnects_again_after_each_refusal() {
+        let mut cluster = Cluster::led_by_node_1(750);
+        for (refusals, disconnects) in [(Some(4), true), (Some(4), false), (Some(5), true), (None, false)] {
+            cluster.refusals_if_sick = refusals;
+            assert_eq!(cluster.contact(1).contains(&"disconnect".to_owned()), disconnects);
+            assert_eq!(cluster.tracker.master().is_some(), refusals.is_none());
+        }
     }
 }

@@ -1,0 +1,251 @@
+//! Finds a *sick* node: one that still answers, but too slowly to serve. Raft's timeouts only find a silent one.
+//!
+//! Every node pings every other member once per *round*. A ping that is not answered within a third of the stall limit
+//! is a *miss*, and so is a round that the node skips because it is paused. Two decisions follow from the misses:
+//!
+//! - A follower suspects a leader with many misses, provided that it has good links to a majority. If all links are
+//!   slow, no other leader would do better.
+//! - A node with many misses of its own is sick, provided that another node leads a prompt quorum. It then sends its
+//!   clients away.
+//!
+//! [`Health`] is the pure record, and [`Prober`] keeps it current.
+
+mod prober;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+pub(crate) use self::prober::Prober;
+use crate::node::forward::Pong;
+use crate::raft::types::LeadershipId;
+use crate::runtime::Instant;
+
+/// The rounds that are remembered: 3 s by default.
+const WINDOW: u32 = 30;
+/// The misses in a window that make it bad. One pause causes as many only if it is long enough for an election.
+const MISSES_BAD: u32 = 10;
+/// The misses that a good window may have.
+const MISSES_GOOD: u32 = 2;
+/// The misses that one outage or pause counts for, however long it is. A node that has recovered from one is not sick.
+const MISSES_PER_OUTAGE: u32 = 6;
+/// The answers in a row in which a leader must report a slow quorum to be believed. A single one can be chance.
+const SLOW_QUORUM_ANSWERS: u32 = 3;
+/// The rounds for which a sick leader's successor is not suspected, unless it has had a window without a miss. If load
+/// made the leader slow, its successor will be slow too.
+const SUCCESSOR_ROUNDS: u32 = 10 * WINDOW;
+
+/// Receivers are notified when this node becomes sick or recovers.
+pub(crate) type SharedHealth<I> = watch::Sender<Health<I>>;
+
+/// What one node knows about its own health and that of its peers.
+#[derive(Debug, Clone)]
+pub(crate) struct Health<I> {
+    stall_limit: Duration,
+    round_at: I,
+    links: BTreeMap<u64, Link>,
+    pauses: Window,
+    /// The last leadership known. It remains during an election.
+    leadership: Option<LeadershipId>,
+    /// Every miss of the leader since it was elected.
+    leader: Window,
+    /// The leader's prompt answers since its last miss.
+    leader_streak: u32,
+    successor_rounds: u32,
+    is_sick: bool,
+}
+
+/// What the pings to one peer have shown.
+#[derive(Debug, Clone, Copy)]
+struct Link {
+    votes: bool,
+    window: Window,
+    /// The misses since its last answer.
+    unanswered: u32,
+    round_trip: Option<Duration>,
+    /// How many more answers with a slow quorum it may give, and still count as the leader of a prompt one.
+    serves: u32,
+}
+
+/// One bit for each of the last rounds, set for a miss.
+#[derive(Debug, Clone, Copy, Default)]
+struct Window(u32);
+
+/// How a member appears to this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Condition {
+    Up,
+    Slow,
+    Unreachable,
+}
+
+impl Window {
+    const fn add_hit(&mut self) {
+        self.0 = (self.0 << 1) & ((1 << WINDOW) - 1);
+    }
+
+    const fn add_miss(&mut self) {
+        self.add_hit();
+        self.0 |= 1;
+    }
+
+    const fn is_good(self) -> bool {
+        self.0.count_ones() <= MISSES_GOOD
+    }
+
+    const fn is_bad(self) -> bool {
+        self.0.count_ones() >= MISSES_BAD
+    }
+}
+
+impl<I: Instant> Health<I> {
+    pub(crate) fn new(stall_limit: Duration, now: I) -> Self {
+        Self {
+            stall_limit,
+            round_at: now,
+            links: BTreeMap::new(),
+            pauses: Window::default(),
+            leadership: None,
+            leader: Window::default(),
+            leader_streak: 0,
+            successor_rounds: 0,
+            is_sick: false,
+        }
+    }
+
+    /// Whether this node's clients would be better served by the leader.
+    pub(crate) const fn is_sick(&self) -> bool {
+        self.is_sick
+    }
+
+    pub(crate) fn condition(&self, peer: u64) -> Condition {
+        match self.links.get(&peer).filter(|link| link.round_trip.is_some()) {
+            Some(link) if link.window.is_bad() => Condition::Slow,
+            Some(_) => Condition::Up,
+            None => Condition::Unreachable,
+        }
+    }
+
+    /// The latest round trip to a reachable peer.
+    pub(crate) fn round_trip(&self, peer: u64) -> Option<Duration> {
+        self.links.get(&peer)?.round_trip
+    }
+
+    /// The leadership that this node would help to replace.
+    fn suspect(&self) -> Option<LeadershipId> {
+        let can_be_replaced = self.successor_rounds == 0 && self.has_majority(Window::is_good);
+        self.leadership
+            .filter(|_| self.leader.is_bad() && can_be_replaced)
+    }
+
+    /// The time between two rounds: 100 ms by default.
+    fn interval(&self) -> Duration {
+        self.stall_limit * 2 / 15
+    }
+
+    fn round_trip_max(&self) -> Duration {
+        self.stall_limit / 3
+    }
+
+    /// Begins a round. `peers` says for each other member whether it votes.
+    fn begin_round(&mut self, peers: &BTreeMap<u64, bool>, leadership: Option<LeadershipId>, now: I) {
+        self.successor_rounds = self.successor_rounds.saturating_sub(1);
+        if let Some(new) = leadership.filter(|new| Some(*new) != self.leadership) {
+            if self.suspect().is_some_and(|old| old.node != new.node) {
+                self.successor_rounds = SUCCESSOR_ROUNDS;
+            }
+            (self.leadership, self.leader, self.leader_streak) = (leadership, Window::default(), 0);
+        }
+        self.links.retain(|peer, _| peers.contains_key(peer));
+        for (&peer, &votes) in peers {
+            let link = self.links.entry(peer).or_insert(Link {
+                votes,
+                window: Window::default(),
+                unanswered: 0,
+                round_trip: None,
+                serves: 0,
+            });
+            link.votes = votes;
+        }
+        let overdue = now.saturating_duration_since(self.round_at + self.round_trip_max());
+        let skipped = overdue.as_millis() / self.interval().as_millis();
+        for _ in 0..skipped.min(MISSES_PER_OUTAGE.into()) {
+            self.pauses.add_miss();
+        }
+        self.pauses.add_hit();
+        self.round_at = now;
+        self.diagnose();
+    }
+
+    /// Records that a ping was answered in time.
+    fn note_hit(&mut self, peer: u64) {
+        if let Some(link) = self.links.get_mut(&peer) {
+            link.window.add_hit();
+        }
+        if self.is_leader(peer) {
+            self.leader.add_hit();
+            self.leader_streak = self.leader_streak.saturating_add(1);
+            if self.leader_streak >= WINDOW {
+                self.successor_rounds = 0;
+            }
+        }
+    }
+
+    /// Records that a ping failed or is overdue.
+    fn note_miss(&mut self, peer: u64) {
+        if let Some(link) = self.links.get_mut(&peer) {
+            link.unanswered = link.unanswered.saturating_add(1);
+            if link.unanswered <= MISSES_PER_OUTAGE {
+                link.window.add_miss();
+            } else if link.unanswered >= MISSES_BAD {
+                (link.round_trip, link.serves) = (None, 0);
+            }
+        }
+        if self.is_leader(peer) {
+            self.leader.add_miss();
+            self.leader_streak = 0;
+        }
+    }
+
+    /// Records an answer, however late it is.
+    fn note_answer(&mut self, peer: u64, pong: Pong, round_trip: Duration) {
+        let round_trip_max = self.round_trip_max();
+        let Some(link) = self.links.get_mut(&peer) else {
+            return;
+        };
+        (link.unanswered, link.round_trip) = (0, Some(round_trip));
+        link.serves = match pong {
+            Pong::Leader { quorum_age, .. } if quorum_age < round_trip_max => SLOW_QUORUM_ANSWERS,
+            Pong::Leader { .. } => link.serves.saturating_sub(1),
+            Pong::NotServing | Pong::OlderRelease => 0,
+        };
+        self.diagnose();
+    }
+
+    /// A node becomes sick when its windows are bad, and recovers only when they are good.
+    fn diagnose(&mut self) {
+        let is_well = |window: Window| {
+            if self.is_sick {
+                window.is_good()
+            } else {
+                !window.is_bad()
+            }
+        };
+        let another_serves = self.links.values().any(|link| link.serves > 0);
+        self.is_sick = another_serves && !(is_well(self.pauses) && self.has_majority(is_well));
+    }
+
+    /// Whether this node and the voters whose links pass `test` are a majority.
+    fn has_majority(&self, test: impl Fn(Window) -> bool) -> bool {
+        let voters = || self.links.values().filter(|link| link.votes);
+        2 * voters().filter(|link| test(link.window)).count() >= voters().count()
+    }
+
+    fn is_leader(&self, peer: u64) -> bool {
+        self.leadership.is_some_and(|leadership| leadership.node == peer)
+    }
+}

@@ -1,0 +1,155 @@
+use lease_core::Timestamp;
+
+use super::*;
+use crate::node::forward::LeaderTime;
+use crate::runtime::{AsyncRuntime, Rt as _, Tokio};
+
+type Instant = <Tokio as AsyncRuntime>::Instant;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Reply {
+    Prompt,
+    Late,
+    Never,
+}
+use Reply::{Late, Never, Prompt};
+
+/// Node 3 of three.
+struct Follower {
+    health: Health<Instant>,
+    now: Instant,
+    leadership: LeadershipId,
+    quorum_age: Duration,
+}
+
+impl Follower {
+    fn of_node_1() -> Self {
+        let now = Tokio::now();
+        let mut follower = Self {
+            health: Health::new(Duration::from_millis(750), now),
+            now,
+            leadership: LeadershipId { term: 1, node: 1 },
+            quorum_age: Duration::ZERO,
+        };
+        follower.rounds(WINDOW, [Prompt; 2]);
+        follower
+    }
+
+    /// Runs rounds with these replies from nodes 1 and 2.
+    fn rounds(&mut self, count: u32, replies: [Reply; 2]) {
+        for _ in 0..count {
+            self.now += Duration::from_millis(100);
+            let peers = BTreeMap::from([(1, true), (2, true)]);
+            self.health.begin_round(&peers, Some(self.leadership), self.now);
+            self.reply(1, replies[0]);
+            self.reply(2, replies[1]);
+        }
+    }
+
+    fn reply(&mut self, peer: u64, reply: Reply) {
+        match reply {
+            Prompt => self.health.note_hit(peer),
+            Late | Never => self.health.note_miss(peer),
+        }
+        let time = LeaderTime {
+            term: self.leadership.term,
+            time: Timestamp::ZERO,
+        };
+        let pong = match peer == self.leadership.node {
+            true => Pong::Leader {
+                time,
+                quorum_age: self.quorum_age,
+            },
+            false => Pong::NotServing,
+        };
+        if reply != Never {
+            self.health.note_answer(peer, pong, Duration::ZERO);
+        }
+    }
+
+    fn pause(&mut self, ms: u64) {
+        self.now += Duration::from_millis(ms);
+        self.rounds(1, [Prompt; 2]);
+    }
+
+    fn suspects(&self) -> bool {
+        self.health.suspect() == Some(self.leadership)
+    }
+}
+
+#[test]
+fn the_blame_goes_to_the_node_whose_links_are_slow() {
+    // The replies, the leader's own round trip, whether it is suspected, and whether this node is sick.
+    for (replies, quorum_ms, suspects, is_sick) in [
+        ([Prompt, Prompt], 0, false, false),
+        ([Late, Prompt], 500, true, false),
+        ([Never, Prompt], 500, true, false),
+        ([Prompt, Late], 0, false, false),
+        ([Late, Late], 0, false, true),
+        ([Late, Late], 500, false, false),
+        ([Late, Never], 500, false, false),
+        ([Never, Never], 0, false, false),
+    ] {
+        let mut follower = Follower::of_node_1();
+        follower.quorum_age = Duration::from_millis(quorum_ms);
+        let (mut suspected, mut was_sick) = (false, false);
+        for _ in 0..2 * WINDOW {
+            follower.rounds(1, replies);
+            suspected |= follower.suspects();
+            was_sick |= follower.health.is_sick();
+        }
+        assert_eq!(
+            (suspected, was_sick),
+            (suspects, is_sick),
+            "{replies:?}, {quorum_ms} ms"
+        );
+    }
+}
+
+#[test]
+fn a_leader_is_suspected_in_its_second_stall_and_not_in_its_first() {
+    let mut follower = Follower::of_node_1();
+    follower.rounds(7, [Never, Prompt]);
+    follower.rounds(3, [Prompt; 2]);
+    assert!(!follower.suspects());
+    follower.rounds(3, [Never, Prompt]);
+    assert!(follower.suspects());
+}
+
+#[test]
+fn a_successor_is_suspected_only_after_it_was_well_or_after_30_seconds() {
+    for (well, tolerated) in [(0, SUCCESSOR_ROUNDS), (WINDOW, MISSES_BAD - 1)] {
+        let mut follower = Follower::of_node_1();
+        follower.rounds(MISSES_BAD, [Late, Prompt]);
+        follower.leadership = LeadershipId { term: 2, node: 2 };
+        follower.rounds(well, [Prompt; 2]);
+        follower.rounds(tolerated, [Prompt, Late]);
+        assert!(!follower.suspects());
+        follower.rounds(1, [Prompt, Late]);
+        assert!(follower.suspects());
+    }
+}
+
+#[test]
+fn one_long_pause_or_partition_does_not_make_a_node_sick() {
+    let mut follower = Follower::of_node_1();
+    follower.pause(60_000);
+    assert!(!follower.health.is_sick());
+    follower.rounds(600, [Never; 2]);
+    assert_eq!(follower.health.condition(1), Condition::Unreachable);
+    follower.rounds(1, [Prompt; 2]);
+    assert!(!follower.health.is_sick());
+    assert_eq!(follower.health.condition(1), Condition::Up);
+}
+
+#[test]
+fn a_node_is_sick_from_its_second_pause_until_it_has_run_for_a_window() {
+    let mut follower = Follower::of_node_1();
+    follower.pause(800);
+    follower.pause(800);
+    assert!(follower.health.is_sick());
+    follower.rounds(WINDOW - 5, [Prompt; 2]);
+    assert!(follower.health.is_sick());
+    follower.rounds(5, [Prompt; 2]);
+    assert!(!follower.health.is_sick());
+}
