@@ -39,6 +39,7 @@ mod api;
 mod cluster;
 mod config;
 mod disk;
+mod histogram;
 mod node;
 #[doc(hidden)]
 pub mod peers;

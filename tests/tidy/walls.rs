@@ -61,7 +61,16 @@ fn expect_layers(source: &str, layers: &'static [&'static str]) {
 #[test]
 fn the_stores_layers_depend_only_on_lower_ones() {
     let layers = &[
-        "runtime", "disk", "config", "peers", "raft", "node", "cluster", "api", "server",
+        "runtime",
+        "histogram",
+        "disk",
+        "config",
+        "peers",
+        "raft",
+        "node",
+        "cluster",
+        "api",
+        "server",
     ];
     expect_layers("lease-store/src/", layers);
 }

@@ -5,12 +5,12 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Read, Write};
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use lease_core::Timestamp;
-use lease_core::machine::{Applying, LeaseMachine, MachineVersion, Outcome, View, codec};
+use lease_core::machine::{Applying, Effect, EndReason, LeaseMachine, MachineVersion, Outcome, View, codec};
 use tokio::sync::watch;
 
 use crate::node::events::Events;
@@ -27,6 +27,7 @@ pub(crate) struct Replica {
     machine: Arc<Mutex<LeaseMachine>>,
     /// A copy of the active version, which every request reads.
     version: Arc<AtomicU16>,
+    expiries: Arc<AtomicU64>,
 }
 
 /// When something is due, as the last entry left it.
@@ -54,6 +55,7 @@ impl Default for Replica {
         Self {
             machine: Arc::new(Mutex::new(LeaseMachine::with_secret(secret()))),
             version: Arc::new(AtomicU16::new(MachineVersion::FIRST.get())),
+            expiries: Arc::default(),
         }
     }
 }
@@ -71,6 +73,17 @@ impl Replica {
 
     pub(crate) fn version(&self) -> MachineVersion {
         MachineVersion::new(self.version.load(Ordering::Relaxed))
+    }
+
+    /// The leases that expired in the entries that this process has applied.
+    pub(crate) fn expiries(&self) -> u64 {
+        self.expiries.load(Ordering::Relaxed)
+    }
+
+    fn count_expiries(&self, effects: &[Effect]) {
+        let is_expiry = |effect: &&Effect| matches!(effect, Effect::Ended { reason, .. } if *reason == EndReason::Expired);
+        let count = effects.iter().filter(is_expiry).count();
+        self.expiries.fetch_add(count as u64, Ordering::Relaxed);
     }
 
     /// A panic in `apply` stops the node before anybody could see a half-applied entry, so a poisoned lock hides
@@ -156,6 +169,7 @@ impl Applier for LeaseApplier {
         drop(machine);
         #[cfg(any(test, feature = "test-util"))]
         crate::testing::witness(&applied);
+        self.replica.count_expiries(&applied.effects);
         self.events.record(&applied.effects);
         self.waiters.wake(&applied.effects);
         Ok(Some(applied.outcomes))

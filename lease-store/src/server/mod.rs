@@ -13,9 +13,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use lease_core::limits::{DATABASES_MAX, VALUE_BYTES_DEFAULT, VALUE_BYTES_MAX};
-use lease_process::descriptors;
+use lease_process::{connections, descriptors};
 use lease_tls::{Identity, TlsError};
 use thiserror::Error;
+use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Notify, watch};
 
 use crate::api::start::StartError;
@@ -280,7 +281,17 @@ impl Server {
             let file = QuotaFile::read(path)?;
             (store, rates) = (store.quotas(file.quotas), file.rates);
         }
-        let store = LeaseStore::start(store).await?;
+        // A member can wait long for its peers, so it answers health checks meanwhile. A failure to listen is reported
+        // later, because a locked data directory says more.
+        let admin = store
+            .cluster
+            .as_ref()
+            .and_then(|_| connections::listen(config.admin).ok());
+        let startup = Box::pin(LeaseStore::start(store));
+        let store = match &admin {
+            Some(listener) => admin::serve_during(listener, tls.clone(), startup).await?,
+            None => startup.await?,
+        };
         let resp = RespConfig {
             tls,
             rates: Arc::new(Rates::new(rates, Tokio::now())),
@@ -293,7 +304,7 @@ impl Server {
             sentinel: config.sentinel(),
             election_timeout: config.store.timeouts.election(),
         };
-        match Self::listen(&config, store.clone(), resp).await {
+        match Self::listen(&config, store.clone(), resp, admin).await {
             Ok(mut server) => {
                 let reloading = reloader.run(Arc::clone(&server.glance), server.stop.subscribe());
                 server.tasks.get_mut().spawn("users", reloading);
@@ -307,7 +318,12 @@ impl Server {
         }
     }
 
-    async fn listen(config: &ServerConfig, store: LeaseStore, resp: RespConfig) -> Result<Self, ServerError> {
+    async fn listen(
+        config: &ServerConfig,
+        store: LeaseStore,
+        resp: RespConfig,
+        admin: Option<TcpListener>,
+    ) -> Result<Self, ServerError> {
         let cannot = |address| move |source| ServerError::Listen { address, source };
         let (tls, permission) = (resp.tls.clone(), Permission::new(resp.accounts.clone()));
         let encryption = match tls {
@@ -322,10 +338,14 @@ impl Server {
             store: store.clone(),
             connections: Arc::clone(&connections),
             connections_max,
+            expiries_replayed: store.parts().replica.expiries(),
             permission,
             tls,
         };
-        let admin = lease_process::connections::listen(config.admin).map_err(cannot(config.admin))?;
+        let admin = match admin {
+            Some(listener) => listener,
+            None => connections::listen(config.admin).map_err(cannot(config.admin))?,
+        };
         let ready = Ready {
             resp: listener.local_addr(),
             admin: admin.local_addr().map_err(cannot(config.admin))?,

@@ -24,6 +24,8 @@ pub(crate) struct ClusterArgs {
 enum Action {
     /// Show the members, the leader and replication lag
     Status(Asked),
+    /// Show the cluster id and each member's condition; fails unless the node serves with a quorum
+    Health(Asked),
     /// Add a node started with --join; it is a learner until it has caught up
     Add {
         /// An unused node id and the node's peer address
@@ -100,8 +102,11 @@ impl FromStr for NewNode {
 /// The cluster as a node sees it.
 #[derive(Debug, Deserialize)]
 struct Cluster {
-    /// Absent before release 0.3.0.
-    cluster_id: Option<String>,
+    /// This, `health` and each `condition` are absent before release 0.3.0.
+    #[serde(default)]
+    cluster_id: String,
+    #[serde(default)]
+    health: String,
     node: u64,
     leader: Option<u64>,
     term: u64,
@@ -115,6 +120,9 @@ struct Member {
     role: String,
     lacks: Option<u64>,
     heard_ms_ago: Option<u64>,
+    #[serde(default)]
+    condition: String,
+    round_trip_ms: Option<f64>,
 }
 
 /// What to show, and what to say beside it.
@@ -128,6 +136,7 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<Shown> {
     let mut patience = SILENCE_MAX;
     let (asked, path, body) = match &args.action {
         Action::Status(asked) => (asked, "/v1/cluster", None),
+        Action::Health(asked) => (asked, "/v1/cluster/health", None),
         Action::Add { node, wait, asked } => {
             patience = patience.saturating_add(*wait);
             let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
@@ -149,6 +158,8 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<Shown> {
     Ok(Shown {
         output: if asked.json {
             format!("{answer:#}\n")
+        } else if matches!(args.action, Action::Health(_)) {
+            cluster.health_report()
         } else {
             cluster.table()
         },
@@ -188,7 +199,14 @@ impl Action {
                 "peers now dial node {} at {}; restart it if it does not listen there yet",
                 node.id, node.address
             )),
-            Self::Status(_) | Self::Add { .. } | Self::Transfer { .. } | Self::RaiseTokenFloor { .. } => None,
+            Self::Status(_) if cluster.health == "degraded" => {
+                Some("the cluster is degraded; see `lease-store cluster health`".to_owned())
+            }
+            Self::Status(_)
+            | Self::Health(_)
+            | Self::Add { .. }
+            | Self::Transfer { .. }
+            | Self::RaiseTokenFloor { .. } => None,
         }
     }
 }
@@ -197,6 +215,28 @@ impl Cluster {
     fn votes(&self, node: u64) -> bool {
         let mut members = self.members.iter();
         members.any(|member| member.node == node && member.role == "voter")
+    }
+
+    fn health_report(&self) -> String {
+        let mut text = format!(
+            "cluster {} is {}, as seen from node {}\n",
+            self.cluster_id, self.health, self.node
+        );
+        for member in &self.members {
+            let role = if self.leader == Some(member.node) {
+                "leader"
+            } else {
+                &member.role
+            };
+            let round_trip = member.round_trip_ms.map(|ms| format!(", round trip {ms:.1} ms"));
+            let (node, condition) = (member.node, &member.condition);
+            let _ = writeln!(
+                text,
+                "node {node} ({role}): {condition}{}",
+                round_trip.unwrap_or_default()
+            );
+        }
+        text
     }
 
     fn table(&self) -> String {

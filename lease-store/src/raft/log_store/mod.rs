@@ -39,6 +39,7 @@ pub use self::writer::OpenLogError;
 use self::writer::{Done, Message};
 use super::failure::FirstFailure;
 use super::types::{Entry, LogId, Types, Vote, next_index};
+use crate::histogram::Histogram;
 use crate::runtime::Rt;
 
 /// Bytes of the newest entries that a log on disk holds in memory. Entries are read back within milliseconds, and a
@@ -60,6 +61,8 @@ const READ_BYTES_MAX: usize = 4 * 1_024 * 1_024;
 pub(super) struct LogStore {
     window: Arc<Mutex<Window>>,
     backing: Backing,
+    /// How long each group of records took to write and sync.
+    pub(super) syncs: Arc<Histogram>,
 }
 
 #[derive(Debug, Clone)]
@@ -75,6 +78,7 @@ impl LogStore {
         Self {
             window: Arc::new(Mutex::new(Window::new(Ends::default(), usize::MAX))),
             backing: Backing::Memory,
+            syncs: Arc::default(),
         }
     }
 
@@ -87,10 +91,12 @@ impl LogStore {
         mark_member: MarkMember,
         failure: FirstFailure,
     ) -> Result<Self, OpenLogError> {
-        let (mailbox, ends) = writer::spawn(dir, mark_member, failure).await?;
+        let syncs = Arc::default();
+        let (mailbox, ends) = writer::spawn(dir, mark_member, failure, Arc::clone(&syncs)).await?;
         Ok(Self {
             window: Arc::new(Mutex::new(Window::new(ends, WINDOW_BYTES_MAX))),
             backing: Backing::Disk(mailbox),
+            syncs,
         })
     }
 
@@ -106,6 +112,7 @@ impl LogStore {
         Self {
             window: Arc::new(Mutex::new(Window::new(ends, WINDOW_BYTES_SIMULATED))),
             backing: Backing::Disk(mailbox),
+            syncs: Arc::default(),
         }
     }
 

@@ -18,6 +18,8 @@ use super::super::types::{Entry, LogId, Vote, size_of_payload};
 use super::files::LogFiles;
 use super::window::Ends;
 use crate::disk::crash_point::CrashPoint;
+use crate::histogram::Histogram;
+use crate::runtime::{Rt as _, Tokio};
 
 /// Operations that wait for the thread at the most. Raft waits for each but appends, and has few of those in flight.
 pub(in crate::raft) const MAILBOX_DEPTH: usize = 256;
@@ -129,6 +131,7 @@ pub(super) async fn spawn(
     dir: PathBuf,
     mark_member: MarkMember,
     failure: FirstFailure,
+    syncs: Arc<Histogram>,
 ) -> Result<(mpsc::Sender<Message>, Ends), OpenLogError> {
     let (mailbox, inbox) = mpsc::channel(MAILBOX_DEPTH);
     let (opened, ends) = oneshot::channel();
@@ -145,6 +148,7 @@ pub(super) async fn spawn(
                     log,
                     waiting: Vec::new(),
                     failure,
+                    syncs,
                     poisoned: None,
                     mark_member,
                 };
@@ -187,6 +191,7 @@ struct Writer {
     /// Whom to tell once the group that is gathered is synced.
     waiting: Vec<Done>,
     failure: FirstFailure,
+    syncs: Arc<Histogram>,
     poisoned: Option<(io::ErrorKind, String)>,
     /// After the log, so that the folder stays locked until that is closed.
     mark_member: MarkMember,
@@ -324,11 +329,13 @@ impl Writer {
     /// Writes and syncs the group, and tells whoever waits for it.
     fn commit(&mut self) {
         if self.log.gathered_bytes() > 0 {
+            let began = Tokio::now();
             // An error stays, and is told below.
             let _ = self
                 .attempt("writing the log", LogFiles::write)
                 .and_then(|()| self.attempt("syncing the log", LogFiles::sync))
                 .and_then(|()| self.attempt("removing old log files", LogFiles::remove_old));
+            self.syncs.note(Tokio::now() - began);
         }
         for done in std::mem::take(&mut self.waiting) {
             done.send(self.standing());

@@ -50,6 +50,7 @@ use super::snapshot::{SnapshotData, SnapshotStore};
 use super::state_machine::{StateMachine, Surroundings};
 use super::types::{LeadershipId, Member, Proposal, Reply, Types, Vote};
 use super::work_gate::{WorkGate, WorkPass};
+use crate::histogram::Histogram;
 use crate::peers::PeerTransport;
 use crate::runtime::Rt;
 
@@ -278,6 +279,10 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
     /// Waits until every entry appended so far is on this node's disk.
     pub(crate) async fn wait_synced(&self) -> std::io::Result<()> {
         self.shared.log.wait_synced().await
+    }
+
+    pub(crate) fn sync_times(&self) -> &Histogram {
+        &self.shared.log.syncs
     }
 
     /// Writes and syncs a few bytes outside the log, without occupying its writer.

@@ -1,12 +1,27 @@
-//! Metrics for alerts: readiness, lost log lines and the use of each limit.
+//! Metrics for alerts: readiness, peers, syncs, expiries, lost log lines and the use of each limit.
 
 use lease_core::machine::{LeaseMachine, QuotaUsage};
 use lease_process::metrics::{Exposition, Kind};
 
-use crate::api::store::LeaseStore;
+use super::AdminState;
+use super::cluster::Cluster;
 
-pub(super) fn render(store: &LeaseStore, connections_max: usize) -> String {
+pub(super) const READY_HELP: &str = "1 if /readyz reports ready.";
+
+pub(super) fn render(state: &AdminState) -> String {
+    let (store, connections_max) = (&state.store, state.connections_max);
     let mut out = Exposition::default();
+    Cluster::of(store).expose(&mut out);
+    let help = "Time to write and sync one group of log records.";
+    store
+        .parts()
+        .node
+        .sync_times()
+        .expose(&mut out, "lease_log_sync_seconds", help);
+    let help = "Leases that reached their deadline without being released.";
+    let expiries = store.parts().replica.expiries() - state.expiries_replayed;
+    out.counter("lease_leases_expired_total", help, expiries);
+
     let help = "Log lines lost because standard error was blocked or failed.";
     let dropped = lease_process::output::dropped_lines();
     out.counter("lease_log_lines_dropped_total", help, dropped);
@@ -16,7 +31,7 @@ pub(super) fn render(store: &LeaseStore, connections_max: usize) -> String {
 
     let (limits, longest) = store.read_local(|machine| (machine.limits(), machine.longest_queue()));
     let ready = u64::from(store.confirmed_leader().is_some());
-    out.gauge("lease_ready", "1 if /readyz reports ready.", ready);
+    out.gauge("lease_ready", READY_HELP, ready);
     let version = store.read_local(LeaseMachine::version).get().into();
     out.gauge("lease_state_machine_version", "Active version.", version);
     out.gauge("lease_connections_max", "Client limit.", connections_max as u64);

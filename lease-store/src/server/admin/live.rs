@@ -12,12 +12,13 @@ use lease_core::Database;
 use lease_core::machine::LeaseMachine;
 use serde::{Deserialize, Serialize};
 
+use super::cluster::Cluster;
 use super::leases::Leases;
 use super::permission::Asker;
 use super::problem::Problem;
-use super::routes::Cluster;
 use super::{AdminState, Progress};
-use crate::node::metrics::{Counters, Within};
+use crate::histogram::Within;
+use crate::node::metrics::Counters;
 use crate::runtime::{AsyncRuntime as _, Tokio};
 
 /// How often it is told.

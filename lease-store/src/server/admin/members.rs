@@ -11,8 +11,8 @@ use axum::http::StatusCode;
 use serde::Deserialize;
 
 use super::AdminState;
+use super::cluster::{Cluster, cluster};
 use super::problem::Problem;
-use super::routes::{Cluster, cluster};
 use crate::api::members::{MemberChange, MemberError};
 
 /// How long a request may wait for a node that was added: less than its connection lasts.

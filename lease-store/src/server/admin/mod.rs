@@ -4,6 +4,7 @@
 //! sends nothing, or never reads, costs one of few connections for a bounded time, and holds up no shutdown.
 
 mod backup;
+mod cluster;
 mod dashboard;
 mod health;
 mod leases;
@@ -12,6 +13,7 @@ mod members;
 mod permission;
 mod problem;
 mod routes;
+mod starting;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -36,6 +38,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 pub(crate) use self::permission::Permission;
+pub(crate) use self::starting::serve_during;
 use crate::api::store::LeaseStore;
 use crate::runtime::{AsyncRuntime as _, Rt as _, Tokio};
 
@@ -62,6 +65,8 @@ pub(crate) struct AdminState {
     pub(crate) connections: Arc<AtomicUsize>,
     /// The effective limit on client connections.
     pub(crate) connections_max: usize,
+    /// The expiries that startup replayed from the log, which the metric leaves out.
+    pub(crate) expiries_replayed: u64,
     /// What is asked of whoever changes something.
     pub(crate) permission: Permission,
     /// `None` serves plain HTTP.
@@ -93,8 +98,12 @@ impl Progress {
 }
 
 /// Serves until `stop` is closed or set, and then ends what it has begun, within a second.
-pub(crate) async fn serve(listener: TcpListener, state: AdminState, mut stop: watch::Receiver<()>) {
-    let routes = routes::routes(state.clone());
+pub(crate) async fn serve(listener: TcpListener, state: AdminState, stop: watch::Receiver<()>) {
+    let tls = state.tls.clone();
+    accept(&listener, routes::routes(state), tls, stop).await;
+}
+
+async fn accept(listener: &TcpListener, routes: Router, tls: Option<Server>, mut stop: watch::Receiver<()>) {
     let mut slots = Slots::new(descriptors::for_internal_listener(CONNECTIONS_MAX));
     let mut open = FuturesUnordered::new();
     loop {
@@ -112,7 +121,7 @@ pub(crate) async fn serve(listener: TcpListener, state: AdminState, mut stop: wa
                     continue;
                 };
                 connections::configure(&socket);
-                let socket = encrypted(socket, state.tls.clone(), peer);
+                let socket = encrypted(socket, tls.clone(), peer);
                 let served = Box::pin(serve_connection(
                     socket,
                     routes.clone(),

@@ -2,17 +2,15 @@
 
 use std::sync::atomic::Ordering;
 
+use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use axum::{Json, Router};
-use serde::Serialize;
 
 use super::permission::required;
-use super::{AdminState, backup, dashboard, health, leases, live, members, token_floor};
-use crate::api::store::{LeaseStore, MemberStatus, Standing};
+use super::{AdminState, backup, cluster, dashboard, health, leases, live, members, token_floor};
 use crate::node::metrics::Gauges;
 use crate::server::access::Group;
 
@@ -37,7 +35,8 @@ pub(super) fn routes(state: AdminState) -> Router {
         .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
-        .route("/v1/cluster", get(cluster))
+        .route("/v1/cluster", get(cluster::cluster))
+        .route("/v1/cluster/health", get(cluster::health))
         .merge(read.route_layer(requires(Group::Read)))
         .merge(force.route_layer(requires(Group::Force)))
         .merge(admin.route_layer(requires(Group::Admin)))
@@ -77,76 +76,7 @@ async fn metrics(State(state): State<AdminState>) -> Response {
     };
     (
         [(header::CONTENT_TYPE, lease_process::metrics::CONTENT_TYPE)],
-        store.metrics().render(&gauges) + &health::render(store, state.connections_max) + &expiry,
+        store.metrics().render(&gauges) + &health::render(&state) + &expiry,
     )
         .into_response()
-}
-
-/// `/v1/cluster`. Ids and terms are small numbers; they are numbers here.
-#[derive(Debug, Serialize)]
-pub(super) struct Cluster {
-    cluster_id: String,
-    node: u64,
-    leader: Option<u64>,
-    term: u64,
-    change_under_way: bool,
-    last_index: Option<u64>,
-    committed_index: Option<u64>,
-    applied_index: Option<u64>,
-    snapshot_index: Option<u64>,
-    purged_index: Option<u64>,
-    members: Vec<Member>,
-}
-
-#[derive(Debug, Serialize)]
-struct Member {
-    node: u64,
-    address: Option<String>,
-    role: &'static str,
-    /// Entries that it lacks; the leader alone knows, of others.
-    lacks: Option<u64>,
-    /// How long ago the leader sent the last thing that it has answered.
-    heard_ms_ago: Option<u64>,
-}
-
-pub(super) async fn cluster(State(state): State<AdminState>) -> Json<Cluster> {
-    Json(Cluster::of(&state.store))
-}
-
-impl Cluster {
-    pub(super) fn of(store: &LeaseStore) -> Self {
-        let status = store.status();
-        let members = status.members.into_iter();
-        Self {
-            cluster_id: store.cluster_id(),
-            node: status.node,
-            // Who serves, not who was elected a moment ago.
-            leader: store.confirmed_leader(),
-            term: status.term,
-            change_under_way: status.change_under_way,
-            last_index: status.last_index,
-            committed_index: status.committed_index,
-            applied_index: status.applied_index,
-            snapshot_index: status.snapshot_index,
-            purged_index: status.purged_index,
-            members: members.map(|it| member(it, status.last_index)).collect(),
-        }
-    }
-}
-
-fn member(status: MemberStatus, last_index: Option<u64>) -> Member {
-    let (address, progress) = (status.address, status.progress);
-    let next = |index: Option<u64>| index.map_or(0, |index| index.saturating_add(1));
-    let heard_ago = progress.and_then(|progress| progress.heard_ago);
-    Member {
-        node: status.node,
-        address: (!address.is_empty()).then_some(address),
-        role: match status.standing {
-            Standing::Voter => "voter",
-            Standing::Learner => "learner",
-            Standing::Leaving => "leaving",
-        },
-        lacks: progress.map(|progress| next(last_index).saturating_sub(next(progress.matched_index))),
-        heard_ms_ago: heard_ago.map(|ago| u64::try_from(ago.as_millis()).unwrap_or(u64::MAX)),
-    }
 }

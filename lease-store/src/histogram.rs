@@ -13,7 +13,7 @@ const BOUNDS: [u64; 14] = [
 
 /// Counts of times by their length. What is read of it while it is written may be one or two ahead of itself.
 #[derive(Debug, Default)]
-pub(super) struct Histogram {
+pub(crate) struct Histogram {
     bounded: [AtomicU64; BOUNDS.len()],
     longer: AtomicU64,
     micros: AtomicU64,
@@ -28,7 +28,7 @@ pub(crate) struct Within {
 }
 
 impl Histogram {
-    pub(super) fn note(&self, took: Duration) {
+    pub(crate) fn note(&self, took: Duration) {
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         let place = BOUNDS.partition_point(|&bound| bound < micros);
         let count = self.bounded.get(place).unwrap_or(&self.longer);
@@ -37,7 +37,7 @@ impl Histogram {
     }
 
     /// Each count holds those before it.
-    pub(super) fn read(&self) -> Vec<Within> {
+    pub(crate) fn read(&self) -> Vec<Within> {
         let millis = |&micros| Duration::from_micros(micros).as_secs_f64() * 1_000.0;
         let buckets = self.bounded.iter().chain([&self.longer]).enumerate();
         let mut count = 0_u64;
@@ -49,7 +49,7 @@ impl Histogram {
         within.collect()
     }
 
-    pub(super) fn expose(&self, out: &mut Exposition, name: &str, help: &str) {
+    pub(crate) fn expose(&self, out: &mut Exposition, name: &str, help: &str) {
         let bucket = |it: Within| (it.within_ms.unwrap_or(f64::INFINITY) / 1_000.0, it.count);
         let buckets: Vec<_> = self.read().into_iter().map(bucket).collect();
         let sum = Duration::from_micros(self.micros.load(Ordering::Relaxed));

@@ -1,7 +1,5 @@
 //! Prometheus metrics, documented in `docs/operate/monitoring.md`.
 
-mod histogram;
-
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,8 +8,7 @@ use lease_core::machine::Stats;
 use lease_process::metrics::Exposition;
 use serde::Serialize;
 
-use self::histogram::Histogram;
-pub(crate) use self::histogram::Within;
+use crate::histogram::{Histogram, Within};
 
 /// The counters of one process.
 #[derive(Debug, Default)]

@@ -1,0 +1,166 @@
+//! The cluster as this node sees it: its members and their health, as JSON and as metrics.
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use lease_process::metrics::{Exposition, Kind};
+use serde::Serialize;
+
+use super::AdminState;
+use super::problem::Problem;
+use crate::api::store::{LeaseStore, MemberStatus, NodeStatus, Standing};
+use crate::node::health::Condition;
+
+/// `/v1/cluster`. Ids and terms are small numbers; they are numbers here.
+#[derive(Debug, Serialize)]
+pub(super) struct Cluster {
+    cluster_id: String,
+    health: Verdict,
+    node: u64,
+    leader: Option<u64>,
+    term: u64,
+    change_under_way: bool,
+    last_index: Option<u64>,
+    committed_index: Option<u64>,
+    applied_index: Option<u64>,
+    snapshot_index: Option<u64>,
+    purged_index: Option<u64>,
+    members: Vec<Member>,
+}
+
+#[derive(Debug, Serialize)]
+struct Member {
+    node: u64,
+    address: Option<String>,
+    role: &'static str,
+    /// Entries that it lacks; the leader alone knows, of others.
+    lacks: Option<u64>,
+    /// How long ago the leader sent the last thing that it has answered.
+    heard_ms_ago: Option<u64>,
+    condition: Condition,
+    /// The latest round trip from this node to a reachable peer.
+    round_trip_ms: Option<f64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Verdict {
+    Healthy,
+    /// This node serves, but a member is slow or unreachable.
+    Degraded,
+    /// This node is not ready.
+    Unavailable,
+}
+
+pub(super) async fn cluster(State(state): State<AdminState>) -> Json<Cluster> {
+    Json(Cluster::of(&state.store))
+}
+
+/// Like [`cluster`], but fails unless a quorum answers now.
+pub(super) async fn health(state: State<AdminState>) -> Result<Json<Cluster>, Problem> {
+    let has_quorum = state.store.proven_time().await.is_ok();
+    let cluster = Cluster::of(&state.store);
+    if has_quorum && cluster.health != Verdict::Unavailable {
+        return Ok(Json(cluster));
+    }
+    let troubled = cluster
+        .members
+        .iter()
+        .filter(|member| member.condition != Condition::Up);
+    let troubled: Vec<u64> = troubled.map(|member| member.node).collect();
+    let cause = match has_quorum {
+        true => "reaches a quorum, but is too slow to serve or has a stalled disk",
+        false => "cannot reach a quorum",
+    };
+    let detail = format!(
+        "node {} {cause}; slow or unreachable members: {troubled:?}",
+        cluster.node
+    );
+    Err(Problem::new(
+        StatusCode::SERVICE_UNAVAILABLE,
+        "unavailable",
+        detail,
+    ))
+}
+
+impl Cluster {
+    pub(super) fn of(store: &LeaseStore) -> Self {
+        let status = store.status();
+        let members: Vec<_> = status
+            .members
+            .iter()
+            .map(|it| member(it, &status, store))
+            .collect();
+        // Who serves, not who was elected a moment ago.
+        let leader = store.confirmed_leader();
+        let health = match leader {
+            None => Verdict::Unavailable,
+            Some(_) if members.iter().all(|member| member.condition == Condition::Up) => Verdict::Healthy,
+            Some(_) => Verdict::Degraded,
+        };
+        Self {
+            cluster_id: store.cluster_id(),
+            health,
+            node: status.node,
+            leader,
+            term: status.term,
+            change_under_way: status.change_under_way,
+            last_index: status.last_index,
+            committed_index: status.committed_index,
+            applied_index: status.applied_index,
+            snapshot_index: status.snapshot_index,
+            purged_index: status.purged_index,
+            members,
+        }
+    }
+
+    pub(super) fn expose(&self, out: &mut Exposition) {
+        let id = [("cluster_id", self.cluster_id.clone())];
+        out.labeled(Kind::Gauge, "lease_cluster_info", "The cluster id.", [(id, 1)]);
+        let help = "1 if this node is ready and every member is up.";
+        out.gauge(
+            "lease_cluster_healthy",
+            help,
+            (self.health == Verdict::Healthy).into(),
+        );
+
+        let peers = || self.members.iter().filter(|member| member.node != self.node);
+        let label = |peer: &Member| [("peer", peer.node.to_string())];
+        let up = peers().map(|peer| (label(peer), (peer.condition == Condition::Up).into()));
+        out.labeled(
+            Kind::Gauge,
+            "lease_peer_up",
+            "1 if the peer answers promptly.",
+            up,
+        );
+        let seconds = peers().filter_map(|peer| Some((label(peer), peer.round_trip_ms? / 1_000.0)));
+        let help = "The latest round trip to a reachable peer.";
+        out.float_labeled(Kind::Gauge, "lease_peer_round_trip_seconds", help, seconds);
+    }
+}
+
+fn member(status: &MemberStatus, own: &NodeStatus, store: &LeaseStore) -> Member {
+    let (address, progress) = (status.address.clone(), status.progress);
+    let health = store.parts().health.borrow();
+    let next = |index: Option<u64>| index.map_or(0, |index| index.saturating_add(1));
+    let heard_ago = progress.and_then(|progress| progress.heard_ago);
+    Member {
+        node: status.node,
+        address: (!address.is_empty()).then_some(address),
+        role: match status.standing {
+            Standing::Voter => "voter",
+            Standing::Learner => "learner",
+            Standing::Leaving => "leaving",
+        },
+        lacks: progress.map(|progress| next(own.last_index).saturating_sub(next(progress.matched_index))),
+        heard_ms_ago: heard_ago.map(|ago| u64::try_from(ago.as_millis()).unwrap_or(u64::MAX)),
+        condition: match status.node == own.node {
+            true if health.is_sick() => Condition::Slow,
+            true => Condition::Up,
+            false => health.condition(status.node),
+        },
+        round_trip_ms: health
+            .round_trip(status.node)
+            .map(|time| time.as_micros() as f64 / 1_000.0),
+    }
+}
