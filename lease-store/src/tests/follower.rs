@@ -16,6 +16,7 @@ use crate::cluster::members::{Controller, Listens};
 use crate::node::error::StoreError;
 use crate::node::events::Events;
 use crate::node::forward::{Attempt, Barrier, Change, Forward, Forwarded, Outcomes};
+use crate::node::health::{Health, SharedHealth};
 use crate::node::orphans::Orphans;
 use crate::node::proposer::{Life, Proposer};
 use crate::node::reader::Reader;
@@ -169,6 +170,8 @@ async fn follower() -> LeaseStore {
     .with_mailbox();
     tokio::task::spawn(keep);
     Store::new(Parts {
+        cluster: 1,
+        health: SharedHealth::new(Health::new(Duration::from_millis(750), Tokio::now())),
         proposer,
         reader,
         replica,

@@ -197,7 +197,7 @@ fn a_writes_deadline_counts_stalls_and_unexcused_waits() {
 #[test]
 fn only_commands_that_name_a_token_and_shorten_no_renewal_are_harmless_when_late() {
     let key = LeaseKey::new(Database::ZERO, LeaseName::new("a").unwrap());
-    let (token, owner) = (FenceToken::MIN, OwnerId::new("me").unwrap());
+    let (token, owner) = (FenceToken::new(1).unwrap(), OwnerId::new("me").unwrap());
     let renewal = |ttl| Renewal {
         key: key.clone(),
         token,
