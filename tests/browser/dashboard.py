@@ -6,16 +6,19 @@ Starts $LEASE_TEST_PROGRAMS/lease-store in memory. Somebody holds leases and som
 and ends one by force, with a reason. Others ask for a password, and three are a cluster. Screenshots go to DIRECTORY.
 """
 
+import contextlib
 import hashlib
 import pathlib
 import sys
 import tempfile
+import threading
+from collections.abc import Iterator
 
 from client import WITHIN_S, Client
-from driver import SCHEMES, WIDTHS, browser
+from driver import SCHEMES, WIDTHS, Browser, browser
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "clients"))
-from cluster import cluster, wait_until
+from cluster import Node, cluster, wait_for_leader, wait_until
 
 # A name that would run as a script, if it were put in as markup.
 BAD_NAME = "<img/src=x/onerror=alert(1)>"
@@ -149,6 +152,61 @@ def look_at_a_cluster(opened, directory):
     print("a cluster: ok")
 
 
+@contextlib.contextmanager
+def slowed(node: Node) -> Iterator[None]:
+    """Holds the node's peer traffic for 0.7 s of every 0.8 s."""
+    done = threading.Event()
+
+    def hold_traffic() -> None:
+        while not done.wait(0.1):
+            node.connected.clear()
+            done.wait(0.7)
+            node.connected.set()
+
+    thread = threading.Thread(target=hold_traffic)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+
+
+def expect_fault(opened: Browser, viewer: Node, state: str, faulty: Node, condition: str) -> None:
+    """Opens the viewer's dashboard, and waits until it reports the faulty member."""
+    opened.open(addresses(viewer)[1])
+    wait_for_text(opened, "#state", state)
+    wait_for_text(opened, "#cluster-id", viewer.status()["cluster_id"])
+    wait_for_text(opened, f"#nodes > div:nth-child({faulty.id})", condition.capitalize())
+    wait_for_text(opened, "#degraded", f"node {faulty.id} is {condition}")
+    wait_for("the warning is visible", lambda: opened.evaluate("document.getElementById('degraded').checkVisibility()"))
+
+
+def degrade_a_cluster(opened: Browser, directory: pathlib.Path) -> list[str]:
+    """Every running node reports a slow or dead member until it recovers. Returns layout and console errors."""
+    with cluster(relays=True) as nodes:
+        leader = wait_for_leader(nodes)
+        faulty, follower = (node for node in nodes if node is not leader)
+        with slowed(faulty):
+            for viewer, state in ((faulty, "Not ready"), (leader, "Degraded"), (follower, "Degraded")):
+                expect_fault(opened, viewer, state, faulty, "slow")
+        wait_for_text(opened, "#state", "Ready")
+        wait_for("the warning is gone", lambda: "degraded" not in text_of(opened, "main"))
+
+        faulty.kill()
+        errors = []
+        for viewer, width, scheme in zip((leader, follower), (max(WIDTHS), min(WIDTHS)), SCHEMES, strict=True):
+            opened.resize(width, scheme)
+            expect_fault(opened, viewer, "Degraded", faulty, "unreachable")
+            opened.shoot(directory / f"dashboard-degraded-{scheme}.png")
+            errors += opened.complaints(addresses(viewer)[1])
+
+        leader.kill()
+        expect_fault(opened, follower, "Not ready", leader, "unreachable")
+    print(f"a degraded cluster: {'; '.join(errors) or 'ok'}")
+    return errors
+
+
 def main():
     if len(sys.argv) != 2:
         raise SystemExit(__doc__)
@@ -161,6 +219,7 @@ def main():
             use_the_keyboard(opened, admin)
         show_a_password(opened, directory)
         look_at_a_cluster(opened, directory)
+        wrong += degrade_a_cluster(opened, directory)
     return 1 if wrong else 0
 
 

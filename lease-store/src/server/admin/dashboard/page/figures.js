@@ -64,6 +64,27 @@ const showFigures = (live) => {
 
 const fact = (name, value) => [make("dt", {}, name), make("dd", {}, String(value))];
 
+const CONDITIONS = {
+  up: { state: "good", label: "Up" },
+  slow: { state: "waits", label: "Slow" },
+  unreachable: { state: "bad", label: "Unreachable" },
+};
+
+/** @param {{proven: boolean, cluster: {cluster_id: string, health: string, members: {node: number, condition: string}[]}}} live */
+const showHealth = ({ proven, cluster }) => {
+  if (!proven || cluster.health === "unavailable") say("bad", "Not ready");
+  else if (cluster.health === "degraded") say("waits", "Degraded");
+  else say("good", "Ready");
+
+  // Replacing the text would clear the selection of a user who is copying the id.
+  const id = `Cluster ${cluster.cluster_id}`;
+  if (find("cluster-id").textContent !== id) find("cluster-id").textContent = id;
+
+  const faults = cluster.members.filter(({ condition }) => condition !== "up").map(({ node, condition }) => `node ${node} is ${condition}`);
+  find("degraded").hidden = faults.length === 0;
+  find("degraded").textContent = `The cluster is degraded. As seen from this node, ${new Intl.ListFormat("en").format(faults)}.`;
+};
+
 const showNodes = (live) => {
   const { cluster } = live;
   const cards = cluster.members.map((member) => {
@@ -72,6 +93,9 @@ const showNodes = (live) => {
     const role = leads ? "Leader" : { voter: cluster.leader ? "Follower" : "Voter", learner: "Learner", leaving: "Leaving" }[member.role];
     const facts = [];
     if (member.address) facts.push(...fact("Peer address", member.address));
+    const { state, label } = CONDITIONS[member.condition];
+    facts.push(make("dt", {}, "Condition"), make("dd", { "data-state": state }, label));
+    if (member.round_trip_ms != null) facts.push(...fact("Round trip", `${rounded(member.round_trip_ms)} ms`));
     if (member.lacks != null) facts.push(...fact("Replication lag", `${count.format(member.lacks)} entries`));
     const heard = member.heard_ms_ago;
     if (heard != null) facts.push(...fact("Last contact", heard < 1000 ? "< 1 s ago" : `${span(heard)} ago`));
@@ -84,5 +108,5 @@ const showNodes = (live) => {
   note.hidden = cluster.leader === cluster.node;
   note.textContent = cluster.leader
     ? `Replication lag is shown on the dashboard of the leader, node ${cluster.leader}.`
-    : "This node has no contact with a quorum, or its disk is stalled. The data shown may be stale. Check the peers, network and disk.";
+    : "This node has no contact with a quorum, is too slow, or has a stalled disk. The data shown may be stale. Check the peers, host, network and disk.";
 };

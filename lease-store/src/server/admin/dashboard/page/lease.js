@@ -80,7 +80,7 @@ find("force").addEventListener("submit", async (event) => {
 });
 
 listen(livePath, (live) => {
-  say(live.proven ? "good" : "bad", live.proven ? "Ready" : "Not ready");
+  showHealth(live);
   showFigures(live);
   showNodes(live);
   showLeases(live);
