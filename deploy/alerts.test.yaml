@@ -1,5 +1,5 @@
 # Run with: promtool test rules alerts.test.yaml
-# Each case is healthy at minute 4 and faulty from minute 5. It lists every alert that fires.
+# Each case lists every alert that fires. Faults begin at minute 5, or after minute 70 if the alert needs a baseline.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
@@ -60,6 +60,96 @@ tests:
           - {labels: '{alertname="LeaseStoreWithoutLeader"}', value: 1}
           - {labels: '{alertname="LeaseStoreNodeGone"}', value: 1}
           - {labels: '{alertname="LeaseStoreNodeNotReady"}', value: 1}
+
+  - name: the only running node waits for a quorum at startup
+    interval: 1m
+    input_series:
+      - {series: 'up{job="lease-store", instance="1"}', values: _x5 1x9}
+      - {series: 'up{job="lease-store", instance="2"}', values: _x5 0x9}
+      - {series: 'lease_ready{job="lease-store", instance="1"}', values: _x5 0x9}
+      - {series: 'lease_raft_leading{job="lease-store", instance="1"}', values: _x5 0x9}
+      - {series: 'lease_cluster_healthy{job="lease-store", instance="1"}', values: _x5 0x9}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="LeaseStoreWithoutLeader"}', value: 1}
+          - {labels: '{alertname="LeaseStoreNodeGone"}', value: 1}
+          - {labels: '{alertname="LeaseStoreNodeNotReady"}', value: 1}
+          - {labels: '{alertname="LeaseStoreDegraded"}', value: 1}
+
+  - name: one job has two cluster ids, and another is restored
+    interval: 1m
+    input_series:
+      - {series: 'lease_cluster_info{job="a", instance="1", cluster_id="a1"}', values: 1x30}
+      - {series: 'lease_cluster_info{job="a", instance="2", cluster_id="a1"}', values: 1x4 stale}
+      - {series: 'lease_cluster_info{job="a", instance="2", cluster_id="a2"}', values: _x5 1x25}
+      - {series: 'lease_cluster_info{job="b", instance="3", cluster_id="b1"}', values: 1x4 stale}
+      - {series: 'lease_cluster_info{job="b", instance="3", cluster_id="b2"}', values: _x5 1x25}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="LeaseStoreClusterIdMismatch"}', value: 1}
+
+  - name: one cluster stays degraded, and another only during a restart
+    interval: 1m
+    input_series:
+      - {series: 'lease_cluster_healthy{job="a", instance="1"}', values: 1x30}
+      - {series: 'lease_cluster_healthy{job="a", instance="2"}', values: 1x4 0x30}
+      - {series: 'lease_cluster_healthy{job="b", instance="3"}', values: 1x5 0 0 1x30}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="LeaseStoreDegraded"}', value: 1}
+
+  - name: expiries rise while one node is partitioned
+    interval: 1m
+    input_series:
+      - {series: 'lease_leases_expired_total{instance="1"}', values: 0+20x70 1500+100x20}
+      - {series: 'lease_leases_expired_total{instance="2"}', values: 0+20x70 1500+100x20}
+      - {series: 'lease_leases_expired_total{instance="3"}', values: 0+20x70 1400x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 70m, exp_samples: []}
+      - expr: *firing
+        eval_time: 76m
+        exp_samples:
+          - {labels: '{alertname="LeaseStoreExpiriesRising"}', value: 1}
+
+  - name: a burst of expiries follows the death of a node
+    interval: 1m
+    input_series:
+      - {series: 'lease_leases_expired_total{instance="1"}', values: 0x70 30x20}
+      - {series: 'lease_leases_expired_total{instance="2"}', values: 0x70 30x20}
+      - {series: 'lease_leases_expired_total{instance="3"}', values: 0x70 stale}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 70m, exp_samples: []}
+      - expr: *firing
+        eval_time: 73m
+        exp_samples:
+          - {labels: '{alertname="LeaseStoreExpiriesRising"}', value: 1}
+
+  - name: expiries are steady while a follower catches up
+    interval: 1m
+    input_series:
+      - {series: 'lease_leases_expired_total{instance="1"}', values: 0+20x120}
+      - {series: 'lease_leases_expired_total{instance="2"}', values: 0+20x120}
+      - {series: 'lease_leases_expired_total{instance="3"}', values: 0+20x70 1400x28 2000+20x20}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS[120m])', eval_time: 120m, exp_samples: []}
+
+  - name: a few expiries are not added up across nodes
+    interval: 1m
+    input_series:
+      - {series: 'lease_leases_expired_total{instance="1"}', values: 0x70 6x20}
+      - {series: 'lease_leases_expired_total{instance="2"}', values: 0x70 6x20}
+      - {series: 'lease_leases_expired_total{instance="3"}', values: 0x70 6x20}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS[90m])', eval_time: 90m, exp_samples: []}
 
   - name: slow nodes
     interval: 1m

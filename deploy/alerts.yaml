@@ -9,7 +9,7 @@ groups:
       - alert: LeaseStoreDown
         expr: |
           group by (job) (last_over_time(lease_raft_term[1d]) or up{job=~".*lease-store.*"})
-          unless on (job) lease_raft_term
+          unless on (job) (lease_raft_term or lease_ready)
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -20,8 +20,20 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} has no ready leader. Check that a majority of nodes is up and connected."
+      - alert: LeaseStoreClusterIdMismatch
+        expr: count by (job) (group by (job, cluster_id) (lease_cluster_info)) > 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The nodes of {{ $labels.job }} form {{ $value }} clusters, which can grant the same lease. Compare lease_cluster_info and stop the stray nodes."
+      - alert: LeaseStoreDegraded
+        expr: min by (job) (lease_cluster_healthy) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A member of {{ $labels.job }} is slow, unreachable or not ready. Find it with: lease-store cluster health"
       - alert: LeaseStoreNodeGone
-        expr: count by (job) (up == 0) and on (job) lease_raft_term
+        expr: count by (job) (up == 0) and on (job) (lease_raft_term or lease_ready)
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -31,7 +43,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has no quorum contact, or its disk is stalled. Check its network and disk."
+          summary: "{{ $labels.instance }} has no quorum contact, is too slow to serve, or has a stalled disk. Check its host, network and disk."
       - alert: LeaseStoreNodeBehind
         expr: lease_raft_applied_index < on (job) group_left max by (job) (lease_raft_applied_index) - 20000
         for: 5m
@@ -44,6 +56,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "p99 commit latency is above 500 ms, so short leases may expire. Check disk and network latency."
+      # Every node counts the same expiries, but a lagging one counts none and then a burst, so this takes the median.
+      # The baseline is the previous hour's mean for five minutes. The last line waits until there is such an hour.
+      - alert: LeaseStoreExpiriesRising
+        expr: |
+          quantile by (job) (0.5, increase(lease_leases_expired_total[5m]))
+          > 10 + 3 * quantile by (job) (0.5, increase(lease_leases_expired_total[1h] offset 5m)) / 12
+          and on (job) last_over_time(lease_leases_expired_total[1h] offset 1h)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Leases of {{ $labels.job }} expire at over three times the usual rate. Check for crashed workers and failed renewals."
       - alert: LeaseStoreNearlyFull
         expr: |
           max by (job, limit) (
