@@ -116,11 +116,7 @@ spec:
           readinessProbe:
             httpGet: {path: /readyz, port: admin, scheme: HTTPS}
             periodSeconds: 2
-          # The node responds only once it is serving, which may require its peers.
-          startupProbe:
-            httpGet: {path: /healthz, port: admin, scheme: HTTPS}
-            periodSeconds: 5
-            failureThreshold: 720
+          # /healthz also answers while the node waits for its peers.
           livenessProbe:
             httpGet: {path: /healthz, port: admin, scheme: HTTPS}
             periodSeconds: 5
