@@ -23,6 +23,7 @@ use openraft_rt::Select2;
 
 use super::codec::CodecError;
 use super::commit_notices::CommitNotices;
+use super::node::Timings;
 use super::peer_rpc::{
     AppendAnswer, SnapshotAnswer, SnapshotBegin, SnapshotChunk, SnapshotEnd, decode, decode_transfer_answer,
     decode_vote_answer, encode, encode_append, encode_transfer, encode_vote,
@@ -55,17 +56,16 @@ pub(super) struct PeerNetwork<T> {
     node: u64,
     transport: T,
     notices: CommitNotices,
-    /// The deadline of a heartbeat or a vote request.
-    timeout: Duration,
+    timings: Timings,
 }
 
 impl<T> PeerNetwork<T> {
-    pub(super) const fn new(node: u64, transport: T, notices: CommitNotices, timeout: Duration) -> Self {
+    pub(super) const fn new(node: u64, transport: T, notices: CommitNotices, timings: Timings) -> Self {
         Self {
             node,
             transport,
             notices,
-            timeout,
+            timings,
         }
     }
 }
@@ -77,8 +77,7 @@ pub(super) struct PeerClient<R, O, T> {
     lane: Lane,
     transport: T,
     notices: CommitNotices,
-    /// The deadline of a heartbeat or a vote request.
-    timeout: Duration,
+    timings: Timings,
     throughput: Throughput,
     types: PhantomData<Types<R, O>>,
 }
@@ -92,7 +91,7 @@ impl<T: PeerTransport> PeerNetwork<T> {
             lane,
             transport: self.transport.clone(),
             notices: self.notices.clone(),
-            timeout: self.timeout,
+            timings: self.timings,
             throughput: Throughput::UNKNOWN,
             types: PhantomData,
         }
@@ -246,9 +245,9 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
         let (body, count) =
             encode_append(&request, self.throughput.budget()).map_err(|error| unreachable(&error))?;
         let within = if self.lane == Lane::Heartbeat {
-            self.timeout
+            self.timings.call_timeout()
         } else {
-            APPEND_WITHIN.max(self.timeout)
+            APPEND_WITHIN.max(self.timings.call_timeout())
         };
         let path = (self.lane, Kind::Append);
         let answer = self.call(path, RPCTypes::AppendEntries, Ok(body), within).await?;
@@ -283,7 +282,9 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
         _option: RPCOption,
     ) -> Result<VoteResponse<Types<R, O>>, RPCError<Types<R, O>>> {
         let (path, body) = ((Lane::Heartbeat, Kind::Vote), encode_vote(&request));
-        let answer = self.call(path, RPCTypes::Vote, body, self.timeout).await?;
+        let answer = self
+            .call(path, RPCTypes::Vote, body, self.timings.call_timeout())
+            .await?;
         decode_vote_answer(&answer).map_err(|error| unreachable(&error))
     }
 
@@ -293,7 +294,9 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
         _option: RPCOption,
     ) -> Result<VoteResponse<Types<R, O>>, RPCError<Types<R, O>>> {
         let (path, body) = ((Lane::Heartbeat, Kind::PreVote), encode_vote(&request));
-        let answer = self.call(path, RPCTypes::Vote, body, self.timeout).await?;
+        let answer = self
+            .call(path, RPCTypes::Vote, body, self.timings.pre_vote_timeout())
+            .await?;
         decode_vote_answer(&answer).map_err(|error| unreachable(&error))
     }
 
@@ -319,7 +322,7 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
     ) -> Result<TransferLeaderResponse<Types<R, O>>, RPCError<Types<R, O>>> {
         let (path, body) = ((Lane::Heartbeat, Kind::TransferLeader), encode_transfer(&request));
         let answer = self
-            .call(path, RPCTypes::TransferLeader, body, self.timeout)
+            .call(path, RPCTypes::TransferLeader, body, self.timings.call_timeout())
             .await?;
         decode_transfer_answer(&answer).map_err(|error| unreachable(&error))
     }

@@ -50,6 +50,11 @@ impl<R: Rt, A: Applier> RaftService<R, A> {
         });
     }
 
+    /// The node, once Raft runs.
+    pub(crate) fn node(&self) -> Option<&RaftNode<R, A>> {
+        self.served.get().map(|served| &served.node)
+    }
+
     /// Answers an append, and stops the node if that shows it to have lost entries.
     ///
     /// A heartbeat names the last entry that this node acknowledged, so it never conflicts with an intact log. Other
@@ -139,6 +144,9 @@ async fn append<R: Rt, A: Applier>(
 ) -> Result<AppendAnswer, Refusal> {
     let request = decode_append::<R, A::Outcome>(from, body);
     let mut request = request.map_err(|error| nonsense(from, Kind::Append, &error))?;
+    if node.has_abandoned(request.vote) {
+        return Err(Refusal::NotReady);
+    }
     // A deposed leader of release 0.2.0 or earlier can send its own entries with a successor's commit (openraft #2245).
     // Only a commit of the sender's own entry proves that the entries before it are committed.
     let sender = request.vote.leader_id;

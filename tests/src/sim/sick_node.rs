@@ -147,8 +147,10 @@ pub(super) async fn all_links_slow(stage: &Stage) {
     if leader_and_others(stage).await.is_none() {
         return;
     }
-    let before = term(stage);
-    for round_trip_ms in [0, 500, 0, 248, 300, 500, 0] {
+    for round_trip_ms in [248, 300, 400, 500] {
+        stage.net().set_every_link(USUAL_LINK);
+        NodeRt::sleep(4 * SECOND).await;
+        let before = term(stage);
         stage.net().set_every_link(with_round_trip(round_trip_ms));
         NodeRt::sleep(Duration::from_secs(SICK_SECONDS)).await;
         if term(stage) != before {

@@ -41,7 +41,7 @@ pub(super) struct Assembly<R: Rt> {
     incarnation: u64,
     pub(super) node: Node<R>,
     schedule: watch::Receiver<Schedule>,
-    replica: Replica,
+    pub(super) replica: Replica,
     events: Arc<Events>,
     orphans: Arc<Orphans>,
     waiters: Arc<Waiters>,

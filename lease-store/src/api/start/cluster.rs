@@ -55,20 +55,18 @@ pub(super) async fn start(config: StoreConfig, cluster: ClusterConfig) -> Result
         }
         bootstrap.join_cluster(config, peers).await
     };
-    match Box::pin(joined).await {
-        Ok(assembly) => bootstrap.complete(assembly, serving).await.inspect(|store| {
-            if is_alone {
-                store.stop_if_listed_elsewhere(bootstrap.identity.clone());
-            }
-            if let Some(tls) = tls {
-                store.metrics().peer_tls.get_or_init(|| tls);
-            }
-        }),
+    let store = match Box::pin(joined).await {
+        Ok(assembly) => bootstrap.complete(assembly, serving).await?,
         Err(error) => {
             serving.stop().await;
-            Err(error)
+            return Err(error);
         }
+    };
+    if let Some(tls) = tls {
+        store.metrics().peer_tls.get_or_init(|| tls);
     }
+    let checked = store.check_if_alone(&cluster, bootstrap.identity.clone()).await;
+    store.or_shut_down(checked).await
 }
 
 /// A node that is finding its cluster. It answers its peers' probes before Raft runs.
@@ -98,7 +96,11 @@ impl<R: Rt> Bootstrap<R> {
             stage,
             alike: 1,
         });
-        let handler = Arc::new(NodeHandler::new(standing.clone(), data_dir.clone()));
+        let handler = Arc::new(NodeHandler::new(
+            standing.clone(),
+            data_dir.clone(),
+            cluster.beginning,
+        ));
         Ok(Self {
             cluster,
             data_dir,
@@ -124,6 +126,7 @@ impl<R: Rt> Bootstrap<R> {
         let start_raft = move |applier| RaftNode::start_with_peers(raft, applier, transport);
         let cluster = self.standing.get().stage.cluster();
         let mut assembly = Assembly::start(config, Identity { cluster, incarnation }, start_raft).await?;
+        self.handler.replica.get_or_init(|| assembly.replica.clone());
         self.handler.raft.serve(&assembly.node);
         assembly.forward = Arc::new(OverPeers(peers));
         assembly.directory = Arc::clone(&self.handler.directory);
@@ -214,7 +217,6 @@ impl<R: Rt> Bootstrap<R> {
             controller: store.parts().controller.clone(),
         });
         let ready = store.wait_until_serving().await;
-        let ready = ready.and_then(|()| store.check_member_list(&self.cluster));
         store.or_shut_down(ready).await
     }
 }

@@ -7,9 +7,10 @@ use bytes::Bytes;
 use crate::cluster::directory::Directory;
 use crate::cluster::formation::{OwnStanding, Stage};
 use crate::cluster::forward::{PING, RequestHandler};
-use crate::node::replica::LeaseApplier;
+use crate::config::Beginning;
+use crate::node::replica::{LeaseApplier, Replica};
 use crate::peers::{Kind, Lane, PeerHandler, Refusal};
-use crate::raft::data_dir::DataDir;
+use crate::raft::data_dir::{DataDir, Quarantine};
 use crate::raft::peer_service::RaftService;
 use crate::runtime::Rt;
 
@@ -18,6 +19,9 @@ use crate::runtime::Rt;
 pub(super) struct NodeHandler<R: Rt> {
     standing: OwnStanding,
     data_dir: DataDir,
+    beginning: Beginning,
+    /// Set before Raft is served.
+    pub(super) replica: OnceLock<Replica>,
     pub(super) raft: RaftService<R, LeaseApplier>,
     /// Set once the store serves forwarded requests.
     pub(super) requests: OnceLock<RequestHandler<R>>,
@@ -25,14 +29,41 @@ pub(super) struct NodeHandler<R: Rt> {
 }
 
 impl<R: Rt> NodeHandler<R> {
-    pub(super) fn new(standing: OwnStanding, data_dir: DataDir) -> Self {
+    pub(super) fn new(standing: OwnStanding, data_dir: DataDir, beginning: Beginning) -> Self {
         Self {
             standing,
             data_dir,
+            beginning,
+            replica: OnceLock::new(),
             raft: RaftService::new(),
             requests: OnceLock::new(),
             directory: Arc::default(),
         }
+    }
+
+    /// A new member is a learner until it has the log. One that is asked to vote before that has lost its directory, and
+    /// could elect a leader that lacks acknowledged entries.
+    fn may_vote(&self) -> bool {
+        let has_log = || {
+            self.raft
+                .node()
+                .is_some_and(|node| node.status().last_index.is_some())
+        };
+        self.beginning != Beginning::Joining || has_log()
+    }
+
+    /// A node that is alone can hear from a leader that it has removed, but not from one that it has never known.
+    async fn check_leader(&self, leader: u64) -> Result<(), Refusal> {
+        let (node, replica) = self
+            .raft
+            .node()
+            .zip(self.replica.get())
+            .ok_or(Refusal::NotReady)?;
+        if node.is_only_member() && !replica.look(|machine| machine.lives().contains_key(&leader)) {
+            node.quarantine(Quarantine::UnknownLeader { leader }).await;
+            return Err(Refusal::Stopped);
+        }
+        Ok(())
     }
 
     /// What this node says of itself. Its first vote makes it a member.
@@ -59,6 +90,7 @@ impl<R: Rt> PeerHandler for NodeHandler<R> {
                 }
                 None => Err(Refusal::NotReady),
             },
+            Kind::Vote | Kind::PreVote if !self.may_vote() => Err(Refusal::NotReady),
             Kind::Append
             | Kind::Vote
             | Kind::PreVote
@@ -71,6 +103,7 @@ impl<R: Rt> PeerHandler for NodeHandler<R> {
 
     async fn handle_on(&self, lane: Lane, from: u64, kind: Kind, body: Bytes) -> Result<Bytes, Refusal> {
         if kind == Kind::Append {
+            self.check_leader(from).await?;
             self.raft.append_checked(lane, from, body).await
         } else {
             self.handle(from, kind, body).await

@@ -1,8 +1,7 @@
 //! Keeps a node from serving as a cluster of its own when it is meant to be a member of another.
 
+use std::sync::Arc;
 use std::time::Duration;
-
-use lease_core::machine::LeaseMachine;
 
 use super::StartError;
 use crate::api::store::Store;
@@ -14,6 +13,8 @@ use crate::runtime::Rt;
 
 /// Longer than the longest pause between two of a peer's attempts to connect.
 const LISTEN_FOR: Duration = Duration::from_secs(3);
+/// Longer than the pause after a refused connection, and short enough for holders to outlast a restart.
+const LISTEN_AT_RESTART_FOR: Duration = Duration::from_millis(700);
 
 /// Before an empty node forms a cluster alone, gives an existing cluster time to call it as a member.
 pub(super) async fn listen_before_forming<R: Rt>(identity: &PeerIdentity) -> Result<(), StartError> {
@@ -27,12 +28,26 @@ pub(super) async fn listen_before_forming<R: Rt>(identity: &PeerIdentity) -> Res
 }
 
 impl<R: Rt> Store<R> {
-    /// Stops this node if another cluster calls it as a member while it is still alone. That cluster may have been
-    /// unreachable at startup. A restored store is exempt, because it replaces the old cluster on purpose.
-    pub(super) fn stop_if_listed_elsewhere(&self, identity: PeerIdentity) {
-        if self.read_local(LeaseMachine::was_restored) {
-            return;
+    /// Checks that a node which is its cluster's only member is meant to be. It waits briefly before it serves, so that
+    /// a cluster which lists it can call first.
+    pub(super) async fn check_if_alone(
+        &self,
+        config: &ClusterConfig,
+        identity: PeerIdentity,
+    ) -> Result<(), StartError> {
+        if !self.parts().node.is_only_member() {
+            return Ok(());
         }
+        self.check_member_list(config)?;
+        self.stop_if_listed_elsewhere(identity);
+        match R::timeout(LISTEN_AT_RESTART_FOR, self.failed()).await {
+            Ok(failure) => Err(StartError::Failed(Arc::new(failure))),
+            Err(_) => Ok(()),
+        }
+    }
+
+    /// Stops this node whenever another cluster calls it as a member, unless it has other members by then.
+    fn stop_if_listed_elsewhere(&self, identity: PeerIdentity) {
         let (node, mut role) = (self.parts().node.clone(), self.role());
         drop(R::spawn_on(node.node(), async move {
             let stopped = async { while role.changed().await.is_ok() {} };
@@ -41,18 +56,18 @@ impl<R: Rt> Store<R> {
                 () = stopped => return,
                 cluster = identity.listed_by_other_cluster() => cluster,
             };
-            if node.status().members.len() == 1 {
+            if node.is_only_member() {
                 node.quarantine(Quarantine::ListedElsewhere { cluster }).await;
             }
         }));
     }
 
-    /// Fails if this node is alone, and no other node in its `--cluster` list has ever been a member.
-    pub(super) fn check_member_list(&self, config: &ClusterConfig) -> Result<(), StartError> {
+    /// Fails if no other node in the `--cluster` list has ever been a member.
+    fn check_member_list(&self, config: &ClusterConfig) -> Result<(), StartError> {
         let status = self.status();
         let was_member = |node| self.read_local(|machine| machine.lives().contains_key(node));
         let mut others = config.members.keys().filter(|node| **node != status.node);
-        if config.beginning == Beginning::Together && status.members.len() == 1 && !others.any(was_member) {
+        if config.beginning == Beginning::Together && !others.any(was_member) {
             return Err(FormationError::RanAlone.into());
         }
         Ok(())

@@ -120,7 +120,7 @@ pub(crate) async fn start_anew(args: RestoreArgs) -> Result<Shown> {
         restored.hold_off
     );
     let mut note = format!(
-        "start it with: lease-store --data-dir {}{node}\nto rebuild a cluster, also pass --peer-listen HOST:PORT, then add \
+        "start it with: lease-store --data-dir {}{node}\nto rebuild a cluster, also pass --peer-listen HOST:PORT --join, then add \
          empty nodes with lease-store cluster add. Never restart the old nodes",
         directory.display()
     );

@@ -22,36 +22,31 @@ pub(crate) fn choose(
         settings.data_dir = default;
         return Ok(());
     };
-    let file = "data-dir in the configuration file";
-    if in_file == Some(chosen) {
-        check_override((chosen, file), (default.as_deref(), "the service's default"))
-    } else if std::env::var_os(VARIABLE).is_some_and(|value| value == chosen.as_os_str()) {
-        check_override((chosen, VARIABLE), (in_file, file))
-    } else {
-        Ok(())
-    }
-}
-
-/// An empty store grants at once, so it must not replace an existing one by accident.
-fn check_override(
-    (chosen, source): (&Path, &str),
-    (other, other_source): (Option<&Path>, &str),
-) -> Result<()> {
-    let is_another_store =
+    let is_other_store =
         |other: &&Path| DataDir::exists(other) && other.canonicalize().ok() != chosen.canonicalize().ok();
-    let Some(other) = other.filter(is_another_store) else {
-        return Ok(());
-    };
-    let conflict = format!(
-        "{source} selects {}, and overrides {other_source}, {}, which holds a store",
-        chosen.display(),
-        other.display()
-    );
-    if !DataDir::exists(chosen) {
+    if let Some(ignored) = in_file.filter(is_other_store) {
+        let conflict = format!(
+            "selects {}, but data-dir in the configuration file names the store in {}",
+            chosen.display(),
+            ignored.display()
+        );
+        // A variable in a unit or an image is easily overlooked. A flag is explicit.
+        if std::env::var_os(VARIABLE).is_some_and(|value| value == chosen.as_os_str()) {
+            bail!("{VARIABLE} {conflict}; remove one of the two settings");
+        }
+        tracing::warn!("--data-dir {conflict}");
+    }
+    // The unit of release 0.2.0 ignored the file's setting, so its store is in the default directory.
+    if let Some(existing) = default.as_deref().filter(is_other_store)
+        && in_file == Some(chosen)
+        && !DataDir::exists(chosen)
+    {
         bail!(
-            "refusing to create an empty store: {conflict}. Remove {source} to use that store, or move it away"
+            "refusing to create an empty store: data-dir in the configuration file selects {}, but the service's default, \
+             {}, holds a store. Remove the setting to use that store, or move the store away",
+            chosen.display(),
+            existing.display()
         );
     }
-    tracing::warn!("{conflict}");
     Ok(())
 }

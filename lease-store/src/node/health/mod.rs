@@ -50,7 +50,7 @@ pub(crate) struct Health<I> {
     pauses: Window,
     /// The last leadership known. It remains during an election.
     leadership: Option<LeadershipId>,
-    /// Every miss of the leader since it was elected.
+    /// Every miss of the leader since it took over from another node.
     leader: Window,
     /// The leader's prompt answers since its last miss.
     leader_streak: u32,
@@ -154,12 +154,13 @@ impl<I: Instant> Health<I> {
     /// Begins a round. `peers` says for each other member whether it votes.
     fn begin_round(&mut self, peers: &BTreeMap<u64, bool>, leadership: Option<LeadershipId>, now: I) {
         self.successor_rounds = self.successor_rounds.saturating_sub(1);
-        if let Some(new) = leadership.filter(|new| Some(*new) != self.leadership) {
-            if self.suspect().is_some_and(|old| old.node != new.node) {
+        if leadership.is_some_and(|new| !self.is_leader(new.node)) {
+            if self.suspect().is_some() {
                 self.successor_rounds = SUCCESSOR_ROUNDS;
             }
-            (self.leadership, self.leader, self.leader_streak) = (leadership, Window::default(), 0);
+            (self.leader, self.leader_streak) = (Window::default(), 0);
         }
+        self.leadership = leadership.or(self.leadership);
         self.links.retain(|peer, _| peers.contains_key(peer));
         for (&peer, &votes) in peers {
             let link = self.links.entry(peer).or_insert(Link {

@@ -20,7 +20,13 @@ pub(crate) enum Quarantine {
         "the data directory is an old copy or was emptied: it lacks log entries that this node acknowledged"
     )]
     LostEntries,
-    #[display("this node formed a cluster of its own, but cluster {cluster:016x} lists it as a member")]
+    #[display("the data directory is an old copy: it is from before node {leader} joined this cluster")]
+    UnknownLeader { leader: u64 },
+    #[display(
+        "this node formed a cluster of its own, but cluster {cluster:016x} lists it as a member. If that cluster is \
+         obsolete or lists it by mistake, stop that cluster or remove the member there, and delete the file \
+         `{QUARANTINE}` in the data directory"
+    )]
     ListedElsewhere { cluster: u64 },
 }
 

@@ -92,8 +92,14 @@ impl Timings {
 
     /// The deadline of a heartbeat or a vote request. It leaves time to replace a dead connection before the leader's
     /// lease ends.
-    pub(super) const fn call_timeout(self) -> Duration {
+    pub(in crate::raft) const fn call_timeout(self) -> Duration {
         Duration::from_millis(self.election_max_ms * 3 / 4)
+    }
+
+    /// The deadline of a pre-vote. A leader keeps its lease only if two round trips fit in it, so a node with slower
+    /// links must not be elected. Otherwise leaders would change constantly when all links are slow.
+    pub(in crate::raft) const fn pre_vote_timeout(self) -> Duration {
+        Duration::from_millis(self.election_max_ms * 7 / 15)
     }
 }
 

@@ -61,6 +61,14 @@ pub enum StepError {
 }
 
 impl<R: Rt, A: Applier> RaftNode<R, A> {
+    /// Whether this node is the only member that its log names.
+    pub(crate) fn is_only_member(&self) -> bool {
+        let server = self.core().server_metrics();
+        let server = server.borrow_watched();
+        let members = server.membership_config.membership().nodes();
+        members.map(|(id, _)| *id).eq([self.node()])
+    }
+
     /// Has `decide` look at the membership, and takes the step that it gives, if this node leads and the membership is still
     /// the same. The outer result is what `decide` says in place of a step.
     ///

@@ -109,12 +109,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
     ) -> Result<Self, StartError> {
         let notices = CommitNotices::default();
         let timings = config.timings;
-        let network = PeerNetwork::new(
-            config.node,
-            transport.clone(),
-            notices.clone(),
-            timings.call_timeout(),
-        );
+        let network = PeerNetwork::new(config.node, transport.clone(), notices.clone(), timings);
         let node = Self::start_on(config, applier, network).await?;
         node.shared.peers.get_or_init(|| Some(notices));
         node.spawn_address_updates(transport.clone());

@@ -12,6 +12,7 @@
 mod decide;
 
 use std::future::pending;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -39,6 +40,8 @@ pub(super) struct Suspicion {
     raised: Arc<Notify>,
     /// The leadership that is reported as sick.
     sick: Mutex<Option<Vote>>,
+    /// Whether this node has agreed to replace that leadership, in the current investigation.
+    has_agreed: AtomicBool,
     /// The leadership whose leader refused the latest call.
     suspected: Mutex<Option<Vote>>,
 }
@@ -69,15 +72,25 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         }
     }
 
+    /// Whether this node has agreed to replace a sick leadership. It then accepts no more of its entries, because with a
+    /// longer log than the candidate's it could not vote.
+    pub(in crate::raft) fn has_abandoned(&self, leadership: Vote) -> bool {
+        let suspicion = &self.shared.suspicion;
+        suspicion.has_agreed.load(Ordering::Relaxed) && *suspicion.sick() == Some(leadership)
+    }
+
     /// Answers a pre-vote request or a poll.
     pub(in crate::raft) async fn pre_vote(
         &self,
         request: VoteRequest<Types<R, A::Outcome>>,
     ) -> Result<VoteResponse<Types<R, A::Outcome>>, Fatal<Types<R, A::Outcome>>> {
         let is_poll = request.leadership_transfer_from.is_some();
+        if is_poll && self.shared.suspicion.sick().is_some() {
+            self.shared.suspicion.has_agreed.store(true, Ordering::Relaxed);
+        }
         let response = self.core().pre_vote(request).await;
         let mut response = response.map_err(|_| Fatal::Stopped)?;
-        response.vote_granted |= is_poll && *self.shared.suspicion.sick() == Some(response.vote);
+        response.vote_granted |= is_poll && self.has_abandoned(response.vote);
         response.vote_granted |= is_poll && *self.shared.suspicion.suspected() == Some(response.vote);
         Ok(response)
     }
@@ -118,6 +131,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
             () = self.investigate(transport, leadership, timings) => {}
         }
         *self.shared.suspicion.suspected() = None;
+        self.shared.suspicion.has_agreed.store(false, Ordering::Relaxed);
     }
 
     /// Campaigns at most once, and returns only if the leader answers.
