@@ -1,5 +1,6 @@
 //! Starts clusters of real processes on loopback.
 
+mod holders;
 mod ports;
 mod trio;
 mod wires;
@@ -7,6 +8,7 @@ mod wires;
 use std::fmt::Display;
 use std::net::SocketAddr;
 
+pub use holders::Holders;
 pub use ports::{free_address, free_ports};
 pub use trio::{NODES, Trio, others};
 pub use wires::Wires;

@@ -77,6 +77,19 @@ impl Wires {
             .collect()
     }
 
+    /// Impairs both directions of one node's links until the result is dropped.
+    #[must_use]
+    pub fn impair_node(&self, id: u64, impairment: Impairment) -> Vec<Impaired> {
+        let mut impaired = Vec::new();
+        for (server, proxy) in &self.proxies {
+            let caller = (*server != id).then_some(id);
+            for direction in [Direction::ToServer, Direction::FromServer] {
+                impaired.push(proxy.impair(Flow { caller, direction }, impairment, 0));
+            }
+        }
+        impaired
+    }
+
     /// Everything passes again, also what was held up.
     pub fn heal(&self) {
         for id in NODES {
