@@ -34,7 +34,7 @@ def addresses(node):
 
 
 def text_of(opened, selector):
-    return opened.evaluate(f"document.querySelector('{selector}').innerText")
+    return opened.evaluate(f"document.querySelector('{selector}')?.innerText ?? ''")
 
 
 def wait_for_text(opened, selector, text):
@@ -179,11 +179,11 @@ def expect_fault(opened: Browser, viewer: Node, state: str, faulty: Node, condit
     wait_for_text(opened, "#cluster-id", viewer.status()["cluster_id"])
     wait_for_text(opened, f"#nodes > div:nth-child({faulty.id})", condition.capitalize())
     wait_for_text(opened, "#degraded", f"node {faulty.id} is {condition}")
-    wait_for("the warning is visible", lambda: opened.evaluate("document.getElementById('degraded').checkVisibility()"))
+    wait_for_text(opened, "main", "The cluster is degraded.")
 
 
 def degrade_a_cluster(opened: Browser, directory: pathlib.Path) -> list[str]:
-    """Every running node reports a slow or dead member until it recovers. Returns layout and console errors."""
+    """Every running node reports a slow or dead member. Returns layout and console errors."""
     with cluster(relays=True) as nodes:
         leader = wait_for_leader(nodes)
         faulty, follower = (node for node in nodes if node is not leader)
@@ -195,7 +195,7 @@ def degrade_a_cluster(opened: Browser, directory: pathlib.Path) -> list[str]:
 
         faulty.kill()
         errors = []
-        for viewer, width, scheme in zip((leader, follower), (max(WIDTHS), min(WIDTHS)), SCHEMES, strict=True):
+        for viewer, width, scheme in ((leader, max(WIDTHS), "light"), (follower, min(WIDTHS), "dark")):
             opened.resize(width, scheme)
             expect_fault(opened, viewer, "Degraded", faulty, "unreachable")
             opened.shoot(directory / f"dashboard-degraded-{scheme}.png")
