@@ -18,7 +18,7 @@ COPY --from=build /programs /usr/local/bin
 COPY --from=build /licenses /usr/share/doc/lease-store
 USER 7420
 VOLUME /data
-ENV LEASE_STORE_DATA_DIR=/data
+ENV LEASE_STORE_DEFAULT_DATA_DIR=/data
 # Clients, admin API, peers, and the ledger. Both services listen on loopback until they are given another address.
 EXPOSE 7420 7421 7422 7430
 ENTRYPOINT ["lease-store"]

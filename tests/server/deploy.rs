@@ -78,6 +78,31 @@ fn the_settings_files_of_the_deployments_are_understood() {
 }
 
 #[test]
+fn the_unit_and_the_image_let_the_settings_file_choose_the_data_directory() {
+    for (file, directive) in [
+        ("lease-store.service", "\nEnvironment="),
+        ("Dockerfile", "\nENV "),
+    ] {
+        let (_, text) = files().into_iter().find(|(name, _)| name == file).unwrap();
+        let (_, assignment) = text.split_once(directive).unwrap();
+        let (variable, _) = assignment.split_once('=').unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let [settings, default, chosen] =
+            ["settings.toml", "default", "chosen"].map(|name| directory.path().join(name));
+        let run_with = |text: &str| {
+            std::fs::write(&settings, text).unwrap();
+            let launch = Launch::from_file(&settings).env(variable, &default);
+            launch.listen("127.0.0.1:0").admin("127.0.0.1:0").start().stop();
+        };
+
+        run_with(&format!("data-dir = '{}'", chosen.display()));
+        assert!(chosen.exists() && !default.exists(), "{file} overrides data-dir");
+        run_with("");
+        assert!(default.exists(), "{file} sets no default");
+    }
+}
+
+#[test]
 fn every_metric_of_the_dashboard_and_of_the_alerts_is_told() {
     // With TLS, for the certificate metric.
     let certificates = Certificates::new();
