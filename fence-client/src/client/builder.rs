@@ -22,6 +22,7 @@ use crate::testing::{Observed, Observer, TestKit};
 use crate::transport::Transport;
 use crate::transport::caller::Caller;
 use crate::transport::tcp::Tcp;
+use crate::transport::tcp::cluster_id::ClusterGuard;
 use crate::transport::tcp::failover::Failover;
 use crate::transport::tcp::link::Dialer;
 use crate::transport::tcp::password::Password;
@@ -79,6 +80,13 @@ impl ClientBuilder {
     /// Selects the database. Default: 0.
     pub const fn database(mut self, database: Database) -> Self {
         self.settings.handshake.database = Some(database);
+        self
+    }
+
+    /// Pins the cluster: a server that does not report this `lease_cluster_id` in `INFO cluster` is refused. A restore
+    /// changes the id. An embedded store is not checked. Default: the cluster that the servers agree on.
+    pub fn cluster_id(mut self, id: impl AsRef<str>) -> Self {
+        self.settings.cluster_id = Some(id.as_ref().to_ascii_lowercase());
         self
     }
 
@@ -190,6 +198,7 @@ impl ClientBuilder {
 
     fn over_tcp(mut self, endpoints: &str) -> Result<(FenceClient, Arc<Tcp>), ConnectError> {
         within_a_runtime()?;
+        self.settings.check()?;
         let dialer = Arc::new(self.dialer(endpoints)?);
         let waits_max = self.settings.waits_max.max(1);
         let tcp = Arc::new(Tcp::new(Arc::clone(&dialer), self.settings.backoff, waits_max));
@@ -213,10 +222,12 @@ impl ClientBuilder {
         let resolvers = endpoints
             .iter()
             .map(|endpoint| Resolver::new(&endpoint.host, endpoint.port));
+        let failover = Failover::new(endpoints.clone());
         Ok(Dialer {
             resolvers: resolvers.collect(),
             lookup_timeout: self.settings.operation_timeout,
-            failover: Failover::new(endpoints),
+            guard: ClusterGuard::new(failover.clone(), self.settings.cluster_id.clone()),
+            failover,
             handshake: self.settings.handshake.clone(),
             #[cfg(feature = "tls")]
             encryption: Encryption::by(self.settings.authority.as_ref())

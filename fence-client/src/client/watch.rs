@@ -213,7 +213,7 @@ impl Subscription {
 
     /// Reads more bytes, or sends a probe if none arrive in time.
     async fn read(&mut self) -> io::Result<()> {
-        let Greeted { stream, decoder } = &mut self.greeted;
+        let Greeted { stream, decoder, .. } = &mut self.greeted;
         let read = timeout_at(self.deadline, stream.read_buf(&mut decoder.space())).await;
         match read {
             Ok(Ok(0)) => Err(io::ErrorKind::UnexpectedEof.into()),

@@ -22,6 +22,7 @@ pub(crate) const RATE_ERROR_PPM_MAX: u32 = 100_000;
 const MARGIN_MIN: Duration = Duration::from_millis(1);
 /// Longest time that any one setting may ask to wait.
 const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
+const CLUSTER_ID_DIGITS: usize = 16;
 
 /// The default margin is a 50th of the ttl, within these bounds: a timer of tokio is a millisecond late, a busy
 /// runtime some more, and stopping the work takes what it takes.
@@ -35,6 +36,7 @@ pub(crate) struct Settings {
     pub(crate) handshake: Handshake,
     #[cfg(feature = "tls")]
     pub(crate) authority: Option<crate::transport::tcp::socket::Roots>,
+    pub(crate) cluster_id: Option<String>,
     pub(crate) owner: Option<OwnerId>,
     pub(crate) default_ttl: Duration,
     pub(crate) rate_error_ppm: u32,
@@ -53,6 +55,7 @@ impl Default for Settings {
             handshake: Handshake::default(),
             #[cfg(feature = "tls")]
             authority: None,
+            cluster_id: None,
             owner: None,
             default_ttl: Duration::from_secs(10),
             rate_error_ppm: 1_000,
@@ -78,6 +81,11 @@ impl Settings {
                 ppm: self.rate_error_ppm,
                 max: RATE_ERROR_PPM_MAX,
             });
+        }
+        if let Some(id) = &self.cluster_id
+            && (id.len() != CLUSTER_ID_DIGITS || !id.bytes().all(|byte| byte.is_ascii_hexdigit()))
+        {
+            return Err(ConnectError::InvalidClusterId);
         }
         let ms = Duration::from_millis(1);
         if let Some(margin) = self.margin {

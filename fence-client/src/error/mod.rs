@@ -84,6 +84,9 @@ pub enum ConnectError {
         /// The error from the last attempt.
         source: CallError,
     },
+    /// The pinned cluster id is malformed.
+    #[error("the cluster id must be 16 hexadecimal digits, as in lease_cluster_id of INFO cluster")]
+    InvalidClusterId,
 }
 
 impl ConnectError {

@@ -41,6 +41,18 @@ async fn a_holder_whose_node_loses_its_leader_renews_at_the_next_one() {
 }
 
 #[tokio::test]
+async fn a_pinned_client_refuses_a_node_without_a_cluster_id() {
+    let old = FakeServer::start(None).await;
+    let pinned = FenceClient::builder().cluster_id("0123456789abcdef");
+    let error = pinned.connect(&old.address).await.unwrap_err();
+    let text = lease_core::error_chain(&error);
+    assert!(
+        error.is_retryable() && text.contains("reports no cluster id"),
+        "{text}"
+    );
+}
+
+#[tokio::test]
 async fn the_node_that_leads_is_preferred_and_a_wrong_hint_costs_nothing() {
     let (follower, leader) = two().await;
     follower.claim(1, Some(2), 5);
@@ -177,6 +189,22 @@ async fn a_store_without_a_leader_for_longer_than_the_lease_is_a_loss_in_time() 
 /// Tests that depend on a client's request timeout.
 mod timed {
     use super::*;
+
+    #[tokio::test]
+    async fn a_node_is_left_also_over_a_connection_from_an_earlier_visit() {
+        let (one, other) = two().await;
+        let client = quick().connect(&list(&[&one, &other])).await.unwrap();
+        // Waits have their own connections. These take the client to the other node and back.
+        for (name, failing) in [("a", &one), ("b", &other)] {
+            failing.set(Mode::NoLeader);
+            let lease = client.lease(name).ttl(ms(60_000)).wait(ms(3_000)).acquire().await;
+            // A release would replace the first connection.
+            std::mem::forget(lease.unwrap());
+            failing.set(Mode::Up);
+        }
+        one.set(Mode::NoLeader);
+        assert!(client.get("a").await.unwrap().is_some());
+    }
 
     #[tokio::test]
     async fn a_node_that_knows_no_leader_is_left_for_the_next_one() {

@@ -177,7 +177,8 @@ impl Attempts {
             });
         }
         tracing::debug!(%error, failures = self.failures, "retrying request");
-        self.connect_error = matches!(error, CallError::Connect { .. }).then_some(error);
+        self.connect_error =
+            matches!(error, CallError::Connect { .. } | CallError::WrongCluster { .. }).then_some(error);
         tokio::time::sleep(pause).await;
         Ok(())
     }

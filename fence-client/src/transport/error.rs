@@ -61,6 +61,18 @@ pub enum CallError {
     /// The client or its runtime is shutting down.
     #[error("the client has stopped")]
     Stopped,
+    /// The server does not belong to the client's cluster, or the servers belong to different clusters.
+    #[error("cannot use {endpoint}: {reason}")]
+    #[non_exhaustive]
+    WrongCluster {
+        /// The server's address.
+        endpoint: String,
+        /// An explanation that names the cluster ids.
+        reason: String,
+    },
+    /// An unanswered renewal was abandoned, to be repeated at a new leader.
+    #[error("the leader changed before the reply arrived")]
+    LeaderChanged,
 }
 
 impl CallError {
@@ -68,7 +80,12 @@ impl CallError {
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
-            Self::Connect { .. } | Self::NotSent { .. } | Self::NoAnswer { .. } | Self::Broken { .. } => true,
+            Self::Connect { .. }
+            | Self::NotSent { .. }
+            | Self::NoAnswer { .. }
+            | Self::Broken { .. }
+            | Self::WrongCluster { .. }
+            | Self::LeaderChanged => true,
             // A full server says this with `ERR`, as Redis does.
             Self::Greeting { reply, .. } => {
                 reply.is_retryable() || reply.to_string().ends_with("max number of clients reached")
@@ -82,8 +99,16 @@ impl CallError {
     #[must_use]
     pub fn may_have_applied(&self) -> bool {
         match self {
-            Self::Connect { .. } | Self::Greeting { .. } | Self::NotSent { .. } | Self::Withdrawn => false,
-            Self::NoAnswer { .. } | Self::Broken { .. } | Self::Garbled { .. } | Self::Stopped => true,
+            Self::Connect { .. }
+            | Self::Greeting { .. }
+            | Self::NotSent { .. }
+            | Self::Withdrawn
+            | Self::WrongCluster { .. } => false,
+            Self::NoAnswer { .. }
+            | Self::Broken { .. }
+            | Self::Garbled { .. }
+            | Self::Stopped
+            | Self::LeaderChanged => true,
             Self::Answer { source } => source.may_have_applied(),
         }
     }

@@ -30,9 +30,13 @@ pub(super) struct Answers {
     pub(super) unasked: Holds,
 }
 
-/// Sends one renewal of `holds`, without retries.
+/// Sends one renewal of `holds`. Only a change of leader repeats it without a pause.
 pub(super) async fn renew(holds: Holds, caller: Caller) -> Renewed {
-    (holds.clone(), send(holds, &caller).await)
+    let mut result = send(holds.clone(), &caller).await;
+    if matches!(result, Err(CallError::LeaderChanged)) {
+        result = send(holds.clone(), &caller).await;
+    }
+    (holds, result)
 }
 
 async fn send(holds: Holds, caller: &Caller) -> Result<Answers, CallError> {

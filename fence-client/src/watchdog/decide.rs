@@ -87,13 +87,13 @@ impl Entry {
         self.window.deadline < self.maximum_until
     }
 
-    /// Pauses between attempts that fit the time to live: from a 32nd of it up to an eighth, so that several attempts
+    /// Pauses between attempts that fit the time to live: from a 32nd of it up to a 16th, so that several attempts
     /// fit between the first failure and the deadline.
     fn backoff(&self) -> Backoff {
         let part = |parts| self.ttl.checked_div(parts).unwrap_or_default();
         Backoff {
             base: part(32),
-            cap: part(8),
+            cap: part(16),
         }
     }
 }

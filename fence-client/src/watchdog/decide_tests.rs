@@ -251,7 +251,7 @@ impl Naive {
             lease.failures += 1;
             let backoff = Backoff {
                 base: lease.ttl / 32,
-                cap: lease.ttl / 8,
+                cap: lease.ttl / 16,
             };
             lease.next = now.after(backoff.delay(lease.failures, random).max(ms(1)));
             lease.in_flight = false;

@@ -1,5 +1,6 @@
 //! The command line `fence`.
 
+mod cluster_id;
 mod connecting;
 mod lock;
 mod messages;

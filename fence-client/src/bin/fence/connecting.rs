@@ -25,6 +25,9 @@ pub(crate) struct Store {
         help = "Comma-separated servers: HOST:PORT or redis[s]://[USER:PASSWORD@]HOST:PORT[/DB]"
     )]
     servers: String,
+    /// Use only servers of the cluster with this id
+    #[arg(long, global = true, env = "FENCE_CLUSTER_ID", value_name = "ID")]
+    cluster_id: Option<String>,
     /// User to authenticate as
     #[arg(long, global = true, env = "FENCE_USER", value_name = "NAME")]
     user: Option<String>,
@@ -84,6 +87,9 @@ impl Store {
         let mut settings = FenceClient::builder();
         if let Some(database) = self.database {
             settings = settings.database(Database::new(database.into())?);
+        }
+        if let Some(id) = &self.cluster_id {
+            settings = settings.cluster_id(id);
         }
         if let Some(user) = &self.user {
             settings = settings.user(user);

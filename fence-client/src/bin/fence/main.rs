@@ -24,8 +24,9 @@ use tracing_subscriber::EnvFilter;
 use crate::connecting::Store;
 use crate::output::Failure;
 
-/// Errors, and what a wait is held up by.
-const DEFAULT_LOG: &str = "error,fence_client::lease::acquire=warn";
+/// Errors, what a wait is held up by, and servers of another cluster.
+const DEFAULT_LOG: &str =
+    "error,fence_client::lease::acquire=warn,fence_client::transport::tcp::cluster_id=warn";
 
 /// What help says of the whole.
 const AFTER_HELP: &str = "\

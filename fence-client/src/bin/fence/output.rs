@@ -31,7 +31,10 @@ pub(crate) fn fail(error: &Failure, code: u8) -> ExitCode {
     write_note(&format!("fence: {text}{hint}\n"));
     let is_usage = error.is::<Usage>()
         || error.is::<InvalidValue>()
-        || matches!(error.downcast_ref(), Some(ConnectError::Endpoint { .. }))
+        || matches!(
+            error.downcast_ref(),
+            Some(ConnectError::Endpoint { .. } | ConnectError::InvalidClusterId)
+        )
         || matches!(error.downcast_ref(), Some(RequestError::Invalid { .. }))
         || matches!(
             error.downcast_ref(),

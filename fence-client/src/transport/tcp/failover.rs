@@ -8,8 +8,8 @@ use crate::runtime::clock::timer_now;
 use crate::transport::tcp::endpoint::Endpoint;
 use crate::transport::tcp::selector::Selector;
 
-/// The endpoints, and the one in use.
-#[derive(Debug)]
+/// The endpoints, and the one in use. Clones share that choice.
+#[derive(Debug, Clone)]
 pub(crate) struct Failover {
     endpoints: Vec<Endpoint>,
     selector: watch::Sender<Selector>,
@@ -84,6 +84,16 @@ impl Failover {
             selector.told(index, reply, timer_now());
             false
         });
+    }
+
+    /// The highest term in which an endpoint has claimed to lead.
+    pub(crate) fn term(&self) -> u64 {
+        self.selector.borrow().term()
+    }
+
+    /// See [`Selector::forget_leaders`].
+    pub(crate) fn forget_leaders(&self) {
+        self.selector.send_modify(Selector::forget_leaders);
     }
 
     /// Counts an acquire that waits at an endpoint, until what this gives is dropped.

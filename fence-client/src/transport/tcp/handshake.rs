@@ -7,6 +7,7 @@ use lease_core::wire::{ErrorReply, ErrorWord, Reply, ReplyDecodeError, ReplyDeco
 use lease_core::{Database, SharedBytes};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
+use crate::transport::tcp::cluster_id::Identity;
 use crate::transport::tcp::password::Password;
 
 /// User of a password without one, as Redis has it.
@@ -32,8 +33,12 @@ pub(crate) enum HandshakeFailed {
 }
 
 impl Handshake {
-    /// Says it and reads the answers; gives the decoder back, which stands at the start of the next answer.
-    pub(crate) async fn exchange<S>(&self, stream: &mut S) -> Result<ReplyDecoder, HandshakeFailed>
+    /// Says it and reads the answers; gives the decoder back, which stands at the start of the next answer, and
+    /// the node's cluster.
+    pub(crate) async fn exchange<S>(
+        &self,
+        stream: &mut S,
+    ) -> Result<(ReplyDecoder, Option<Identity>), HandshakeFailed>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -58,8 +63,18 @@ impl Handshake {
             }
         }
         let requests = self.encode(password.as_deref(), &mut out);
+        encode_request(&["INFO", "cluster"], &mut out);
         round_trip(stream, &mut decoder, &out, requests).await?;
-        Ok(decoder)
+        // An older release may deny `INFO` to this user, so an error only means that there is no id.
+        let identity = Identity::from_info(&read_reply(stream, &mut decoder).await?);
+        if let Some((command, argument)) = &self.subscription {
+            out.clear();
+            // RESP3 allows `LEASE.LEADER` on a subscribed connection.
+            encode_request(&["HELLO", "3"], &mut out);
+            encode_request(&[command.as_bytes(), argument.as_slice()], &mut out);
+            round_trip(stream, &mut decoder, &out, 2).await?;
+        }
+        Ok((decoder, identity))
     }
 
     fn encode_auth(&self, password: &[u8], out: &mut BytesMut) {
@@ -80,12 +95,6 @@ impl Handshake {
         }
         // Whoever lacks a password is told so here, and not at the first lease.
         encode_request(&["PING"], out);
-        if let Some((command, argument)) = &self.subscription {
-            // RESP3 allows `LEASE.LEADER` on a subscribed connection.
-            encode_request(&["HELLO", "3"], out);
-            encode_request(&[command.as_bytes(), argument.as_slice()], out);
-            requests = requests.saturating_add(2);
-        }
         requests
     }
 }
@@ -95,22 +104,30 @@ async fn round_trip<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     decoder: &mut ReplyDecoder,
     requests: &[u8],
-    mut missing: usize,
+    missing: usize,
 ) -> Result<(), HandshakeFailed> {
     stream.write_all(requests).await?;
     stream.flush().await?;
-    while missing > 0 {
-        match decoder.next_reply()? {
-            Some(Reply::Error(reply)) => return Err(HandshakeFailed::Refused(reply)),
-            Some(_) => missing = missing.saturating_sub(1),
-            None => {
-                if stream.read_buf(&mut decoder.space()).await? == 0 {
-                    return Err(HandshakeFailed::Io(io::ErrorKind::UnexpectedEof.into()));
-                }
-            }
+    for _ in 0..missing {
+        if let Reply::Error(reply) = read_reply(stream, decoder).await? {
+            return Err(HandshakeFailed::Refused(reply));
         }
     }
     Ok(())
+}
+
+async fn read_reply<S: AsyncRead + Unpin>(
+    stream: &mut S,
+    decoder: &mut ReplyDecoder,
+) -> Result<Reply, HandshakeFailed> {
+    loop {
+        if let Some(reply) = decoder.next_reply()? {
+            return Ok(reply);
+        }
+        if stream.read_buf(&mut decoder.space()).await? == 0 {
+            return Err(HandshakeFailed::Io(io::ErrorKind::UnexpectedEof.into()));
+        }
+    }
 }
 
 #[cfg(test)]
@@ -136,11 +153,12 @@ mod tests {
             ..Handshake::default()
         };
         assert!(!format!("{handshake:?}").contains("secret"));
-        let (answer, said) = greet(handshake, b"+OK\r\n+OK\r\n+PONG\r\n").await;
+        let (answer, said) = greet(handshake, b"+OK\r\n+OK\r\n+PONG\r\n-NOPERM no INFO\r\n").await;
         assert!(answer.is_ok());
         assert_eq!(
             String::from_utf8(said).unwrap(),
-            "*3\r\n$4\r\nAUTH\r\n$7\r\ndefault\r\n$6\r\nsecret\r\n*2\r\n$6\r\nSELECT\r\n$1\r\n3\r\n*1\r\n$4\r\nPING\r\n"
+            "*3\r\n$4\r\nAUTH\r\n$7\r\ndefault\r\n$6\r\nsecret\r\n*2\r\n$6\r\nSELECT\r\n$1\r\n3\r\n*1\r\n$4\r\nPING\r\n\
+             *2\r\n$4\r\nINFO\r\n$7\r\ncluster\r\n"
         );
     }
 

@@ -21,6 +21,7 @@ use crate::runtime::clock::timer_now;
 use crate::runtime::tasks;
 use crate::transport::Request;
 use crate::transport::error::CallError;
+use crate::transport::tcp::connection::Connection;
 use crate::transport::tcp::link::Dialer;
 
 /// Between two looks: a hop that is saved is worth little, and many clients may look.
@@ -57,8 +58,18 @@ async fn run(dialer: &Dialer) {
 }
 
 async fn probe(dialer: &Dialer, index: usize) {
-    match timeout(dialer.connect_timeout, ask_for_leader(dialer, index)).await {
-        Ok(Ok(reply)) => dialer.failover.told(index, reply),
+    let asking = async {
+        let greeted = dialer.greet_unchecked(index).await?;
+        let identity = greeted.identity.clone();
+        let reply = ask_for_leader(&dialer.open(greeted), dialer.connect_timeout).await?;
+        Ok((identity, reply))
+    };
+    match timeout(dialer.connect_timeout, asking).await {
+        // Admission may wait for other servers, so it does not count against this one's timeout.
+        Ok(Ok((identity, reply))) => match dialer.guard.admit(dialer, index, identity.as_ref()).await {
+            Ok(()) => dialer.failover.told(index, reply),
+            Err(_) => dialer.failover.found_silent(index),
+        },
         // The server is alive but gives no hint: it is an older version, or wants a password.
         Ok(Err(CallError::Answer { .. } | CallError::Greeting { .. } | CallError::Garbled { .. })) => {}
         // A slow lookup says nothing about the server.
@@ -67,9 +78,10 @@ async fn probe(dialer: &Dialer, index: usize) {
     }
 }
 
-async fn ask_for_leader(dialer: &Dialer, index: usize) -> Result<LeaderReply, CallError> {
-    let patience = dialer.connect_timeout;
-    let connection = dialer.open(dialer.greet_one(index).await?);
+pub(super) async fn ask_for_leader(
+    connection: &Connection,
+    patience: Duration,
+) -> Result<LeaderReply, CallError> {
     let request = Request::new(LeaseCommand::Leader, patience);
     let answered = connection.call(request, timer_now() + patience).await?;
     Ok(LeaderReply::from_reply(answered.reply)?)

@@ -14,9 +14,11 @@ use crate::runtime::backoff::Backoff;
 use crate::runtime::clock::{Clock, timer_now};
 use crate::runtime::random::jitter;
 use crate::transport::error::CallError;
+use crate::transport::tcp::cluster_id::{ClusterGuard, Identity};
 use crate::transport::tcp::connection::Connection;
 use crate::transport::tcp::failover::{Choice, Failover};
 use crate::transport::tcp::handshake::{Handshake, HandshakeFailed};
+use crate::transport::tcp::leader_search::new_leader;
 use crate::transport::tcp::socket::{Encryption, Socket};
 use crate::transport::{Answered, Request};
 
@@ -24,6 +26,7 @@ use crate::transport::{Answered, Request};
 #[derive(Debug)]
 pub(crate) struct Dialer {
     pub(crate) failover: Failover,
+    pub(crate) guard: ClusterGuard,
     /// One for each endpoint.
     pub(crate) resolvers: Vec<Resolver>,
     /// How long a host name that has never resolved is waited for.
@@ -40,6 +43,7 @@ pub(crate) struct Dialer {
 pub(crate) struct Dialled {
     pub(crate) connection: Connection,
     pub(crate) choice: Choice,
+    identity: Option<Arc<Identity>>,
 }
 
 /// A socket whose handshake is done.
@@ -48,6 +52,7 @@ pub(crate) struct Greeted {
     pub(crate) stream: Socket,
     /// Stands at the start of what the server says next.
     pub(crate) decoder: ReplyDecoder,
+    pub(super) identity: Option<Identity>,
 }
 
 impl Dialer {
@@ -55,6 +60,7 @@ impl Dialer {
     pub(crate) fn independent(&self) -> Self {
         Self {
             failover: self.failover.independent(),
+            guard: self.guard.clone(),
             resolvers: self.resolvers.clone(),
             encryption: self.encryption.clone(),
             handshake: self.handshake.clone(),
@@ -66,8 +72,13 @@ impl Dialer {
     /// Makes a connection, as [`Dialer::greet`] does.
     pub(crate) async fn dial(&self) -> Result<Dialled, CallError> {
         let (greeted, choice) = self.greet().await?;
+        let identity = greeted.identity.clone().map(Arc::new);
         let connection = self.open(greeted);
-        Ok(Dialled { connection, choice })
+        Ok(Dialled {
+            connection,
+            choice,
+            identity,
+        })
     }
 
     /// Greets a server, trying each once at the most, the one in use first.
@@ -83,9 +94,18 @@ impl Dialer {
                     trying.succeeded();
                     return Ok((greeted, choice));
                 }
+                // The servers disagree, and all of them have been asked.
+                Err(error @ CallError::WrongCluster { .. }) if self.guard.current().is_none() => {
+                    return Err(error);
+                }
                 Err(error) => {
                     tracing::debug!(%error, "connection failed");
-                    last = error;
+                    if !matches!(
+                        (&last, &error),
+                        (CallError::WrongCluster { .. }, CallError::Connect { .. })
+                    ) {
+                        last = error;
+                    }
                 }
             }
         }
@@ -94,7 +114,9 @@ impl Dialer {
 
     /// Whether a connection is open, and goes to the server in use.
     pub(crate) fn is_good(&self, dialled: &Dialled) -> bool {
-        !dialled.connection.is_closed() && self.failover.is_current(dialled.choice)
+        !dialled.connection.is_closed()
+            && self.failover.is_current(dialled.choice)
+            && self.guard.accepts(dialled.identity.as_deref())
     }
 
     /// Sends one request over a connection. A server that leaves it without an answer, or cannot serve it, is left.
@@ -104,11 +126,23 @@ impl Dialer {
         request: Request,
         expires: Instant,
     ) -> Result<Answered, CallError> {
+        if !self.guard.accepts(dialled.identity.as_deref()) {
+            return Err(CallError::NotSent {
+                patience: request.patience,
+            });
+        }
+        // The client may have left this server and returned to it since the connection was made.
+        let current = self.failover.current();
+        let choice = if current.index == dialled.choice.index {
+            current
+        } else {
+            dialled.choice
+        };
         let answered = dialled.connection.call(request, expires).await;
         match &answered {
             Err(CallError::NoAnswer { .. }) => self.failover.found_silent(dialled.choice.index),
-            Err(CallError::Broken { .. }) => self.failover.leave(dialled.choice),
-            Ok(Answered { reply, .. }) if cannot_serve(reply) => self.failover.leave(dialled.choice),
+            Err(CallError::Broken { .. }) => self.failover.leave(choice),
+            Ok(Answered { reply, .. }) if cannot_serve(reply) => self.failover.leave(choice),
             Ok(_) | Err(_) => {}
         }
         answered
@@ -123,7 +157,14 @@ impl Dialer {
         Connection::open(greeted.stream, greeted.decoder, self.clock.clone())
     }
 
+    /// Greets one server, and refuses it if it belongs to another cluster.
     pub(super) async fn greet_one(&self, index: usize) -> Result<Greeted, CallError> {
+        let greeted = self.greet_unchecked(index).await?;
+        self.guard.admit(self, index, greeted.identity.as_ref()).await?;
+        Ok(greeted)
+    }
+
+    pub(super) async fn greet_unchecked(&self, index: usize) -> Result<Greeted, CallError> {
         let endpoint = self.failover.endpoint(index).ok_or(CallError::Stopped)?;
         let resolver = self.resolvers.get(index).ok_or(CallError::Stopped)?;
         let failed = |source: io::Error| CallError::Connect {
@@ -136,8 +177,12 @@ impl Dialer {
             let stream = TcpStream::connect(addresses.as_slice()).await?;
             stream.set_nodelay(true)?;
             let mut stream = self.encryption.of(stream, &endpoint.host).await?;
-            let decoder = self.handshake.exchange(&mut stream).await?;
-            Ok(Greeted { stream, decoder })
+            let (decoder, identity) = self.handshake.exchange(&mut stream).await?;
+            Ok(Greeted {
+                stream,
+                decoder,
+                identity,
+            })
         });
         let greeted = greeting
             .await
@@ -200,6 +245,22 @@ impl Link {
             .map_err(|_| CallError::NotSent { patience })?
             .or_else(|error| error.is_retryable().then(other).flatten().ok_or(error))?;
         self.dialer.call(&dialled, request, expires).await
+    }
+
+    /// Like [`Link::call`], but abandons a slow request as soon as there is a new leader.
+    pub(crate) async fn call_until_new_leader(
+        &self,
+        request: Request,
+        other: impl FnOnce() -> Option<Dialled>,
+    ) -> Result<Answered, CallError> {
+        tokio::select! {
+            biased;
+            answered = self.call(request, other) => return answered,
+            () = new_leader(&self.dialer) => {}
+        }
+        // Replies come in order, so the abandoned request would delay the next one.
+        self.state.lock().await.dialled = None;
+        Err(CallError::LeaderChanged)
     }
 
     /// The connection, if there is an open one and no other is being made.

@@ -1,10 +1,12 @@
 //! The store over TCP: one connection for short requests, one for renewals, and one for each acquire that waits.
 
+pub(crate) mod cluster_id;
 mod connection;
 pub(crate) mod endpoint;
 pub(crate) mod failover;
 pub(crate) mod handshake;
 mod health_probe;
+mod leader_search;
 pub(crate) mod link;
 pub(crate) mod password;
 mod selector;
@@ -59,12 +61,15 @@ impl Tcp {
 
 impl Transport for Tcp {
     fn call(&self, lane: Lane, request: Request) -> Call<'_> {
-        let (link, other) = match lane {
-            Lane::Control => (&self.control, &self.renewal),
-            Lane::Renewal => (&self.renewal, &self.control),
-            Lane::Wait => return Box::pin(self.waits.call(request)),
-        };
-        Box::pin(link.call(request, move || other.lend().or_else(|| self.waits.lend())))
+        let borrow = move |other: &Link| other.lend().or_else(|| self.waits.lend());
+        match lane {
+            Lane::Control => Box::pin(self.control.call(request, move || borrow(&self.renewal))),
+            Lane::Renewal => Box::pin(
+                self.renewal
+                    .call_until_new_leader(request, move || borrow(&self.control)),
+            ),
+            Lane::Wait => Box::pin(self.waits.call(request)),
+        }
     }
 }
 

@@ -4,7 +4,7 @@
 //! - An endpoint that fails, or says that it cannot serve, is left for the next one; once, however many saw it.
 //! - An endpoint that says of itself that it leads is preferred, of several the one of the highest term. That is a
 //!   hint: any node serves any command, so a wrong one costs a hop and nothing else.
-//! - An endpoint that left a request without an answer is not preferred for a while, whatever it says.
+//! - An endpoint that left a request without an answer is not preferred for a while, unless it wins an election.
 
 use std::time::Duration;
 
@@ -35,6 +35,7 @@ pub(crate) struct Selector {
     current: usize,
     /// Counts the moves from one endpoint to another.
     moves: u64,
+    term: u64,
 }
 
 impl Selector {
@@ -44,6 +45,7 @@ impl Selector {
             places: vec![Place::default(); endpoints],
             current: 0,
             moves: 0,
+            term: 0,
         }
     }
 
@@ -55,6 +57,19 @@ impl Selector {
     /// How many moves there were.
     pub(crate) const fn moves(&self) -> u64 {
         self.moves
+    }
+
+    /// The highest term in which an endpoint has claimed to lead.
+    pub(crate) const fn term(&self) -> u64 {
+        self.term
+    }
+
+    /// Discards all claims to lead, because the terms of different clusters cannot be compared.
+    pub(crate) fn forget_leaders(&mut self) {
+        self.term = 0;
+        for place in &mut self.places {
+            place.leads_in = None;
+        }
     }
 
     /// An endpoint that was chosen at this count of moves cannot serve now.
@@ -83,6 +98,10 @@ impl Selector {
             return;
         };
         place.leads_in = (reply.leader == Some(reply.node)).then_some(reply.term);
+        if place.leads_in > Some(self.term) {
+            self.term = reply.term;
+            place.distrusted_until = None;
+        }
         let trusted = self.places.iter().enumerate().filter(|(_, place)| {
             let distrusted = place.distrusted_until.is_some_and(|until| now < until);
             place.leads_in.is_some() && !distrusted
@@ -195,6 +214,19 @@ mod tests {
         assert_eq!(selector.current(), 1);
         selector.told(0, leads(3), now + DISTRUST);
         assert_eq!(selector.current(), 0);
+    }
+
+    #[test]
+    fn a_silent_endpoint_is_preferred_once_it_wins_an_election_also_in_a_new_cluster() {
+        let (mut selector, now) = (Selector::new(3), timer_now());
+        selector.told(0, leads(3), now);
+        selector.found_silent(1, now);
+        selector.found_silent(2, now);
+        selector.told(1, leads(4), now);
+        assert_eq!(selector.current(), 1);
+        selector.forget_leaders();
+        selector.told(2, leads(1), now);
+        assert_eq!(selector.current(), 2);
     }
 
     #[test]

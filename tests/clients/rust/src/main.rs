@@ -12,9 +12,13 @@ use tokio::runtime::Runtime;
 fn main() -> Result<(), Box<dyn Error>> {
     let addresses = std::env::args()
         .nth(1)
-        .ok_or("usage: scenario-driver ADDRESSES")?;
+        .ok_or("usage: scenario-driver ADDRESSES [CLUSTER_ID]")?;
     let runtime = Runtime::new()?;
-    let client = runtime.block_on(FenceClient::connect(&addresses))?;
+    let mut builder = FenceClient::builder();
+    if let Some(id) = std::env::args().nth(2) {
+        builder = builder.cluster_id(id);
+    }
+    let client = runtime.block_on(builder.connect(&addresses))?;
     let mut leases: HashMap<String, Arc<Lease>> = HashMap::new();
     println!("ready");
     for line in std::io::stdin().lines() {
