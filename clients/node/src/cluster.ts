@@ -1,8 +1,10 @@
 import { clearInterval, setInterval } from "node:timers";
 
 import { now } from "./clock.js";
+import { ClusterGuard } from "./cluster-guard.js";
 import { type Answer, type Call, CallError } from "./connection.js";
 import { RequestRefusedError, StoreUnavailableError } from "./errors.js";
+import { newLeader } from "./leader-search.js";
 import type { Settings } from "./settings.js";
 import { type Lane, StoreNode } from "./store-node.js";
 
@@ -25,6 +27,8 @@ export class Cluster {
     readonly #settings: Settings;
     readonly #nodes: readonly StoreNode[];
     #current: StoreNode;
+    /** The term of the last known leader. */
+    #term = 0;
     #probeTimer: NodeJS.Timeout | undefined;
     #probeAt = 0;
     #probing = false;
@@ -32,7 +36,13 @@ export class Cluster {
 
     constructor(settings: Settings) {
         this.#settings = settings;
-        this.#nodes = settings.endpoints.map((endpoint) => new StoreNode(endpoint, settings));
+        const guard = new ClusterGuard(settings, (oldId) => {
+            this.#term = 0;
+            for (const node of this.#nodes) node.leaveCluster(oldId);
+        });
+        this.#nodes = settings.endpoints.map(
+            (endpoint) => new StoreNode(endpoint, settings, (identity) => guard.admit(endpoint, identity)),
+        );
         this.#current = this.#nodes[0] as StoreNode;
     }
 
@@ -47,7 +57,8 @@ export class Cluster {
         } catch (cause) {
             this.close();
             const errors = (cause as AggregateError).errors as CallError[];
-            const message = `cannot connect to lease-store: ${errors.map((error) => error.message).join("; ")}`;
+            const causes = new Set(errors.map((error) => error.message));
+            const message = `cannot connect to lease-store: ${[...causes].join("; ")}`;
             const code = errors.find((error) => error.failure === "refused")?.code;
             throw code ? new RequestRefusedError(message, code) : new StoreUnavailableError(message);
         }
@@ -73,6 +84,26 @@ export class Cluster {
         }
     }
 
+    /**
+     * Makes one attempt at a renewal, and repeats it as soon as there is a new leader. Until a sick leader is replaced,
+     * a request can hang at any node, so trying the nodes in turn could use up the lease.
+     */
+    async renew(call: Call): Promise<Answer> {
+        if (this.#nodes.length === 1) return this.call("renewal", call);
+        const [attempt, search] = [new AbortController(), new AbortController()];
+        const first = await Promise.race([
+            this.call("renewal", { ...call, signal: attempt.signal, retiresOnAbort: true }),
+            newLeader(this.#nodes, this.#term, call.timeoutMs, search.signal),
+        ]).finally(() => search.abort());
+        if ("reply" in first) return first;
+
+        attempt.abort();
+        this.#current = first.node;
+        this.#term = first.term;
+        // The search has left an idle connection there, which no other request can block.
+        return this.call("wait", call);
+    }
+
     close(): void {
         this.#closed = true;
         clearInterval(this.#probeTimer);
@@ -93,13 +124,16 @@ export class Cluster {
     async #probe(): Promise<void> {
         if (this.#probing || (now() < this.#probeAt && !this.#nodes.some((node) => node.hasWaits))) return;
         this.#probing = true;
+        const termBefore = this.#term;
         const views = (await Promise.all(this.#nodes.map((node) => this.#view(node)))).flat();
         this.#probing = false;
         this.#probeAt = now() + PROBE_EVERY_MS;
 
         const [leader] = views.filter((view) => view.leads).sort((a, b) => b.term - a.term);
-        if (!leader) return;
-        if (now() - leader.node.failedAt > AVOID_MS) this.#current = leader.node;
+        // A renewal may have found a newer leader while this probe waited for a slow node.
+        if (!leader || this.#term !== termBefore) return;
+        if (leader.term > this.#term || now() - leader.node.failedAt > AVOID_MS) this.#current = leader.node;
+        this.#term = leader.term;
         for (const { node, knowsLeader, term } of views) {
             if (!knowsLeader || term < leader.term) node.interruptWaits("the node is cut off from the leader");
         }

@@ -5,14 +5,20 @@ import { Redis } from "ioredis";
 
 import { now, startTimeout } from "./clock.js";
 import type { Endpoint, Settings } from "./settings.js";
+import { type Identity, identityOf } from "./survey.js";
 
 export type Command = readonly [name: string, ...args: (string | number)[]];
+
+/** Rejects if a node with this identity must not be used. */
+export type Admit = (node: Identity | undefined) => Promise<void>;
 
 export interface Call {
     /** Builds the command at the moment it is sent. */
     readonly command: () => Command;
     readonly timeoutMs: number;
     readonly signal?: AbortSignal | undefined;
+    /** Whether the connection takes no more calls if this one is aborted in flight. */
+    readonly retiresOnAbort?: boolean;
 }
 
 export interface Answer {
@@ -53,6 +59,8 @@ export class CallError extends Error {
 
 /** One connection to one node. It never reconnects, retries or queues a command. */
 export class Connection {
+    /** The node's cluster, once it has reported one. */
+    identity: Identity | undefined;
     readonly #address: string;
     readonly #redis: Redis;
     readonly #opened: Promise<void>;
@@ -63,7 +71,7 @@ export class Connection {
     #socketError: Error | undefined;
     readonly #stopOpenTimeout: () => void;
 
-    constructor({ host, port, address }: Endpoint, settings: Settings) {
+    constructor({ host, port, address }: Endpoint, settings: Settings, admit: Admit) {
         this.#address = address;
         this.#redis = new Redis({
             host,
@@ -84,7 +92,7 @@ export class Connection {
         this.#redis.on("end", () => (this.#state = "retired"));
         const { requestTimeoutMs } = settings;
         this.#stopOpenTimeout = startTimeout(requestTimeoutMs, () => this.close(timedOut(requestTimeoutMs)));
-        this.#opened = this.#open(settings).finally(this.#stopOpenTimeout);
+        this.#opened = this.#open(settings, admit).finally(this.#stopOpenTimeout);
         this.#opened.catch(() => this.#retire());
     }
 
@@ -97,7 +105,7 @@ export class Connection {
     }
 
     /** Sends one command. Rejects with a `CallError`, or with the reason of the call's signal. */
-    call({ command, timeoutMs, signal }: Call): Promise<Answer> {
+    call({ command, timeoutMs, signal, retiresOnAbort }: Call): Promise<Answer> {
         return new Promise((resolve, reject) => {
             signal?.throwIfAborted();
             let sentAt: number | undefined;
@@ -115,6 +123,8 @@ export class Connection {
                 finish();
             };
             const abort = () => {
+                // Replies come in order, so the abandoned request would delay the next one.
+                if (sentAt !== undefined && retiresOnAbort) this.#state = "retired";
                 reject(signal?.reason as Error);
                 finish();
             };
@@ -152,7 +162,7 @@ export class Connection {
         if (this.#redis.status !== "end") this.#redis.disconnect();
     }
 
-    async #open({ username, password, database }: Settings): Promise<void> {
+    async #open({ username, password, database }: Settings, admit: Admit): Promise<void> {
         await this.#redis.connect();
         const secret = typeof password === "function" ? await password() : password;
         const handshake: Command[] = [];
@@ -160,7 +170,16 @@ export class Connection {
         if (database !== 0) handshake.push(["SELECT", database]);
         // A missing password or a full server is reported here, before any request can have been applied.
         handshake.push(["PING"]);
-        await Promise.all(handshake.map(([name, ...args]) => this.#redis.call(name, args)));
+        const greeted = Promise.all(handshake.map(([name, ...args]) => this.#redis.call(name, args)));
+        const info = this.#redis.call("INFO", ["cluster"]).catch((error: unknown) => {
+            // An older release may deny `INFO` to this user, so a refusal only means that there is no id.
+            if (!isErrorReply(error)) throw error;
+        });
+        // If both fail, the greeting has the cause.
+        await Promise.allSettled([greeted, info]);
+        await greeted;
+        this.identity = identityOf(await info);
+        await admit(this.identity);
         if (this.isRetired) throw new Error("the connection was closed");
         this.#state = "open";
     }
@@ -168,7 +187,7 @@ export class Connection {
     /** Only the driver's message is kept, because its errors carry the command, which may be `AUTH`. */
     #callError(error: unknown, sent: boolean): CallError {
         if (error instanceof CallError) return error;
-        const isReply = error instanceof Error && error.name === "ReplyError";
+        const isReply = isErrorReply(error);
         const text = messageOf(isReply ? error : (this.#socketError ?? error));
         if (!sent && text.includes(FULL)) return new CallError(`${this.#address}: ${FULL}`, "full");
         const message = `${this.#address}: ${text}`;
@@ -176,6 +195,10 @@ export class Connection {
         const [code = ""] = text.split(" ", 1);
         return new CallError(message, FAILURE_OF_CODE[code] ?? "refused", sent && code === "UNKNOWN", code);
     }
+}
+
+function isErrorReply(error: unknown): boolean {
+    return error instanceof Error && error.name === "ReplyError";
 }
 
 function timedOut(ms: number): string {

@@ -76,7 +76,7 @@ export class Hold {
     renewalFailed(error: Error): void {
         this.#lastFailure = error;
         this.joinAt = now();
-        const pauseMs = backoff(++this.failures, Math.min(this.ttlMs / 32, 100), Math.min(this.ttlMs / 8, 1000));
+        const pauseMs = backoff(++this.failures, Math.min(this.ttlMs / 32, 100), Math.min(this.ttlMs / 16, 1000));
         this.renewAt = this.joinAt + pauseMs;
     }
 

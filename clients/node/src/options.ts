@@ -16,6 +16,8 @@ export interface ClientOptions {
     password?: string | (() => string | Promise<string>) | undefined;
     /** Encrypts connections, as a `rediss://` URL does. */
     tls?: boolean | TlsOptions | undefined;
+    /** Refuses nodes that do not report this `lease_cluster_id`. The default is the cluster that the nodes agree on. */
+    clusterId?: string | undefined;
     /** The holder's id in the store. Two clients must never share one. The default is `host:pid:random`. */
     owner?: string | undefined;
     /** How long one node may take to answer before the next is tried. The default is 2,000. */
@@ -115,6 +117,10 @@ const CLIENT_RULES: Record<keyof ClientOptions, Rule> = {
         if ([(value as TlsOptions).ca].flat().some((ca) => typeof ca === "string" && !ca.includes("-----BEGIN"))) {
             throw new TypeError(`${what}.ca must be the contents of a PEM file, not its name`);
         }
+    },
+    clusterId: (value, what) => {
+        type("string")(value, what);
+        if (!/^[0-9a-f]{16}$/i.test(value as string)) throw new RangeError(`${what} must be 16 hexadecimal digits`);
     },
     owner: text(1, NAME_BYTES_MAX),
     requestTimeoutMs: range(1, TIMEOUT_MS_MAX),

@@ -22,6 +22,7 @@ export interface Settings {
     readonly password: ClientOptions["password"];
     readonly database: number;
     readonly tls: TlsOptions | undefined;
+    readonly clusterId: string | undefined;
     readonly owner: string;
     readonly requestTimeoutMs: number;
     readonly operationTimeoutMs: number;
@@ -66,6 +67,7 @@ export function settingsOf(servers: string | readonly string[], options: ClientO
         password,
         database: database ?? 0,
         tls: typeof tls === "object" ? tls : tls || encrypted ? {} : undefined,
+        clusterId: options.clusterId?.toLowerCase(),
         owner: options.owner ?? `${hostname()}:${process.pid}:${randomBytes(8).toString("hex")}`,
         requestTimeoutMs,
         operationTimeoutMs: options.operationTimeoutMs ?? 5000,

@@ -1,5 +1,5 @@
 import { now } from "./clock.js";
-import { type Answer, type Call, Connection } from "./connection.js";
+import { type Admit, type Answer, type Call, Connection } from "./connection.js";
 import type { Endpoint, Settings } from "./settings.js";
 
 /**
@@ -19,15 +19,17 @@ export class StoreNode {
     unreachableAt = -Infinity;
     readonly #endpoint: Endpoint;
     readonly #settings: Settings;
+    readonly #admit: Admit;
     readonly #shared: { request?: Connection; renewal?: Connection } = {};
     readonly #waiting = new Set<Connection>();
     readonly #busy = new Map<Call, Connection>();
     #idle: Connection[] = [];
     #reopenAt = 0;
 
-    constructor(endpoint: Endpoint, settings: Settings) {
+    constructor(endpoint: Endpoint, settings: Settings, admit: Admit) {
         this.#endpoint = endpoint;
         this.#settings = settings;
+        this.#admit = admit;
     }
 
     get hasWaits(): boolean {
@@ -51,8 +53,18 @@ export class StoreNode {
     }
 
     close(): void {
-        const connections = [...Object.values(this.#shared), ...this.#busy.values(), ...this.#waiting, ...this.#idle];
-        for (const connection of new Set(connections)) connection.close();
+        for (const connection of this.#connections()) connection.close();
+    }
+
+    /** Closes the connections to a cluster that the client has left. */
+    leaveCluster(id: string): void {
+        for (const connection of this.#connections()) {
+            if (connection.identity?.id === id) connection.close("the client has moved to another cluster");
+        }
+    }
+
+    #connections(): Set<Connection> {
+        return new Set([...Object.values(this.#shared), ...this.#busy.values(), ...this.#waiting, ...this.#idle]);
     }
 
     /** A lane without an open connection borrows the other's, so that a full server costs no lease. */
@@ -62,14 +74,14 @@ export class StoreNode {
         if (!own || own.isRetired) {
             if (other?.isOpen && now() < this.#reopenAt) return other;
             if (other?.isOpen) this.#reopenAt = now() + REOPEN_EVERY_MS;
-            own = this.#shared[lane] = new Connection(this.#endpoint, this.#settings);
+            own = this.#shared[lane] = new Connection(this.#endpoint, this.#settings, this.#admit);
         }
         return !own.isOpen && other?.isOpen ? other : own;
     }
 
     async #wait(call: Call): Promise<Answer> {
         this.#idle = this.#idle.filter((connection) => connection.isOpen);
-        const connection = this.#idle.pop() ?? new Connection(this.#endpoint, this.#settings);
+        const connection = this.#idle.pop() ?? new Connection(this.#endpoint, this.#settings, this.#admit);
         this.#waiting.add(connection);
         try {
             const answer = await connection.call(call);

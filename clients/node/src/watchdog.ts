@@ -68,7 +68,7 @@ export class Watchdog {
                 : ["PING"];
         };
         try {
-            const { reply, sentAt } = await cluster.call("renewal", { command, timeoutMs });
+            const { reply, sentAt } = await cluster.renew({ command, timeoutMs });
             batch.forEach((hold, index) => this.#answered(hold, (reply as RenewReply[])[index] as RenewReply, sentAt));
         } catch (error) {
             this.#failed(batch, error as Error);

@@ -28,12 +28,12 @@ async function execute(client: FenceClient, line: string): Promise<string> {
     }
 }
 
-async function main(addresses: string): Promise<void> {
-    await using client = await FenceClient.connect(addresses);
+async function main(addresses: string, clusterId: string | undefined): Promise<void> {
+    await using client = await FenceClient.connect(addresses, { clusterId });
     console.log("ready");
     for await (const line of createInterface({ input: process.stdin })) {
         console.log(await execute(client, line).catch((error: unknown) => `error ${String(error)}`));
     }
 }
 
-void main(process.argv[2] ?? "");
+void main(process.argv[2] ?? "", process.argv[3]);
