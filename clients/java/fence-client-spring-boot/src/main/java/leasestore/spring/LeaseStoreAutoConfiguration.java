@@ -41,9 +41,11 @@ public class LeaseStoreAutoConfiguration {
 
     @Bean
     @ConditionalOnMissingBean
-    FenceClient fenceClient(LeaseStoreProperties properties) {
+    FenceClient fenceClient(LeaseStoreProperties properties, Environment environment) {
         FenceClientBuilder builder = FenceClient.builder(String.join(",", properties.addresses()));
         builder.user(properties.user()).password(properties.password());
+        // A new component of the public record would break its constructor and record patterns.
+        builder.clusterId(environment.getProperty("lease-store.cluster-id"));
         Optional.ofNullable(properties.tlsCa()).filter(path -> !path.isEmpty()).map(Path::of).ifPresent(builder::tlsCa);
         Optional.ofNullable(properties.owner()).ifPresent(builder::owner);
         Optional.ofNullable(properties.defaultTtl()).ifPresent(builder::defaultTtl);

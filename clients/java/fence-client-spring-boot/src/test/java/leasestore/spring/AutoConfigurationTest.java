@@ -4,6 +4,8 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.net.InetAddress;
 import java.net.ServerSocket;
@@ -14,6 +16,7 @@ import java.nio.file.Path;
 import java.util.Arrays;
 import java.util.List;
 import leasestore.client.FenceClient;
+import leasestore.client.StoreUnavailableException;
 import leasestore.client.TestStore;
 import leasestore.junit.LeaseStoreExtension;
 import org.junit.jupiter.api.Test;
@@ -67,6 +70,15 @@ class AutoConfigurationTest {
                 assertEquals(redis.getLocalPort(), connections.getPort());
                 assertSame(connections, with.getBean(StringRedisTemplate.class).getConnectionFactory());
             }
+        }
+    }
+
+    @Test
+    void aPinnedClusterIdRefusesAnotherCluster() {
+        try (var store = TestStore.start();
+             var context = run("lease-store.addresses=" + store.address(), "lease-store.cluster-id=0123456789ABCDEF")) {
+            String message = assertThrows(StoreUnavailableException.class, context.getBean(FenceClient.class)::ping).getMessage();
+            assertTrue(message.contains("pinned to cluster 0123456789abcdef"), message);
         }
     }
 

@@ -29,8 +29,9 @@ final class Cluster {
 
     Cluster(Settings settings) {
         this.settings = settings;
-        nodes = settings.addresses().stream().map(address -> new Node(address, settings)).toList();
-        selector = new Selector(nodes.size());
+        selector = new Selector(settings.addresses().size());
+        var guard = new ClusterGuard(settings, selector::forgetLeader);
+        nodes = settings.addresses().stream().map(address -> new Node(address, settings, guard)).toList();
         for (int i = 0; i < nodes.size(); i++) {
             int node = i;
             Threads.POOL.execute(() -> watch(node));
@@ -62,17 +63,24 @@ final class Cluster {
     /** Makes one attempt at a command that blocks its connection for up to {@code wait}. */
     Reply callBlocking(Supplier<List<String>> command, long wait) throws CallFailure, InterruptedException {
         boolean lastPart = wait <= RESEND_WAIT_AFTER;
-        return attempt(node -> {
-            Connection connection = nodes.get(node).borrow();
-            try {
-                Reply reply = connection.call(command, lastPart ? wait + settings.requestTimeout() : RESEND_WAIT_AFTER);
-                nodes.get(node).giveBack(connection);
+        long timeout = lastPart ? wait + settings.requestTimeout() : RESEND_WAIT_AFTER;
+        return attempt(node -> nodes.get(node).callAlone(command, timeout), lastPart);
+    }
+
+    /** Makes one attempt at a renewal, and repeats it as soon as there is a new leader. */
+    Reply renew(Supplier<List<String>> command, long timeout) throws CallFailure, InterruptedException {
+        if (nodes.size() == 1) {
+            return call(command, timeout);
+        }
+        try (var search = new LeaderSearch(nodes, selector.term(), timeout)) {
+            Reply reply = attempt(node -> nodes.get(node).shared().callUnless(search.found, command, timeout), true);
+            if (reply != null) {
                 return reply;
-            } catch (CallFailure | InterruptedException error) {
-                connection.close("its wait was abandoned");
-                throw error;
             }
-        }, lastPart);
+            LeaderSearch.Leader leader = search.found.join();
+            follow(leader.node(), leader.term());
+            return nodes.get(leader.node()).callAlone(command, timeout);
+        }
     }
 
     void close() {
@@ -100,6 +108,14 @@ final class Cluster {
         }
     }
 
+    private void follow(int leader, long term) {
+        int replaced = selector.leads(leader, term, settings.clock().now());
+        leaderFound.complete(null);
+        if (replaced >= 0) {
+            nodes.get(replaced).disconnect("another node leads now");
+        }
+    }
+
     private void watch(int node) {
         try {
             do {
@@ -115,11 +131,7 @@ final class Cluster {
         try {
             Reply view = nodes.get(node).shared().call(() -> List.of("LEASE.LEADER"), settings.requestTimeout());
             if (view.item(0).value().equals(view.item(1).value())) {
-                int replaced = selector.leads(node, view.number(2), settings.clock().now());
-                leaderFound.complete(null);
-                if (replaced >= 0) {
-                    nodes.get(replaced).disconnect("another node leads now");
-                }
+                follow(node, view.number(2));
             }
         } catch (CallFailure failure) {
             LOG.debug("probe failed: {}", failure.getMessage());

@@ -6,6 +6,7 @@ import java.net.Socket;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayDeque;
 import java.util.List;
+import java.util.Optional;
 import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
@@ -27,6 +28,11 @@ import redis.clients.jedis.util.RedisOutputStream;
  * leave in one write. Jedis encodes and decodes.
  */
 final class Connection {
+    /** Decides whether a node may be used, before any request is sent to it. */
+    interface Admission {
+        void check(Identity node) throws CallFailure;
+    }
+
     private static final class Call {
         final Supplier<List<String>> command;
         final CompletableFuture<Reply> reply = new CompletableFuture<>();
@@ -37,6 +43,9 @@ final class Connection {
         }
     }
 
+    /** Completes when the node has been admitted, or with the failure that prevented it. */
+    final CompletableFuture<Identity> opened = new CompletableFuture<>();
+    private final Admission admission;
     private final Servers.Address address;
     private final Settings settings;
     private final Socket socket = new Socket();
@@ -50,7 +59,8 @@ final class Connection {
     private CallFailure closed;
 
     /** Connects in the background. */
-    Connection(Servers.Address address, Settings settings) {
+    Connection(Servers.Address address, Settings settings, Admission admission) {
+        this.admission = admission;
         this.address = address;
         this.settings = settings;
         Threads.POOL.execute(this::run);
@@ -60,13 +70,32 @@ final class Connection {
         return closed == null && !retired;
     }
 
+    synchronized Optional<Identity> admitted() {
+        return opened.isCompletedExceptionally() ? Optional.empty() : Optional.ofNullable(opened.getNow(null));
+    }
+
     synchronized boolean isClosed() {
         return closed != null;
     }
 
     /** The command is built just before it is written. If it is null then, nothing is sent and the reply is empty. */
     Reply call(Supplier<List<String>> command, long timeout) throws CallFailure, InterruptedException {
+        return await(new Call(command), timeout);
+    }
+
+    /** Returns null if {@code abandon} completes before the reply. The connection then takes no new calls. */
+    Reply callUnless(CompletableFuture<?> abandon, Supplier<List<String>> command, long timeout) throws CallFailure, InterruptedException {
         var call = new Call(command);
+        abandon.thenRun(() -> abandon(call));
+        return await(call, timeout);
+    }
+
+    private synchronized void abandon(Call call) {
+        unsent.remove(call);
+        retired |= call.reply.complete(null);
+    }
+
+    private Reply await(Call call, long timeout) throws CallFailure, InterruptedException {
         try {
             enqueue(call);
             return call.reply.get(timeout, TimeUnit.NANOSECONDS);
@@ -88,8 +117,10 @@ final class Connection {
         if (closed != null) {
             throw closed;
         }
-        unsent.add(call);
-        startWriting();
+        if (!call.reply.isDone()) {
+            unsent.add(call);
+            startWriting();
+        }
     }
 
     /** An open connection that times out takes no new calls. Those in progress keep their own timeouts. */
@@ -113,6 +144,7 @@ final class Connection {
             return;
         }
         closed = failure;
+        opened.completeExceptionally(failure);
         unsent.forEach(call -> call.reply.completeExceptionally(failure));
         unanswered.forEach(call -> call.reply.completeExceptionally(new CallFailure(Kind.UNKNOWN, failure.getMessage(), failure.getCause())));
         unsent.clear();
@@ -133,6 +165,8 @@ final class Connection {
             while (true) {
                 read(input);
             }
+        } catch (CallFailure failure) {
+            close(failure);
         } catch (JedisDataException error) {
             CallFailure refusal = CallFailure.ofReply(address, error.getMessage());
             close(refusal.mayHaveApplied() ? new CallFailure(Kind.NOT_SENT, refusal.getMessage(), null) : refusal);
@@ -168,14 +202,27 @@ final class Connection {
         Protocol.sendCommand(output, arguments);
     }
 
-    private void greet(RedisInputStream input, RedisOutputStream stream) throws IOException {
+    private void greet(RedisInputStream input, RedisOutputStream stream) throws IOException, CallFailure {
         settings.greeting().forEach(command -> encode(command, stream));
+        encode(List.of("INFO", "cluster"), stream);
         stream.flush();
         settings.greeting().forEach(command -> decode(input));
+        Identity node = readIdentity(input);
+        admission.check(node);
         socket.setSoTimeout(0);
+        opened.complete(node);
         synchronized (this) {
             output = stream;
             startWriting();
+        }
+    }
+
+    private static Identity readIdentity(RedisInputStream input) {
+        try {
+            return Identity.ofInfo(decode(input));
+        } catch (JedisDataException refusal) {
+            // An older release may deny INFO to this user.
+            return Identity.UNKNOWN;
         }
     }
 

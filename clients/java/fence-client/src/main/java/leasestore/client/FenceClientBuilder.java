@@ -10,6 +10,7 @@ import java.security.cert.CertificateFactory;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Locale;
 import java.util.Objects;
 import java.util.UUID;
 import javax.net.ssl.SSLContext;
@@ -21,6 +22,7 @@ public final class FenceClientBuilder {
     private String user;
     private String password;
     private SSLContext tls;
+    private String clusterId;
     private String owner;
     private long defaultTtl = 10 * Clock.SECOND;
     private long requestTimeout = 2 * Clock.SECOND;
@@ -71,6 +73,18 @@ public final class FenceClientBuilder {
         }
     }
 
+    /**
+     * Pins the cluster: a node that does not report this {@code lease_cluster_id} in {@code INFO cluster} is refused. A restore
+     * changes the id. Null, the default, means the cluster that the nodes agree on.
+     */
+    public FenceClientBuilder clusterId(String id) {
+        if (id != null && !id.matches("[0-9a-fA-F]{16}")) {
+            throw new IllegalArgumentException("the cluster id must be 16 hexadecimal digits, not '" + id + "'");
+        }
+        clusterId = id == null ? null : id.toLowerCase(Locale.ROOT);
+        return this;
+    }
+
     /** Sets the holder's name that operators see. It must be unique. The default has the host, the process id and a random part. */
     public FenceClientBuilder owner(String owner) {
         this.owner = LeaseRequest.checkName("owner", owner);
@@ -117,7 +131,7 @@ public final class FenceClientBuilder {
         greeting.add(List.of("PING"));
         SSLContext context = tls == null && Boolean.TRUE.equals(parsed.tls) ? defaultTls() : tls;
         return new FenceClient(new Settings(parsed.addresses, greeting, context, owner == null ? uniqueOwner() : owner,
-            defaultTtl, requestTimeout, operationTimeout, maxWaiters, clock));
+            defaultTtl, requestTimeout, operationTimeout, maxWaiters, clock, clusterId));
     }
 
     /**

@@ -18,6 +18,17 @@ final class Selector {
         return current;
     }
 
+    /** Returns the highest term in which a node has claimed to lead. */
+    synchronized long term() {
+        return term;
+    }
+
+    /** Discards all claims to lead, because the terms of different clusters cannot be compared. */
+    synchronized void forgetLeader() {
+        leader = -1;
+        term = -1;
+    }
+
     /** Moves on from a node that cannot serve, once, however many requests saw it fail. */
     synchronized void failed(int node, boolean silent, long now) {
         if (silent) {

@@ -106,7 +106,7 @@ final class Watchdog {
         var sent = new ArrayList<Hold>();
         Exception failure = null;
         try {
-            Reply replies = cluster.call(() -> command(batch, sent), timeout);
+            Reply replies = cluster.renew(() -> command(batch, sent), timeout);
             for (int i = 0; i < sent.size(); i++) {
                 Reply reply = replies.item(i);
                 switch (reply.text(0)) {

@@ -13,7 +13,8 @@ final class ScenarioDriver {
 
     public static void main(String[] arguments) {
         var leases = new HashMap<String, Lease>();
-        try (FenceClient client = FenceClient.connect(arguments[0])) {
+        String clusterId = arguments.length > 1 ? arguments[1] : null;
+        try (FenceClient client = FenceClient.builder(arguments[0]).clusterId(clusterId).connect()) {
             System.out.println("ready");
             new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8)).lines()
                 .forEach(line -> System.out.println(run(client, leases, line.split(" "))));

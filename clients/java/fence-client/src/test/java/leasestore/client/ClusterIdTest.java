@@ -1,0 +1,69 @@
+package leasestore.client;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.List;
+import org.junit.jupiter.api.Test;
+
+class ClusterIdTest {
+    private record Case(String current, String answers, String expected) {}
+
+    private static final List<Case> CASES = List.of(
+        new Case(null, "a", "a"),
+        new Case(null, "a a pending", "a"),
+        new Case(null, "a a b", "a"),
+        new Case(null, "a a r", "a"),
+        new Case(null, "a pending down", "wait"),
+        new Case(null, "a b pending", "wait"),
+        new Case(null, "a down down", "a"),
+        new Case(null, "a old old", "a"),
+        new Case(null, "a b", "keep"),
+        new Case(null, "a r down", "keep"),
+        new Case(null, "a b c", "keep"),
+        new Case("a", "b", "b"),
+        new Case("a", "a b pending", "keep"),
+        new Case("a", "a r r", "keep"),
+        new Case("a", "b b pending", "wait"),
+        new Case("a", "b b down", "b"),
+        new Case("a", "b down", "keep"),
+        new Case("a", "b down down", "keep"),
+        new Case("a", "r down pending", "wait"),
+        new Case("a", "r down down", "r"),
+        new Case("a", "r old down", "keep"),
+        new Case("a", "r b down", "keep"));
+
+    /** Any other word is a cluster id. The cluster {@code r} was restored. */
+    private static String verdict(String current, List<String> answers) {
+        var survey = new Survey(answers.size(), current);
+        for (String word : answers) {
+            switch (word) {
+                case "pending" -> { }
+                case "down" -> survey.unreachable();
+                case "old" -> survey.answered(Identity.UNKNOWN);
+                default -> survey.answered(new Identity(word, word.equals("r")));
+            }
+        }
+        return survey.isDecided() ? survey.choice().orElse("keep") : "wait";
+    }
+
+    @Test
+    void theVerdictFollowsFromTheAnswersInAnyOrder() {
+        for (Case row : CASES) {
+            List<String> answers = Arrays.asList(row.answers().split(" "));
+            for (int turn = 0; turn < answers.size(); turn++) {
+                Collections.rotate(answers, 1);
+                assertEquals(row.expected(), verdict(row.current(), answers), row.toString());
+            }
+        }
+    }
+
+    @Test
+    void aMalformedIdIsRefused() {
+        for (String id : List.of("", "0123", "0123456789abcdeg")) {
+            assertThrows(IllegalArgumentException.class, () -> FenceClient.builder("127.0.0.1:1").clusterId(id));
+        }
+    }
+}
