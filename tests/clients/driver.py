@@ -1,4 +1,5 @@
 """Runs a client's driver: a program that takes the nodes' addresses as its argument and prints `ready`.
+A second argument pins a cluster id. If it cannot connect, it fails with the cause on standard error.
 
 It uses the client's default settings, executes one command at a time, and prints one reply to each:
 
@@ -28,11 +29,11 @@ class Line:
 
 
 class Driver:
-    def __init__(self, command: list[str], ports: Iterable[Port]) -> None:
+    def __init__(self, command: list[str], ports: Iterable[Port], *arguments: str) -> None:
         self.replies: queue.Queue[Line] = queue.Queue()
         self.losses: dict[str, Line] = {}
         self.process = subprocess.Popen(
-            [*command, ",".join(map(str, ports))],
+            [*command, ",".join(map(str, ports)), *arguments],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
@@ -86,3 +87,14 @@ class Driver:
         if self.process.poll() is None:
             os.killpg(self.process.pid, signal.SIGKILL)
             self.process.wait()
+
+
+@contextlib.contextmanager
+def running(command: list[str], ports: Iterable[Port], *arguments: str) -> Iterator[Driver]:
+    """Yields a driver that has connected, and kills it afterwards."""
+    driver = Driver(command, ports, *arguments)
+    try:
+        driver.reply("ready")
+        yield driver
+    finally:
+        driver.kill()

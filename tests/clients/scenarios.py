@@ -18,10 +18,12 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any, BinaryIO, TypeVar
 
+import cluster_ids
 from client_relay import ClientRelays
 from cluster import HOST, WAIT_S, Node, clean_up_on_sigterm, cluster, wait_for_leader, wait_until
 from driver import Driver, Line
 from failover import frozen, killed, partitioned
+from slow_election import slow_election
 
 DEFAULT_TTL_MS = 10_000
 SHORT_TTL_MS = 2_000
@@ -203,8 +205,12 @@ def recover(client: Client, fault: str, tokens: dict[str, int], began: float) ->
 
 def each(clients: list[Client], step: Callable[[Client], T]) -> dict[str, T]:
     """Runs `step` for all clients at once, and exits if it fails for any."""
-    pool = ThreadPoolExecutor(len(clients))
-    futures = {client.name: pool.submit(step, client) for client in clients}
+    return at_once({client.name: partial(step, client) for client in clients})
+
+
+def at_once(steps: dict[str, Callable[[], T]]) -> dict[str, T]:
+    pool = ThreadPoolExecutor(len(steps))
+    futures = {name: pool.submit(step) for name, step in steps.items()}
     pool.shutdown(wait=False)
     failed = {name: error for name, future in futures.items() if (error := future.exception())}
     for name, error in failed.items():
@@ -264,6 +270,12 @@ def run(commands: dict[str, list[str]], within_s: float | None) -> list[str]:
     return missed
 
 
+def run_on_own_nodes(commands: dict[str, list[str]]) -> None:
+    for scenario in (*cluster_ids.SCENARIOS, slow_election):
+        at_once({name: partial(scenario, command) for name, command in commands.items()})
+        print(f"{scenario.__name__.replace('_', ' ')}: ok", flush=True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("clients", nargs="+", metavar="NAME=COMMAND")
@@ -279,6 +291,7 @@ def main() -> None:
     if not all(commands.values()):
         parser.error("each client must be given as NAME=COMMAND")
     clean_up_on_sigterm()
+    run_on_own_nodes(commands)
     if missed := run(commands, arguments.within):
         sys.exit("\n".join(missed))
 
