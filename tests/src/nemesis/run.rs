@@ -157,6 +157,7 @@ fn phases(nemesis: Nemesis<'_>, report: &mut Report) -> Result<Vec<(Store, Books
     })?;
     liveness::wait_until_at_rest(system, pace)?;
     report.at_rest_after_seconds = Some(seconds(pace.clock.now() - healed));
+    nemesis.run_sick_leader_trials(random.bits(), report)?;
     liveness::final_books(system, pace)
 }
 

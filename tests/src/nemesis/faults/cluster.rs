@@ -65,7 +65,7 @@ impl Fault<'_> {
 
         let is_control = self.nemesis.plan.without == Some(Protection::TokenFloor);
         let floor: &[&str] = if is_control { &["--token-floor=1"] } else { &[] };
-        let first = cluster.prepare(host, floor)?;
+        let first = cluster.prepare(host, &[&["--join"], floor].concat())?;
         let mut command = Command::new(&host.binaries.store);
         command
             .arg("restore")

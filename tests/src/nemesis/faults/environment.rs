@@ -67,7 +67,11 @@ impl Fault<'_> {
     }
 }
 
+/// A starting node also answers, but may not listen on its other ports yet.
 fn is_healthy(member: &Member) -> bool {
+    if !member.process.is_ready() {
+        return false;
+    }
     let answer = Request::new("GET", "/healthz").send(member.seat.admin);
     answer.is_ok_and(|answer| answer.status == 200)
 }

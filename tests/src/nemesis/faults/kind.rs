@@ -17,6 +17,8 @@ pub enum Kind {
     KillLedger,
     /// SIGSTOP of a node
     PauseNode,
+    /// SIGSTOP of a node for 0.9 s of every second
+    StutteringNode,
     /// SIGSTOP of a worker, for longer than its leases
     PauseWorker,
     /// SIGSTOP of a ledger service with its publisher
@@ -43,6 +45,10 @@ pub enum Kind {
     SlowLink,
     /// Links between nodes carry 1 to 5 Mbit/s
     ThinLink,
+    /// A node's peer traffic is held for 0.9 s of every second
+    StutteringLinks,
+    /// A node's round trips to its peers take 500 ms
+    DistantNode,
     /// Messages are lost
     Loss,
     /// Messages are duplicated
@@ -104,6 +110,7 @@ impl Kind {
             | Self::KillWorker
             | Self::KillLedger
             | Self::PauseNode
+            | Self::StutteringNode
             | Self::PauseWorker
             | Self::PauseLedger
             | Self::CrashPostgres
@@ -117,6 +124,8 @@ impl Kind {
             | Self::Delay
             | Self::SlowLink
             | Self::ThinLink
+            | Self::StutteringLinks
+            | Self::DistantNode
             | Self::Loss
             | Self::Duplication
             | Self::Reordering => Family::Network,

@@ -7,6 +7,7 @@ mod kind;
 mod machines;
 mod network;
 mod processes;
+mod sick_node;
 mod victims;
 
 use std::collections::BTreeSet;
@@ -140,6 +141,7 @@ impl Fault<'_> {
             Kind::PauseNode => self.pause(Self::take_node, 500..6_000),
             Kind::PauseWorker => self.pause(Self::take_worker, 3_001..6_000),
             Kind::PauseLedger => self.pause(Self::take_service, 1_000..13_000),
+            Kind::StutteringNode | Kind::StutteringLinks | Kind::DistantNode => self.sicken_member(kind),
             Kind::CrashPostgres => crash_postgres(self.system, self.pace).map(|()| true),
             Kind::BrokenLog => self.break_log(),
             Kind::SilentConnections => self.crowd_ports(),

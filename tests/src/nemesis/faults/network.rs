@@ -127,11 +127,16 @@ impl<'a> Fault<'a> {
 
 /// Nothing that `from` sends comes to `to`: neither its calls nor its answers.
 fn cut(from: &Member, to: &Member) -> [Impaired; 2] {
+    impair_link(from, to, Impairment::Partition)
+}
+
+/// Impairs the calls and the answers that `from` sends to `to`.
+pub(super) fn impair_link(from: &Member, to: &Member, impairment: Impairment) -> [Impaired; 2] {
     [(to, from, ToServer), (from, to, FromServer)].map(|(server, caller, direction)| {
         let flow = Flow {
             caller: Some(caller.id),
             direction,
         };
-        server.seat.peers.proxy.impair(flow, Impairment::Partition, 0)
+        server.seat.peers.proxy.impair(flow, impairment, 0)
     })
 }
