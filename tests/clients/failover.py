@@ -11,9 +11,11 @@ import os
 import secrets
 import signal
 import subprocess
+import threading
 import time
+from collections.abc import Iterator
 
-from cluster import cluster, environment, in_background, wait_for_leader, wait_until
+from cluster import Node, cluster, environment, in_background, wait_for_leader, wait_until
 
 RECOVERY_AFTER_KILL_S = 4
 # The bound is for an election of one round. Split votes are random, and tests/cluster/kills.rs measures them.
@@ -22,6 +24,9 @@ ONE_ELECTION_S = 2
 STUCK_S = 30
 # A client has recovered once it has renewed this many times in a row.
 STEADY = 5
+# These clients stay with a node that answers with errors, until it closes their connections.
+STICKY_CLIENTS = ("redis-py", "ioredis", "ioredis6")
+RECOVERY_FROM_STUTTER_S = 8
 
 
 class Probe:
@@ -81,6 +86,26 @@ def frozen(node):
 
 
 @contextlib.contextmanager
+def stuttering(node: Node) -> Iterator[None]:
+    """Stops the node for 0.9 s of every second, so that it answers just before a client's timeout."""
+    healed = threading.Event()
+
+    def stutter() -> None:
+        while not healed.is_set():
+            with frozen(node):
+                healed.wait(0.9)
+            healed.wait(0.1)
+
+    thread = threading.Thread(target=stutter)
+    thread.start()
+    try:
+        yield
+    finally:
+        healed.set()
+        thread.join()
+
+
+@contextlib.contextmanager
 def killed(node):
     node.kill()
     yield
@@ -134,6 +159,13 @@ def recoveries(commands, faults, tls):
         return {fault.__name__ + (", TLS" if tls else ""): inject(fault, nodes, probes) for fault in faults}
 
 
+def leave_stuttering_node(commands: dict[str, list[str]]) -> None:
+    [times] = recoveries(commands, (stuttering,), tls=False).values()
+    for name, seconds in times.items():
+        print(f"{name} left a stuttering leader after {seconds:.1f} s")
+    assert max(times.values()) <= RECOVERY_FROM_STUTTER_S, f"more than {RECOVERY_FROM_STUTTER_S} s: {times}"
+
+
 def run(commands):
     """`commands` maps each client's name to the command of its probe."""
     times = recoveries(commands, (frozen, killed, partitioned), tls=False)
@@ -144,3 +176,5 @@ def run(commands):
     for fault in ("killed", "killed, TLS"):
         slow = [name for name, seconds in times[fault].items() if seconds > RECOVERY_AFTER_KILL_S]
         assert not slow, f"more than {RECOVERY_AFTER_KILL_S} s to recover from a leader {fault}: {slow}"
+    if sticky := {name: command for name, command in commands.items() if name in STICKY_CLIENTS}:
+        leave_stuttering_node(sticky)
