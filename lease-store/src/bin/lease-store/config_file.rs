@@ -274,7 +274,7 @@ mod tests {
         let shown = command.get_arguments().filter(|option| !option.is_hide_set());
         let options = shown.filter_map(clap::Arg::get_long);
         let mut options: Vec<&str> = options
-            .filter(|name| !["config", "help", "version"].contains(name))
+            .filter(|name| !["config", "default-data-dir", "help", "version"].contains(name))
             .collect();
         options.sort_unstable();
         assert_eq!(keys, options);

@@ -5,8 +5,8 @@
 //!
 //! - A follower suspects a leader with many misses, provided that it has good links to a majority. If all links are
 //!   slow, no other leader would do better.
-//! - A node with many misses of its own is sick, provided that another node leads a prompt quorum. It then sends its
-//!   clients away.
+//! - A node with many misses of its own is sick, provided that another node leads and does not share its slow
+//!   links. It then sends its clients away.
 //!
 //! [`Health`] is the pure record, and [`Prober`] keeps it current.
 
@@ -55,7 +55,13 @@ pub(crate) struct Health<I> {
     /// The leader's prompt answers since its last miss.
     leader_streak: u32,
     successor_rounds: u32,
-    is_sick: bool,
+    sickness: Option<Sickness>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Sickness {
+    Pauses,
+    SlowLinks,
 }
 
 /// What the pings to one peer have shown.
@@ -113,13 +119,18 @@ impl<I: Instant> Health<I> {
             leader: Window::default(),
             leader_streak: 0,
             successor_rounds: 0,
-            is_sick: false,
+            sickness: None,
         }
     }
 
     /// Whether this node's clients would be better served by the leader.
     pub(crate) const fn is_sick(&self) -> bool {
-        self.is_sick
+        self.sickness.is_some()
+    }
+
+    /// Whether this node is sick because it is paused repeatedly.
+    pub(crate) fn keeps_pausing(&self) -> bool {
+        self.sickness == Some(Sickness::Pauses)
     }
 
     pub(crate) fn condition(&self, peer: u64) -> Condition {
@@ -230,14 +241,24 @@ impl<I: Instant> Health<I> {
     /// A node becomes sick when its windows are bad, and recovers only when they are good.
     fn diagnose(&mut self) {
         let is_well = |window: Window| {
-            if self.is_sick {
+            if self.is_sick() {
                 window.is_good()
             } else {
                 !window.is_bad()
             }
         };
-        let another_serves = self.links.values().any(|link| link.serves > 0);
-        self.is_sick = another_serves && !(is_well(self.pauses) && self.has_majority(is_well));
+        let another_leads = self
+            .links
+            .iter()
+            .any(|(peer, link)| link.serves > 0 || self.is_leader(*peer));
+        // When a network that was slow everywhere recovers, the windows are still bad but the last answer is prompt.
+        let is_slow = |link: &Link| self.is_sick() || link.round_trip > Some(self.round_trip_max());
+        let another_serves = self.links.values().any(|link| link.serves > 0 && is_slow(link));
+        self.sickness = if another_leads && !is_well(self.pauses) {
+            Some(Sickness::Pauses)
+        } else {
+            (another_serves && !self.has_majority(is_well)).then_some(Sickness::SlowLinks)
+        };
     }
 
     /// Whether this node and the voters whose links pass `test` are a majority.

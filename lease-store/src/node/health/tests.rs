@@ -63,7 +63,8 @@ impl Follower {
             false => Pong::NotServing,
         };
         if reply != Never {
-            self.health.note_answer(peer, pong, Duration::ZERO);
+            let round_trip = Duration::from_millis(if reply == Late { 500 } else { 1 });
+            self.health.note_answer(peer, pong, round_trip);
         }
     }
 
@@ -151,5 +152,15 @@ fn a_node_is_sick_from_its_second_pause_until_it_has_run_for_a_window() {
     follower.rounds(WINDOW - 5, [Prompt; 2]);
     assert!(follower.health.is_sick());
     follower.rounds(5, [Prompt; 2]);
+    assert!(!follower.health.is_sick());
+}
+
+#[test]
+fn a_node_does_not_become_sick_when_a_slow_network_recovers() {
+    let mut follower = Follower::of_node_1();
+    follower.quorum_age = Duration::from_millis(500);
+    follower.rounds(WINDOW, [Late; 2]);
+    follower.quorum_age = Duration::ZERO;
+    follower.rounds(1, [Prompt; 2]);
     assert!(!follower.health.is_sick());
 }

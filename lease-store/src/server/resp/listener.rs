@@ -207,6 +207,10 @@ impl Listener {
         if facts.mode == Mode::Sentinel && !facts.sentinel.names_master() {
             return self.store.metrics().connection_refused();
         }
+        // Each step of a client's handshake would wait through a pause, without reaching the client's timeout.
+        if self.store.parts().health.borrow().keeps_pausing() {
+            return self.store.metrics().connection_refused();
+        }
         if self.is_full() {
             // Connections whose clients have already left get a chance to end.
             tokio::task::yield_now().await;
