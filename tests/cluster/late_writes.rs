@@ -109,9 +109,10 @@ fn a_release_that_waited_in_a_paused_follower_does_not_end_the_next_hold() {
 
 #[test]
 fn a_release_that_waited_on_a_followers_links_does_not_end_the_next_hold() {
-    let trio = Trio::form_on_wires();
     for cut in [Wires::isolate, Wires::silence, Wires::deafen] {
         for lasts in [1_300, 2_500].map(Duration::from_millis) {
+            // After a second partition, a node would close its connections instead of replying.
+            let trio = Trio::form_on_wires();
             let [follower, _] = others(trio.leader());
             let (begin, heal) = (|| cut(trio.wires(), follower), || trio.wires().heal());
             expect_new_holds_to_stay(&trio, follower, lasts, begin, heal);
