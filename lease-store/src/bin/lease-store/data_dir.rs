@@ -39,14 +39,18 @@ pub(crate) fn choose(
     // The unit of release 0.2.0 ignored the file's setting, so its store is in the default directory.
     if let Some(existing) = default.as_deref().filter(is_other_store)
         && in_file == Some(chosen)
-        && !DataDir::exists(chosen)
     {
-        bail!(
-            "refusing to create an empty store: data-dir in the configuration file selects {}, but the service's default, \
-             {}, holds a store. Remove the setting to use that store, or move the store away",
+        let conflict = format!(
+            "data-dir in the configuration file selects {}, but the service's default, {}, holds a store",
             chosen.display(),
             existing.display()
         );
+        if !DataDir::exists(chosen) {
+            bail!(
+                "refusing to create an empty store: {conflict}. Remove the setting to use that store, or move the store away"
+            );
+        }
+        tracing::warn!("{conflict} too; move it away if it is obsolete");
     }
     Ok(())
 }
