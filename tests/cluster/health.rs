@@ -1,0 +1,187 @@
+//! `cluster health`, and the probes and metrics that show trouble.
+
+use std::fs;
+use std::time::Duration;
+
+use tests::clock::{now, wait_until};
+use tests::cluster::{NODES, Trio, free_address, others};
+use tests::http::{self, Request};
+use tests::{Launch, Node, run_command};
+
+const EXPIRED: &str = "lease_leases_expired_total";
+
+#[track_caller]
+fn metric(node: &Node, series: &str) -> f64 {
+    http::metric(node.admin(), series).unwrap_or_else(|| panic!("no {series}"))
+}
+
+fn wait_for_metric(node: &Node, series: &str, value: f64) {
+    wait_until(&format!("{series} is {value}"), || {
+        metric(node, series).total_cmp(&value).is_eq().then_some(())
+    });
+}
+
+fn peer_series(name: &str, peer: u64) -> String {
+    format!("lease_peer_{name}{{peer=\"{peer}\"}}")
+}
+
+/// Waits until `cluster health` succeeds and prints all of `phrases`.
+fn wait_for_report(trio: &Trio, id: u64, phrases: &[&str]) {
+    wait_until(&format!("node {id} reports {phrases:?}"), || {
+        let exit = trio.cluster_command(id, &["health"]);
+        let is_complete = phrases.iter().all(|phrase| exit.stdout.contains(phrase));
+        (exit.code == Some(0) && is_complete).then_some(())
+    });
+}
+
+fn wait_until_healthy(trio: &Trio) {
+    for id in NODES {
+        wait_for_metric(trio.node(id), "lease_cluster_healthy", 1.0);
+        wait_for_report(trio, id, &["is healthy", "(leader): up"]);
+    }
+}
+
+#[test]
+fn every_survivor_reports_a_dead_member_until_it_returns() {
+    let mut trio = Trio::form(NODES);
+    wait_until_healthy(&trio);
+    let [dead, _] = others(trio.leader());
+    trio.kill(dead);
+    for id in others(dead) {
+        let node = trio.node(id);
+        for peer in others(id) {
+            wait_for_metric(node, &peer_series("up", peer), f64::from(peer != dead));
+        }
+        wait_for_report(
+            &trio,
+            id,
+            &["is degraded", &format!("node {dead} (voter): unreachable")],
+        );
+        assert_eq!(http::metric(node.admin(), "lease_cluster_healthy"), Some(0.0));
+        assert_eq!(
+            http::metric(node.admin(), &peer_series("round_trip_seconds", dead)),
+            None
+        );
+    }
+    trio.start(dead);
+    wait_until_healthy(&trio);
+}
+
+#[test]
+fn the_health_check_fails_as_soon_as_the_quorum_is_lost() {
+    for survivor_leads in [true, false] {
+        let mut trio = Trio::form(NODES);
+        let leader = trio.leader();
+        let survivor = if survivor_leads { leader } else { others(leader)[0] };
+        others(survivor).into_iter().for_each(|id| trio.kill(id));
+        let exit = trio.cluster_command(survivor, &["health"]);
+        exit.expect_failure(&["cannot reach a quorum"]);
+        assert_eq!(exit.code, Some(1));
+    }
+}
+
+#[test]
+fn a_node_that_starts_without_a_quorum_answers_probes() {
+    let mut trio = Trio::form(NODES);
+    NODES.into_iter().for_each(|id| trio.kill(id));
+    let admin = free_address();
+    trio.spawn_as(1, trio.launch(1).admin(&admin.to_string()));
+    let alive = wait_until("the node answers", || {
+        Request::new("GET", "/healthz").send(admin).ok()
+    });
+    assert_eq!(alive.status, 200);
+    assert_eq!(http::get(admin, "/readyz").status, 503);
+    for series in ["lease_ready", "lease_cluster_healthy"] {
+        assert_eq!(http::metric(admin, series), Some(0.0), "{series}");
+    }
+    run_command(["cluster", "health", "--admin", &format!("http://{admin}")]).expect_failure(&["quorum"]);
+
+    trio.start(2);
+    trio.wait_until_ready(1);
+    wait_for_metric(trio.node(1), "lease_ready", 1.0);
+}
+
+#[test]
+fn every_node_counts_expiries_but_not_releases_or_its_replayed_log() {
+    let mut trio = Trio::form(NODES);
+    let leader = trio.leader();
+    let mut client = trio.client(leader);
+    for name in ["held", "released", "forced"] {
+        assert_eq!(client.say(&format!("SET {name} me PX 600000")), "+OK");
+    }
+    assert_eq!(client.say("DEL released"), ":1");
+    assert!(client.say("LEASE.FORCE forced test").contains("released"));
+    assert_eq!(http::metric(trio.node(leader).admin(), EXPIRED), Some(0.0));
+    for name in ["a", "b", "c"] {
+        assert_eq!(client.say(&format!("SET {name} me PX 10")), "+OK");
+    }
+    for id in NODES {
+        wait_for_metric(trio.node(id), EXPIRED, 3.0);
+    }
+
+    let [follower, _] = others(leader);
+    trio.kill(follower);
+    trio.start(follower);
+    assert_eq!(trio.client(follower).say("GET held"), "\"me\"");
+    assert_eq!(http::metric(trio.node(follower).admin(), EXPIRED), Some(0.0));
+}
+
+mod timed {
+    use tests::proxy::Impairment;
+
+    use super::*;
+
+    #[test]
+    fn the_sync_histogram_counts_each_sync_and_measures_a_stall() {
+        const STALL: Duration = Duration::from_millis(300);
+        let (data, orders) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let order = orders.path().join("order");
+        // The fault library needs the log's directory to exist.
+        Launch::in_directory(data.path()).start().stop();
+        let node = Launch::in_directory(data.path())
+            .faults(&data.path().join("log"), &order)
+            .env("FAULTS_CONFIRM", "1")
+            .start();
+        let mut client = node.client();
+        let syncs = |part: &str| metric(&node, &format!("lease_log_sync_seconds_{part}"));
+
+        let before = syncs("count");
+        for value in 0..20 {
+            assert_eq!(client.say(&format!("SET key {value}")), "+OK");
+        }
+        let count = syncs("count") - before;
+        assert!((20.0..30.0).contains(&count), "{count} syncs for 20 writes");
+
+        let (began, before) = (now(), syncs("sum"));
+        fs::write(&order, "sync hangs\n").unwrap();
+        client.send("SET key stalled");
+        node.stderr().wait_for_text("with Hang");
+        let ends_at = now() + STALL;
+        wait_until("the stall is over", || (now() >= ends_at).then_some(()));
+        fs::remove_file(&order).unwrap();
+        assert_eq!(client.hear(), "+OK");
+        let measured = Duration::from_secs_f64(syncs("sum") - before);
+        assert!((STALL..now() - began).contains(&measured), "{measured:?}");
+    }
+
+    #[test]
+    fn the_round_trip_metric_follows_the_latency_of_each_link() {
+        let trio = Trio::form_on_wires();
+        let wait_for_round_trips = |seconds: std::ops::Range<f64>| {
+            for (id, peer) in NODES.into_iter().flat_map(|id| others(id).map(|peer| (id, peer))) {
+                wait_for_metric(trio.node(id), &peer_series("up", peer), 1.0);
+                wait_until(
+                    &format!("the round trip from {id} to {peer} is in {seconds:?}"),
+                    || {
+                        http::metric(trio.node(id).admin(), &peer_series("round_trip_seconds", peer))
+                            .filter(|measured| seconds.contains(measured))
+                    },
+                );
+            }
+        };
+        let latency = trio.wires().impair(Impairment::Latency(40));
+        wait_for_round_trips(0.08..0.12);
+        drop(latency);
+        wait_for_round_trips(0.0..0.04);
+    }
+}
