@@ -155,6 +155,10 @@ fn voters(table: &str) -> Vec<u64> {
     rows.map(|(id, _)| id.trim().parse().unwrap()).collect()
 }
 
+fn cluster_id(health: &str) -> u64 {
+    u64::from_str_radix(health.split(' ').nth(1).unwrap(), 16).unwrap()
+}
+
 #[test]
 fn every_runbook_works_as_written() {
     let Some(mut book) = Runbook::new(&document("docs/operate/runbooks.md")) else {
@@ -169,6 +173,7 @@ fn every_runbook_works_as_written() {
     book.run("start_node 3");
     assert_eq!(voters(&book.run("cluster status")), [1, 2, 3]);
     book.wait_for_reply(1, "SET lock me PX 600000", "+OK");
+    let original_id = cluster_id(&book.run("cluster health"));
 
     assert!(book.run("cluster transfer").starts_with("leader: node 2"));
     book.take(1).stop();
@@ -185,6 +190,11 @@ fn every_runbook_works_as_written() {
     book.take(2).kill();
     assert_eq!(voters(&book.run("cluster remove 2")), [1, 4, 5]);
 
+    book.prelude.push_str("TOKEN=4000000000000000\n");
+    book.run("raise-token-floor");
+    book.wait_for_reply(5, "SET raised me PX 600000", "+OK");
+    book.wait_for_reply(5, "LEASE.TOKEN raised me", ":400000000000000");
+
     for step in [
         "certs --node 1",
         "cat new-certs",
@@ -199,12 +209,13 @@ fn every_runbook_works_as_written() {
     }
 
     book.nodes.clear();
-    book.run("restore data-1");
+    book.run("start_node 6 10.0.0.1 --join");
     book.wait_for_reply(6, "SET lock you NX PX 1000", "-HOLDOFF");
     assert_eq!(voters(&book.run("cluster add 8")), [6, 7, 8]);
+    assert_ne!(cluster_id(&book.run("cluster health")), original_id);
 
     book.nodes.clear();
-    book.run("restore leases.backup");
+    book.run("start_node 9 10.0.0.9 --join");
     book.wait_for_reply(9, "SET lock you NX PX 1000", "-HOLDOFF");
     assert!(book.blocks.is_empty(), "not run: {:?}", book.blocks);
 }

@@ -51,18 +51,13 @@ fn tokens_keep_increasing_when_a_prefix_moves_to_an_older_cluster() {
     });
     let floor = acquire(&mut ops, "move:source", 1_000);
     assert!(floor > old);
-    for id in NODES {
-        destination.take(id).stop();
-        destination.spawn_as(
-            id,
-            destination.launch(id).args(["--token-floor", &floor.to_string()]),
-        );
-        destination.wait_until_ready(id);
-    }
+    destination
+        .cluster_command(1, &["raise-token-floor", &floor.to_string()])
+        .expect_clean();
     let new = acquire(&mut destination.client(1), "lock:eu:1", 1);
     assert!(new > floor, "{new} after {floor}");
 
-    // The counter stays raised without the flag, and other prefixes are unaffected on both clusters.
+    // The counter stays raised after a restart, and other prefixes are unaffected on both clusters.
     NODES.into_iter().for_each(|id| destination.kill(id));
     NODES.into_iter().for_each(|id| destination.spawn(id));
     NODES.into_iter().for_each(|id| destination.wait_until_ready(id));
