@@ -9,10 +9,12 @@ mod token_floor;
 
 use std::path::Path;
 
-use lease_core::wire::AcquireReply;
+use lease_core::wire::{AcquireReply, Reply};
 use tests::clock::{Deadline, SOON, wait_until};
 use tests::cluster::{Trio, member_arguments};
-use tests::{Launch, Node, run_command};
+use tests::resp::words;
+use tests::show::show;
+use tests::{Client, Launch, Node, run_command};
 
 /// The parts of an error message that tell the operator how to rejoin.
 const REJOIN: &[&str] = &["cluster remove", "--join", "cluster add"];
@@ -60,12 +62,18 @@ fn grow(trio: &mut Trio) {
     }
 }
 
+/// Returns `None` if the connection ends, as it does when an overloaded node sends its clients away.
+fn try_call(node: &Node, command: &str) -> Option<Reply> {
+    Client::try_connect(node.resp())
+        .ok()?
+        .try_call(&words(command))
+        .ok()
+}
+
 /// Acquires a lease that outlasts the test, and returns its token.
 fn acquire(node: &Node, name: &str) -> u64 {
     wait_until("the lease is granted", || {
-        let reply = node
-            .client()
-            .call(&format!("LEASE.ACQUIRE {name} me 600000 REQ {name}"));
+        let reply = try_call(node, &format!("LEASE.ACQUIRE {name} me 600000 REQ {name}"))?;
         match AcquireReply::from_reply(reply) {
             Ok(AcquireReply::Granted { token, .. }) => Some(token.get()),
             _ => None,
@@ -76,7 +84,7 @@ fn acquire(node: &Node, name: &str) -> u64 {
 #[track_caller]
 fn expect_held(node: &Node, name: &str, token: u64) {
     let reply = wait_until("the node answers a read", || {
-        let reply = node.client().say(&format!("LEASE.TOKEN {name} me"));
+        let reply = show(&try_call(node, &format!("LEASE.TOKEN {name} me"))?);
         (!reply.starts_with('-')).then_some(reply)
     });
     assert_eq!(reply, format!(":{token}"));
