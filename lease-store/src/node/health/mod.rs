@@ -26,6 +26,8 @@ use crate::runtime::Instant;
 
 /// The rounds that are remembered: 3 s by default.
 const WINDOW: u32 = 30;
+/// The rounds that show whether a fault continues.
+const RECENT_ROUNDS: u32 = 9;
 /// The misses in a window that make it bad. One pause causes as many only if it is long enough for an election.
 const MISSES_BAD: u32 = 10;
 /// The misses that a good window may have.
@@ -99,6 +101,10 @@ impl Window {
         self.0 |= 1;
     }
 
+    const fn misses_in_last(self, rounds: u32) -> u32 {
+        (self.0 & ((1 << rounds) - 1)).count_ones()
+    }
+
     const fn is_good(self) -> bool {
         self.0.count_ones() <= MISSES_GOOD
     }
@@ -128,9 +134,10 @@ impl<I: Instant> Health<I> {
         self.sickness.is_some()
     }
 
-    /// Whether this node is sick because it is paused repeatedly.
+    /// Whether this node is sick because of its pauses, and was paused for most of the last rounds.
     pub(crate) fn keeps_pausing(&self) -> bool {
         self.sickness == Some(Sickness::Pauses)
+            && self.pauses.misses_in_last(RECENT_ROUNDS) >= MISSES_PER_OUTAGE
     }
 
     pub(crate) fn condition(&self, peer: u64) -> Condition {

@@ -164,3 +164,15 @@ fn a_node_does_not_become_sick_when_a_slow_network_recovers() {
     follower.rounds(1, [Prompt; 2]);
     assert!(!follower.health.is_sick());
 }
+
+#[test]
+fn a_sick_node_accepts_connections_unless_it_hardly_runs() {
+    for (pause_ms, refuses) in [(300, false), (800, true)] {
+        let mut follower = Follower::of_node_1();
+        (0..WINDOW).for_each(|_| follower.pause(pause_ms));
+        assert!(follower.health.is_sick());
+        assert_eq!(follower.health.keeps_pausing(), refuses);
+        follower.rounds(3, [Prompt; 2]);
+        assert!(!follower.health.keeps_pausing());
+    }
+}
