@@ -45,7 +45,8 @@ fn parse_prometheus(text: &str) -> BTreeMap<String, f64> {
                 .find(|name| typed.get(name) == Some(&"histogram"));
             let family = histogram.unwrap_or(plain);
             assert!(helped.contains(&family) && typed.contains_key(family), "{line}");
-            assert_eq!(name != plain, plain.ends_with("_bucket"), "{line}");
+            let has_labels = plain.ends_with("_bucket") || plain.ends_with("_info");
+            assert_eq!(name != plain, has_labels, "{line}");
             assert_eq!(
                 samples.insert(name.to_owned(), value.parse().unwrap()),
                 None,

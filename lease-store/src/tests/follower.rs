@@ -114,6 +114,11 @@ fn leader(machine: LeaseApplier) -> Arc<Leader> {
     Arc::new(leader)
 }
 
+const LIFE: Life = Life {
+    node: FOLLOWER,
+    incarnation: 1,
+};
+
 /// A follower that knows of the lease.
 async fn follower() -> LeaseStore {
     let orphans = Arc::new(Orphans::default());
@@ -132,10 +137,7 @@ async fn follower() -> LeaseStore {
         forward: Arc::clone(&leader) as Arc<dyn Forward>,
         orphans: Arc::clone(&orphans),
         waiters: Arc::clone(&waiters),
-        life: Life {
-            node: FOLLOWER,
-            incarnation: 1,
-        },
+        life: LIFE,
         metrics: Arc::default(),
         stalls: SharedStalls::default(),
     }

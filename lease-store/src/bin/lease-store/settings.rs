@@ -203,14 +203,11 @@ impl Settings {
         if node == 0 {
             return Err(SettingsError::NodeId);
         }
-        if let Some(asked) = self.token_floor.filter(|floor| *floor >= ISSUED_TOKEN_MAX) {
-            return Err(SettingsError::TokenFloor { asked });
-        }
+        let floor = token_floor(self.token_floor)?;
         let workers = self.workers.unwrap_or(WORKERS_DEFAULT);
         if !(1..=WORKERS_MAX).contains(&workers) {
             return Err(SettingsError::Workers { asked: workers });
         }
-        let floor = self.token_floor.map_or(TokenFloor::WallClock, TokenFloor::At);
         if self.token_floor.is_some() && !in_memory {
             tracing::warn!(
                 "--token-floor is meant for tests: a store that is rebuilt with it can repeat tokens; remove it, and use \
@@ -271,6 +268,14 @@ impl Settings {
             (Some(true), Some(_)) => Err(SettingsError::MemoryAndDirectory),
             _ => Ok(()),
         }
+    }
+}
+
+const fn token_floor(configured: Option<u64>) -> Result<TokenFloor, SettingsError> {
+    match configured {
+        None => Ok(TokenFloor::WallClock),
+        Some(asked @ ISSUED_TOKEN_MAX..) => Err(SettingsError::TokenFloor { asked }),
+        Some(floor) => Ok(TokenFloor::At(floor)),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lease_core::machine::{Command, Operation};
+use lease_core::machine::{Command, Operation, Renewal};
 
 use super::Stalls;
 use crate::config::timeouts::RaftTimeouts;
@@ -43,13 +43,13 @@ impl IfLate {
     /// A request id does not make an acquisition harmless, because it is not remembered if the name was held. A renewal
     /// with a TTL could shorten a later one.
     pub(crate) fn of(write: &Operation) -> Self {
-        let is_harmless = match write {
-            Operation::Command(Command::Renew(renewal)) => renewal.ttl.is_none(),
-            Operation::Command(Command::RenewMany(renewals)) => {
-                renewals.iter().all(|renewal| renewal.ttl.is_none())
-            }
-            other => matches!(other, Operation::Command(Command::Release { .. })),
+        let keeps_ttl = |renewal: &Renewal| renewal.ttl.is_none();
+        let Operation::Command(command) = write else {
+            return Self::Harmful;
         };
+        let is_harmless = matches!(command, Command::Release { .. })
+            || matches!(command, Command::Renew(renewal) if keeps_ttl(renewal))
+            || matches!(command, Command::RenewMany(renewals) if renewals.iter().all(keeps_ttl));
         if is_harmless {
             Self::Harmless
         } else {

@@ -20,7 +20,9 @@ pub(crate) enum Quarantine {
         "the data directory is an old copy or was emptied: it lacks log entries that this node acknowledged"
     )]
     LostEntries,
-    #[display("the data directory is an old copy: it is from before node {leader} joined this cluster")]
+    #[display(
+        "the data directory is an old copy or was emptied: it is from before node {leader} joined this cluster"
+    )]
     UnknownLeader { leader: u64 },
     #[display(
         "this node formed a cluster of its own, but cluster {cluster:016x} lists it as a member. If that cluster is \
