@@ -7,6 +7,8 @@ use std::future::Future;
 use std::io;
 use std::marker::PhantomData;
 use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -57,16 +59,23 @@ pub(super) struct PeerNetwork<T> {
     transport: T,
     notices: CommitNotices,
     timings: Timings,
+    is_muted: Arc<AtomicBool>,
 }
 
 impl<T> PeerNetwork<T> {
-    pub(super) const fn new(node: u64, transport: T, notices: CommitNotices, timings: Timings) -> Self {
+    pub(super) fn new(node: u64, transport: T, notices: CommitNotices, timings: Timings) -> Self {
         Self {
             node,
             transport,
             notices,
             timings,
+            is_muted: Arc::default(),
         }
+    }
+
+    /// While this is set, no entries or heartbeats are sent.
+    pub(super) fn mute_switch(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.is_muted)
     }
 }
 
@@ -78,6 +87,7 @@ pub(super) struct PeerClient<R, O, T> {
     transport: T,
     notices: CommitNotices,
     timings: Timings,
+    is_muted: Arc<AtomicBool>,
     throughput: Throughput,
     types: PhantomData<Types<R, O>>,
 }
@@ -92,6 +102,7 @@ impl<T: PeerTransport> PeerNetwork<T> {
             transport: self.transport.clone(),
             notices: self.notices.clone(),
             timings: self.timings,
+            is_muted: self.mute_switch(),
             throughput: Throughput::UNKNOWN,
             types: PhantomData,
         }
@@ -242,6 +253,9 @@ impl<R: Rt, O: Send + Sync + 'static, T: PeerTransport> RaftNetworkV2<Types<R, O
         request: AppendEntriesRequest<Types<R, O>>,
         _option: RPCOption,
     ) -> Result<AppendResult<Types<R, O>>, RPCError<Types<R, O>>> {
+        if self.is_muted.load(Ordering::Relaxed) {
+            return Err(unreachable(&"this leader hears no quorum"));
+        }
         let (body, count) =
             encode_append(&request, self.throughput.budget()).map_err(|error| unreachable(&error))?;
         let within = if self.lane == Lane::Heartbeat {

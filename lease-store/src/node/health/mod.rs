@@ -155,9 +155,14 @@ impl<I: Instant> Health<I> {
 
     /// The leadership that this node would help to replace.
     fn suspect(&self) -> Option<LeadershipId> {
-        let can_be_replaced = self.successor_rounds == 0 && self.has_majority(Window::is_good);
+        let can_be_replaced = self.successor_rounds == 0 && self.has_majority(|link| link.window.is_good());
         self.leadership
             .filter(|_| self.leader.is_bad() && can_be_replaced)
+    }
+
+    /// Whether a leader whose quorum last acknowledged it `ago` has lost that quorum. Slow answers still count.
+    fn has_lost_quorum(&self, ago: Duration) -> bool {
+        ago > self.stall_limit && !self.has_majority(|link| link.unanswered < MISSES_PER_OUTAGE)
     }
 
     /// The time between two rounds: 100 ms by default.
@@ -264,14 +269,14 @@ impl<I: Instant> Health<I> {
         self.sickness = if another_leads && !is_well(self.pauses) {
             Some(Sickness::Pauses)
         } else {
-            (another_serves && !self.has_majority(is_well)).then_some(Sickness::SlowLinks)
+            (another_serves && !self.has_majority(|link| is_well(link.window))).then_some(Sickness::SlowLinks)
         };
     }
 
     /// Whether this node and the voters whose links pass `test` are a majority.
-    fn has_majority(&self, test: impl Fn(Window) -> bool) -> bool {
+    fn has_majority(&self, test: impl Fn(&Link) -> bool) -> bool {
         let voters = || self.links.values().filter(|link| link.votes);
-        2 * voters().filter(|link| test(link.window)).count() >= voters().count()
+        2 * voters().filter(|link| test(link)).count() >= voters().count()
     }
 
     fn is_leader(&self, peer: u64) -> bool {

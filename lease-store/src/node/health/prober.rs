@@ -1,4 +1,4 @@
-//! Pings the other members, and reports a suspected leader to Raft.
+//! Pings the other members, and reports a suspected leader or a lost quorum to Raft.
 //!
 //! Stops when the role is no longer published.
 
@@ -51,6 +51,10 @@ impl<R: Rt> Prober<R> {
         let term = status.term;
         let leadership = status.leader.map(|node| LeadershipId { term, node });
         self.record(|health| health.begin_round(&peers, leadership, R::now()));
+        let lost_for = status
+            .quorum_heard_ago
+            .filter(|ago| self.health.borrow().has_lost_quorum(*ago));
+        self.node.report_lost_quorum(lost_for);
         peers.into_keys().collect()
     }
 

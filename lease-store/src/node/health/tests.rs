@@ -176,3 +176,14 @@ fn a_sick_node_accepts_connections_unless_it_hardly_runs() {
         assert!(!follower.health.keeps_pausing());
     }
 }
+
+#[test]
+fn a_quorum_is_lost_only_while_neither_pings_nor_heartbeats_are_answered() {
+    let mut node = Follower::of_node_1();
+    let (recently, long_ago) = (Duration::from_millis(100), Duration::from_secs(1));
+    node.rounds(MISSES_PER_OUTAGE, [Never; 2]);
+    assert!(node.health.has_lost_quorum(long_ago));
+    assert!(!node.health.has_lost_quorum(recently));
+    node.rounds(1, [Never, Late]);
+    assert!(!node.health.has_lost_quorum(long_ago));
+}

@@ -96,8 +96,8 @@ impl Timings {
         Duration::from_millis(self.election_max_ms * 3 / 4)
     }
 
-    /// The deadline of a pre-vote. A leader keeps its lease only if two round trips fit in it, so a node with slower
-    /// links must not be elected. Otherwise leaders would change constantly when all links are slow.
+    /// The deadline of a pre-vote. A leader serves without gaps only if two round trips fit in its lease, so a node
+    /// with slower links must not be elected.
     pub(in crate::raft) const fn pre_vote_timeout(self) -> Duration {
         Duration::from_millis(self.election_max_ms * 7 / 15)
     }
@@ -165,7 +165,6 @@ pub(super) fn raft_config(config: &NodeConfig) -> Result<Arc<openraft::Config>, 
         enable_pre_vote: Some(true),
         // A restarted leader would campaign without a pre-vote, and could depose its successor.
         enable_leader_restore: Some(false),
-        quorum_loss_probe_interval: Some(config.timings.election_max_ms * 10 / 3),
         // Taken when the state machine asks for one: it counts bytes.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: config.entries_kept,

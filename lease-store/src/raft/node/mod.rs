@@ -76,6 +76,7 @@ struct Shared<R: Rt, A: Applier> {
     stopping: AtomicBool,
     /// Set right after the start: `None` if the node has no peers.
     peers: OnceLock<Option<CommitNotices>>,
+    is_muted: OnceLock<Arc<AtomicBool>>,
 }
 
 impl<R: Rt, A: Applier> RaftNode<R, A> {
@@ -110,7 +111,9 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         let notices = CommitNotices::default();
         let timings = config.timings;
         let network = PeerNetwork::new(config.node, transport.clone(), notices.clone(), timings);
+        let is_muted = network.mute_switch();
         let node = Self::start_on(config, applier, network).await?;
+        node.shared.is_muted.get_or_init(|| is_muted);
         node.shared.peers.get_or_init(|| Some(notices));
         node.spawn_address_updates(transport.clone());
         node.spawn_early_election(transport, timings);
@@ -166,6 +169,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
                 suspicion: Suspicion::default(),
                 stopping: AtomicBool::new(false),
                 peers: OnceLock::new(),
+                is_muted: OnceLock::new(),
             }),
         };
         if let Err(error) = node.form(&config).await {

@@ -319,6 +319,9 @@ async fn a_leader_that_hears_nobody_is_replaced_although_all_hear_it() {
     for other in others(deaf) {
         trio.net.cut(other, deaf);
     }
+    trio.running[&deaf]
+        .node
+        .report_lost_quorum(Some(Duration::from_secs(1)));
     let (new, lead) = trio.leader(&others(deaf)).await;
     assert_eq!(add(&trio.running[&new].node, &lead, 2, 1).await.unwrap(), 2);
     mend(&trio);

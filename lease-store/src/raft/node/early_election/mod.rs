@@ -72,6 +72,14 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         }
     }
 
+    /// Reports for how long this node has led without hearing a quorum, if that is too long. It then sends nothing,
+    /// because followers that still hear it would not elect another leader.
+    pub(crate) fn report_lost_quorum(&self, lost_for: Option<Duration>) {
+        if let Some(is_muted) = self.shared.is_muted.get() {
+            is_muted.store(lost_for.is_some(), Ordering::Relaxed);
+        }
+    }
+
     /// Whether this node has agreed to replace a sick leadership. It then accepts no more of its entries, because with a
     /// longer log than the candidate's it could not vote.
     pub(in crate::raft) fn has_abandoned(&self, leadership: Vote) -> bool {
