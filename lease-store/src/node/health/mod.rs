@@ -52,6 +52,7 @@ pub(crate) struct Health<I> {
     pauses: Window,
     /// The last leadership known. It remains during an election.
     leadership: Option<LeadershipId>,
+    elected_at: I,
     /// Every miss of the leader since it took over from another node.
     leader: Window,
     /// The leader's prompt answers since its last miss.
@@ -122,6 +123,7 @@ impl<I: Instant> Health<I> {
             links: BTreeMap::new(),
             pauses: Window::default(),
             leadership: None,
+            elected_at: now,
             leader: Window::default(),
             leader_streak: 0,
             successor_rounds: 0,
@@ -160,9 +162,11 @@ impl<I: Instant> Health<I> {
             .filter(|_| self.leader.is_bad() && can_be_replaced)
     }
 
-    /// Whether a leader whose quorum last acknowledged it `ago` has lost that quorum. Slow answers still count.
-    fn has_lost_quorum(&self, ago: Duration) -> bool {
-        ago > self.stall_limit && !self.has_majority(|link| link.unanswered < MISSES_PER_OUTAGE)
+    /// For how long this node, as the leader, has been without its quorum. Slow answers still count as a quorum.
+    fn quorum_lost_for(&self, acknowledged_ago: Option<Duration>) -> Option<Duration> {
+        let ago = acknowledged_ago.unwrap_or_else(|| self.round_at - self.elected_at);
+        let is_answered = self.has_majority(|link| link.unanswered < MISSES_PER_OUTAGE);
+        (ago > self.stall_limit && !is_answered).then_some(ago)
     }
 
     /// The time between two rounds: 100 ms by default.
@@ -183,7 +187,9 @@ impl<I: Instant> Health<I> {
             }
             (self.leader, self.leader_streak) = (Window::default(), 0);
         }
-        self.leadership = leadership.or(self.leadership);
+        if leadership.is_some() && leadership != self.leadership {
+            (self.leadership, self.elected_at) = (leadership, now);
+        }
         self.links.retain(|peer, _| peers.contains_key(peer));
         for (&peer, &votes) in peers {
             let link = self.links.entry(peer).or_insert(Link {

@@ -51,10 +51,9 @@ impl<R: Rt> Prober<R> {
         let term = status.term;
         let leadership = status.leader.map(|node| LeadershipId { term, node });
         self.record(|health| health.begin_round(&peers, leadership, R::now()));
-        let lost_for = status
-            .quorum_heard_ago
-            .filter(|ago| self.health.borrow().has_lost_quorum(*ago));
-        self.node.report_lost_quorum(lost_for);
+        let lost_for = self.health.borrow().quorum_lost_for(status.quorum_heard_ago);
+        let leads = status.leader == Some(status.node);
+        self.node.report_lost_quorum(lost_for.filter(|_| leads));
         peers.into_keys().collect()
     }
 

@@ -182,8 +182,21 @@ fn a_quorum_is_lost_only_while_neither_pings_nor_heartbeats_are_answered() {
     let mut node = Follower::of_node_1();
     let (recently, long_ago) = (Duration::from_millis(100), Duration::from_secs(1));
     node.rounds(MISSES_PER_OUTAGE, [Never; 2]);
-    assert!(node.health.has_lost_quorum(long_ago));
-    assert!(!node.health.has_lost_quorum(recently));
+    assert_eq!(node.health.quorum_lost_for(Some(long_ago)), Some(long_ago));
+    assert_eq!(node.health.quorum_lost_for(Some(recently)), None);
     node.rounds(1, [Never, Late]);
-    assert!(!node.health.has_lost_quorum(long_ago));
+    assert_eq!(node.health.quorum_lost_for(Some(long_ago)), None);
+}
+
+#[test]
+fn a_leader_that_was_never_acknowledged_counts_from_its_election() {
+    let mut node = Follower::of_node_1();
+    node.leadership = LeadershipId { term: 2, node: 3 };
+    node.rounds(8, [Never; 2]);
+    assert_eq!(node.health.quorum_lost_for(None), None);
+    node.rounds(1, [Never; 2]);
+    assert_eq!(
+        node.health.quorum_lost_for(None),
+        Some(Duration::from_millis(800))
+    );
 }

@@ -59,11 +59,16 @@ impl Poll<'_> {
         };
         let agreeing = self.answers.iter().filter(|answer| answer.agrees);
         let agreeing: BTreeSet<u64> = agreeing.map(|answer| answer.node).chain([self.own]).collect();
-        let has_majority = |voters: &BTreeSet<u64>| voters.intersection(&agreeing).count() > voters.len() / 2;
         self.voter_sets.iter().any(|voters| voters.contains(&self.own))
-            && self.voter_sets.iter().all(has_majority)
+            && is_quorum(&agreeing, self.voter_sets)
             && !self.answers.iter().any(takes_precedence)
     }
+}
+
+/// Whether `nodes` include a majority of every voter set.
+pub(super) fn is_quorum(nodes: &BTreeSet<u64>, voter_sets: &[BTreeSet<u64>]) -> bool {
+    let has_majority = |voters: &BTreeSet<u64>| voters.intersection(nodes).count() > voters.len() / 2;
+    voter_sets.iter().all(has_majority)
 }
 
 #[cfg(test)]

@@ -11,8 +11,9 @@
 
 mod decide;
 
+use std::collections::BTreeSet;
 use std::future::pending;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use openraft::errors::Fatal;
 use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
 use tokio::sync::Notify;
 
-use self::decide::{Answer, Poll, Probe};
+use self::decide::{Answer, Poll, Probe, is_quorum};
 use super::{RaftNode, Timings};
 use crate::peers::{Kind, Lane, PeerError, PeerTransport};
 use crate::raft::applier::Applier;
@@ -40,8 +41,8 @@ pub(super) struct Suspicion {
     raised: Arc<Notify>,
     /// The leadership that is reported as sick.
     sick: Mutex<Option<Vote>>,
-    /// Whether this node has agreed to replace that leadership, in the current investigation.
-    has_agreed: AtomicBool,
+    /// The nodes that have polled this one about that leadership, in the current investigation.
+    pollers: Mutex<BTreeSet<u64>>,
     /// The leadership whose leader refused the latest call.
     suspected: Mutex<Option<Vote>>,
 }
@@ -49,6 +50,10 @@ pub(super) struct Suspicion {
 impl Suspicion {
     fn sick(&self) -> MutexGuard<'_, Option<Vote>> {
         self.sick.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn pollers(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        self.pollers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn suspected(&self) -> MutexGuard<'_, Option<Vote>> {
@@ -80,11 +85,16 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
         }
     }
 
-    /// Whether this node has agreed to replace a sick leadership. It then accepts no more of its entries, because with a
-    /// longer log than the candidate's it could not vote.
+    /// Whether this node is part of a quorum that finds a leadership sick. It then accepts no more of its entries, because
+    /// with a longer log than the candidate's it could not vote.
     pub(in crate::raft) fn has_abandoned(&self, leadership: Vote) -> bool {
-        let suspicion = &self.shared.suspicion;
-        suspicion.has_agreed.load(Ordering::Relaxed) && *suspicion.sick() == Some(leadership)
+        if *self.shared.suspicion.sick() != Some(leadership) {
+            return false;
+        }
+        let mut agreeing = self.shared.suspicion.pollers().clone();
+        agreeing.insert(self.node());
+        let config = Arc::clone(&self.core().server_metrics().borrow_watched().membership_config);
+        is_quorum(&agreeing, config.membership().get_joint_config())
     }
 
     /// Answers a pre-vote request or a poll.
@@ -94,11 +104,14 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
     ) -> Result<VoteResponse<Types<R, A::Outcome>>, Fatal<Types<R, A::Outcome>>> {
         let is_poll = request.leadership_transfer_from.is_some();
         if is_poll && self.shared.suspicion.sick().is_some() {
-            self.shared.suspicion.has_agreed.store(true, Ordering::Relaxed);
+            self.shared
+                .suspicion
+                .pollers()
+                .insert(request.vote.leader_id.node_id);
         }
         let response = self.core().pre_vote(request).await;
         let mut response = response.map_err(|_| Fatal::Stopped)?;
-        response.vote_granted |= is_poll && self.has_abandoned(response.vote);
+        response.vote_granted |= is_poll && *self.shared.suspicion.sick() == Some(response.vote);
         response.vote_granted |= is_poll && *self.shared.suspicion.suspected() == Some(response.vote);
         Ok(response)
     }
@@ -139,7 +152,7 @@ impl<R: Rt, A: Applier> RaftNode<R, A> {
             () = self.investigate(transport, leadership, timings) => {}
         }
         *self.shared.suspicion.suspected() = None;
-        self.shared.suspicion.has_agreed.store(false, Ordering::Relaxed);
+        self.shared.suspicion.pollers().clear();
     }
 
     /// Campaigns at most once, and returns only if the leader answers.
