@@ -169,7 +169,7 @@ mod timed {
         }
     }
 
-    /// Control: the client has learnt of its loss, and the write that was under way is taken all the same.
+    /// Control: the client has learned of its loss, but the write that was in flight is still accepted.
     #[tokio::test]
     async fn s04_without_fencing_the_write_of_the_cut_off_holder_is_taken() {
         for place in Place::all() {

@@ -95,7 +95,7 @@ mod timed {
     }
 
     /// Control: a worker that calls the outside itself, after its commit, where the claim is new. It dies between the two, and to
-    /// whoever comes after it the claim is not new.
+    /// its successor the claim is a replay.
     #[tokio::test]
     async fn s09_without_the_outbox_the_item_never_arrives() {
         child::run_if_child(child_main);
