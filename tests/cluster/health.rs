@@ -8,6 +8,8 @@ use tests::cluster::{NODES, Trio, free_address, others};
 use tests::http::{self, Request};
 use tests::{Launch, Node, run_command};
 
+use crate::disks::Disks;
+
 const EXPIRED: &str = "lease_leases_expired_total";
 
 #[track_caller]
@@ -64,6 +66,23 @@ fn every_survivor_reports_a_dead_member_until_it_returns() {
         );
     }
     trio.start(dead);
+    wait_until_healthy(&trio);
+}
+
+#[test]
+fn every_peer_reports_a_member_with_a_stalled_disk() {
+    let disks = Disks::new();
+    let trio = disks.form();
+    let [stalled, _] = others(trio.leader());
+    disks.hang(stalled);
+    for id in others(stalled) {
+        wait_for_report(
+            &trio,
+            id,
+            &["is degraded", &format!("node {stalled} (voter): slow")],
+        );
+    }
+    disks.go_on(stalled);
     wait_until_healthy(&trio);
 }
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use tests::clock::{now, wait_until};
-use tests::cluster::{Holders, Trio, others};
+use tests::cluster::{Holders, NODES, Trio, others};
 use tests::proxy::Impairment;
 use tests::resp::words;
 use tests::show::show;
@@ -139,5 +139,24 @@ mod timed {
     #[test]
     fn a_leader_that_is_stopped_most_of_the_time_costs_no_lease() {
         expect_only_the_leader_to_suffer(|trio, sick| stutter(|| trio.pause(sick), || trio.resume(sick)));
+    }
+
+    #[test]
+    fn a_stopped_leader_of_five_costs_no_lease_while_another_member_is_dead() {
+        let mut trio = Trio::form(NODES);
+        for id in [4, 5] {
+            trio.spawn_joining(id);
+            assert_eq!(trio.cluster_command(1, &["add", &trio.named(id)]).code, Some(0));
+            trio.wait_until_ready(id);
+        }
+        let sick = trio.leader();
+        let mut healthy: Vec<u64> = (1..=5).filter(|id| *id != sick).collect();
+        trio.kill(healthy.remove(0));
+        let running: Vec<_> = healthy.iter().chain([&sick]).map(|id| trio.resp(*id)).collect();
+        let holders = Holders::acquire("held", &running).unwrap();
+
+        stutter(|| trio.pause(sick), || trio.resume(sick));
+        assert_eq!(holders.losses(), Vec::<String>::new());
+        assert_ne!(trio.leader(), sick);
     }
 }

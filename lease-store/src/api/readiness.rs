@@ -14,6 +14,7 @@ use lease_core::machine::LeaseMachine;
 use tokio::sync::watch;
 
 use crate::api::store::Store;
+use crate::node::forward::Readiness;
 use crate::node::reader::try_to_prove;
 use crate::node::replica::Node;
 use crate::node::role::Role;
@@ -56,7 +57,6 @@ impl<R: Rt> Store<R> {
         let time = self.read_local(LeaseMachine::now);
         *self.last_contact() = Some((R::now(), time));
         let mut roles = self.role();
-        let mut was_stale = false;
         let mut disk = DiskProbe {
             node: &self.parts().node,
             synced: None,
@@ -77,15 +77,26 @@ impl<R: Rt> Store<R> {
                 Ok(()) = roles.changed() => {}
                 () = round => {}
             }
-            let is_stale = self.contact_age() >= CONTACT_AGE_MAX;
-            match (std::mem::replace(&mut was_stale, is_stale), is_stale) {
-                (false, true) => tracing::warn!(
+            self.publish_readiness();
+        }
+    }
+
+    fn publish_readiness(&self) {
+        let readiness = match self.contact_age() < CONTACT_AGE_MAX {
+            true => Readiness::Ready,
+            false => Readiness::Failing,
+        };
+        self.parts().health.send_if_modified(|health| {
+            match (std::mem::replace(&mut health.readiness, readiness), readiness) {
+                (Readiness::Ready, Readiness::Failing) => tracing::warn!(
                     "node is not ready: no quorum contact, or the disk is stalled or failing; check the peers, network and disk"
                 ),
-                (true, false) => tracing::info!("node is ready again"),
+                (Readiness::Failing, Readiness::Ready) => tracing::info!("node is ready again"),
                 _ => {}
             }
-        }
+            // Receivers wait only for a change in sickness.
+            false
+        });
     }
 
     async fn probe(&self, role: Role<R::Instant>, disk: &mut DiskProbe<'_, R>) -> Option<Timestamp> {

@@ -47,7 +47,21 @@ impl LeaderTime {
 
 /// The answer to a ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Pong {
+pub(crate) struct Pong {
+    pub(crate) role: PeerRole,
+    pub(crate) readiness: Readiness,
+}
+
+/// Whether a node's readiness probes succeed. A node with a stalled disk still answers pings promptly.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Readiness {
+    Ready,
+    Failing,
+}
+
+/// The role that a peer reports in a [`Pong`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PeerRole {
     /// The peer leads and is not stalled.
     Leader {
         time: LeaderTime,

@@ -215,6 +215,7 @@ impl<R: Rt> Bootstrap<R> {
             role: store.role(),
             proposer: store.parts().proposer.clone(),
             controller: store.parts().controller.clone(),
+            health: store.parts().health.clone(),
         });
         let ready = store.wait_until_serving().await;
         store.or_shut_down(ready).await

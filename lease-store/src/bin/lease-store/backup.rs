@@ -114,10 +114,10 @@ pub(crate) async fn start_anew(args: RestoreArgs) -> Result<Shown> {
         node => format!(" --node-id {node}"),
     };
     let output = format!(
-        "restored to {}: tokens start above {}; the store grants nothing for {:?} after its first start\n",
+        "restored to {}: tokens start above {}; the store grants nothing for {}s after its first start\n",
         directory.display(),
         restored.floor,
-        restored.hold_off
+        restored.hold_off.as_secs_f64()
     );
     let mut note = format!(
         "start it with: lease-store --data-dir {}{node}\nto rebuild a cluster, also pass --peer-listen HOST:PORT --join, then add \

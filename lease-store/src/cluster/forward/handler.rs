@@ -11,6 +11,7 @@ use crate::cluster::members::ControllerHandle;
 use crate::disk::crash_point::CrashPoint;
 use crate::node::error::StoreError;
 use crate::node::forward::{Barrier, Forwarded, LeaderTime, Outcomes};
+use crate::node::health::SharedHealth;
 use crate::node::proposer::{Origin, ProposerHandle};
 use crate::node::replica::Node;
 use crate::node::role::Role;
@@ -23,6 +24,7 @@ pub(crate) struct RequestHandler<R: Rt> {
     pub(crate) role: watch::Receiver<Role<R::Instant>>,
     pub(crate) proposer: ProposerHandle<R::Instant>,
     pub(crate) controller: ControllerHandle,
+    pub(crate) health: SharedHealth<R::Instant>,
 }
 
 impl<R: Rt> RequestHandler<R> {
@@ -31,7 +33,7 @@ impl<R: Rt> RequestHandler<R> {
         let request = Request::decode(request)
             .inspect_err(|error| tracing::warn!(%error, "peer sent a malformed request"));
         Some(match request.ok()? {
-            Request::Submit(commands) if commands.is_empty() => encode_pong(self.leader_state()),
+            Request::Ping => encode_pong(self.leader_state(), self.health.borrow().readiness),
             Request::Submit(commands) => encode_outcomes(&self.submit(commands).await),
             Request::ChangeMembers(change) => {
                 encode_attempt(&self.controller.change(change, Origin::Peer).await)

@@ -72,7 +72,7 @@ impl<T: PeerTransport> Forward for OverPeers<T> {
     }
 
     fn ping(&self, peer: u64) -> Answer<'_, Option<Pong>> {
-        Box::pin(async move { decode_pong(self.call(peer, Request::Submit(Vec::new())).await.ok()?).ok() })
+        Box::pin(async move { decode_pong(self.call(peer, Request::Ping).await.ok()?).ok() })
     }
 
     fn exchange_addresses(&self, peer: u64, own: Bytes) -> Answer<'_, Option<Bytes>> {

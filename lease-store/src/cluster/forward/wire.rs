@@ -14,7 +14,7 @@ use thiserror::Error;
 
 use super::wire_members::{put_change, take_change};
 use crate::node::error::StoreError;
-use crate::node::forward::{Barrier, Change, Forwarded, LeaderTime, Outcomes, Pong};
+use crate::node::forward::{Barrier, Change, Forwarded, LeaderTime, Outcomes, PeerRole, Pong, Readiness};
 
 /// The format of these messages.
 const FORMAT: u8 = 1;
@@ -27,6 +27,8 @@ const SUBMIT_WITH_DEADLINES: u8 = 4;
 
 /// A submission without commands. Older releases answer it too, but without their time.
 pub(crate) const PING: &[u8] = &[FORMAT, SUBMIT];
+/// Ends the pong of a node that is not ready. Older releases ignore it.
+const NOT_READY: u8 = 1;
 
 const APPLIED: u8 = 1;
 const UNAVAILABLE: u8 = 2;
@@ -36,6 +38,7 @@ const TOO_LARGE: u8 = 4;
 /// What one node asks of the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Request {
+    Ping,
     Submit(Vec<Forwarded>),
     Barrier,
     ChangeMembers(Change),
@@ -66,6 +69,7 @@ impl Request {
                     put_bytes(&mut out, forwarded.command.as_bytes());
                 }
             }
+            Self::Ping => out.put_u8(SUBMIT),
             Self::Barrier => out.put_u8(BARRIER),
             Self::ChangeMembers(change) => {
                 out.put_u8(CHANGE_MEMBERS);
@@ -77,6 +81,7 @@ impl Request {
 
     pub(super) fn decode(mut bytes: Bytes) -> Result<Self, Malformed> {
         match take_head(&mut bytes)? {
+            SUBMIT | SUBMIT_WITH_DEADLINES if !bytes.has_remaining() => Ok(Self::Ping),
             kind @ (SUBMIT | SUBMIT_WITH_DEADLINES) => {
                 let mut commands = Vec::new();
                 while bytes.has_remaining() {
@@ -136,22 +141,34 @@ pub(super) fn decode_outcomes(bytes: Bytes, asked: usize) -> Result<Outcomes, Ma
 }
 
 /// The answer to [`PING`]: the leader's time and the milliseconds since its last contact with a quorum, or zeros.
-pub(super) fn encode_pong(leader: Option<(LeaderTime, Duration)>) -> Bytes {
+pub(super) fn encode_pong(leader: Option<(LeaderTime, Duration)>, readiness: Readiness) -> Bytes {
     let (time, quorum_age) = leader.unzip();
     let mut out = BytesMut::from(PING);
     put_time(&mut out, time);
     out.put_u32_le(quorum_age.map_or(0, |age| u32::try_from(age.as_millis()).unwrap_or(u32::MAX)));
+    if readiness == Readiness::Failing {
+        out.put_u8(NOT_READY);
+    }
     out.freeze()
 }
 
 pub(super) fn decode_pong(bytes: Bytes) -> Result<Pong, Malformed> {
     let mut bytes = body_of(SUBMIT, bytes)?;
     if bytes.is_empty() {
-        return Ok(Pong::OlderRelease);
+        return Ok(Pong {
+            role: PeerRole::OlderRelease,
+            readiness: Readiness::Ready,
+        });
     }
     let time = take_time(&mut bytes)?;
     let quorum_age = Duration::from_millis(bytes.try_get_u32_le().map_err(|_| Malformed)?.into());
-    Ok(time.map_or(Pong::NotServing, |time| Pong::Leader { time, quorum_age }))
+    Ok(Pong {
+        role: time.map_or(PeerRole::NotServing, |time| PeerRole::Leader { time, quorum_age }),
+        readiness: match bytes.first() {
+            Some(&NOT_READY) => Readiness::Failing,
+            Some(_) | None => Readiness::Ready,
+        },
+    })
 }
 
 /// No leader has term zero, which stands for `None`.
@@ -273,7 +290,7 @@ mod tests {
     fn requests_and_answers_come_back_from_the_wire() {
         for request in [
             Request::Submit(vec![tick(), tick()]),
-            Request::Submit(Vec::new()),
+            Request::Ping,
             Request::Barrier,
         ] {
             assert_eq!(Request::decode(request.encode()), Ok(request));

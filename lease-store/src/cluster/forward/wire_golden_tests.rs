@@ -12,7 +12,7 @@ use super::wire::{
 };
 use super::wire_members::{decode_attempt, encode_attempt};
 use crate::node::error::StoreError;
-use crate::node::forward::{Attempt, Barrier, Change, Forwarded, LeaderTime, Pong};
+use crate::node::forward::{Attempt, Barrier, Change, Forwarded, LeaderTime, PeerRole, Pong, Readiness};
 use crate::tests::recorded::recorded;
 
 const LEADER_TIME: LeaderTime = LeaderTime {
@@ -22,16 +22,31 @@ const LEADER_TIME: LeaderTime = LeaderTime {
 
 #[test]
 fn a_ping_is_an_empty_submission_that_older_releases_answer_without_a_time() {
-    assert_eq!(Request::Submit(Vec::new()).encode(), PING);
-    assert_eq!(decode_pong(encode_outcomes(&Vec::new())), Ok(Pong::OlderRelease));
-    assert_eq!(decode_pong(encode_pong(None)), Ok(Pong::NotServing));
+    let readiness = Readiness::Ready;
+    let ready = |role| Ok(Pong { role, readiness });
+    assert_eq!(Request::Ping.encode(), PING);
+    assert_eq!(
+        decode_pong(encode_outcomes(&Vec::new())),
+        ready(PeerRole::OlderRelease)
+    );
+    assert_eq!(
+        decode_pong(encode_pong(None, readiness)),
+        ready(PeerRole::NotServing)
+    );
     let (time, quorum_age) = (LEADER_TIME, Duration::from_millis(300));
     let bytes = Bytes::from(recorded(
         "sent/forward-pong",
-        &encode_pong(Some((time, quorum_age))),
+        &encode_pong(Some((time, quorum_age)), readiness),
     ));
-    assert_eq!(decode_pong(bytes.clone()), Ok(Pong::Leader { time, quorum_age }));
+    assert_eq!(
+        decode_pong(bytes.clone()),
+        ready(PeerRole::Leader { time, quorum_age })
+    );
     assert!(decode_pong(bytes.slice(..10)).is_err());
+
+    let failing = encode_pong(Some((time, quorum_age)), Readiness::Failing);
+    assert_eq!(failing, [&bytes[..], &[1]].concat());
+    assert_eq!(decode_pong(failing).unwrap().readiness, Readiness::Failing);
 }
 
 #[test]

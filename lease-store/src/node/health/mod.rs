@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 pub(crate) use self::prober::Prober;
-use crate::node::forward::Pong;
+use crate::node::forward::{PeerRole, Pong, Readiness};
 use crate::raft::types::LeadershipId;
 use crate::runtime::Instant;
 
@@ -59,6 +59,8 @@ pub(crate) struct Health<I> {
     leader_streak: u32,
     successor_rounds: u32,
     sickness: Option<Sickness>,
+    /// Of this node, for its peers.
+    pub(crate) readiness: Readiness,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,6 +79,7 @@ struct Link {
     round_trip: Option<Duration>,
     /// How many more answers with a slow quorum it may give, and still count as the leader of a prompt one.
     serves: u32,
+    readiness: Readiness,
 }
 
 /// One bit for each of the last rounds, set for a miss.
@@ -128,6 +131,7 @@ impl<I: Instant> Health<I> {
             leader_streak: 0,
             successor_rounds: 0,
             sickness: None,
+            readiness: Readiness::Ready,
         }
     }
 
@@ -144,7 +148,7 @@ impl<I: Instant> Health<I> {
 
     pub(crate) fn condition(&self, peer: u64) -> Condition {
         match self.links.get(&peer).filter(|link| link.round_trip.is_some()) {
-            Some(link) if link.window.is_bad() => Condition::Slow,
+            Some(link) if link.window.is_bad() || link.readiness == Readiness::Failing => Condition::Slow,
             Some(_) => Condition::Up,
             None => Condition::Unreachable,
         }
@@ -198,6 +202,7 @@ impl<I: Instant> Health<I> {
                 unanswered: 0,
                 round_trip: None,
                 serves: 0,
+                readiness: Readiness::Ready,
             });
             link.votes = votes;
         }
@@ -248,10 +253,11 @@ impl<I: Instant> Health<I> {
             return;
         };
         (link.unanswered, link.round_trip) = (0, Some(round_trip));
-        link.serves = match pong {
-            Pong::Leader { quorum_age, .. } if quorum_age < round_trip_max => SLOW_QUORUM_ANSWERS,
-            Pong::Leader { .. } => link.serves.saturating_sub(1),
-            Pong::NotServing | Pong::OlderRelease => 0,
+        link.readiness = pong.readiness;
+        link.serves = match pong.role {
+            PeerRole::Leader { quorum_age, .. } if quorum_age < round_trip_max => SLOW_QUORUM_ANSWERS,
+            PeerRole::Leader { .. } => link.serves.saturating_sub(1),
+            PeerRole::NotServing | PeerRole::OlderRelease => 0,
         };
         self.diagnose();
     }

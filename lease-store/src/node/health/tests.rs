@@ -55,16 +55,18 @@ impl Follower {
             term: self.leadership.term,
             time: Timestamp::ZERO,
         };
-        let pong = match peer == self.leadership.node {
-            true => Pong::Leader {
+        let role = match peer == self.leadership.node {
+            true => PeerRole::Leader {
                 time,
                 quorum_age: self.quorum_age,
             },
-            false => Pong::NotServing,
+            false => PeerRole::NotServing,
         };
         if reply != Never {
             let round_trip = Duration::from_millis(if reply == Late { 500 } else { 1 });
-            self.health.note_answer(peer, pong, round_trip);
+            let readiness = Readiness::Ready;
+            self.health
+                .note_answer(peer, Pong { role, readiness }, round_trip);
         }
     }
 

@@ -12,7 +12,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::watch;
 
 use super::{Contact, SharedStalls};
-use crate::node::forward::{Forward, LeaderTime, Pong};
+use crate::node::forward::{Forward, LeaderTime, PeerRole};
 use crate::node::replica::Node;
 use crate::node::role::Role;
 use crate::runtime::Rt;
@@ -81,10 +81,10 @@ impl<R: Rt> Detector<R> {
                 let quorum_age = self.reach_quorum().await?;
                 (Some(LeaderTime::of(leading, R::now())), quorum_age)
             }
-            None => match self.forward.ping(leader).await? {
-                Pong::Leader { time, quorum_age } => (Some(time), quorum_age),
-                Pong::OlderRelease => (None, Duration::ZERO),
-                Pong::NotServing => return None,
+            None => match self.forward.ping(leader).await?.role {
+                PeerRole::Leader { time, quorum_age } => (Some(time), quorum_age),
+                PeerRole::OlderRelease => (None, Duration::ZERO),
+                PeerRole::NotServing => return None,
             },
         };
         Some(Contact {
