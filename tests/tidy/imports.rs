@@ -28,7 +28,7 @@ const RAFT_RUNTIME: Confined = Confined {
 /// benches/ measures our store beside the bare one.
 const SLED: Confined = Confined {
     crates: &["sled"],
-    homes: &["reward-ledger/src/store/sled/", "benches/"],
+    homes: &["reward-ledger/src/store/embedded/sled/", "benches/"],
 };
 
 const CODEC: Confined = Confined {

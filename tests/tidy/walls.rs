@@ -174,15 +174,56 @@ fn only_the_format_and_the_dispatcher_know_how_a_redis_command_is_logged() {
 }
 
 #[test]
-fn the_ledgers_decisions_do_not_know_its_stores() {
-    let wall = Wall {
-        folder: "reward-ledger/src/core/",
-        never: &["store", "http", "outbox"],
+fn the_ledgers_layers_depend_only_on_lower_ones() {
+    // `event_id` belongs to the layer of `types`, and `config` to that of `ledger`.
+    let layers = &[
+        "limits",
+        "types",
+        "clock",
+        "core",
+        "error",
+        "store",
+        "audit",
+        "ledger",
+        "outbox",
+        "payout",
+        "json",
+        "archive",
+        "http",
+        "command_line",
+    ];
+    let layer_of = |file: &RustFile| {
+        let path = file
+            .path
+            .replace("src/event_id", "src/types")
+            .replace("src/config", "src/ledger");
+        layers
+            .iter()
+            .position(|layer| path.starts_with(&format!("reward-ledger/src/{layer}")))
     };
-    expect_none(
-        breaches(&wall, &RUST_FILES),
-        "decide takes a View: let the store read it and hand it in.",
-    );
+    // Tests drive a lower layer through the public API.
+    let files = RUST_FILES
+        .iter()
+        .filter(|file| !file.path.contains("tests") && !file.path.contains("/conformance/"));
+    let upward = find_paths(files, |file, path| {
+        let imported = layers
+            .iter()
+            .position(|layer| in_own_crate(&file.path, path) == Some(layer));
+        layer_of(file).is_some_and(|own| imported > Some(own))
+    });
+    expect_none(upward, "Move what both need into the lower layer, or pass it in.");
+}
+
+#[test]
+fn the_ledgers_stores_do_not_know_each_other() {
+    for (own, other) in [("postgres", "embedded"), ("embedded", "postgres")] {
+        let folder = format!("reward-ledger/src/store/{own}/");
+        let files = RUST_FILES.iter().filter(|file| file.path.starts_with(&folder));
+        let crossings = find_paths(files, |file, path| {
+            in_own_crate(&file.path, path).is_some() && path.segments.iter().any(|segment| segment == other)
+        });
+        expect_none(crossings, "Move what both need into reward-ledger/src/store/.");
+    }
 }
 
 #[cfg(test)]

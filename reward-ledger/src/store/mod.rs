@@ -6,32 +6,21 @@ mod bent_tests;
 pub(crate) mod codec;
 #[cfg(any(test, feature = "test-util"))]
 pub mod conformance;
+mod embedded;
 #[cfg(test)]
 mod golden_tests;
 #[cfg(any(feature = "sled", feature = "postgres"))]
 mod hook;
 mod inspection;
 mod keys;
-mod memory;
 pub(crate) mod outbox_records;
-mod pages;
 pub(crate) mod payment_records;
 #[cfg(feature = "postgres")]
 mod postgres;
-mod queries;
 pub(crate) mod records;
 mod requests;
-mod row_store;
-mod rows;
 mod rules;
 pub(crate) mod schema;
-#[cfg(feature = "sled")]
-mod sled;
-#[cfg(all(feature = "sled", any(test, feature = "test-util")))]
-mod testing;
-#[cfg(test)]
-mod tests;
-mod transaction;
 
 use std::fmt;
 use std::future::Future;
@@ -40,11 +29,19 @@ use std::sync::Arc;
 
 use lease_core::LeaseName;
 
+pub use self::embedded::memory::MemoryStore;
+#[cfg(all(feature = "sled", any(test, feature = "test-util")))]
+pub use self::embedded::sled::Stage;
+#[cfg(all(test, feature = "sled"))]
+pub(crate) use self::embedded::sled::corrupt_tests::tamper;
+#[cfg(feature = "sled")]
+pub use self::embedded::sled::{SledConfig, SledConfigBuilder, SledStore};
+#[cfg(all(feature = "sled", any(test, feature = "test-util")))]
+pub use self::embedded::testing::SimulatedStore;
 pub(crate) use self::inspection::{
     ClaimEntry, Entry, Inspection, LedgerEntry, OutboxEntry, PaymentEntry, TablePages,
 };
 use self::inspection::{ReversalEntry, Table};
-pub use self::memory::MemoryStore;
 #[cfg(all(feature = "postgres", any(test, feature = "test-util")))]
 pub use self::postgres::PostgresStage;
 #[cfg(feature = "postgres")]
@@ -61,14 +58,6 @@ pub use self::requests::{
     PaymentQuery, Payments, Pruned, Query, Records, Standing,
 };
 use self::schema::{Key, Range, Row};
-#[cfg(all(feature = "sled", any(test, feature = "test-util")))]
-pub use self::sled::Stage;
-#[cfg(all(test, feature = "sled"))]
-pub(crate) use self::sled::corrupt_tests::tamper;
-#[cfg(feature = "sled")]
-pub use self::sled::{SledConfig, SledConfigBuilder, SledStore};
-#[cfg(all(feature = "sled", any(test, feature = "test-util")))]
-pub use self::testing::SimulatedStore;
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
     SourceVoidOutcome, VoidOutcome,
@@ -275,6 +264,14 @@ fn corrupt(record: &'static str, key: impl fmt::Display, source: impl Into<Cause
         key: key.to_string(),
         source: source.into(),
     }
+}
+
+/// Names the row by `id`, as an audit does.
+fn missing(record: &'static str, id: impl fmt::Display, what: &str) -> StorageFailure {
+    let cause = format!(
+        "its {what} is missing, so the export would be incomplete; run an audit and restore the rows that it reports"
+    );
+    corrupt(record, id, cause)
 }
 
 /// An opaque position from which to read the next page.

@@ -12,8 +12,10 @@ use crate::core::payment::PaymentView;
 use crate::core::reversal::{self, Gate};
 use crate::core::{BatchOutcome, ClaimOutcome, RefusedClaim, delivery};
 use crate::error::StorageFailure;
+use crate::event_id::RewardEventId;
 use crate::types::{
-    ClaimId, Delivery, DeliveryProgress, FenceReset, FenceState, PaymentAttempt, Settlement, UnixMillis,
+    Bundle, ClaimId, Delivery, DeliveryProgress, FenceReset, FenceState, InvalidField, PaymentAttempt,
+    Receipt, Settlement, UnixMillis,
 };
 
 impl BatchOutcome {
@@ -194,4 +196,17 @@ impl ImportStart {
             },
         )
     }
+}
+
+/// An event, with the position and size of its bundle if it is in one.
+type BundleItem = (RewardEventId, Option<(u8, u8)>);
+
+/// All items of a claim's bundle, or the claim alone.
+pub(super) fn bundle_events(receipt: &Receipt) -> Result<Vec<BundleItem>, InvalidField> {
+    let Some((_, size)) = receipt.bundle() else {
+        return Ok(vec![(receipt.event().clone(), None)]);
+    };
+    let bundle = Bundle::event_of(receipt.event(), receipt.extras());
+    let item = |position| Ok((Bundle::event_at(bundle, position)?, Some((position, size))));
+    (1..=size).map(item).collect()
 }

@@ -5,7 +5,6 @@ use lease_core::{FenceToken, LeaseName};
 use super::outbox_records::{OutboxRow, ReversalRow};
 use super::payment_records::PaymentRow;
 use super::records::{AttemptRow, FenceRow, HeadRow, ImportRow, LedgerRow, SourceRow, VoidRow};
-use super::rows::Rows;
 use crate::error::{Cause, StorageFailure};
 use crate::event_id::RewardEventId;
 use crate::types::{AttemptId, ClaimId, Partition, PlayerId, Receipt, UnixMillis};
@@ -54,9 +53,11 @@ macro_rules! tables {
         }
 
         /// Reads one row of a table.
-        pub(crate) trait Tables: Rows {
+        pub(crate) trait Tables {
+            fn row(&self, key: &Key) -> Result<Option<Row>, StorageFailure>;
+
             $(fn $get(&self, $($column: $type),*) -> Result<Option<$row>, StorageFailure> {
-                match self.get(&Key::$table($($column),*))? {
+                match self.row(&Key::$table($($column),*))? {
                     None => Ok(None),
                     Some(Row::$table(.., row)) => Ok(Some(row)),
                     Some(other) => Err(other.unreadable()),
@@ -81,8 +82,6 @@ tables! {
     Attempt "attempt" attempt(attempt: AttemptId, token: Option<FenceToken>) -> AttemptRow;
     Payment "payment attempt" payment(attempt: AttemptId) -> Box<PaymentRow>;
 }
-
-impl<R: Rows + ?Sized> Tables for R {}
 
 /// An entry of a secondary index.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,4 +1,4 @@
-//! Claims, which the functions of `migrations/0007_claim_functions.sql` decide.
+//! Claims, which the functions of `sql/functions` decide.
 
 use std::collections::{HashMap, HashSet};
 

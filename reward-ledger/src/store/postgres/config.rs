@@ -4,8 +4,8 @@ use std::fmt;
 use std::time::Duration;
 
 use super::Access;
-use super::conninfo::{Conninfo, invalid};
-use super::hosts::Servers;
+use super::connection::conninfo::{Conninfo, invalid};
+use super::connection::hosts::Servers;
 use super::pooler::Pooler;
 use super::stage::PostgresStage;
 #[cfg(any(test, feature = "test-util"))]

@@ -7,7 +7,7 @@ use super::decode::{Decoded, Fields, INCONSISTENT};
 use super::lookup::Found;
 use super::scan::{Pages, Scan, Source};
 use super::{payments, reversals};
-use crate::store::transaction::missing;
+use crate::store::missing;
 use crate::store::{
     ArchivePage, ArchiveTable, Archived, ArchivedClaim, ArchivedGrant, Cursor, Snapshot, StoreFuture, corrupt,
 };

@@ -12,9 +12,7 @@ const READ: &str =
     "SELECT token, reset_from, reset_at_ms, reset_reason FROM resource_fence WHERE resource = $1";
 const TOKENS: &str =
     "SELECT (SELECT token FROM resource_fence WHERE resource = name) FROM unnest($1::bytea[]) AS name";
-/// An upsert, because `SELECT .. FOR UPDATE` locks nothing where there is no row yet.
-const RAISE: &str = "INSERT INTO resource_fence AS f (resource, token) VALUES ($1, $2) \
-     ON CONFLICT (resource) DO UPDATE SET token = greatest(f.token, excluded.token) RETURNING token";
+const RAISE: &str = "SELECT reward_fence_raise($1, $2)";
 const RESET: &str = "UPDATE resource_fence SET token = $2, reset_from = token, reset_at_ms = $3, reset_reason = $4 \
      WHERE resource = $1";
 

@@ -91,7 +91,9 @@ fn privileges(table: &str) -> &'static [&'static str] {
         "reward_claim" | "reward_ledger" | "reward_reversal" | "reward_void" | "reward_outbox_pruned" => {
             &["SELECT", "INSERT"]
         }
-        "resource_fence" | "reward_outbox" | "payment_attempt" => &["SELECT", "INSERT", "UPDATE"],
+        "resource_fence" | "reward_outbox" | "payment_attempt" | "reward_subject_lock" => {
+            &["SELECT", "INSERT", "UPDATE"]
+        }
         "claim_answer" => &["SELECT", "INSERT", "DELETE"],
         _ => &["SELECT", "INSERT", "UPDATE", "DELETE"],
     }

@@ -3,8 +3,8 @@
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
+use super::PostgresStore;
 use super::tests::{gold, is_sound};
-use super::{PostgresStore, READERS_LOCK};
 use crate::core::ClaimOutcome;
 use crate::ledger::Ledger;
 use crate::testing::server::{PostgresServer, connect, installed_or_skip};
@@ -133,8 +133,8 @@ async fn only_the_last_complete_id_waits_for_an_open_transaction() {
     let url = PostgresServer::shared().await.database().await;
     let ledger = Ledger::open(PostgresStore::open(&url).await.unwrap());
     let writer = connect(&url).await.unwrap();
-    let enter = format!("BEGIN; SELECT pg_advisory_xact_lock_shared({READERS_LOCK})");
-    run(&writer, &enter).await;
+    let enter = "BEGIN; SELECT reward_begin(true)";
+    run(&writer, enter).await;
     assert_eq!(
         ledger.standing().await.unwrap().outbox_open,
         0,

@@ -6,7 +6,7 @@ use super::decode::{Fields, columns, millis, signed, token_column};
 use super::link::Link;
 use super::lookup::Found;
 use super::trouble::Trouble;
-use super::{READERS_LOCK, claims, export, outbox, payments, reversals};
+use super::{LOCK_LEDGER, claims, export, outbox, payments, reversals};
 use crate::core::delivery;
 use crate::store::records::{AnswerRow, AttemptRow, ImportRow, ReceiptShown, VoidRow};
 use crate::store::{Archived, ArchivedAttempt, ArchivedClaim, ArchivedGrant, ImportStart, Restored};
@@ -21,8 +21,7 @@ type Problem = Option<(usize, String)>;
 
 pub(super) async fn begin(link: &Link, exported_at: &UnixMillis) -> Result<ImportStart, Trouble> {
     // Waits for the claims in flight. Later ones see the import.
-    link.run(ACTION, &format!("SELECT pg_advisory_xact_lock({READERS_LOCK})"))
-        .await?;
+    link.run(ACTION, LOCK_LEDGER).await?;
     let read = |row: &mut Fields<'_>| {
         let import = row.number()?.zip(row.get()?);
         let import = import.map(|(exported_ms, is_finished)| ImportRow {

@@ -37,6 +37,8 @@ pub(super) const MIGRATIONS: &[Migration] = &[
     migration!(5, "pruned outbox", "0005_pruned_outbox.sql"),
     migration!(6, "outbox trigger schema", "0006_outbox_trigger_schema.sql"),
     migration!(7, "claim functions", "0007_claim_functions.sql"),
+    migration!(8, "subject locks", "0008_subject_locks.sql"),
+    migration!(9, "functions", "0009_functions.sql"),
 ];
 
 /// Taken for as long as tables are changed.

@@ -6,9 +6,8 @@
 //!        ├────────reads────────────────────────────▶ the pool that reads ─────────────────────────────────▶ server
 //!        └────────an audit or an export────────────▶ one snapshot, over a connection of its own ──────────▶ server
 //! ```
-//! Claims are decided in SQL, so that applications can make them in their own transactions. Every other write locks what it
-//! depends on, lets [`crate::core`] decide, and writes. The server orders processes: a fence is locked until the commit, and
-//! what two sessions write under different fences meets at a unique key, whereupon the later one decides again.
+//! Claims are decided in SQL. Every other write locks what it depends on, lets [`crate::core`] decide, and writes. The functions
+//! that applications call take the same locks; `sql/functions/transactions.sql` gives their order.
 
 #[cfg(test)]
 mod application_tests;
@@ -16,11 +15,9 @@ mod audit;
 #[cfg(test)]
 mod audit_tests;
 mod batcher;
-mod certificates;
 mod claims;
 mod config;
 mod connection;
-mod conninfo;
 #[cfg(test)]
 mod crash_tests;
 mod decode;
@@ -35,7 +32,6 @@ mod grants;
 #[cfg(test)]
 mod hazard_tests;
 mod health;
-mod hosts;
 mod import;
 mod link;
 mod lookup;
@@ -71,7 +67,6 @@ mod stage;
 mod testing;
 #[cfg(test)]
 mod tests;
-mod tls;
 #[cfg(test)]
 mod tls_tests;
 mod trouble;
@@ -96,8 +91,8 @@ use batcher::{Batch, Job, MAILBOX_DEPTH};
 use health::{Monitor, Source};
 use pool::{Mode, Pool, Work};
 
-/// The advisory lock that every writer shares. A migration and the start of an import take it exclusively.
-const READERS_LOCK: i64 = 0x7265_7761_7264_0001;
+/// Waits for this ledger's writers, and holds back new ones until the commit.
+const LOCK_LEDGER: &str = "SELECT pg_advisory_xact_lock(reward_ledger_lock())";
 /// The advisory lock of all writes but claims. Corrections, and processes of older versions, take it exclusively.
 const WRITERS_LOCK: i64 = 0x7265_7761_7264_0004;
 /// Connections of each pool: while one waits for a lock or a commit, the other goes on.

@@ -12,7 +12,7 @@ use super::pool::Mode::{Exclusive, Import, Inspect, Read, Write};
 use super::scan::{LAST_ID, Scan};
 use super::trouble::{Trouble, failed};
 use super::{
-    Access, PostgresStore, READERS_LOCK, audit, claims, fences, import, lookup, outbox, payments, reversals,
+    Access, LOCK_LEDGER, PostgresStore, audit, claims, fences, import, lookup, outbox, payments, reversals,
 };
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
@@ -187,10 +187,6 @@ async fn standing(link: &Link) -> Result<Vec<Standing>, Trouble> {
 }
 
 async fn complete_upto(link: &Link) -> Result<Vec<ClaimId>, Trouble> {
-    link.run(
-        "wait for claims",
-        &format!("SELECT pg_advisory_xact_lock({READERS_LOCK})"),
-    )
-    .await?;
+    link.run("wait for claims", LOCK_LEDGER).await?;
     link.select(LAST_ID, &[], |row| row.id()).await
 }

@@ -1,4 +1,4 @@
-//! The outbox. A transaction that changes a player's open rows locks that player's head first, or excludes all other writers.
+//! The outbox. A transaction that changes a player's open rows locks that player's head first.
 
 use std::collections::BTreeMap;
 
@@ -22,6 +22,7 @@ const OPEN: &str = include_str!("sql/open_rows.sql");
 const LOCK_HEADS: &str = "SELECT FROM reward_outbox_head \
      WHERE player_id = ANY (ARRAY(SELECT player_id FROM reward_outbox WHERE claim_id = ANY ($1))) \
      ORDER BY player_id FOR UPDATE";
+const LOCK_ROW: &str = "SELECT FROM reward_outbox WHERE claim_id = $1 FOR UPDATE";
 const FRONT: &str = "SELECT due_ms FROM reward_outbox_head WHERE player_id = $1";
 const ALL: &str = "(SELECT claim_id FROM reward_claim WHERE claim_id > $1 ORDER BY 1 LIMIT $2) UNION ALL \
      (SELECT reversal_id FROM reward_reversal WHERE reversal_id > $1 ORDER BY 1 LIMIT $2) ORDER BY 1 LIMIT $2";
@@ -134,6 +135,15 @@ async fn record(link: &Link, request: &SettleRequest) -> Result<Vec<Settled>, Tr
 }
 
 pub(super) async fn amend(link: &Link, request: &AmendRequest) -> Result<Amended, Trouble> {
+    // An application may be taking the row.
+    link.rows(
+        "lock the outbox heads",
+        LOCK_HEADS,
+        &[&vec![id_column(request.id)]],
+    )
+    .await?;
+    link.rows("lock an outbox row", LOCK_ROW, &[&id_column(request.id)])
+        .await?;
     let found = Found::all(link, "SELECT $1::bigint", &[&id_column(request.id)])
         .await?
         .pop();

@@ -1,4 +1,4 @@
-//! Payment attempts. A transaction locks its order and then its fence, and [`payment`] decides.
+//! Payment attempts. A transaction locks its fence and then its order, and [`payment`] decides.
 
 use lease_core::{Fence, FenceToken, LeaseName};
 
@@ -15,7 +15,7 @@ use crate::types::{AttemptId, Finding, FoundBy, OrderId, PaymentAttempt, Payment
 pub(super) const COLUMNS: &str = "attempt_id, status, found_at_ms, found_by_token, found_by_reason, note, \
      contradicted_at_ms, contradicted_by_token, contradicted_by_reason, contradiction_note, settled_at_ms, settled_reason, \
      order_id, p.resource, fencing_token, currency, amount, started_at_ms";
-const LOCK_ORDER: &str = "SELECT FROM pg_advisory_xact_lock(x'72657764'::int, hashtext($1))";
+const LOCK_ORDER: &str = "SELECT FROM reward_lock_order($1)";
 const UNKEYED: &str = "SELECT attempt_id, order_id FROM payment_attempt WHERE order_key IS NULL LIMIT 2000";
 const SET_KEYS: &str = "UPDATE payment_attempt p SET order_key = n.order_key \
      FROM unnest($1::text[], $2::text[]) AS n (attempt_id, order_key) WHERE p.attempt_id = n.attempt_id RETURNING true";
@@ -53,9 +53,10 @@ pub(super) async fn report(
 
 /// Returns the highest token of the fence's resource.
 async fn lock(link: &Link, order: &OrderId, fence: &Fence) -> Result<Option<FenceToken>, Trouble> {
+    let seen = fences::raise(link, &fence.resource, None).await?;
     link.rows("lock an order", LOCK_ORDER, &[&order.canonical()])
         .await?;
-    fences::raise(link, &fence.resource, None).await
+    Ok(seen)
 }
 
 async fn write<O>(link: &Link, resource: &LeaseName, decision: PaymentDecision<O>) -> Result<O, Trouble> {

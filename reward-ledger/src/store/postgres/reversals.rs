@@ -1,4 +1,4 @@
-//! Reversals and voids. Their transactions exclude each other.
+//! Reversals and voids. They lock their source keys and players, as claims and applications' voids do.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::outbox;
 use super::trouble::Trouble;
 use crate::core::{NextClaim, ReversalOutcome, SourceVoidOutcome, VoidOutcome, delivery, reversal};
 use crate::store::records::{SOURCE_VOID_PLAYER, VoidRow, source_void_key};
-use crate::store::transaction::bundle_events;
+use crate::store::rules::bundle_events;
 use crate::store::{ArchivedClaim, ReversalRequest, corrupt};
 use crate::types::{ClaimId, Delivery, PlayerId, Reason, Receipt, Reversal, SourceVoid, UnixMillis, Void};
 
@@ -20,15 +20,18 @@ const INSERT_VOIDS: &str = "INSERT INTO reward_void (player_id, event_key, playe
 const DRAW: &str = "SELECT nextval('reward_claim_number') FROM generate_series(1, $1::bigint)";
 const REDEEMER: &str =
     "SELECT coalesce(player_text, player_id::text) FROM reward_claim WHERE redeemed_source = $1";
-/// Only the first grant with a source key is indexed, so the others are found among its player's later claims.
-const OF_SOURCE: &str = "SELECT l.id FROM reward_claim first, LATERAL (SELECT id FROM reward_ledger \
-       WHERE (player_id, id) >= (first.player_id, first.claim_id) AND player_id <= first.player_id AND amount > 0 \
-       ORDER BY player_id, id OFFSET 0) l WHERE first.redeemed_source = $1";
+const OF_SOURCE: &str = "SELECT reward_claims_of_source($1)";
+const LOCK_SUBJECTS: &str = "SELECT reward_lock_subject(subject)::text FROM unnest($1::text[]) subject ORDER BY reward_subject_hash(subject)";
 
 pub(super) async fn reverse_each(
     link: &Link,
     requests: &[ReversalRequest],
 ) -> Result<Vec<ReversalOutcome>, Trouble> {
+    lock(
+        link,
+        requests.iter().map(|it| it.player.key().to_string()).collect(),
+    )
+    .await?;
     let events = Vec::from_iter(requests.iter().map(|it| (it.player, it.event.clone())));
     let found = Found::by_event(link, &events).await?.into_iter().zip(requests);
     let wanted = Vec::from_iter(found.map(|(found, it)| {
@@ -47,6 +50,12 @@ async fn reverse(
 ) -> Result<Vec<ReversalOutcome>, Trouble> {
     let claims = wanted.iter().filter_map(|it| it.0.as_ref());
     let count = BTreeSet::from_iter(claims.filter(|it| it.reversal.is_none()).map(|it| it.id)).len();
+    link.rows(
+        "check the claim sequence",
+        "SELECT FROM reward_check_numbering()",
+        &[],
+    )
+    .await?;
     let ids = link.select(DRAW, &[&signed(count)], |row| row.id()).await?;
     let (mut outcomes, mut made) = (Vec::new(), BTreeMap::<_, Delivery>::new());
     for (found, reason, at) in wanted {
@@ -149,8 +158,10 @@ pub(super) async fn void_source(link: &Link, void: &SourceVoid) -> Result<Source
         Some(_) | None => None,
     };
     put_voids(link, &[VoidRow::keyed_source(void)]).await?;
-    let mut grants = Found::all(link, OF_SOURCE, &[key]).await?;
-    grants.retain(|found| found.receipt.as_ref().and_then(Receipt::source_key) == Some(key.as_str()));
+    if let Some(player) = redeemer(link, key).await? {
+        lock(link, vec![player.key().to_string()]).await?;
+    }
+    let grants = Found::all(link, OF_SOURCE, &[key]).await?;
     Ok(SourceVoidOutcome {
         reversals: reverse_all(link, grants, &void.reason, void.recorded_at).await?,
         was_voided: earlier.is_some(),
@@ -158,15 +169,21 @@ pub(super) async fn void_source(link: &Link, void: &SourceVoid) -> Result<Source
     })
 }
 
-/// Waits for the claims in flight of a player or source key, holds back new ones, and reads the void with this key.
+/// Waits for the writes in flight for these players or source keys, and holds back new ones.
+async fn lock(link: &Link, subjects: Vec<String>) -> Result<(), Trouble> {
+    link.rows("wait for claims", LOCK_SUBJECTS, &[&subjects])
+        .await
+        .map(drop)
+}
+
+/// Locks a player or source key, and reads the void with this key.
 async fn lock_void(
     link: &Link,
     subject: &str,
     player: i64,
     key: &str,
 ) -> Result<Option<ArchivedClaim>, Trouble> {
-    let lock = "SELECT FROM pg_advisory_xact_lock(reward_void_lock($1))";
-    link.rows("wait for claims", lock, &[&subject]).await?;
+    lock(link, vec![subject.to_owned()]).await?;
     let select = format!("{VOIDS} WHERE player_id = $1 AND event_key = $2");
     Ok(link.select(&select, &[&player, &key], read_void).await?.pop())
 }

@@ -8,8 +8,8 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+use super::connection::hosts::ConnectError;
 use super::decode::{Decoded, Fields};
-use super::hosts::ConnectError;
 use super::link::{BEGIN_READING, Link};
 use super::pool::{Mode, Pool};
 use super::trouble::{Trouble, describe, failed};

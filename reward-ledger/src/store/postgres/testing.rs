@@ -21,9 +21,8 @@ pub(super) async fn disable_protections(link: &Link, config: &PostgresConfig) ->
         return Ok(());
     };
     let text = format!(
-        "DO $$ BEGIN PERFORM pg_advisory_xact_lock({}); {more} \
-         EXECUTE replace(pg_get_functiondef('reward_claim_decide'::regproc), '{check}', 'false'); END $$",
-        super::READERS_LOCK
+        "DO $$ BEGIN PERFORM pg_advisory_xact_lock(reward_ledger_lock()); {more} \
+         EXECUTE replace(pg_get_functiondef('reward_claim_decide'::regproc), '{check}', 'false'); END $$"
     );
     link.transact("disable a protection", &text, &[]).await.map(drop)
 }

@@ -34,7 +34,7 @@ impl Trouble {
             .map(|error| (error.code().code(), error.constraint()));
         match raised {
             Some(("55000", Some("import"))) => return StorageFailure::ImportUnfinished.into(),
-            Some(("55000", Some(name))) => {
+            Some(("55000", Some(name @ ("fsync" | "synchronous_commit")))) => {
                 let setting = if name == "fsync" {
                     "fsync"
                 } else {

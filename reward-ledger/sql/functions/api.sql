@@ -1,0 +1,141 @@
+-- The public functions, apart from ledger_take_over. docs/reference/ledger-sql.md describes them.
+--
+-- A fixed search path would name another schema after a rename. So each function finds its schema through the type
+-- ledger_number of one of its results, which follows the schema.
+
+CREATE OR REPLACE FUNCTION ledger_fence(resource text, token bigint, OUT highest ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
+BEGIN
+    highest := reward_fence_enter(resource, token);
+    unused := reward_check_token(resource, token, highest);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player text, event text, item text, amount bigint, attempt text,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    claim  record := reward_claim_one(resource, token, player::text, event, item, amount, attempt::text,
+        source_key, source_once, allow_random_look);
+BEGIN
+    outcome := claim.outcome;
+    claim_id := claim.claim_id;
+    receipt := claim.receipt;
+    reversed := claim.reversed;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_claim_items(resource text, token bigint, player text, event text, items jsonb,
+    credited boolean DEFAULT false, attempt text DEFAULT NULL,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    claim  record := reward_claim_items(resource, token, player::text, event, items, attempt,
+        source_key, source_once, allow_random_look, credited);
+BEGIN
+    outcome := claim.outcome;
+    claim_id := claim.claim_id;
+    reversed := claim.reversed;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void(player text, event text, reason text, credited boolean DEFAULT false)
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    ids    bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
+BEGIN
+    RETURN QUERY SELECT * FROM reward_entries(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void_source(source_key text, reason text, credited boolean DEFAULT false)
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    ids    bigint[] := ARRAY(SELECT reward_void_source(source_key, reason, credited));
+BEGIN
+    RETURN QUERY SELECT * FROM reward_entries(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_take_deliveries(max_rows integer DEFAULT 100)
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    ids    bigint[] := ARRAY(SELECT reward_outbox_take(max_rows));
+BEGIN
+    RETURN QUERY SELECT * FROM reward_entries(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_mark_credited(ids bigint[], OUT marked ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(marked), 0)).schema || ', pg_temp', true);
+BEGIN
+    marked := reward_outbox_mark_credited(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_start(resource text, token bigint, order_id text, currency text, amount bigint,
+    attempt text DEFAULT NULL,
+    OUT outcome text, OUT attempt_id text, OUT status text, OUT note text, OUT contradicted boolean, OUT stale_approval text,
+    OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT s.outcome, (p).attempt_id, lower((p).status COLLATE "C"), (p).note, reward_payment_is_contradicted(p),
+        CASE WHEN (p).status IN ('READY', 'unknown') THEN (p).contradiction_note END, (p).started_at_ms
+    INTO outcome, attempt_id, status, note, contradicted, stale_approval, started_at_ms
+    FROM reward_payment_start(resource, token, order_id::text, currency, amount, attempt) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_report(resource text, token bigint, attempt text, result text, note text DEFAULT '',
+    OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT s.outcome, lower((p).status COLLATE "C"), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
+    INTO outcome, status, changed, contradicted, started_at_ms
+    FROM reward_payment_report(resource, token, attempt::text, result, note) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_unresolved_payments(older_than interval DEFAULT '5 minutes')
+RETURNS TABLE (attempt_id text, order_id text, resource text, currency text, amount bigint, status text, started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    before bigint := reward_now_ms() - 1000 * date_part('epoch', older_than);
+BEGIN
+    IF older_than IS NULL THEN
+        RAISE 'older_than must not be null' USING ERRCODE = '23514';
+    END IF;
+    FOR attempt_id, order_id, resource, currency, amount, status, started_at_ms IN
+        SELECT p.attempt_id, p.order_id, p.resource, p.currency, p.amount, lower(p.status COLLATE "C"), p.started_at_ms
+        FROM payment_attempt p WHERE p.status IN ('READY', 'unknown') AND p.started_at_ms <= before
+        ORDER BY p.started_at_ms, p.attempt_id
+    LOOP
+        BEGIN
+            resource := convert_from(resource::bytea, 'UTF8');
+        EXCEPTION WHEN data_exception THEN
+            -- The library accepts lease names that are not text.
+            resource := NULL;
+        END;
+        RETURN NEXT;
+    END LOOP;
+END
+$$;

@@ -1,0 +1,128 @@
+-- An application's claims: validates their arguments, and turns refusals into errors.
+
+CREATE OR REPLACE FUNCTION reward_check_source_key(source_key text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF (octet_length(source_key) <= 512 AND source_key ~ '^[!-~]+$') IS NOT true THEN
+        RAISE 'the source key must be 1 to 512 visible ASCII characters' USING ERRCODE = '23514';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_refuse(resource text, token bigint, event text, attempt text, d reward_decision) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    differing pg_catalog.text;
+BEGIN
+    PERFORM reward_check_token(resource, token, d.seen);
+    SELECT string_agg(name, ', ' ORDER BY place) INTO differing
+    FROM unnest('{resource,player_id,reward_event_id,item,amount,source_key,items}'::text[]) WITH ORDINALITY AS f (name, place)
+    WHERE d.fields & (1 << (place::int - 1)) <> 0;
+    RAISE USING ERRCODE = 'FN003',
+        CONSTRAINT = CASE d.outcome
+            WHEN 'attempt' THEN 'attempt_id' WHEN 'source' THEN 'source_key' WHEN 'voided' THEN 'void' ELSE 'reward_event_id' END,
+        MESSAGE = CASE d.outcome
+            WHEN 'attempt' THEN format('the attempt id %s was already used with a different %s', attempt, differing)
+            WHEN 'source' THEN format('the source key was already redeemed with a different %s', differing)
+            WHEN 'voided' THEN format('the event %s was voided: %s', event, d.reason)
+            WHEN 'spelling' THEN format('%s is another spelling of %s, which was already granted; use that id', event, d.earlier)
+            ELSE format('the event id %s was already used with a different %s', event, differing) END;
+END
+$$;
+
+-- PostgreSQL evaluates the conditions of an UPDATE again after it has waited for a row. A statement that lists one claim
+-- twice looks the same and is correct, so this is not an error.
+CREATE OR REPLACE FUNCTION reward_warn_of_second_evaluation(id bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM FROM reward_claim WHERE claim_id = id AND xmin::text::bigint = txid_current() & 4294967295
+        AND updated_at >= date_trunc('milliseconds', statement_timestamp()) AND current_query() ~* 'update|delete|merge';
+    IF FOUND THEN
+        RAISE WARNING 'this statement applied claim % and then replayed it, so a write that depends on the outcome may be skipped', id
+            USING HINT = 'Make the claim in a statement of its own.';
+    END IF;
+END
+$$;
+
+-- Migration 7 defined it without the last two arguments.
+DROP FUNCTION IF EXISTS reward_claim_one(text, bigint, text, text, text, bigint, text, text, boolean, boolean);
+
+-- Claims one item. r and d are parameters only so that their types are fixed here.
+CREATE OR REPLACE FUNCTION reward_claim_one(resource text, token bigint, player text, event text, item text, amount bigint,
+    attempt text, source_key text, source_once boolean, allow_random_look boolean,
+    bundle integer DEFAULT NULL, credited boolean DEFAULT false,
+    OUT outcome text, OUT claim_id bigint, OUT receipt bytea, OUT reversed boolean, OUT r reward_request, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text := reward_check_token(resource, token, NULL);
+    parsed pg_catalog.record := reward_player(player);
+    result pg_catalog.record;
+BEGIN
+    IF amount IS NULL OR amount < 1 THEN
+        RAISE 'the amount must be 1 or more, not %', amount USING ERRCODE = '23514';
+    ELSIF source_key IS NOT NULL THEN
+        unused := reward_check_source_key(source_key);
+    ELSIF source_once THEN
+        RAISE 'source_once requires a source key' USING ERRCODE = '23514';
+    END IF;
+    r := ROW(convert_to(resource, 'UTF8'), token, parsed.key, nullif(player, parsed.key::text), NULL,
+        event, reward_event_key(event, parsed.canonical, allow_random_look), item, amount, attempt,
+        source_key, source_once IS true, bundle, reward_now_ms(), NULL)::reward_request;
+    r.receipt := reward_receipt(r, resource);
+
+    unused := reward_begin(true);
+    unused := reward_check_numbering();
+    result := reward_claim_record(r, credited);
+    d := result.d;
+    outcome := d.outcome;
+    reversed := d.reversal_id IS NOT NULL;
+    IF outcome = 'applied' THEN
+        claim_id := result.id;
+        receipt := overlay(r.receipt PLACING int8send(claim_id) FROM 2);
+    ELSIF outcome = 'replayed' THEN
+        receipt := d.receipt;
+        claim_id := ('x' || encode(substr(receipt, 2, 8), 'hex'))::bit(64)::bigint;
+        unused := reward_warn_of_second_evaluation(claim_id);
+    ELSE
+        PERFORM reward_claim_refuse(resource, token, event, attempt, d);
+    END IF;
+END
+$$;
+
+-- Claims the items of one event in the order of their names, as Bundle::new does.
+CREATE OR REPLACE FUNCTION reward_claim_items(resource text, token bigint, player text, event text, items jsonb, attempt text,
+    source_key text, source_once boolean, allow_random_look boolean, credited boolean,
+    OUT outcome text, OUT claim_id bigint, OUT reversed boolean)
+LANGUAGE plpgsql AS $$
+DECLARE
+    names  pg_catalog.text[];
+    size   integer;
+    amount bigint;
+    suffix pg_catalog.text := '';
+    claim  pg_catalog.record;
+BEGIN
+    IF jsonb_typeof(items) = 'object' THEN
+        names := ARRAY(SELECT name FROM jsonb_object_keys(items) name ORDER BY convert_to(name, 'UTF8'));
+        size := cardinality(names);
+    END IF;
+    IF size IS NULL OR size NOT BETWEEN 1 AND 32 THEN
+        RAISE 'items must be a JSON object with 1 to 32 entries, such as {"gold": 500}' USING ERRCODE = '23514';
+    END IF;
+    -- Generated ids rise, so that they are added at the end of their indexes.
+    attempt := coalesce(attempt, concat('sql-', encode(timestamptz_send(clock_timestamp()), 'hex'), '-', pg_backend_pid()));
+
+    FOR place IN 1 .. size LOOP
+        amount := reward_bigint(items ->> names[place]);
+        IF amount IS NULL THEN
+            RAISE 'the amount of % must be a 64-bit integer', quote_literal(left(names[place], 128)) USING ERRCODE = '23514';
+        ELSIF place > 1 THEN
+            suffix := '#' || place::text;
+        END IF;
+        claim := reward_claim_one(resource, token, player, event || suffix, names[place], amount, attempt || suffix,
+            source_key, source_once, allow_random_look, CASE WHEN size > 1 THEN 256 * place + size END, credited);
+        outcome := coalesce(outcome, claim.outcome);
+        claim_id := coalesce(claim_id, claim.claim_id);
+        reversed := reversed IS true OR claim.reversed;
+    END LOOP;
+END
+$$;

@@ -1,0 +1,47 @@
+-- What processes of older versions need during a rolling upgrade.
+
+-- 0.2.0 locks the result of this function before a void. The lock that counts now is the one taken here.
+CREATE OR REPLACE FUNCTION reward_void_lock(subject text) RETURNS bigint
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM reward_lock_subject(subject);
+    RETURN x'7265776172650000'::bigint + (hashtext(subject COLLATE "C") & 255);
+END
+$$;
+
+-- A call of migration 7's reward_claim_many that waited for the upgrade tries this first. Null selects its general path.
+CREATE OR REPLACE FUNCTION reward_claim_grant_new(r reward_request) RETURNS bigint
+LANGUAGE sql AS $$ SELECT NULL::bigint $$;
+
+-- Older processes do not take the subject locks. This takes them on their behalf, and makes them decide again after a void.
+CREATE OR REPLACE FUNCTION reward_claim_check_voids() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+    PERFORM reward_lock_subject((reward_receipt_extras(NEW.receipt)).source_key), reward_lock_subject(NEW.player_id::text);
+    PERFORM FROM reward_receipt_extras(NEW.receipt) extras, LATERAL (
+        SELECT FROM reward_void v WHERE v.player_id = NEW.player_id AND coalesce(extras.bundle, 0) < 512
+            AND v.event_key = split_part(reward_claim_key(NEW.player_id, NEW.reward_event_id, NEW.event_key), ' ', 2)
+        UNION ALL
+        SELECT FROM reward_void v WHERE v.player_id = 0 AND v.event_key = 'source_key ' || extras.source_key LIMIT 1) voided;
+    IF FOUND THEN
+        RAISE 'event % of player % was voided', NEW.reward_event_id, NEW.player_id USING ERRCODE = '40001';
+    END IF;
+    RETURN NEW;
+END
+$$;
+
+-- 0.1.0 calls this. It must no longer use setval, which could undo a nextval that does not take its lock.
+CREATE OR REPLACE FUNCTION reward_claim_draw(lock_key bigint, count bigint) RETURNS bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    first bigint;
+    last  bigint;
+BEGIN
+    SELECT min(n), max(n) INTO first, last FROM (SELECT nextval('reward_claim_number') FROM generate_series(1, $2)) drawn (n);
+    IF last - first + 1 <> count THEN
+        RAISE 'another session drew claim ids meanwhile' USING ERRCODE = '40001';
+    END IF;
+    RETURN first;
+END
+$$;

@@ -1,0 +1,21 @@
+-- The ledger's functions.
+--
+-- The ledger_* functions are the public interface. They run with their owner's privileges, and need a grant.
+-- The reward_* functions are internal, and run with the caller's privileges and search path. Their variables have qualified
+-- types: PL/pgSQL resolves those once per session, so a caller could otherwise plant its own before the owner runs them.
+--
+-- On the path of a claim, `unused := f()` replaces `PERFORM f()`, which would start the executor.
+
+DO $$
+BEGIN
+    -- Waits for the transactions that use the previous definitions. Up to migration 7, all ledgers shared one lock.
+    IF to_regprocedure(format('%I.reward_ledger_lock()', current_schema())) IS NULL THEN
+        PERFORM pg_advisory_xact_lock(x'7265776172640001'::bigint);
+    ELSE
+        PERFORM pg_advisory_xact_lock(reward_ledger_lock());
+    END IF;
+    -- Existing functions keep their privileges.
+    PERFORM set_config('reward.existing_functions', ARRAY(
+        SELECT oid FROM pg_proc WHERE pronamespace = quote_ident(current_schema())::regnamespace)::text, true);
+END
+$$;

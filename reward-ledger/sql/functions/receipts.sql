@@ -1,0 +1,73 @@
+-- The bytes of a receipt, as in types/receipt_bytes.rs.
+
+-- A text as a receipt holds it: its length in two bytes, then UTF-8 without control characters.
+CREATE OR REPLACE FUNCTION reward_receipt_text(what text, value text, min_bytes integer, max_bytes integer) RETURNS bytea
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    bytes pg_catalog.bytea := convert_to(value, 'UTF8');
+BEGIN
+    IF bytes IS NULL OR length(bytes) NOT BETWEEN min_bytes AND max_bytes THEN
+        RAISE 'the % must be % to % bytes long', what, min_bytes, max_bytes USING ERRCODE = '23514';
+    END IF;
+    IF what <> 'resource' AND value !~ '^[ -~]*$' AND encode(bytes, 'hex') ~ '^(..)*([01].|7f|c2[89].)' THEN
+        RAISE 'the % must not contain control characters', what USING ERRCODE = '23514';
+    END IF;
+    RETURN int2send(length(bytes)::smallint) || bytes;
+END
+$$;
+
+-- The optional fields of a receipt that decisions depend on.
+CREATE OR REPLACE FUNCTION reward_receipt_extras(receipt bytea, OUT source_key text, OUT source_once boolean, OUT bundle integer)
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    place integer := 41;
+    -- The four texts before the first tag count as the values of tag 0.
+    tag   integer := 0;
+    value pg_catalog.bytea;
+BEGIN
+    source_once := false;
+    WHILE substr(receipt, 1, 1) = decode('02', 'hex') LOOP
+        FOR unused IN 1 .. CASE tag WHEN 0 THEN 4 WHEN 4 THEN 2 WHEN 5 THEN 0 ELSE 1 END LOOP
+            EXIT WHEN place + 2 > length(receipt);
+            value := substr(receipt, place + 3, get_byte(receipt, place) * 256 + get_byte(receipt, place + 1));
+            place := place + 2 + length(value);
+        END LOOP;
+        IF tag = 2 THEN
+            source_key := replace(encode(value, 'escape'), E'\\\\', E'\\');
+        ELSIF tag = 3 AND length(value) = 2 THEN
+            bundle := get_byte(value, 0) * 256 + get_byte(value, 1);
+        ELSIF tag = 5 THEN
+            source_once := true;
+        END IF;
+        EXIT WHEN place >= length(receipt);
+        tag := get_byte(receipt, place);
+        place := place + 1;
+    END LOOP;
+END
+$$;
+
+-- The receipt of a claim, with claim id 0.
+CREATE OR REPLACE FUNCTION reward_receipt(r reward_request, resource text) RETURNS bytea
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    tagged pg_catalog.bytea := '';
+BEGIN
+    IF r.player_text IS NOT NULL THEN
+        tagged := decode('01', 'hex') || reward_receipt_text('player id', r.player_text, 1, 64);
+    END IF;
+    IF r.source_key IS NOT NULL THEN
+        tagged := tagged || decode('02', 'hex') || reward_receipt_text('source key', r.source_key, 1, 512);
+    END IF;
+    IF r.bundle IS NOT NULL THEN
+        tagged := tagged || decode('030002', 'hex') || int2send(r.bundle::smallint);
+    END IF;
+    IF r.source_once THEN
+        tagged := tagged || decode('05', 'hex');
+    END IF;
+    RETURN decode(CASE tagged WHEN '' THEN '01' ELSE '02' END, 'hex')
+        || int8send(0) || int8send(r.at_ms) || int8send(r.player_id) || int8send(r.amount) || int8send(r.token)
+        || reward_receipt_text('resource', resource, 1, 1024) || reward_receipt_text('event id', r.event COLLATE "default", 1, 256)
+        || reward_receipt_text('item', r.item, 0, 128) || reward_receipt_text('attempt id', r.attempt COLLATE "default", 1, 128)
+        || tagged;
+END
+$$;

@@ -1,0 +1,92 @@
+-- An application's voids. The rules are those of core/reversal.rs.
+
+-- Reverses those of one locked player's claims that are not reversed yet, and returns the new ledger rows.
+--
+-- A caller can only debit what has reached it. So with `credited`, the reversal of an undelivered grant is not returned, and
+-- follows that grant through the outbox.
+CREATE OR REPLACE FUNCTION reward_reverse(claim_ids bigint[], reason text, at_ms bigint, credited boolean) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    claim      pg_catalog.record;
+    new_id     bigint;
+    is_debited boolean;
+BEGIN
+    FOR claim IN
+        SELECT * FROM reward_claim c
+        WHERE c.claim_id = ANY (claim_ids) AND (SELECT true FROM reward_reversal v WHERE v.claim_id = c.claim_id) IS NULL
+        ORDER BY array_position(claim_ids, c.claim_id)
+    LOOP
+        new_id := nextval('reward_claim_number');
+        INSERT INTO reward_reversal (claim_id, reversal_id, player_id, reward_event_id, at_ms, reason)
+        VALUES (claim.claim_id, new_id, claim.player_id, claim.reward_event_id, at_ms, reason);
+        INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
+        VALUES (new_id, claim.player_id, claim.reward_event_id, claim.item, -claim.amount,
+            timestamptz 'epoch' + at_ms * interval '1 millisecond');
+        is_debited := credited AND reward_outbox_state(claim.claim_id) = 'delivered';
+        PERFORM reward_outbox_add(new_id, claim.claim_id, claim.player_id, claim.reward_event_id, at_ms, is_debited);
+        IF is_debited OR credited IS NOT true THEN
+            RETURN NEXT new_id;
+        END IF;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_void_event(player text, event text, reason text, credited boolean) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    parsed    pg_catalog.record := reward_player(player);
+    canonical pg_catalog.text := reward_event_key(event, parsed.canonical, true);
+    granted   pg_catalog.record;
+    holder    pg_catalog.text;
+BEGIN
+    PERFORM reward_receipt_text('reason', reason, 1, 256), reward_begin(true), reward_check_numbering();
+    PERFORM reward_lock_subject(parsed.key::text);
+    SELECT c.*, (reward_receipt_extras(c.receipt)).bundle INTO granted
+    FROM (SELECT * FROM reward_claim_of(parsed.key, event) UNION ALL SELECT * FROM reward_claim_first(parsed.key, canonical)) c
+    ORDER BY c.reward_event_id <> event LIMIT 1;
+    holder := coalesce(granted.player_text, granted.player_id::text,
+        (SELECT player_text FROM reward_void WHERE player_id = parsed.key AND event_key = canonical));
+
+    IF reward_player_canonical(holder) <> parsed.canonical THEN
+        RAISE 'the event id % was already used with a different player_id', event
+            USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
+    ELSIF granted.bundle >= 512 THEN
+        RAISE 'the event id % belongs to one item of a bundle; void the bundle', event
+            USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
+    ELSIF granted.claim_id IS NOT NULL THEN
+        RETURN QUERY SELECT reward_reverse(granted.claim_id || ARRAY(
+            SELECT c.claim_id FROM generate_series(2, granted.bundle % 256) place,
+                reward_claim_of(parsed.key, granted.reward_event_id || '#' || place::text) c
+            WHERE (reward_receipt_extras(c.receipt)).bundle = 256 * place + granted.bundle % 256 ORDER BY place
+        ), reason, reward_now_ms(), credited);
+    ELSIF holder IS NULL THEN
+        INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
+        VALUES (parsed.key, canonical, player, event, reward_now_ms(), reason);
+    END IF;
+END
+$$;
+
+-- The grants with a source key. Only the first is indexed, so the others are found among its player's claims.
+CREATE OR REPLACE FUNCTION reward_claims_of_source(source_key text) RETURNS SETOF bigint
+LANGUAGE sql STABLE AS $$
+    SELECT c.claim_id FROM (
+        SELECT claim_id, receipt FROM reward_claim
+        WHERE player_id = (SELECT player_id FROM reward_claim WHERE redeemed_source = source_key)
+            AND position(convert_to(source_key, 'UTF8') IN receipt) > 0 OFFSET 0
+    ) c WHERE (reward_receipt_extras(c.receipt)).source_key = source_key ORDER BY 1
+$$;
+
+CREATE OR REPLACE FUNCTION reward_void_source(source_key text, reason text, credited boolean) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    now_ms bigint;
+BEGIN
+    PERFORM reward_check_source_key(source_key), reward_receipt_text('reason', reason, 1, 256);
+    PERFORM reward_begin(true), reward_check_numbering(), reward_lock_subject(source_key);
+    PERFORM reward_lock_subject(player_id::text) FROM reward_claim WHERE redeemed_source = source_key;
+    now_ms := reward_now_ms();
+    INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
+    VALUES (0, 'source_key ' || source_key, '', '', now_ms, reason) ON CONFLICT DO NOTHING;
+    RETURN QUERY SELECT reward_reverse(ARRAY(SELECT reward_claims_of_source(source_key)), reason, now_ms, credited);
+END
+$$;

@@ -1,0 +1,14 @@
+//! The stores inside one process: memory and sled. They run the same transactions over ordered rows.
+
+pub(super) mod memory;
+mod pages;
+mod queries;
+mod row_store;
+mod rows;
+#[cfg(feature = "sled")]
+pub(super) mod sled;
+#[cfg(all(feature = "sled", any(test, feature = "test-util")))]
+pub(super) mod testing;
+#[cfg(test)]
+mod tests;
+mod transaction;

@@ -1,0 +1,105 @@
+//! Claims and outbox rows, found by what people know of them; a bounded page at a time, going on from a key.
+
+use super::rows::Rows;
+use super::transaction::{join_delivery, join_record, listed_outbox_row, listed_payment};
+use crate::error::StorageFailure;
+use crate::store::outbox_records::SubjectRow;
+use crate::store::schema::{Index, Key, Range, Row, Tables as _};
+use crate::store::{ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Query, Records};
+use crate::types::{AttemptId, ClaimId};
+
+/// The next claims of a query. A page may be short, or empty, and not be the last.
+pub(crate) fn find(
+    rows: &dyn Rows,
+    query: &Query,
+    after: Option<&Cursor>,
+    rows_max: usize,
+) -> Result<Records, StorageFailure> {
+    if matches!(query, Query::EventPrefix(prefix) if prefix.contains('\0')) {
+        return Ok(Records {
+            records: Vec::new(),
+            next: None,
+        });
+    }
+    let (range, after) = query.position(after);
+    let found = rows.scan(&range, after.as_ref(), rows_max)?;
+    let mut next = Cursor::after(&found, rows_max);
+    let mut records = Vec::with_capacity(found.len());
+    for row in &found {
+        if matches!((query, row), (Query::Time { to, .. }, Row::Index(Index::ByTime(at, _))) if at > to) {
+            next = None;
+            break;
+        }
+        let is_reversal = matches!(row, Row::Outbox(_, row) if row.subject != SubjectRow::Grant)
+            || matches!(row, Row::Ledger(.., row) if row.amount <= 0);
+        if !is_reversal {
+            records.push(record(rows, row)?);
+        }
+    }
+    if let Query::Player(player) = query {
+        records.retain(|record| record.receipt.player().is(*player));
+    }
+    Ok(Records { records, next })
+}
+
+/// The matches among the next `rows_max` payment attempts. Ready and unknown ones have an index.
+pub(crate) fn payments(
+    rows: &dyn Rows,
+    query: PaymentQuery,
+    after: Option<&AttemptId>,
+    rows_max: usize,
+) -> Result<Payments, StorageFailure> {
+    let after = after.cloned();
+    let (range, after) = match query {
+        PaymentQuery::Ready | PaymentQuery::Unknown => {
+            (Range::Unresolved, after.map(Index::Unresolved).map(Key::Index))
+        }
+        PaymentQuery::All | PaymentQuery::Approved | PaymentQuery::Failed => {
+            (Range::Payments, after.map(Key::Payment))
+        }
+    };
+    let mut attempts = Vec::new();
+    for row in rows.scan(&range, after.as_ref(), rows_max)? {
+        attempts.push(listed_payment(rows, &row)?);
+    }
+    Ok(query.page(attempts, rows_max))
+}
+
+/// The claim whose number a row's key ends with.
+fn record(rows: &dyn Rows, row: &Row) -> Result<ClaimRecord, StorageFailure> {
+    if let Row::Corrupt(..) = row {
+        return Err(row.unreadable());
+    }
+    let key = row.key();
+    let (_, outbox) = listed_outbox_row(rows, &key)?;
+    let receipt = rows.claim(outbox.player, outbox.event)?;
+    join_record(rows, receipt.ok_or_else(|| key.corrupt("its claim is missing"))?)
+}
+
+/// The next outbox rows of a query.
+pub(crate) fn deliveries(
+    rows: &dyn Rows,
+    query: OutboxQuery,
+    after: Option<ClaimId>,
+    rows_max: usize,
+) -> Result<Deliveries, StorageFailure> {
+    let (range, after) = match query {
+        OutboxQuery::All => (Range::Outbox, after.map(Key::Outbox)),
+        OutboxQuery::Dead => (Range::Dead, after.map(|id| Key::Index(Index::Dead(id)))),
+        OutboxQuery::OpenOf(player) => (
+            Range::Open(player.key()),
+            after.map(|id| Key::Index(Index::Open(player.key(), id))),
+        ),
+    };
+    let mut deliveries = Vec::new();
+    for entry in rows.scan(&range, after.as_ref(), rows_max)? {
+        let (id, row) = listed_outbox_row(rows, &entry.key())?;
+        deliveries.push(join_delivery(rows, id, &row)?);
+    }
+    let last = deliveries.last().filter(|_| deliveries.len() == rows_max);
+    let next = last.map(|last| last.id);
+    if let OutboxQuery::OpenOf(player) = query {
+        deliveries.retain(|delivery| delivery.receipt.player().is(player));
+    }
+    Ok(Deliveries { deliveries, next })
+}

@@ -1,0 +1,285 @@
+//! Every store over ordered rows is a [`Store`]: what it adds is how one transaction is run and made durable.
+
+use std::fmt;
+use std::pin::Pin;
+
+use lease_core::LeaseName;
+use tokio::sync::watch;
+
+use super::rows::Rows as _;
+use super::transaction::{
+    Transaction, find_receipt, join_record, read_fence_state, read_payments, read_receipt, read_redeemer,
+};
+use super::{pages, queries};
+use crate::core::{
+    BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
+    SourceVoidOutcome, VoidOutcome,
+};
+use crate::error::StorageFailure;
+use crate::event_id::RewardEventId;
+use crate::store::{
+    AmendRequest, Amended, Archived, BatchRequest, ClaimRecord, ClaimRequest, Cursor, Deliveries, Entry,
+    Health, ImportStart, Inspection, LeaseRequest, LeasedRows, OutboxQuery, PaymentQuery, Payments,
+    PruneRequest, Pruned, Query, Records, ResetRequest, Restored, ReversalRequest, Sealed, SettleRequest,
+    Snapshot, Standing, Store, StoreFuture, Table, TablePages, split_failure,
+};
+use crate::types::{
+    AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, Receipt, Settled,
+    SourceVoid, UnixMillis, Void,
+};
+
+/// A store over ordered rows.
+pub(crate) trait RowStore: Sealed + fmt::Debug + Send + Sync + 'static {
+    /// Runs `job` in a transaction, and returns its result once that is durable. In a group, it counts as `weight` requests.
+    fn run<T: Send + 'static>(
+        &self,
+        weight: usize,
+        job: impl FnOnce(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + 'static,
+    ) -> StoreFuture<'_, T>;
+
+    /// As [`RowStore::run`], but for nobody while an import is unfinished.
+    fn serve<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&mut Transaction<'_>) -> Result<T, StorageFailure> + Send + 'static,
+    ) -> StoreFuture<'_, T> {
+        self.run(1, move |transaction| {
+            transaction.refuse_unfinished_import()?;
+            job(transaction)
+        })
+    }
+
+    /// The ledger as it is now, to be read at leisure.
+    fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>>;
+
+    fn watch_health(&self) -> watch::Receiver<Health>;
+
+    fn close(&self) -> StoreFuture<'_, ()>;
+}
+
+impl<S: RowStore> Store for S {
+    fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome> {
+        self.serve(move |transaction| {
+            transaction.forget_refusals(request.forget_before)?;
+            transaction.claim(&request.claim, request.at)
+        })
+    }
+
+    fn claim_each(&self, request: BatchRequest) -> StoreFuture<'_, Vec<ClaimOutcome>> {
+        self.run(request.claims.len(), move |transaction| {
+            transaction.claim_each(&request)
+        })
+    }
+
+    fn claim_all(&self, request: BatchRequest) -> StoreFuture<'_, BatchOutcome> {
+        self.run(request.claims.len(), move |transaction| {
+            transaction.claim_all(&request)
+        })
+    }
+
+    fn reverse(&self, request: ReversalRequest) -> StoreFuture<'_, ReversalOutcome> {
+        self.serve(move |transaction| transaction.reverse(&request))
+    }
+
+    fn preview(&self, claims: Vec<Claim>) -> StoreFuture<'_, Vec<Option<ClaimOutcome>>> {
+        self.run(claims.len(), move |transaction| {
+            transaction.refuse_unfinished_import()?;
+            claims.iter().map(|claim| transaction.preview(claim)).collect()
+        })
+    }
+
+    fn reverse_each(&self, requests: Vec<ReversalRequest>) -> StoreFuture<'_, Vec<ReversalOutcome>> {
+        self.serve(move |transaction| {
+            requests
+                .iter()
+                .map(|request| transaction.reverse(request))
+                .collect()
+        })
+    }
+
+    fn void(&self, void: Void) -> StoreFuture<'_, VoidOutcome> {
+        self.serve(move |transaction| transaction.void(&void))
+    }
+
+    fn void_source(&self, void: SourceVoid) -> StoreFuture<'_, SourceVoidOutcome> {
+        self.serve(move |transaction| transaction.void_source(&void))
+    }
+
+    fn rest_of_bundles(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<Vec<Receipt>>> {
+        self.serve(move |transaction| {
+            receipts
+                .iter()
+                .map(|receipt| transaction.rest_of_bundle(receipt))
+                .collect()
+        })
+    }
+
+    fn redeemer(&self, source_key: String) -> StoreFuture<'_, Option<PlayerId>> {
+        self.serve(move |transaction| read_redeemer(transaction.rows(), Some(&source_key)))
+    }
+
+    fn find_payments(
+        &self,
+        query: PaymentQuery,
+        after: Option<AttemptId>,
+        rows_max: usize,
+    ) -> StoreFuture<'_, Payments> {
+        self.serve(move |transaction| queries::payments(transaction.rows(), query, after.as_ref(), rows_max))
+    }
+
+    fn record(&self, player: PlayerId, event: RewardEventId) -> StoreFuture<'_, Option<ClaimRecord>> {
+        self.serve(move |transaction| {
+            let rows = transaction.rows();
+            find_receipt(rows, player, &event)?
+                .map(|receipt| join_record(rows, receipt))
+                .transpose()
+        })
+    }
+
+    fn find(&self, query: Query, after: Option<Cursor>, rows_max: usize) -> StoreFuture<'_, Records> {
+        self.serve(move |transaction| queries::find(transaction.rows(), &query, after.as_ref(), rows_max))
+    }
+
+    fn fence(&self, resource: LeaseName) -> StoreFuture<'_, Option<FenceState>> {
+        self.serve(move |transaction| read_fence_state(transaction.rows(), &resource))
+    }
+
+    fn reset_fence(&self, request: ResetRequest) -> StoreFuture<'_, FenceState> {
+        self.serve(move |transaction| transaction.reset_fence(&request))
+    }
+
+    fn lease_outbox(&self, request: LeaseRequest) -> StoreFuture<'_, LeasedRows> {
+        self.serve(move |transaction| transaction.lease_outbox(&request))
+    }
+
+    fn settle_outbox(&self, request: SettleRequest) -> StoreFuture<'_, Vec<Settled>> {
+        self.serve(move |transaction| transaction.settle_outbox(&request))
+    }
+
+    fn amend_outbox(&self, request: AmendRequest) -> StoreFuture<'_, Amended> {
+        self.serve(move |transaction| transaction.amend_outbox(&request))
+    }
+
+    fn prune_outbox(&self, request: PruneRequest) -> StoreFuture<'_, Pruned> {
+        self.serve(move |transaction| transaction.prune_outbox(&request))
+    }
+
+    fn deliveries(
+        &self,
+        query: OutboxQuery,
+        after: Option<ClaimId>,
+        rows_max: usize,
+    ) -> StoreFuture<'_, Deliveries> {
+        self.serve(move |transaction| queries::deliveries(transaction.rows(), query, after, rows_max))
+    }
+
+    fn start_payment(&self, start: PaymentStart, at: UnixMillis) -> StoreFuture<'_, PaymentOutcome> {
+        self.serve(move |transaction| transaction.start_payment(&start, at))
+    }
+
+    fn report_payment(&self, report: PaymentReport, at: UnixMillis) -> StoreFuture<'_, ReportOutcome> {
+        self.serve(move |transaction| transaction.report_payment(&report, at))
+    }
+
+    fn payments(&self, order: OrderId) -> StoreFuture<'_, Vec<PaymentAttempt>> {
+        self.serve(move |transaction| read_payments(transaction.rows(), &order))
+    }
+
+    fn standing(&self) -> StoreFuture<'_, Standing> {
+        self.serve(|transaction| transaction.standing())
+    }
+
+    fn complete_upto(&self) -> StoreFuture<'_, ClaimId> {
+        self.run(1, |transaction| Ok(transaction.last_number()))
+    }
+
+    /// Also of an import that was not finished: whoever looks for what went wrong with it must see it.
+    fn inspect(&self) -> StoreFuture<'_, Inspection<'_>> {
+        let tables = [
+            Table::Claims,
+            Table::Ledger,
+            Table::Outbox,
+            Table::Attempts,
+            Table::Payments,
+        ];
+        Box::pin(async move {
+            let counts = self.run(1, |it| Ok((it.last_number(), it.rows().derived_attempts())));
+            let (upto, derived_attempts) = counts.await?;
+            Ok(Inspection {
+                upto,
+                derived_attempts,
+                tables: tables.map(|table| Box::new(Pages(self, table, None)) as Box<dyn TablePages + '_>),
+            })
+        })
+    }
+
+    fn lacking(&self, receipts: Vec<Receipt>) -> StoreFuture<'_, Vec<(Receipt, Option<Receipt>)>> {
+        self.run(1, move |transaction| {
+            let mut lacking = Vec::new();
+            for receipt in &receipts {
+                // The audit of the tables reports a corrupt claim.
+                let held = read_receipt(transaction.rows(), receipt.player(), receipt.event());
+                let held = split_failure(held)?.unwrap_or(None);
+                if held.as_ref() != Some(receipt) {
+                    lacking.push((receipt.clone(), held));
+                }
+            }
+            Ok(lacking)
+        })
+    }
+
+    fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {
+        Box::pin(async {
+            self.serve(|_| Ok(())).await?;
+            RowStore::snapshot(self).await
+        })
+    }
+
+    fn begin_import(&self, exported_at: UnixMillis) -> StoreFuture<'_, ImportStart> {
+        self.run(1, move |transaction| transaction.begin_import(exported_at))
+    }
+
+    fn restore(&self, rows: Vec<Archived>, exported_at: UnixMillis) -> StoreFuture<'_, Restored> {
+        self.run(1, move |transaction| transaction.restore(&rows, exported_at))
+    }
+
+    fn finish_import(&self) -> StoreFuture<'_, ()> {
+        self.run(1, |transaction| {
+            transaction.finish_import();
+            Ok(())
+        })
+    }
+
+    fn health(&self) -> Health {
+        self.watch_health().borrow().clone()
+    }
+
+    fn ended(&self) -> Pin<Box<dyn Future<Output = Health> + Send + '_>> {
+        Box::pin(async {
+            let has_ended = |health: &Health| matches!(health, Health::Stopped(_) | Health::Closed);
+            let _has_died = self.watch_health().wait_for(has_ended).await.is_err();
+            self.health()
+        })
+    }
+
+    fn close(&self) -> StoreFuture<'_, ()> {
+        RowStore::close(self)
+    }
+}
+
+/// A table of a store, and where its next page starts.
+#[derive(Debug)]
+struct Pages<'a, S>(&'a S, Table, Option<Cursor>);
+
+impl<S: RowStore> TablePages for Pages<'_, S> {
+    fn next(&mut self) -> StoreFuture<'_, (Vec<Entry>, bool)> {
+        let (table, after) = (self.1, self.2.take());
+        let page = self
+            .0
+            .run(1, move |it| pages::page(it.rows(), table, after.as_ref()));
+        Box::pin(async move {
+            let (entries, next) = page.await?;
+            self.2 = next;
+            Ok((entries, self.2.is_none()))
+        })
+    }
+}

@@ -1,0 +1,170 @@
+//! A packed grant: one stored row from which all rows of a claim are derived.
+//!
+//! Its value is a version (1 byte), flags (1 byte), the length of the receipt (2 bytes, big-endian), the receipt, and the
+//! outbox row without its player and event.
+
+use crate::error::{Cause, StorageFailure};
+use crate::store::embedded::rows::{Write, Writes};
+use crate::store::outbox_records::OutboxRow;
+use crate::store::records::{AttemptRow, FenceRow, LedgerRow};
+use crate::store::schema::{Index, Key, Row};
+use crate::store::{codec, corrupt};
+use crate::types::{ClaimId, Receipt};
+
+pub(super) const GRANTS: &[u8] = b"g";
+const VERSION: u8 = 1;
+/// The grant stands for the answer to its attempt. An imported one does not.
+const HAS_ANSWER: u8 = 1;
+/// The grant raised its resource's fence.
+const HAS_FENCE: u8 = 2;
+
+#[derive(Debug, Clone)]
+pub(super) struct Grant {
+    pub(super) receipt: Receipt,
+    pub(super) outbox: OutboxRow,
+    flags: u8,
+}
+
+pub(super) fn key(id: ClaimId) -> Vec<u8> {
+    [GRANTS, &id.get().to_be_bytes()].concat()
+}
+
+pub(super) fn ledger(receipt: Receipt) -> Row {
+    Row::Ledger(
+        receipt.player().key(),
+        receipt.claim_id(),
+        LedgerRow::of(&receipt),
+    )
+}
+
+pub(super) fn answer(receipt: Receipt) -> Row {
+    Row::Attempt(
+        receipt.attempt().clone(),
+        receipt.token(),
+        AttemptRow::of_grant(&receipt),
+    )
+}
+
+impl Grant {
+    /// Takes the rows that `receipt` implies out of `writes`, unless one is missing or would be hidden by a stored row.
+    pub(super) fn pack(
+        receipt: Receipt,
+        writes: &mut Writes,
+        is_stored: impl Fn(&[u8]) -> Result<bool, StorageFailure>,
+    ) -> Result<Option<Self>, StorageFailure> {
+        let outbox_key = Key::Outbox(receipt.claim_id()).encode();
+        let Some(Write::Put(Row::Outbox(_, outbox))) = writes.get(&outbox_key) else {
+            return Ok(None);
+        };
+        if *outbox != OutboxRow::of_grant(&receipt, &outbox.progress()) {
+            return Ok(None);
+        }
+        let mut grant = Self {
+            outbox: outbox.clone(),
+            receipt,
+            flags: 0,
+        };
+        let mut taken = vec![outbox_key];
+        let rows = [
+            (0, Some(Row::claim(grant.receipt.clone()))),
+            (0, Some(ledger(grant.receipt.clone()))),
+            (HAS_ANSWER, Some(answer(grant.receipt.clone()))),
+            (HAS_FENCE, grant.fence()),
+        ];
+        for (flag, row) in rows.into_iter().filter_map(|(flag, row)| Some((flag, row?))) {
+            let key = row.key().encode();
+            if writes.get(&key).and_then(Write::row) == Some(&row) && !is_stored(&key)? {
+                grant.flags |= flag;
+                taken.push(key);
+            } else if flag == 0 {
+                return Ok(None);
+            }
+        }
+        let entries = Index::of_claim(&grant.receipt)
+            .chain([Index::Open(grant.outbox.player, grant.receipt.claim_id())]);
+        for key in taken
+            .into_iter()
+            .chain(entries.map(|entry| Key::Index(entry).encode()))
+        {
+            writes.remove(&key);
+        }
+        Ok(Some(grant))
+    }
+
+    /// What the in-memory index holds for the grant: the receipt's `offset` for a row, the token for a fence, and the due time
+    /// for an open outbox row, which only loading reads.
+    pub(super) fn entries(&self, offset: u64) -> impl Iterator<Item = (Key, u64)> {
+        let (receipt, player) = (&self.receipt, self.outbox.player);
+        let id = receipt.claim_id();
+        let answer = self
+            .has_answer()
+            .then(|| (Key::Attempt(receipt.attempt().clone(), receipt.token()), offset));
+        let fence = receipt.fence().filter(|_| self.flags & HAS_FENCE != 0);
+        let open = self
+            .outbox
+            .due()
+            .map(|due| (Key::Index(Index::Open(player, id)), due.get()));
+        [
+            (Key::claim(receipt.player(), receipt.event()), offset),
+            (Key::Ledger(player, id), offset),
+        ]
+        .into_iter()
+        .chain(answer)
+        .chain(fence.map(|fence| (Key::Fence(fence.resource.clone()), fence.token.get())))
+        .chain(Index::of_claim(receipt).map(|entry| (Key::Index(entry), 0)))
+        .chain(open)
+    }
+
+    pub(super) const fn has_answer(&self) -> bool {
+        self.flags & HAS_ANSWER != 0
+    }
+
+    pub(super) fn outbox(&self) -> Row {
+        Row::Outbox(self.receipt.claim_id(), self.outbox.clone())
+    }
+
+    fn fence(&self) -> Option<Row> {
+        let fence = self.receipt.fence()?;
+        Some(Row::Fence(
+            fence.resource.clone(),
+            FenceRow::at(fence.token.get()),
+        ))
+    }
+
+    pub(super) fn encode(&self) -> Result<Vec<u8>, StorageFailure> {
+        let receipt = self.receipt.as_bytes();
+        let len = u16::try_from(receipt.len()).unwrap_or(u16::MAX).to_be_bytes();
+        let outbox = OutboxRow {
+            player: 0,
+            event: String::new(),
+            ..self.outbox.clone()
+        };
+        let outbox = Row::Outbox(self.receipt.claim_id(), outbox).encode()?;
+        Ok([&[VERSION, self.flags], &len, receipt, &outbox].concat())
+    }
+
+    pub(super) fn decode(stored_key: &[u8], value: &[u8]) -> Result<Self, StorageFailure> {
+        let decode = || -> Result<Self, Cause> {
+            let Some((&[VERSION, flags, high, low], rest)) = value.split_first_chunk() else {
+                return Err("its version is unknown".into());
+            };
+            let parts = rest.split_at_checked(u16::from_be_bytes([high, low]).into());
+            let (receipt, outbox) = parts.ok_or("it is truncated")?;
+            let receipt = Receipt::from_bytes(receipt)?;
+            if key(receipt.claim_id()) != stored_key {
+                return Err("it has another claim's receipt".into());
+            }
+            let outbox = OutboxRow {
+                player: receipt.player().key(),
+                event: receipt.event().as_str().to_owned(),
+                ..codec::decode(outbox)?
+            };
+            Ok(Self {
+                receipt,
+                outbox,
+                flags,
+            })
+        };
+        decode().map_err(|source| corrupt("grant", stored_key.escape_ascii(), source))
+    }
+}

@@ -1,0 +1,213 @@
+//! Packed grants read as the rows that they stand for, whatever is stored beside them and whenever the ledger restarts.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use lease_core::{Fence, FenceToken, LeaseName};
+
+use super::corrupt_tests::{raw, tamper};
+use super::grant::{self, GRANTS};
+use super::tests::{claim, event, grant, numbers, open};
+use super::{SledConfig, SledStore, directory};
+use crate::error::OpenError;
+use crate::store::embedded::rows::Rows;
+use crate::store::schema::{Range, Row};
+use crate::store::{
+    BatchRequest, LeaseRequest, MemoryStore, PruneRequest, ResetRequest, ReversalRequest, SettleRequest,
+    Share, Store,
+};
+use crate::types::{
+    Claim, ClaimId, Doubt, Note, Partition, PlayerId, PublisherId, Reason, Settlement, UnixMillis, Verdict,
+};
+
+/// All rows of a closed ledger, as a store that packs nothing has them.
+pub(super) fn unpacked(dir: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
+    let opened = directory::open(&SledConfig::of(dir.into())).unwrap();
+    let stored = opened
+        .rows
+        .tree()
+        .scan(&[], None, usize::MAX)
+        .unwrap()
+        .into_iter();
+    let mut all: BTreeMap<_, _> = stored
+        .map(|(key, value)| (key.to_vec(), value.to_vec()))
+        .collect();
+    all.retain(|key, _| !key.starts_with(GRANTS) && key != super::rows::GRANT_COUNT);
+    let mut ranges = vec![
+        Range::Claims,
+        Range::Ledger(None),
+        Range::Outbox,
+        Range::Attempts,
+        Range::Fences,
+    ];
+    ranges.extend([Range::ByTime, Range::ByEventPrefix(String::new())]);
+    ranges.extend(Partition::all().map(Range::Due));
+    while let Some(range) = ranges.pop() {
+        for row in opened.rows.scan(&range, None, usize::MAX).unwrap() {
+            if let Row::Claim(player, _, receipt) = &row {
+                ranges.push(Range::Open(*player));
+                ranges.extend(
+                    receipt
+                        .fence()
+                        .map(|fence| Range::ByToken(fence.resource.clone(), None)),
+                );
+            }
+            all.entry(row.key().encode()).or_insert(row.encode().unwrap());
+        }
+    }
+    all
+}
+
+async fn publish(store: &dyn Store, at: UnixMillis, mut below: impl FnMut(u64) -> u64) -> String {
+    let shares = Partition::all()
+        .map(|partition| Share {
+            partition,
+            guard: None,
+        })
+        .collect();
+    let (owner, until) = (PublisherId::new("p"), UnixMillis::new(at.get() + 5));
+    let leased = store
+        .lease_outbox(LeaseRequest {
+            owner,
+            shares,
+            rows_max: 4,
+            at,
+            until,
+        })
+        .await
+        .unwrap();
+    let (doubt, note) = (Doubt::NotDone, Note::new("refused"));
+    let verdicts = [
+        Verdict::Delivered,
+        Verdict::Released,
+        Verdict::Delivered,
+        Verdict::Dead { doubt, note },
+    ];
+    let settled = leased.deliveries.iter().zip(verdicts).filter(|_| below(4) > 0);
+    let settlements = settled
+        .map(|(row, verdict)| Settlement::new(row, verdict))
+        .collect();
+    format!(
+        "{leased:?} {:?}",
+        store
+            .settle_outbox(SettleRequest { settlements, at })
+            .await
+            .unwrap()
+    )
+}
+
+/// One random operation at time `now`; returns its result.
+async fn operate(store: &dyn Store, seed: u64, now: u64) -> String {
+    let mut numbers = numbers(seed * 1_000 + now);
+    let mut below = move |bound: u64| (numbers() >> 8) % bound;
+    let (at, player) = (UnixMillis::new(now), PlayerId::new(below(5).cast_signed() - 2));
+    let resource = LeaseName::new(format!("lock-{}", below(4) + now / 20)).unwrap();
+    let event = |number| event(&format!("week-{number}"));
+    match below(12) {
+        0 => {
+            let reason = Reason::new("a refund").unwrap();
+            let request = ReversalRequest {
+                player,
+                event: event(below(12)),
+                reason,
+                at,
+            };
+            format!("{:?}", store.reverse(request).await.unwrap())
+        }
+        1 => {
+            let request = ResetRequest {
+                resource,
+                to: None,
+                at,
+                reason: Arc::from("a restore"),
+            };
+            format!("{:?}", store.reset_fence(request).await.unwrap())
+        }
+        2 => format!(
+            "{:?}",
+            store
+                .prune_outbox(PruneRequest {
+                    before: at,
+                    after: None
+                })
+                .await
+                .unwrap()
+        ),
+        3..=5 => publish(store, at, below).await,
+        _ => {
+            let claims = [(); 3].map(|()| {
+                let (number, token) = (below(12), FenceToken::new(1 + below(3) + now / 10).unwrap());
+                let claim = match below(5) {
+                    0 => Claim::unfenced_builder(player, event(number), 5),
+                    _ => Claim::builder(Fence::new(resource.clone(), token), player, event(number), 5),
+                };
+                claim
+                    .attempt(format!("{player}/{number}/{}", below(2)))
+                    .build()
+                    .unwrap()
+            });
+            let forget_before = UnixMillis::new(now.saturating_sub(9));
+            format!(
+                "{:?}",
+                store
+                    .claim_each(BatchRequest {
+                        claims: claims.into(),
+                        at,
+                        forget_before
+                    })
+                    .await
+                    .unwrap()
+            )
+        }
+    }
+}
+
+#[tokio::test]
+async fn sled_answers_and_holds_what_a_store_without_packing_does() {
+    for seed in 1..=4 {
+        let (dir, memory) = (tempfile::tempdir().unwrap(), MemoryStore::new());
+        for round in 0..5 {
+            let sled = SledStore::open(dir.path()).unwrap();
+            for now in 20 * round..20 * (round + 1) {
+                assert_eq!(
+                    operate(&sled, seed, now).await,
+                    operate(&memory, seed, now).await,
+                    "{seed}, {now}"
+                );
+            }
+            Store::close(&sled).await.unwrap();
+            let mut rows = unpacked(dir.path());
+            rows.remove(directory::FORMAT_KEY);
+            memory.tamper(|expected| assert_eq!(rows, *expected, "{seed}, {round}"));
+            // From here on, its claims are a mix of both layouts.
+            if round == seed - 1 {
+                tamper(dir.path(), |_| ());
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_claim_is_one_stored_row_and_the_ledger_does_not_open_without_it() {
+    for damage in [None, Some(&[9, 9, 9, 9][..]), Some(&[])] {
+        let dir = tempfile::tempdir().unwrap();
+        let ledger = open(dir.path());
+        grant(&ledger, "a").await;
+        assert!(ledger.claim(claim("b")).await.unwrap().is_accepted());
+        ledger.close().await.unwrap();
+        let db = raw(dir.path());
+        assert_eq!(
+            Vec::from_iter(db.iter().keys().map(|key| key.unwrap()[0])),
+            b"ggmmm"
+        );
+        let key = grant::key(ClaimId::new(1));
+        damage
+            .map_or_else(|| db.remove(&key), |value| db.insert(&key, value))
+            .unwrap();
+        db.flush().unwrap();
+        drop(db);
+        let refused = SledStore::open(dir.path()).unwrap_err();
+        assert!(matches!(refused, OpenError::Corrupt { .. }), "{refused:?}");
+    }
+}

@@ -1,0 +1,107 @@
+//! The writer's mailbox: what it can be asked, and the handle that asks.
+
+use std::sync::Arc;
+
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::past::Exports;
+use super::rows::SledRows;
+use crate::error::{Certainty, StorageFailure, StoreError};
+use crate::limits::GROUP_REQUESTS_MAX;
+use crate::store::Health;
+use crate::store::embedded::transaction::Transaction;
+
+/// Requests that wait at the most: two full groups, one to fill while the other is written. Past that, callers wait.
+pub(super) const MAILBOX_DEPTH: usize = 2 * GROUP_REQUESTS_MAX;
+
+pub(super) type Reply<T> = oneshot::Sender<Result<T, StoreError>>;
+
+/// What the jobs of one group work on.
+pub(super) struct Group<'a> {
+    pub(super) transaction: Transaction<'a>,
+    /// The rows before the group.
+    pub(super) rows: &'a SledRows,
+    pub(super) exports: &'a mut Exports,
+}
+
+/// Runs a request in its group, or refuses it with an error. It fails only if the storage does.
+pub(super) type Job =
+    Box<dyn FnOnce(Result<&mut Group<'_>, StoreError>) -> Result<Answer, StorageFailure> + Send>;
+
+/// Sends a job's result to its caller.
+pub(super) type Answer = Box<dyn FnOnce()>;
+
+pub(super) enum Message {
+    /// A job, and the number of requests that it counts as.
+    Job(Job, usize),
+    Close(Reply<()>),
+}
+
+/// Asks the writer.
+#[derive(Debug, Clone)]
+pub(super) struct WriterHandle {
+    pub(super) mailbox: mpsc::Sender<Message>,
+    pub(super) health: watch::Receiver<Health>,
+}
+
+impl WriterHandle {
+    /// Runs `work` in the next group, and returns its result once that is durable. Its outer error stops the ledger.
+    pub(super) async fn ask<T: Send + 'static>(
+        &self,
+        weight: usize,
+        work: impl FnOnce(&mut Group<'_>) -> Result<Result<T, StorageFailure>, StorageFailure> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let job = |reply: Reply<T>| -> Job {
+            Box::new(move |group| {
+                let result = match group {
+                    Ok(_) if reply.is_closed() => return Ok(Box::new(|| ())),
+                    Ok(group) => work(group)?.map_err(StoreError::of_one_request),
+                    Err(error) => Err(error),
+                };
+                Ok(Box::new(move || drop(reply.send(result))))
+            })
+        };
+        self.send(|reply| Message::Job(job(reply), weight.max(1))).await
+    }
+
+    async fn send<T>(&self, message: impl FnOnce(Reply<T>) -> Message) -> Result<T, StoreError> {
+        let (reply, mut answer) = oneshot::channel();
+        let mut health = self.health.clone();
+        tokio::select! {
+            biased;
+            error = trouble(&mut health, Certainty::NotApplied) => return Err(error),
+            sent = self.mailbox.send(message(reply)) => if sent.is_err() {
+                return Err(trouble(&mut health, Certainty::NotApplied).await);
+            },
+        }
+        tokio::select! {
+            biased;
+            answered = &mut answer => match answered {
+                Ok(answer) => answer,
+                Err(_) => Err(trouble(&mut health, Certainty::Unknown).await),
+            },
+            error = trouble(&mut health, Certainty::Unknown) => Err(error),
+        }
+    }
+
+    pub(super) async fn close(&self) -> Result<(), StoreError> {
+        match self.send(Message::Close).await {
+            Ok(()) | Err(StoreError::Closed) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Waits until the writer does not serve, and says why not.
+async fn trouble(health: &mut watch::Receiver<Health>, certainty: Certainty) -> StoreError {
+    let health = match health.wait_for(|health| !matches!(health, Health::Serving)).await {
+        Ok(health) => health.clone(),
+        // Both of its writers are gone, and neither left a word: threads that were killed.
+        Err(_) => Health::Stopped(Arc::new(StorageFailure::WriterDied)),
+    };
+    match health {
+        Health::Serving | Health::Stalled => StoreError::Stalled { certainty },
+        Health::Stopped(failure) => StoreError::Stopped { certainty, failure },
+        Health::Closed => StoreError::Closed,
+    }
+}

@@ -1,0 +1,258 @@
+//! Claims: the view of one, its decision, its rows.
+
+use lease_core::FenceToken;
+
+use super::Transaction;
+use super::read::{
+    find_receipt, read_first_spelling, read_receipt, read_redeemer, read_reversal, read_void_against,
+};
+use crate::core::{
+    Attempt, BatchOutcome, ClaimOutcome, Decision, NextClaim, ReversalOutcome, View, decide, delivery,
+    reversal,
+};
+use crate::error::StorageFailure;
+use crate::store::embedded::rows::Rows;
+use crate::store::outbox_records::{OutboxRow, ReversalRow};
+use crate::store::records::{AttemptRow, InvalidRow, LedgerRow, SourceRow};
+use crate::store::schema::{Index, Key, Range, Row, Tables as _};
+use crate::store::{BatchRequest, ReversalRequest};
+use crate::types::{AttemptId, Claim, ClaimId, DeliveryProgress, Reason, Receipt, Reversal, UnixMillis};
+
+impl Transaction<'_> {
+    /// Answers one claim.
+    pub(crate) fn claim(&mut self, claim: &Claim, at: UnixMillis) -> Result<ClaimOutcome, StorageFailure> {
+        let view = self.view(claim, at)?;
+        let decision = decide(&view, claim, self.protections);
+        for _ in 1..self.protections.decide_rounds() {
+            let again = decide(&view.clone(), claim, self.protections);
+            assert_eq!(
+                again, decision,
+                "a decision must come out the same when it is made again"
+            );
+        }
+        self.write(claim, &decision, at)?;
+        self.with_reversal(decision.outcome)
+    }
+
+    /// Adds its reversal to a replay.
+    fn with_reversal(&self, outcome: ClaimOutcome) -> Result<ClaimOutcome, StorageFailure> {
+        if let ClaimOutcome::Replayed(receipt) = &outcome {
+            let reversal = read_reversal(&self.rows, receipt)?;
+            return Ok(ClaimOutcome::Replayed(receipt.clone().reversed_by(reversal)));
+        }
+        Ok(outcome)
+    }
+
+    /// The answer that a claim would get, or `None` if it would be granted. Nothing is written.
+    pub(crate) fn preview(&self, claim: &Claim) -> Result<Option<ClaimOutcome>, StorageFailure> {
+        let decision = decide(&self.view(claim, UnixMillis::new(0))?, claim, self.protections);
+        let outcome = decision.effects.insert.is_none().then_some(decision.outcome);
+        outcome.map(|outcome| self.with_reversal(outcome)).transpose()
+    }
+
+    /// Answers claims, each on top of those before it.
+    pub(crate) fn claim_each(&mut self, request: &BatchRequest) -> Result<Vec<ClaimOutcome>, StorageFailure> {
+        self.refuse_unfinished_import()?;
+        self.forget_refusals(request.forget_before)?;
+        let claims = request.claims.iter();
+        claims.map(|claim| self.claim(claim, request.at)).collect()
+    }
+
+    /// Answers claims, all of which are granted or nothing is written.
+    pub(crate) fn claim_all(&mut self, request: &BatchRequest) -> Result<BatchOutcome, StorageFailure> {
+        self.savepoint(
+            |outcome| matches!(outcome, BatchOutcome::Accepted(_)),
+            |this| this.claim_each(request).map(BatchOutcome::of),
+        )
+    }
+
+    /// Takes a grant back.
+    pub(crate) fn reverse(&mut self, request: &ReversalRequest) -> Result<ReversalOutcome, StorageFailure> {
+        match find_receipt(&self.rows, request.player, &request.event)? {
+            Some(claim) => self.reverse_grant(&claim, &request.reason, request.at),
+            None => Ok(ReversalOutcome::NotFound),
+        }
+    }
+
+    pub(super) fn reverse_grant(
+        &mut self,
+        claim: &Receipt,
+        reason: &Reason,
+        at: UnixMillis,
+    ) -> Result<ReversalOutcome, StorageFailure> {
+        let outcome = reversal::reverse(
+            Some(claim),
+            read_reversal(&self.rows, claim)?,
+            reason,
+            self.next(at),
+        );
+        if let ReversalOutcome::Reversed(reversal) = &outcome {
+            self.put_reversal(claim, reversal, &delivery::begin(at))?;
+        }
+        Ok(outcome)
+    }
+
+    pub(crate) fn put_reversal(
+        &mut self,
+        claim: &Receipt,
+        reversal: &Reversal,
+        progress: &DeliveryProgress,
+    ) -> Result<(), StorageFailure> {
+        self.rows
+            .put(Row::Reversal(claim.claim_id(), ReversalRow::of(reversal)));
+        self.rows.put(Row::Ledger(
+            claim.player().key(),
+            reversal.id,
+            LedgerRow::of_reversal(claim),
+        ));
+        self.put_outbox(reversal.id, None, &OutboxRow::of_reversal(claim, progress))?;
+        self.head.last_claim = self.head.last_claim.max(reversal.id.get());
+        Ok(())
+    }
+
+    pub(crate) fn put_claim(
+        &mut self,
+        receipt: &Receipt,
+        progress: &DeliveryProgress,
+    ) -> Result<(), StorageFailure> {
+        let (player, claim_id) = (receipt.player(), receipt.claim_id());
+        let event = receipt.event();
+        // An import can contain several spellings of one event.
+        if read_first_spelling(&self.rows, player, event)?.is_none() && !event.is_canonical() {
+            self.rows.put(Row::Spelling(
+                player.key(),
+                event.canonical().to_owned(),
+                event.clone(),
+            ));
+        }
+        self.rows.put(Row::claim(receipt.clone()));
+        if let Some(source_key) = receipt.source_key()
+            && read_redeemer(&self.rows, Some(source_key))?.is_none()
+        {
+            let row = SourceRow {
+                claim_id: claim_id.get(),
+                player: player.to_string(),
+            };
+            self.rows.put(Row::Source(source_key.to_owned(), row));
+        }
+        self.rows
+            .put(Row::Ledger(player.key(), claim_id, LedgerRow::of(receipt)));
+        self.put_outbox(claim_id, None, &OutboxRow::of_grant(receipt, progress))?;
+        for entry in Index::of_claim(receipt) {
+            self.rows.index(entry, true);
+        }
+        self.head.last_claim = self.head.last_claim.max(claim_id.get());
+        Ok(())
+    }
+
+    fn next(&self, at: UnixMillis) -> NextClaim {
+        NextClaim {
+            claim_id: ClaimId::new(self.head.last_claim).next(),
+            at,
+        }
+    }
+
+    fn view(&self, claim: &Claim, at: UnixMillis) -> Result<View, StorageFailure> {
+        let applied = read_receipt(&self.rows, claim.player(), claim.event())?;
+        let seen = match claim.resource() {
+            Some(resource) => self.highest(resource)?,
+            None => None,
+        };
+        let source_key = claim.extras.source_key.as_deref();
+        let redeemer = read_redeemer(&self.rows, source_key)?;
+        let is_redeemed_again =
+            applied.is_none() && redeemer.is_some_and(|redeemer| redeemer.is(claim.player()));
+        Ok(View {
+            attempt: self.attempt(claim, applied.as_ref())?,
+            seen,
+            earlier: match applied {
+                Some(_) => None,
+                None => read_first_spelling(&self.rows, claim.player(), claim.event())?,
+            },
+            void: match applied {
+                Some(_) => None,
+                None => read_void_against(&self.rows, claim.player(), claim.event(), &claim.extras)?,
+            },
+            redeemer,
+            redeemed: match source_key.filter(|_| is_redeemed_again) {
+                Some(source_key) => self.first_grant(source_key)?,
+                None => None,
+            },
+            applied,
+            next: self.next(at),
+        })
+    }
+
+    /// The grant that redeemed a source key.
+    pub(super) fn first_grant(&self, source_key: &str) -> Result<Option<Receipt>, StorageFailure> {
+        let Some(source) = self.rows.source(source_key.to_owned())? else {
+            return Ok(None);
+        };
+        let id = ClaimId::new(source.claim_id);
+        let receipt = self
+            .rows
+            .outbox(id)?
+            .map(|row| self.rows.claim(row.player, row.event));
+        let receipt = receipt
+            .transpose()?
+            .flatten()
+            .filter(|it| it.source_key() == Some(source_key));
+        if receipt.is_none() {
+            return Err(Key::Source(source_key.to_owned()).corrupt(InvalidRow::ClaimMissing));
+        }
+        Ok(receipt)
+    }
+
+    /// All answers to an attempt id are for one body, so that any of them tells it.
+    fn attempt(&self, claim: &Claim, applied: Option<&Receipt>) -> Result<Attempt, StorageFailure> {
+        let (attempt, token) = (claim.attempt(), claim.token());
+        let (any_token, any) = match self
+            .rows
+            .scan(&Range::AttemptsOf(attempt.clone()), None, 1)?
+            .pop()
+        {
+            None => return Ok(Attempt::Unknown),
+            Some(Row::Attempt(_, token, row)) => (token, Ok(row)),
+            Some(other) => (None, Err(other.unreadable())),
+        };
+        let invalid = |source| Key::Attempt(attempt.clone(), token).corrupt(source);
+        let row = match any {
+            Ok(row) if any_token == token => row,
+            any => match self.rows.attempt(attempt.clone(), token)? {
+                Some(row) => row,
+                None => return Ok(Attempt::Bound(any?.body().map_err(invalid)?)),
+            },
+        };
+        let body = row.body().map_err(invalid)?;
+        // Of another event this claim's receipt says nothing, and the bodies differ: the answer is not asked for.
+        if body.player != claim.player().keyed() || body.event != *claim.event() {
+            return Ok(Attempt::Bound(body));
+        }
+        let first = row.outcome(claim.token(), applied).map_err(invalid)?;
+        Ok(Attempt::Answered(body, first))
+    }
+
+    fn write(&mut self, claim: &Claim, decision: &Decision, at: UnixMillis) -> Result<(), StorageFailure> {
+        if let Some(fence) = &decision.effects.raise {
+            self.raise_fence(fence)?;
+        }
+        if let Some(receipt) = &decision.effects.insert {
+            self.put_claim(receipt, &delivery::begin(at))?;
+        }
+        let answer = decision.effects.remember.as_ref();
+        if let Some(row) = answer.and_then(|outcome| AttemptRow::of(&claim.body(), outcome, at)) {
+            self.put_attempt(claim.attempt(), claim.token(), row);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn put_attempt(&mut self, attempt: &AttemptId, token: Option<FenceToken>, row: AttemptRow) {
+        if row.is_refusal() {
+            self.rows.index(
+                Index::Refusal(UnixMillis::new(row.at_ms), attempt.clone(), token),
+                true,
+            );
+        }
+        self.rows.put(Row::Attempt(attempt.clone(), token, row));
+    }
+}

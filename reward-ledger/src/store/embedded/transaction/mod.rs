@@ -1,0 +1,142 @@
+//! One transaction over ordered rows: read the view, ask the core, lay the writes over the rows.
+//!
+//! Applying the writes as one, and making them durable, is the store's own business.
+
+mod archive;
+mod claims;
+mod import;
+mod leasing;
+mod outbox;
+mod payments;
+mod read;
+mod restore;
+mod voids;
+
+pub(crate) use archive::{archive, has_answer};
+pub(crate) use payments::{listed_payment, read_payments};
+#[cfg(feature = "sled")]
+pub(crate) use read::read_first_spelling;
+pub(crate) use read::{
+    find_receipt, join_delivery, join_record, listed_outbox_row, read_fence_state, read_receipt,
+    read_redeemer, read_reversal, read_void_against,
+};
+
+use lease_core::FenceToken;
+
+use super::rows::{Overlay, Rows, Writes};
+use crate::core::Protections;
+use crate::error::StorageFailure;
+use crate::limits::PRUNE_ROWS_MAX;
+use crate::store::records::{FenceRow, HeadRow, ImportRow};
+use crate::store::schema::{Index, Key, Range, Row, Tables as _};
+use crate::store::{ResetRequest, Standing, split_failure};
+use crate::types::{ClaimId, FenceState, UnixMillis};
+
+/// A transaction in the making; it may answer many requests, each on top of the ones before it.
+pub(crate) struct Transaction<'a> {
+    rows: Overlay<'a>,
+    head: HeadRow,
+    protections: Protections,
+    /// Refusals from before this were looked for already.
+    forgotten: Option<UnixMillis>,
+    /// The import that this ledger began with, if it did.
+    import: Option<ImportRow>,
+}
+
+impl<'a> Transaction<'a> {
+    pub(crate) fn begin(rows: &'a dyn Rows, protections: Protections) -> Result<Self, StorageFailure> {
+        let head = rows.head()?.unwrap_or_default();
+        Ok(Self {
+            head,
+            import: rows.import()?,
+            rows: Overlay::new(rows),
+            protections,
+            forgotten: None,
+        })
+    }
+
+    /// The rows with this transaction's writes.
+    pub(crate) const fn rows(&self) -> &Overlay<'a> {
+        &self.rows
+    }
+
+    /// The number of the last claim or reversal, this transaction included.
+    pub(crate) const fn last_number(&self) -> ClaimId {
+        ClaimId::new(self.head.last_claim)
+    }
+
+    /// How far the ledger has come, this transaction included.
+    pub(crate) fn standing(&self) -> Result<Standing, StorageFailure> {
+        Ok(Standing {
+            last: self.last_number(),
+            outbox_open: self.head.outbox_open,
+            // The audit reports a corrupt row.
+            outbox_oldest: split_failure(self.oldest_open())?.unwrap_or(None),
+            outbox_dead: self.head.outbox_dead,
+            payments_contradicted: self.rows.scan(&Range::Contradicted, None, usize::MAX)?.len() as u64,
+        })
+    }
+
+    /// What is to be written, if anything is, and the number of the commit that writes it.
+    pub(crate) fn finish(mut self) -> Option<(Writes, u64)> {
+        if self.rows.is_clean() {
+            return None;
+        }
+        self.head.commits = self.head.commits.saturating_add(1);
+        self.rows.put(Row::Head(self.head));
+        Some((self.rows.into_writes(), self.head.commits))
+    }
+
+    /// Runs `work`, and undoes its writes unless it succeeds with a result that `keeps` accepts.
+    fn savepoint<T>(
+        &mut self,
+        keeps: fn(&T) -> bool,
+        work: impl FnOnce(&mut Self) -> Result<T, StorageFailure>,
+    ) -> Result<T, StorageFailure> {
+        let (savepoint, before) = (self.rows.savepoint(), (self.head, self.forgotten, self.import));
+        let result = work(self);
+        if !result.as_ref().is_ok_and(keeps) {
+            self.rows.roll_back(savepoint);
+            (self.head, self.forgotten, self.import) = before;
+        }
+        result
+    }
+
+    /// Runs `work`. A failure of this request alone undoes it and is the inner error; a storage error is the outer one.
+    pub(crate) fn isolate<T>(
+        &mut self,
+        work: impl FnOnce(&mut Self) -> Result<T, StorageFailure>,
+    ) -> Result<Result<T, StorageFailure>, StorageFailure> {
+        split_failure(self.savepoint(|_| true, work))
+    }
+
+    /// Sets a fence as an operator says.
+    pub(crate) fn reset_fence(&mut self, request: &ResetRequest) -> Result<FenceState, StorageFailure> {
+        let before = self.rows.fence(request.resource.clone())?;
+        let state = request.apply(before.and_then(|row| FenceToken::new(row.token).ok()));
+        self.rows
+            .put(Row::Fence(request.resource.clone(), FenceRow::of(&state)));
+        Ok(state)
+    }
+
+    /// Forgets refused attempts from before `before`; a bounded number, so a backlog goes over several calls.
+    pub(crate) fn forget_refusals(&mut self, before: UnixMillis) -> Result<(), StorageFailure> {
+        if self.forgotten.is_some_and(|done| done >= before) {
+            return Ok(());
+        }
+        self.forgotten = Some(before);
+        let is_due = |row: &Row| matches!(row, Row::Index(Index::Refusal(at, ..)) if *at < before);
+        if !self.rows.scan(&Range::Refusals, None, 1)?.iter().any(is_due) {
+            return Ok(());
+        }
+        for row in self.rows.scan(&Range::Refusals, None, PRUNE_ROWS_MAX)? {
+            if is_due(&row)
+                && let Row::Index(Index::Refusal(at, attempt, token)) = row
+            {
+                self.rows.remove(Key::Attempt(attempt.clone(), token));
+                self.rows.index(Index::Refusal(at, attempt, token), false);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,111 @@
+//! One session of the driver: its I/O task, the server's warnings, and the server's role.
+
+mod certificates;
+pub(super) mod conninfo;
+pub(super) mod hosts;
+mod tls;
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::task::JoinSet;
+use tokio_postgres::{AsyncMessage, Client, Config, SimpleQueryMessage, SimpleQueryRow};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use super::trouble::{Trouble, failed};
+
+pub(super) const CONNECT: &str = "open a session";
+const ROLE: &str = "SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::boolean";
+
+/// The kind of server that `target_session_attrs` selects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Any,
+    ReadWrite,
+    ReadOnly,
+    Primary,
+    Standby,
+}
+
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub(super) client: Client,
+    wanted: Role,
+    pub(super) is_standby: bool,
+    skipped_replication: Arc<AtomicBool>,
+    driver: JoinSet<()>,
+}
+
+impl Connection {
+    /// Logs in. The caller must then call [`Connection::check_role`].
+    pub(super) async fn open(config: &Config, tls: MakeRustlsConnect, wanted: Role) -> Result<Self, Trouble> {
+        let (client, mut socket) = config.connect(tls).await.map_err(not_connected)?;
+        let skipped_replication = Arc::new(AtomicBool::new(false));
+        let skipped = Arc::clone(&skipped_replication);
+        let mut driver = JoinSet::new();
+        // A notice is handled before the response that follows it. An error reaches the pending requests.
+        driver.spawn(async move {
+            while let Some(Ok(message)) = poll_fn(|context| socket.poll_message(context)).await {
+                // The warning has no SQLSTATE of its own, and its text is translated.
+                if matches!(message, AsyncMessage::Notice(notice) if notice.routine() == Some("SyncRepWaitForLSN")) {
+                    skipped.store(true, Ordering::SeqCst);
+                }
+            }
+        });
+        Ok(Self {
+            client,
+            wanted,
+            is_standby: false,
+            skipped_replication,
+            driver,
+        })
+    }
+
+    /// Fails unless the server currently has the wanted role.
+    pub(super) async fn check_role(&mut self) -> Result<(), Trouble> {
+        let row = self
+            .last_row(ROLE)
+            .await
+            .map_err(|error| Trouble::of(CONNECT, error))?;
+        let [is_standby, is_read_only] =
+            [0, 1].map(|at| row.as_ref().is_some_and(|row| row.get(at) == Some("t")));
+        self.is_standby = is_standby;
+        let problem = match (self.wanted, is_standby, is_read_only) {
+            (Role::ReadWrite | Role::Primary, true, _) => {
+                "the server is a read-only standby; connect to the primary"
+            }
+            (Role::ReadWrite, _, true) => "the session is read-only; turn default_transaction_read_only off",
+            (Role::ReadOnly, _, false) => "the session is not read-only, which target_session_attrs requires",
+            (Role::Standby, false, _) => "the server is not a standby, which target_session_attrs requires",
+            _ => return Ok(()),
+        };
+        Err(Trouble::Lost(failed(CONNECT, problem)))
+    }
+
+    pub(super) async fn last_row(&self, text: &str) -> Result<Option<SimpleQueryRow>, tokio_postgres::Error> {
+        for message in self.client.simple_query(text).await?.into_iter().rev() {
+            if let SimpleQueryMessage::Row(row) = message {
+                return Ok(Some(row));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether the server has acknowledged a commit without waiting for its synchronous standby.
+    pub(super) fn skipped_replication(&self) -> bool {
+        self.skipped_replication.load(Ordering::SeqCst)
+    }
+
+    /// Waits until the connection closes.
+    pub(super) async fn closed(&mut self) {
+        self.driver.join_next().await;
+    }
+}
+
+fn not_connected(error: tokio_postgres::Error) -> Trouble {
+    match lease_tls::explain(&error) {
+        Some(cause) => Trouble::Lost(failed(CONNECT, format!("the TLS handshake failed: {cause}"))),
+        None => Trouble::of(CONNECT, error),
+    }
+}
