@@ -1,0 +1,64 @@
+// The baseline: a Redis lock, and the tables and statements of benches/src/hand_written.rs.
+
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+
+import type { Fence } from "fence-client";
+import type { Redis } from "ioredis";
+import type pg from "pg";
+
+import { CREDIT_WALLET, GOLD, type Reward } from "./reward.js";
+
+export const HAND_WRITTEN_SCHEMA = `
+    CREATE TABLE resource_fence (resource text PRIMARY KEY, token bigint NOT NULL);
+    CREATE TABLE reward_claim (
+        claim_id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, player_id bigint NOT NULL, reward_event_id text NOT NULL,
+        fence_token bigint NOT NULL, status text NOT NULL DEFAULT 'applied', updated_at timestamptz NOT NULL DEFAULT now(),
+        UNIQUE (player_id, reward_event_id));
+    CREATE TABLE reward_ledger (
+        id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, player_id bigint NOT NULL, reward_event_id text NOT NULL,
+        amount bigint NOT NULL, created_at timestamptz NOT NULL DEFAULT now(), UNIQUE (player_id, reward_event_id));
+    CREATE TABLE reward_outbox (
+        id bigint PRIMARY KEY, player_id bigint NOT NULL, reward_event_id text NOT NULL,
+        state text NOT NULL DEFAULT 'pending');
+    CREATE INDEX ON reward_outbox (id) WHERE state = 'pending'`;
+
+const STATEMENTS = {
+    fence: `INSERT INTO resource_fence AS f (resource, token) VALUES ($1, $2)
+        ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token <= excluded.token RETURNING token`,
+    claim: `INSERT INTO reward_claim (player_id, reward_event_id, fence_token) VALUES ($1, $2, $3)
+        ON CONFLICT DO NOTHING RETURNING claim_id`,
+    ledger: "INSERT INTO reward_ledger (player_id, reward_event_id, amount) VALUES ($1, $2, $3)",
+    outbox: "INSERT INTO reward_outbox (id, player_id, reward_event_id) VALUES ($1, $2, $3)",
+};
+
+const RELEASE = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) else return 0 end";
+/** The default of fence-client. */
+const TTL_MS = 10_000;
+
+export async function withRedisLock(redis: Redis, name: string, work: (fence: Fence) => Promise<void>): Promise<void> {
+    const owner = randomUUID();
+    assert(await redis.set(name, owner, "PX", TTL_MS, "NX"), "the lock is held");
+    const token = await redis.incr("fencing-token");
+    assert(await redis.wait(1, TTL_MS), "no replica has the lock");
+    await work({ name, token });
+    assert(await redis.eval(RELEASE, 1, name, owner), "the lock was lost");
+}
+
+/** Runs the statements between BEGIN and COMMIT. A credited reward has no outbox row. */
+export async function payByHand(
+    db: pg.ClientBase,
+    fence: Fence,
+    { player, event }: Reward,
+    { credited, prepared }: { credited: boolean; prepared: boolean },
+): Promise<void> {
+    const run = (name: keyof typeof STATEMENTS, values: unknown[]): Promise<pg.QueryResult<Record<string, string>>> =>
+        db.query({ name: prepared ? name : undefined, text: STATEMENTS[name], values });
+
+    assert((await run("fence", [fence.name, fence.token])).rowCount, "the token is stale");
+    const [claim] = (await run("claim", [player, event, fence.token])).rows;
+    if (!claim) return;
+    await run("ledger", [player, event, GOLD]);
+    if (!credited) await run("outbox", [claim.claim_id, player, event]);
+    await db.query(CREDIT_WALLET, [player, GOLD]);
+}

@@ -1,0 +1,40 @@
+import { parseArgs } from "node:util";
+
+import { type Row, ROWS } from "./rows.js";
+
+export interface Options {
+    readonly rows: readonly Row[];
+    readonly rounds: number;
+    readonly seconds: number;
+    readonly redisConnections: number;
+}
+
+function rowNamed(name: string): Row {
+    const row = ROWS.find((row) => row.name === name);
+    if (!row) throw new Error(`there is no row "${name}"; use ${ROWS.map((row) => row.name).join(", ")}`);
+    return row;
+}
+
+function positive(option: string, text: string, kind: "number" | "integer"): number {
+    const value = Number(text);
+    const isOfKind = kind === "integer" ? Number.isInteger(value) : Number.isFinite(value);
+    if (!isOfKind || value <= 0) throw new Error(`${option} must be a positive ${kind}, not "${text}"`);
+    return value;
+}
+
+export function parseOptions(): Options {
+    const { values } = parseArgs({
+        options: {
+            row: { type: "string", multiple: true },
+            rounds: { type: "string", default: "11" },
+            seconds: { type: "string", default: "2" },
+            "redis-connections": { type: "string", default: "1" },
+        },
+    });
+    return {
+        rows: values.row?.flatMap((names) => names.split(",")).map(rowNamed) ?? ROWS,
+        rounds: positive("--rounds", values.rounds, "integer"),
+        seconds: positive("--seconds", values.seconds, "number"),
+        redisConnections: positive("--redis-connections", values["redis-connections"], "integer"),
+    };
+}
