@@ -812,14 +812,19 @@ LANGUAGE plpgsql AS $$
 DECLARE
     unused  pg_catalog.text;
     highest bigint;
+    granted boolean;
     at      pg_catalog.timestamptz;
 BEGIN
-    SELECT token INTO highest FROM resource_fence WHERE resource = r.resource FOR NO KEY UPDATE;
+    SELECT (SELECT token FROM resource_fence WHERE resource = r.resource FOR NO KEY UPDATE),
+        (SELECT true FROM reward_claim_of(r.player_id, r.event)) INTO highest, granted;
     IF highest IS NULL AND r.resource IS NOT NULL THEN
         highest := reward_fence_raise(r.resource, 0);
     END IF;
-    unused := reward_lock_subject(r.source_key);
-    unused := reward_lock_subject(r.player_id::text);
+    -- A replay does not wait for the player's other claims.
+    IF granted IS NULL THEN
+        unused := reward_lock_subject(r.source_key);
+        unused := reward_lock_subject(r.player_id::text);
+    END IF;
 
     IF r.source_key IS NULL AND r.token >= highest THEN
         SELECT 'applied', true, true, true INTO d.outcome, d.raises, d.answers, d.binds
@@ -987,10 +992,14 @@ $$;
 -- twice looks the same and is correct, so this is not an error.
 CREATE OR REPLACE FUNCTION reward_warn_of_second_evaluation(id bigint) RETURNS void
 LANGUAGE plpgsql AS $$
+DECLARE
+    -- The full id of the transaction or savepoint that wrote the claim, if that happened during this statement.
+    writer bigint := (
+        SELECT txid_current() + (xmin::text::bigint - txid_current())::bit(32)::integer FROM reward_claim
+        WHERE claim_id = id AND updated_at >= date_trunc('milliseconds', statement_timestamp()));
 BEGIN
-    PERFORM FROM reward_claim WHERE claim_id = id AND xmin::text::bigint = txid_current() & 4294967295
-        AND updated_at >= date_trunc('milliseconds', statement_timestamp()) AND current_query() ~* 'update|delete|merge';
-    IF FOUND THEN
+    -- Only this transaction's own rows are visible before their commit.
+    IF txid_status(writer) = 'in progress' AND current_query() ~* 'update|delete|merge' THEN
         RAISE WARNING 'this statement applied claim % and then replayed it, so a write that depends on the outcome may be skipped', id
             USING HINT = 'Make the claim in a statement of its own.';
     END IF;
@@ -1048,30 +1057,32 @@ CREATE OR REPLACE FUNCTION reward_claim_items(resource text, token bigint, playe
     OUT outcome text, OUT claim_id bigint, OUT reversed boolean)
 LANGUAGE plpgsql AS $$
 DECLARE
-    names  pg_catalog.text[];
+    names  pg_catalog.jsonb;
+    item   pg_catalog.text;
     size   integer;
     amount bigint;
     suffix pg_catalog.text := '';
     claim  pg_catalog.record;
 BEGIN
-    IF jsonb_typeof(items) = 'object' THEN
-        names := ARRAY(SELECT name FROM jsonb_object_keys(items) name ORDER BY convert_to(name, 'UTF8'));
-        size := cardinality(names);
-    END IF;
+    names := jsonb_path_query_array(items, 'strict $.keyvalue().key', silent => true);
+    size := jsonb_array_length(names);
     IF size IS NULL OR size NOT BETWEEN 1 AND 32 THEN
         RAISE 'items must be a JSON object with 1 to 32 entries, such as {"gold": 500}' USING ERRCODE = '23514';
+    ELSIF size > 1 THEN
+        SELECT jsonb_agg(name ORDER BY convert_to(name, 'UTF8')) INTO names FROM jsonb_object_keys(items) name;
     END IF;
     -- Generated ids rise, so that they are added at the end of their indexes.
     attempt := coalesce(attempt, concat('sql-', encode(timestamptz_send(clock_timestamp()), 'hex'), '-', pg_backend_pid()));
 
     FOR place IN 1 .. size LOOP
-        amount := reward_bigint(items ->> names[place]);
+        item := names ->> (place - 1);
+        amount := reward_bigint(items ->> item);
         IF amount IS NULL THEN
-            RAISE 'the amount of % must be a 64-bit integer', quote_literal(left(names[place], 128)) USING ERRCODE = '23514';
+            RAISE 'the amount of % must be a 64-bit integer', quote_literal(left(item, 128)) USING ERRCODE = '23514';
         ELSIF place > 1 THEN
             suffix := '#' || place::text;
         END IF;
-        claim := reward_claim_one(resource, token, player, event || suffix, names[place], amount, attempt || suffix,
+        claim := reward_claim_one(resource, token, player, event || suffix, item, amount, attempt || suffix,
             source_key, source_once, allow_random_look, CASE WHEN size > 1 THEN 256 * place + size END, credited);
         outcome := coalesce(outcome, claim.outcome);
         claim_id := coalesce(claim_id, claim.claim_id);
@@ -1244,9 +1255,12 @@ BEGIN
     key := reward_order_key(order_text);
     seen := reward_fence_enter(name, token);
     PERFORM reward_lock_order(key), reward_check_order_keys();
+    -- A contradicted attempt may have been charged, so no other is adopted in its place.
+    IF attempt IS NULL AND NOT EXISTS (SELECT FROM payment_attempt a WHERE order_key = key AND reward_payment_is_contradicted(a)) THEN
+        SELECT attempt_id INTO attempt FROM payment_attempt WHERE order_key = key AND status <> 'failed' ORDER BY started_at_ms, attempt_id;
+    END IF;
     -- The id is a gateway's idempotency key, so it must not repeat in another database.
     attempt := coalesce(attempt,
-        (SELECT attempt_id FROM payment_attempt WHERE order_key = key AND status <> 'failed' ORDER BY started_at_ms, attempt_id LIMIT 1),
         left(encode(sha256(convert_to(concat_ws(' ', random(), clock_timestamp(), token, key), 'UTF8')), 'hex'), 32)::uuid::text);
     PERFORM reward_receipt_text('currency', currency, 0, 128), reward_receipt_text('attempt id', attempt, 1, 128);
 

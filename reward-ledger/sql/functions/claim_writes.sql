@@ -30,14 +30,19 @@ LANGUAGE plpgsql AS $$
 DECLARE
     unused  pg_catalog.text;
     highest bigint;
+    granted boolean;
     at      pg_catalog.timestamptz;
 BEGIN
-    SELECT token INTO highest FROM resource_fence WHERE resource = r.resource FOR NO KEY UPDATE;
+    SELECT (SELECT token FROM resource_fence WHERE resource = r.resource FOR NO KEY UPDATE),
+        (SELECT true FROM reward_claim_of(r.player_id, r.event)) INTO highest, granted;
     IF highest IS NULL AND r.resource IS NOT NULL THEN
         highest := reward_fence_raise(r.resource, 0);
     END IF;
-    unused := reward_lock_subject(r.source_key);
-    unused := reward_lock_subject(r.player_id::text);
+    -- A replay does not wait for the player's other claims.
+    IF granted IS NULL THEN
+        unused := reward_lock_subject(r.source_key);
+        unused := reward_lock_subject(r.player_id::text);
+    END IF;
 
     IF r.source_key IS NULL AND r.token >= highest THEN
         SELECT 'applied', true, true, true INTO d.outcome, d.raises, d.answers, d.binds

@@ -69,9 +69,12 @@ BEGIN
     key := reward_order_key(order_text);
     seen := reward_fence_enter(name, token);
     PERFORM reward_lock_order(key), reward_check_order_keys();
+    -- A contradicted attempt may have been charged, so no other is adopted in its place.
+    IF attempt IS NULL AND NOT EXISTS (SELECT FROM payment_attempt a WHERE order_key = key AND reward_payment_is_contradicted(a)) THEN
+        SELECT attempt_id INTO attempt FROM payment_attempt WHERE order_key = key AND status <> 'failed' ORDER BY started_at_ms, attempt_id;
+    END IF;
     -- The id is a gateway's idempotency key, so it must not repeat in another database.
     attempt := coalesce(attempt,
-        (SELECT attempt_id FROM payment_attempt WHERE order_key = key AND status <> 'failed' ORDER BY started_at_ms, attempt_id LIMIT 1),
         left(encode(sha256(convert_to(concat_ws(' ', random(), clock_timestamp(), token, key), 'UTF8')), 'hex'), 32)::uuid::text);
     PERFORM reward_receipt_text('currency', currency, 0, 128), reward_receipt_text('attempt id', attempt, 1, 128);
 

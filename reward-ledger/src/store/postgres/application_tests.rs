@@ -1,8 +1,8 @@
 //! `ledger_claim` and `ledger_fence` in an application's own transaction.
 
 use tokio::task::JoinSet;
-use tokio_postgres::Client;
 use tokio_postgres::types::Type;
+use tokio_postgres::{Client, SimpleQueryMessage};
 
 use super::hazard_tests::until_somebody_waits;
 use super::tests::{gold, is_sound, ledger};
@@ -14,10 +14,35 @@ use crate::types::{Reason, Receipt};
 
 const UUID: &str = "5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11";
 
-async fn opened() -> (String, Ledger, Client) {
+pub(super) async fn opened() -> (String, Ledger, Client) {
     let url = PostgresServer::shared().await.database().await;
     let (ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
     (url, ledger, session)
+}
+
+/// Runs statements. Returns the rows of the last one as text, or the SQLSTATE with the constraint, if any.
+pub(super) async fn run(session: &Client, statements: &str) -> String {
+    let messages = match session.simple_query(statements).await {
+        Ok(messages) => messages,
+        Err(error) => return refusal(&error),
+    };
+    let mut rows = Vec::new();
+    for message in messages {
+        if let SimpleQueryMessage::Row(row) = message {
+            rows.push(Vec::from_iter((0..row.len()).map(|at| row.get(at).unwrap_or("null"))).join(" "));
+        } else if matches!(message, SimpleQueryMessage::RowDescription(_)) {
+            rows.clear();
+        }
+    }
+    rows.join(", ")
+}
+
+fn refusal(error: &tokio_postgres::Error) -> String {
+    let Some(error) = error.as_db_error() else {
+        return "closed".to_owned();
+    };
+    let parts = [Some(error.code().code()), error.constraint()];
+    Vec::from_iter(parts.into_iter().flatten()).join(" ")
 }
 
 /// The SQL for the claim that [`gold`] builds.
@@ -31,19 +56,15 @@ async fn outcome(session: &Client, call: &str) -> String {
         Ok(row) => row
             .try_get(0)
             .unwrap_or_else(|_| row.get::<_, i64>(0).to_string()),
-        Err(error) => {
-            let error = error.as_db_error().unwrap();
-            let parts = [Some(error.code().code()), error.constraint()];
-            Vec::from_iter(parts.into_iter().flatten()).join(" ")
-        }
+        Err(error) => refusal(&error),
     }
 }
 
-fn event(text: &str) -> RewardEventId {
+pub(super) fn event(text: &str) -> RewardEventId {
     RewardEventId::parse(text).unwrap()
 }
 
-fn refund() -> Reason {
+pub(super) fn refund() -> Reason {
     Reason::new("refund").unwrap()
 }
 
@@ -218,7 +239,19 @@ async fn a_role_needs_execute_and_nothing_else_also_after_the_schema_is_renamed(
     ledger(&url).await.close().await.unwrap();
     let session = connect(&url).await.unwrap();
     session.batch_execute(&format!("SET ROLE {role}")).await.unwrap();
-    for call in [call(1, 1, "a", "a").as_str(), "ledger_fence('r', 1)"] {
+    for call in [
+        call(1, 1, "a", "a").as_str(),
+        "ledger_fence('r', 1)",
+        "ledger_take_over('r', 1)",
+        "ledger_claim_items('r', 1, 1, 'a', '{}')",
+        "ledger_void(1, 'a', 'b')",
+        "ledger_void_source('a', 'b')",
+        "ledger_take_deliveries()",
+        "ledger_mark_credited('{}')",
+        "ledger_payment_start('r', 1, 1, '', 1)",
+        "ledger_payment_report('r', 1, 'a', 'failed')",
+        "ledger_unresolved_payments()",
+    ] {
         assert_eq!(outcome(&session, call).await, "42501", "{call}");
     }
 
@@ -234,6 +267,10 @@ async fn a_role_needs_execute_and_nothing_else_also_after_the_schema_is_renamed(
     let claim = format!(r#""Moved;".{}"#, call(1, 1, "a", "a"));
     assert_eq!(outcome(&session, &claim).await, "applied");
     assert_eq!(outcome(&session, r#""Moved;".ledger_fence('r', 3)"#).await, "3");
+    assert_eq!(
+        outcome(&session, r#""Moved;".ledger_take_over('r', 4)"#).await,
+        "4"
+    );
     assert_eq!(outcome(&session, r#""Moved;".reward_claim"#).await, "42501");
     assert_eq!(newcomer.audit().await.unwrap().claims, 0);
 }

@@ -1,10 +1,10 @@
 //! `ledger_claim` validates and normalizes ids in SQL, and must agree with the library.
 
-use super::differential_tests::{Dice, UUID};
+use super::differential_tests::{Dice, UUID, seeds};
 use super::tests::ledger;
 use crate::event_id::RewardEventId;
 use crate::testing::server::{PostgresServer, connect, installed_or_skip};
-use crate::types::{Claim, PlayerId};
+use crate::types::{Claim, OrderId, PlayerId};
 
 /// A player id and an event id made of pieces that the rules treat specially.
 fn spelling(dice: &mut Dice) -> (String, String) {
@@ -53,10 +53,9 @@ async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
     }
     let url = PostgresServer::shared().await.database().await;
     let (_ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
-    let select = "SELECT player, reward_event_parse($2, player, $3) FROM reward_player_parse($1) player \
-         WHERE player IS NOT NULL";
+    let select = "SELECT canonical, key, reward_event_key($2, canonical, $3) FROM reward_player($1)";
     let select = session.prepare(select).await.unwrap();
-    let (mut dice, mut accepted) = (Dice(31), 0);
+    let (mut dice, mut accepted) = (Dice(seeds().pop().unwrap()), 0);
     for _ in 0..6_000 {
         let ((player, event), allow_random_look) = (spelling(&mut dice), dice.below(2) == 0);
         let expected = PlayerId::parse(&player).ok().and_then(|player| {
@@ -67,6 +66,7 @@ async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
             let claim = Claim::unfenced_builder(player, event.ok()?, 1).build().ok()?;
             Some((
                 player.canonical().to_string(),
+                player.key(),
                 claim.event().canonical().to_owned(),
             ))
         });
@@ -74,7 +74,7 @@ async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
             .query_opt(&select, &[&player, &event, &allow_random_look])
             .await
         {
-            Ok(row) => row.map(|row| (row.get(0), row.get(1))),
+            Ok(row) => row.map(|row| (row.get(0), row.get(1), row.get(2))),
             Err(error) => {
                 assert_eq!(
                     error.code().unwrap().code(),
@@ -88,4 +88,33 @@ async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
         accepted += u32::from(actual.is_some());
     }
     assert!((2_000..5_000).contains(&accepted), "{accepted}");
+}
+
+#[tokio::test]
+async fn sql_normalizes_order_ids_as_the_library_does() {
+    if !installed_or_skip() {
+        return;
+    }
+    let url = PostgresServer::shared().await.database().await;
+    let (_ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
+    let (mut dice, uuid) = (Dice(seeds().pop().unwrap()), UUID.to_uppercase());
+    let pieces = [
+        "Ord",
+        "a",
+        "7",
+        "-",
+        "_",
+        " ",
+        "\\",
+        &uuid,
+        &uuid.replacen('5', "A", 1),
+    ];
+    for _ in 0..500 {
+        let id = String::from_iter((0..=dice.below(4)).map(|_| dice.pick(&pieces)));
+        let row = session
+            .query_one("SELECT reward_order_key($1)", &[&id])
+            .await
+            .unwrap();
+        assert_eq!(row.get::<_, &str>(0), OrderId::canonical_of(&id), "{id:?}");
+    }
 }

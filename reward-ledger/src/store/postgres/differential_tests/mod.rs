@@ -1,6 +1,9 @@
 //! The rules exist in Rust and in SQL. Seeded requests go to sled and to PostgreSQL, and every result must be the same.
 
+mod functions;
+
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -11,7 +14,7 @@ use tokio_postgres::Client;
 use super::PostgresStore;
 use super::decode::signed;
 use crate::clock::{Clock, SystemClock};
-use crate::core::{BatchOutcome, ClaimOutcome, Judgement, PaymentReport};
+use crate::core::{ClaimOutcome, Judgement, PaymentReport};
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::store::{
@@ -21,7 +24,7 @@ use crate::store::{
 use crate::testing::server::{PostgresServer, connect, installed_or_skip};
 use crate::types::{
     Amount, AttemptId, Claim, ClaimBuilder, ClaimId, Doubt, Item, Note, OrderId, Partition, PaymentResult,
-    PaymentStart, PlayerId, PublisherId, Reason, Receipt, Settlement, UnixMillis, Verdict,
+    PaymentStart, PlayerId, PublisherId, Reason, Settlement, UnixMillis, Verdict,
 };
 
 pub(super) const UUID: &str = "5f0c4a7e-8a44-4c0e-9a53-0d8f5c9b2a11";
@@ -34,6 +37,22 @@ const PLAYERS: [&str; 6] = [
     "abc",
     "-5010229573455851542",
 ];
+
+/// Two fixed seeds, and one that changes whenever the rules do. `LEASE_LEDGER_SEEDS=FROM..TO` adds more.
+pub(super) fn seeds() -> Vec<u64> {
+    let rules = [
+        super::migrations::MIGRATIONS.last().unwrap().text,
+        include_str!("../../../core/decide.rs"),
+        include_str!("../../../core/payment.rs"),
+        include_str!("../../../core/reversal.rs"),
+    ];
+    let mut seeds = vec![1, 2, BuildHasherDefault::<DefaultHasher>::new().hash_one(rules)];
+    if let Ok(range) = std::env::var("LEASE_LEDGER_SEEDS") {
+        let (from, to) = range.split_once("..").expect("LEASE_LEDGER_SEEDS=FROM..TO");
+        seeds.extend(from.parse::<u64>().unwrap()..to.parse().unwrap());
+    }
+    seeds
+}
 
 /// SplitMix64.
 pub(super) struct Dice(pub(super) u64);
@@ -65,6 +84,7 @@ struct Pair {
     postgres: Ledger,
     session: Client,
     clock: SharedClock,
+    seed: u64,
     dice: Dice,
     /// Ids are drawn from a small set that moves on with this, so that requests keep meeting both new and used ones.
     era: u64,
@@ -82,7 +102,8 @@ macro_rules! both {
         assert_eq!(
             format!("{actual:?}"),
             format!("{expected:?}"),
-            "era {}",
+            "seed {}, era {}",
+            $pair.seed,
             $pair.era
         );
         actual
@@ -156,7 +177,11 @@ impl Pair {
         let expected = self.sled.claim_each(claims.clone()).await.unwrap();
         let actual = self.postgres.claim_each(claims.clone()).await.unwrap();
         // Receipts are equal if their bytes are.
-        assert_eq!(actual, expected, "after {before}: {claims:#?}");
+        assert_eq!(
+            actual, expected,
+            "seed {}, after {before}: {claims:#?}",
+            self.seed
+        );
         for (actual, expected) in actual.iter().zip(&expected) {
             assert_eq!(actual.reversal(), expected.reversal());
             let kind = if let ClaimOutcome::Conflict { subject, .. } = actual {
@@ -176,57 +201,14 @@ impl Pair {
         };
         self.earlier.extend(claims.clone());
         let _outcome = both!(self, |ledger| ledger.claim_all(claims.clone()));
-        // PostgreSQL does not reuse the ids of a batch that was rolled back.
+        self.rewind_sequence().await;
+    }
+
+    /// PostgreSQL does not reuse the ids of a batch that was rolled back.
+    async fn rewind_sequence(&self) {
         let next = signed(self.sled.standing().await.unwrap().last.get()) + 1;
         let rewind = "SELECT setval('reward_claim_number', $1, false)";
         self.session.execute(rewind, &[&next]).await.unwrap();
-    }
-
-    /// A refusal rolls back, as that of an all-or-nothing batch does.
-    async fn in_sql(&mut self) {
-        let mut claim = self.claim();
-        claim.extras.metadata.clear();
-        claim.extras.bundle = None;
-        let (Some(resource), Some(token)) = (claim.resource(), claim.token()) else {
-            return;
-        };
-        let select = "SELECT outcome, receipt FROM ledger_claim($1, $2, $3, $4, $5, $6, $7, $8, $9)";
-        let params: super::link::Params<'_> = &[
-            &str::from_utf8(resource.as_bytes()).unwrap(),
-            &signed(token.get()),
-            &claim.player.to_string(),
-            &claim.event.as_str(),
-            &claim.item.as_str(),
-            &claim.amount.get(),
-            &claim.attempt.as_str(),
-            &claim.extras.source_key,
-            &claim.extras.source_once,
-        ];
-        let actual = match self.session.query_one(select, params).await {
-            Ok(row) => (row.get(0), Receipt::from_bytes(row.get::<_, &[u8]>(1)).ok()),
-            Err(error) => (error.code().unwrap().code().to_owned(), None),
-        };
-        let now = self.clock.now();
-        // The function reads the server's clock, so sled is given the same time.
-        let answered = "SELECT max(at_ms) FROM claim_answer WHERE attempt_id = $1 AND fence_token = $2";
-        let answered = self
-            .session
-            .query_one(answered, &[params[6], params[1]])
-            .await
-            .unwrap();
-        let at = answered
-            .get::<_, Option<i64>>(0)
-            .map_or(now, |at| UnixMillis::new(at.cast_unsigned()));
-        self.clock.0.store(at.get(), Ordering::SeqCst);
-        let expected = match self.sled.claim_all(vec![claim.clone()]).await.unwrap() {
-            BatchOutcome::Accepted(all) => (all[0].name().to_owned(), all[0].receipt().cloned()),
-            BatchOutcome::Refused(all) if all[0].outcome.name() == "stale-token" => {
-                ("FN001".to_owned(), None)
-            }
-            BatchOutcome::Refused(_) => ("FN003".to_owned(), None),
-        };
-        self.clock.0.store(at.max(now).get(), Ordering::SeqCst);
-        assert_eq!(actual, expected, "{claim:#?}");
     }
 
     async fn correct(&mut self) {
@@ -388,7 +370,7 @@ async fn sled_and_postgres_give_the_same_outcomes_and_receipt_bytes() {
         return;
     }
     let mut outcomes = BTreeSet::new();
-    for seed in 1..=3 {
+    for seed in seeds() {
         let (url, dir) = (
             PostgresServer::shared().await.database().await,
             tempfile::tempdir().unwrap(),
@@ -401,27 +383,33 @@ async fn sled_and_postgres_give_the_same_outcomes_and_receipt_bytes() {
             postgres: postgres.allow_unfenced().clock(clock.clone()).open(),
             session: connect(&url).await.unwrap(),
             clock,
+            seed,
             dice: Dice(seed),
             era: 0,
             earlier: Vec::new(),
             outcomes,
         };
-        for step in 0..400 {
-            pair.era = step / 25;
+        pair.share_clock().await;
+        for step in 0..480 {
+            pair.era = step / 30;
             pair.clock.0.fetch_add(500, Ordering::SeqCst);
-            match pair.dice.below(16) {
+            match pair.dice.below(21) {
                 0..=4 => Box::pin(pair.claims()).await,
-                5..=7 => Box::pin(pair.in_sql()).await,
+                5..=7 => Box::pin(pair.claim_in_sql()).await,
                 8 => Box::pin(pair.whole_batch()).await,
                 9 | 10 => Box::pin(pair.correct()).await,
                 11 => Box::pin(pair.publish()).await,
                 12 | 13 => Box::pin(pair.amend()).await,
+                14 | 15 => Box::pin(pair.bundle_in_sql()).await,
+                16 | 17 => Box::pin(pair.void_in_sql()).await,
+                18 => Box::pin(pair.pay_in_sql()).await,
                 _ => Box::pin(pair.pay()).await,
             }
         }
         Box::pin(pair.compare_contents()).await;
         outcomes = pair.outcomes;
     }
-    let all = "Applied Replayed SpellingConflict Stale Voided attempt_id reward_event_id source_key";
+    let all = "Applied Replayed SpellingConflict Stale Voided attempt_id \
+         blocked contradicted existing final recorded reward_event_id source_key stale started";
     assert_eq!(Vec::from_iter(outcomes).join(" "), all);
 }
