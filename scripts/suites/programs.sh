@@ -5,24 +5,45 @@
 REDIS_VERSION=8.8.0
 # A prefix for PATH that selects it.
 redis_path=
+# The newest supported PostgreSQL, and its prefix for PATH.
+POSTGRES_VERSION=18.6
+postgres_18_path=
+
+# conda_programs HOME PACKAGE PROGRAM..: succeeds if HOME/path has the programs, now or after installing from conda-forge.
+conda_programs() {
+    local home=$1 package=$2 programs=("${@:3}")
+    [[ ! -x $home/path/$3 ]] || return 0
+    [[ ${LEASE_TEST_INSTALL:-} != no ]] && command -v micromamba >/dev/null || return
+    printf 'installing %s into %s\n' "$package" "$home"
+    rm -rf "$home"
+    micromamba create --yes --quiet --prefix "$home" --override-channels --channel conda-forge "$package" || return
+    # A separate directory, because bin/ also has an openssl that would hide the system's.
+    mkdir "$home/path" && ln -s "${programs[@]/#/../bin/}" "$home/path/"
+}
 
 # Provides Redis 8 in the user's cache if micromamba is there. Otherwise the tests use the system's Redis.
 need_redis_8() {
     need redis-server redis-server "replies are compared with Redis's" || true
     local home="${XDG_CACHE_HOME:-$HOME/.cache}/lease-store/redis-$REDIS_VERSION"
-    if [[ ! -x $home/path/redis-server && ${LEASE_TEST_INSTALL:-} != no ]] && command -v micromamba >/dev/null; then
-        printf 'installing Redis %s into %s\n' "$REDIS_VERSION" "$home"
-        rm -rf "$home"
-        # A directory with only the server, because bin/ also has an openssl that would hide the system's.
-        if micromamba create --yes --quiet --prefix "$home" --channel conda-forge "redis-server=$REDIS_VERSION"; then
-            mkdir "$home/path"
-            ln -s ../bin/redis-server "$home/path/"
-        fi
-    fi
-    [[ ! -x $home/path/redis-server ]] || redis_path=$home/path:
+    if conda_programs "$home" "redis-server=$REDIS_VERSION" redis-server; then redis_path=$home/path:; fi
     [[ $(PATH=$redis_path$PATH redis-server --version 2>/dev/null) == *" v=8."* ]] ||
         skip "the comparison with Redis 8" "it needs micromamba or Redis 8; with Redis 7, the commands that changed are left out"
 }
+
+need_postgres_18() {
+    local cache=${XDG_CACHE_HOME:-$HOME/.cache}
+    # Under root, the server runs as the user postgres, which cannot read root's home.
+    [[ $(id -u) != 0 ]] || cache=/var/cache
+    local home=$cache/lease-store/postgresql-$POSTGRES_VERSION
+    if conda_programs "$home" "postgresql=$POSTGRES_VERSION" initdb psql pg_dump pg_restore; then
+        postgres_18_path=$home/path:
+    fi
+    [[ $(with_postgres_18 initdb --version 2>/dev/null) != *") 18."* ]] || return 0
+    skip "the tests on PostgreSQL 18" "they need micromamba or PostgreSQL 18"
+    return 1
+}
+
+with_postgres_18() { PATH=$postgres_18_path$PATH "$@"; }
 
 # An old PgBouncer is tested as well as a current one, which scripts/pgbouncer may have to build.
 need_pgbouncer() {

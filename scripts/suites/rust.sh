@@ -59,6 +59,18 @@ rust_tests() {
     return "$code"
 }
 
+# rerun_rust_tests NAME MODULE..: runs the modules' tests again, except the timed ones. NAME names the log.
+rerun_rust_tests() {
+    local name=$1 all=$inventory module code=0
+    local inventory=$all.$name.$$
+    for module in "${@:2}"; do
+        grep -F $'\t'"$module::" "$all" || { echo "error: $module has no tests" >&2; exit 1; }
+    done | awk -v name="$name" 'BEGIN { FS = OFS = "\t" } $1 != "timed" { $1 = name; print }' >"$inventory"
+    rust_tests "$name" || code=$?
+    rm "$inventory"
+    return "$code"
+}
+
 doc_tests() { cargo test "${WORKSPACE[@]}" --no-fail-fast --doc; }
 
 tests_of() { sed -n "s/^$1\t//p" "$inventory"; }

@@ -18,6 +18,9 @@ run_lint() {
     scripts/suites/check-reachable
     scripts/verify --quick
     need_targets lint
+    if [[ ${LEASE_TEST_INSTALL:-} != no ]] && need_node "it checks benches/whole-job"; then
+        benches/whole-job/build --lint
+    fi
 }
 
 prepare_core() {
@@ -49,6 +52,9 @@ prepare_ledger() {
 
 run_ledger() {
     scripts/ledger
+    need_postgres_18 || return 0
+    printf '\n>>> the SQL functions on PostgreSQL 18\n'
+    with_postgres_18 rerun_rust_tests postgres-18 store::postgres::{takeover,application,job,differential}_tests
 }
 
 prepare_cluster() {
@@ -115,4 +121,22 @@ run_verify() {
 
 prepare_timed() {
     prepare_examples
+}
+
+# Takeovers from paused worker processes, on the system's PostgreSQL and on 18.
+run_timed() {
+    local why="the takeover tests need it" pgbouncer
+    need setpriv util-linux "$why" && need_node "$why" && need_postgres "$why" || return 0
+    need_pgbouncer
+    if ! pgbouncer=$(scripts/pgbouncer); then
+        skip "the takeover tests" "they need a current PgBouncer"
+        return
+    fi
+    local tests=(
+        env "LEASE_STORE_BIN=$LEASE_TEST_PROGRAMS/lease-store" "PGBOUNCER_BIN=$pgbouncer"
+        node --test --test-reporter=spec benches/whole-job/dist/test/takeover.test.js
+    )
+    benches/whole-job/build
+    "${tests[@]}"
+    if need_postgres_18; then with_postgres_18 "${tests[@]}"; fi
 }

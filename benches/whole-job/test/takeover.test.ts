@@ -1,0 +1,91 @@
+// A worker is paused with an open transaction, and the next holder of its lease takes over.
+// Needs an idle machine, and the paths of two programs in LEASE_STORE_BIN and PGBOUNCER_BIN.
+
+import assert from "node:assert/strict";
+import { after, before, describe, test, type TestContext } from "node:test";
+
+import { type Fence, FenceClient, startStore } from "fence-client";
+
+import { createDatabase, type Database, POOL_SIZE, transaction } from "../src/database.js";
+import { ledgerSchema, payWithLedger } from "../src/ledger.js";
+import { GOLD, type Reward, rewardNumber } from "../src/reward.js";
+import { startPgBouncer } from "../src/servers/pgbouncer.js";
+import { databaseUrl, postgresVersion, query, type SqlServer, startPostgres } from "../src/servers/postgres.js";
+import { type PausePoint, startPausedWorker } from "./paused-worker.js";
+
+const TAKEOVER_MS_MAX = 2000;
+const TIMEOUT_MS = 30_000;
+/** What pg_stat_activity shows for the paused worker. */
+const STATES: Record<PausePoint, string> = { "before-commit": "idle in transaction", "mid-statement": "active" };
+
+const OPEN_WRITERS = `
+    SELECT state, wait_event FROM pg_stat_activity
+    WHERE datname = current_database() AND usename = 'worker' AND backend_xid IS NOT NULL`;
+const TOTALS = `
+    SELECT ARRAY(SELECT gold::int FROM wallet) AS wallets,
+        (SELECT count(*)::int FROM ledger.reward_claim) AS claims,
+        (SELECT count(*)::int FROM ledger.reward_ledger) AS entries,
+        (SELECT count(*)::int FROM ledger.reward_outbox) AS deliveries`;
+
+function pay({ pool }: Database, lease: Fence, reward: Reward): Promise<string | undefined> {
+    return transaction(pool, (db) => payWithLedger(db, lease, reward, { credited: false }));
+}
+
+/** Fills the pool with attempts at the paused worker's reward. Returns the time from the grant to the payment. */
+async function takeOver(leases: FenceClient, database: Database): Promise<number> {
+    const [contested, unrelated] = [rewardNumber(0), rewardNumber(1)];
+    await using lease = await leases.acquire(contested.resource, { waitMs: TIMEOUT_MS });
+    const grantedAt = performance.now();
+    const paidAfterMs: number[] = [];
+    const attempts = Array.from({ length: POOL_SIZE }, async () => {
+        if ((await pay(database, lease, contested)) === "applied") paidAfterMs.push(performance.now() - grantedAt);
+    });
+    const behindFullPool = leases.withLease(unrelated.resource, (other) => pay(database, other, unrelated));
+    await Promise.all([...attempts, behindFullPool]);
+    assert.equal(paidAfterMs.length, 1);
+    return Math.max(...paidAfterMs);
+}
+
+async function scenario(t: TestContext, postgres: SqlServer, port: number, point: PausePoint): Promise<void> {
+    await using store = await startStore();
+    await using leases = await FenceClient.connect(store.address);
+    await using database = await createDatabase(postgres, ledgerSchema(), port);
+    using worker = await startPausedWorker(store.address, databaseUrl(port, database.name, "worker"), point);
+    // After a timeout, this unblocks the test so that it can clean up.
+    t.after(worker[Symbol.dispose]);
+
+    // Another player is paid during the pause, which leaves the paused transaction open.
+    const unrelated = rewardNumber(2);
+    await leases.withLease(unrelated.resource, (lease) => pay(database, lease, unrelated));
+    assert.deepEqual(await query(database.adminUrl, OPEN_WRITERS), [
+        { state: STATES[point], wait_event: "ClientRead" },
+    ]);
+
+    const elapsedMs = await takeOver(leases, database);
+    t.diagnostic(`the successor committed ${elapsedMs.toFixed(0)} ms after getting its lease`);
+
+    assert.match(await worker.resume(), /^failed: .*(connection|ECONNRESET|EPIPE)/i);
+    // Three players have one reward each, and the worker's bonus has left no trace.
+    assert.deepEqual(await query(database.adminUrl, TOTALS), [
+        { wallets: [GOLD, GOLD, GOLD], claims: 3, entries: 3, deliveries: 3 },
+    ]);
+    assert(elapsedMs <= TAKEOVER_MS_MAX, `the takeover took ${elapsedMs} ms`);
+}
+
+describe(`a successor takes over on ${postgresVersion()}`, () => {
+    let postgres: SqlServer;
+    before(async () => {
+        postgres = await startPostgres();
+    });
+    after(() => postgres[Symbol.asyncDispose]());
+
+    for (const point of ["before-commit", "mid-statement"] as const) {
+        test(`paused ${point}`, { timeout: TIMEOUT_MS }, (t) => scenario(t, postgres, postgres.port, point));
+
+        test(`paused ${point}, behind PgBouncer`, { timeout: TIMEOUT_MS }, async (t) => {
+            assert(process.env.PGBOUNCER_BIN, "set PGBOUNCER_BIN to the output of scripts/pgbouncer");
+            await using pooler = await startPgBouncer(process.env.PGBOUNCER_BIN, postgres);
+            await scenario(t, postgres, pooler.port, point);
+        });
+    }
+});
