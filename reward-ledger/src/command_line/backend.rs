@@ -6,7 +6,7 @@ use lease_core::{FenceToken, LeaseName};
 use serde_json::{Value, json};
 
 use super::Failure;
-use super::remote::Remote;
+use super::remote::{Problem, Remote};
 use crate::core::ClaimOutcome;
 use crate::event_id::RewardEventId;
 use crate::json::{self, Fields, Response, merged};
@@ -59,6 +59,12 @@ impl Payer for Backend {
             records: page.objects("claims")?,
             next: page.get::<Option<json::Cursor>>("next")?.map(|it| it.0),
         })
+    }
+
+    fn is_forbidden(error: &Failure) -> bool {
+        error
+            .downcast_ref::<Problem>()
+            .is_some_and(|problem| problem.kind == "forbidden")
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::types::{Amount, PlayerId, is_hex_id, spelling};
+use crate::types::{Amount, PlayerId, spelling};
 
 /// Characters of a cell that a problem quotes.
 const VALUE_SHOWN_MAX: usize = 100;
@@ -31,8 +31,8 @@ pub(super) fn is_scientific(text: &str) -> bool {
 }
 
 pub(super) fn player(text: &str) -> Result<PlayerId, String> {
-    // As text, `12E15` would be a valid id. Sixteen or more digits are a hexadecimal one.
-    if is_scientific(text) && !is_hex_id(text) {
+    // Only the other rows can show whether `12E15` is a hexadecimal id; see `exponents`.
+    if is_scientific(text) && !is_hexadecimal(text) {
         return Err(format!("was rounded by a spreadsheet; {AS_TEXT}"));
     }
     PlayerId::parse(text).map_err(|error| error.to_string())
@@ -119,4 +119,8 @@ pub(super) fn readings(text: &str, separator: Option<char>) -> impl Iterator<Ite
 
 pub(super) fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit())
+}
+
+pub(super) fn is_hexadecimal(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|b| b.is_ascii_hexdigit())
 }

@@ -18,7 +18,7 @@ use crate::types::{ClaimField, PlayerId, Receipt};
 const SEARCHES_MAX: usize = 32;
 
 /// Passes each claim that matches one of the filters to `take`.
-async fn search<P: Payer>(
+pub(super) async fn search<P: Payer>(
     payer: &P,
     filters: Vec<ClaimFilter>,
     mut take: impl FnMut(ClaimRecord),
@@ -40,7 +40,7 @@ async fn search<P: Payer>(
     Ok(())
 }
 
-fn filter(set: impl FnOnce(&mut ClaimFilter)) -> ClaimFilter {
+pub(super) fn filter(set: impl FnOnce(&mut ClaimFilter)) -> ClaimFilter {
     let mut filter = ClaimFilter::default();
     set(&mut filter);
     filter
@@ -85,7 +85,7 @@ fn rows_like(index: &Index, paid: &Receipt) -> Vec<usize> {
 }
 
 impl PayoutRow {
-    fn is_unpaid(&self) -> bool {
+    pub(super) fn is_unpaid(&self) -> bool {
         self.duplicate_of.is_none() && self.outcome.is_none()
     }
 

@@ -5,10 +5,12 @@
 mod cells;
 #[cfg(test)]
 mod damage_tests;
+mod exponents;
 mod history;
 mod likeness;
 mod options;
 mod read;
+mod respellings;
 mod results;
 mod shape;
 mod sheet;
@@ -139,6 +141,11 @@ pub(crate) trait Payer {
     async fn preview(&self, claims: Vec<Claim>) -> Result<Vec<Option<ClaimOutcome>>, Self::Error>;
     async fn claim_each(&self, claims: Vec<Claim>) -> Result<Vec<ClaimOutcome>, Self::Error>;
     async fn search(&self, filter: &ClaimFilter, after: Option<Cursor>) -> Result<Records, Self::Error>;
+
+    /// Whether the error means that the caller's role does not allow the request.
+    fn is_forbidden(_error: &Self::Error) -> bool {
+        false
+    }
 }
 
 impl Payer for Ledger {
@@ -243,7 +250,8 @@ impl Payout {
         }
         self.warnings.truncate(self.file_warnings);
         self.note_reversed();
-        self.find_damaged(payer, fence).await
+        self.find_damaged(payer, fence).await?;
+        self.find_respelled(payer).await
     }
 
     pub(crate) async fn pay_with<P: Payer>(

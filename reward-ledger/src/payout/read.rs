@@ -10,7 +10,7 @@ use super::cells::{self, problem};
 use super::shape::{self, SplitAmounts};
 use super::sheet::{self, COLUMNS, Header, Record, trimmed};
 use super::suspects::Suspects;
-use super::{Payout, PayoutOptions, PayoutRow, likeness};
+use super::{Payout, PayoutOptions, PayoutRow, likeness, respellings};
 use crate::event_id::RewardEventId;
 use crate::types::{InvalidClaim, Item, spelling};
 
@@ -82,8 +82,7 @@ impl Payout {
                     "row {number} is above the header; move the header to the top"
                 ));
             }
-            let is_empty = record.cells.iter().all(|cell| trimmed(cell).is_empty());
-            if number <= header.number || is_empty || header.is_repeated_by(&record.cells) {
+            if number <= header.number || record.is_empty() || header.is_repeated_by(&record.cells) {
                 continue;
             }
             match shape::check(&record, &header).and_then(|()| row(number, cells, options)) {
@@ -100,6 +99,7 @@ impl Payout {
         let mut warnings = Vec::from_iter(ignored.map(|(_, name)| format!("the column {name:?} is ignored")));
         let mut suspect = suspects.finish(&mut warnings);
         suspect.append(split.finish(&header, &mut warnings));
+        suspect.append(respellings::within(&rows));
         if options.allow_suspect_cells {
             warnings.extend(suspect.lines());
         } else {
@@ -121,6 +121,19 @@ impl Payout {
             delimiter: header.delimiter,
             allows_suspects: options.allow_suspect_cells,
         })
+    }
+
+    /// Whether the file has more than `rows` non-empty rows below its header. It keeps none of them in memory.
+    pub(crate) fn is_longer_than(
+        rows: usize,
+        file: &[u8],
+        options: &PayoutOptions,
+    ) -> Result<bool, InvalidPayout> {
+        let (text, _) = sheet::decode(file, options.encoding.as_deref()).map_err(InvalidPayout::of)?;
+        let header = sheet::header(&text, options).map_err(InvalidPayout::of)?;
+        let records = sheet::records(&text, header.delimiter);
+        let mut below = records.filter(|record| record.number > header.number && !record.is_empty());
+        Ok(below.nth(rows).is_some())
     }
 }
 

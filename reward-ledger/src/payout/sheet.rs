@@ -12,6 +12,8 @@ pub(super) const COLUMNS: [&str; 4] = ["player_id", "reward_event_id", "item", "
 const DELIMITERS: [u8; 4] = *b",;\t|";
 /// Rows that may precede the header.
 const TITLE_ROWS_MAX: usize = 100;
+/// As in Excel and LibreOffice. Each ignored column takes memory for its warning.
+const COLUMNS_MAX: usize = 16_384;
 
 /// Decodes a file, and ends its lines with LF. A byte-order mark overrides `label`. Also returns the encoding's name if
 /// the file is valid UTF-8 that the encoding reads differently.
@@ -125,6 +127,11 @@ pub(super) fn header(text: &str, options: &PayoutOptions) -> Result<Header, Stri
     let mut missing: Option<Vec<&str>> = None;
     for delimiter in DELIMITERS {
         for Record { number, cells, .. } in records(text, delimiter).take(TITLE_ROWS_MAX + 1) {
+            if cells.len() > COLUMNS_MAX {
+                return Err(format!(
+                    "row {number} exceeds the limit of {COLUMNS_MAX} columns; check the file's line endings"
+                ));
+            }
             let found = wanted.map(|column| {
                 let named = cells
                     .iter()
@@ -185,6 +192,12 @@ pub(super) struct Record<'a> {
     pub(super) cells: StringRecord,
     /// As it is written, without the line breaks around it.
     pub(super) text: &'a str,
+}
+
+impl Record<'_> {
+    pub(super) fn is_empty(&self) -> bool {
+        self.cells.iter().all(|cell| trimmed(cell).is_empty())
+    }
 }
 
 pub(super) fn records(text: &str, delimiter: u8) -> impl Iterator<Item = Record<'_>> {

@@ -3,6 +3,7 @@
 use encoding_rs::WINDOWS_1252;
 
 use super::cells::{self, AS_TEXT, problem};
+use super::exponents::Exponents;
 use super::likeness::{self, EXACT_DIGITS};
 use super::sheet::COLUMNS;
 use super::{InvalidPayout, PayoutRow};
@@ -37,6 +38,7 @@ const MISSING: [&str; 6] = ["NULL", "null", "NaN", "undefined", "<NA>", "\\N"];
 pub(super) struct Suspects {
     found: InvalidPayout,
     rounding: [Rounding; 3],
+    exponents: Exponents,
     /// The number of rows whose player id has a digit, and the sum of their amounts.
     rows: usize,
     sum: i128,
@@ -57,6 +59,7 @@ impl Suspects {
             }
         }
         let [player, event, item, amount] = cells;
+        self.exponents.note(number, player);
         let doubts = [
             ("player_id", player, self.summary(row)),
             (
@@ -112,6 +115,7 @@ impl Suspects {
             }
         }
         warnings.extend(self.footer);
+        self.found.append(self.exponents.finish());
         self.found
     }
 }
