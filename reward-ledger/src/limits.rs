@@ -51,6 +51,8 @@ pub const CLOCK_RATE_ERROR_PART: u32 = 1_000;
 pub const LEASED_ROWS_OF_PLAYER_MAX: usize = 16;
 /// Maximum claims per batch, which bounds the length of a transaction.
 pub const BATCH_CLAIMS_MAX: usize = 256;
+/// Default row limit of a payout or a counted reversal over HTTP. The service holds all of its rows in memory.
+pub const BULK_ROWS_MAX: usize = 100_000;
 /// Maximum payment attempts per order, which ends a retry loop.
 pub const PAYMENT_ATTEMPTS_MAX: usize = 100;
 /// Maximum rows per query page.

@@ -104,6 +104,7 @@ pub(super) async fn import(args: ImportArgs, common: &Common) -> Result<Ended, F
     // Before the ledger is created: an empty one that knows of no import would serve claims and pass audits.
     let reader = Reader::begin(input).map_err(cannot_import)?;
     let ledger = common.store.open().await?.open();
+    super::operator::log_direct_write();
     let rows = import_from(&ledger, reader, progress_every(PROGRESS_ROWS)).await;
     let closed = ledger.close().await;
     let rows = rows.map_err(cannot_import)?;

@@ -15,15 +15,13 @@ use crate::outbox::{http_client, parse_roots};
 
 /// The service answers or reports progress within 30 s, but an export waits for the one before it.
 const SILENCE_MAX: Duration = Duration::from_secs(600);
-/// The first of these variables that is set names the operator in the service's log.
-const OPERATOR_VARIABLES: [&str; 4] = ["REWARD_LEDGER_OPERATOR", "SUDO_USER", "USER", "LOGNAME"];
 
 /// A service.
 pub(super) struct Remote {
     client: Client,
     url: Url,
     token: Option<String>,
-    operator: Option<HeaderValue>,
+    operator: HeaderValue,
 }
 
 /// A problem response.
@@ -74,11 +72,7 @@ impl Remote {
             client: client.build()?,
             url,
             token: token.and_then(|file| file.value.into_iter().next()),
-            operator: OPERATOR_VARIABLES.iter().find_map(|name| {
-                HeaderValue::try_from(std::env::var(name).ok()?)
-                    .ok()
-                    .filter(|value| !value.is_empty())
-            }),
+            operator: HeaderValue::try_from(super::operator::name())?,
         })
     }
 
@@ -123,9 +117,7 @@ impl Remote {
         if let Some(token) = &self.token {
             request = request.bearer_auth(token);
         }
-        if let Some(operator) = &self.operator {
-            request = request.header(OPERATOR_HEADER, operator);
-        }
+        request = request.header(OPERATOR_HEADER, &self.operator);
         let response = request.send().await.map_err(failed)?;
         let status = response.status();
         if status.is_success() {

@@ -16,6 +16,7 @@ use super::watched::{Watched, token_forms};
 use super::{BadArguments, Common, Ended, Failure};
 use crate::http::{Access, BearerTokens, Service};
 use crate::ledger::Ledger;
+use crate::limits::BULK_ROWS_MAX;
 use crate::outbox::spawn;
 use crate::store::Health;
 
@@ -74,6 +75,9 @@ pub(super) struct ServeArgs {
     /// Regularly prune grants that were delivered longer ago than this, such as 30d [default: keep them]
     #[arg(long, env = "REWARD_LEDGER_OUTBOX_RETENTION", value_name = "AGE", value_parser = retention)]
     outbox_retention: Option<Duration>,
+    /// Maximum rows of an uploaded payout or of a reversal with an expected count; all are held in memory
+    #[arg(long, env = "REWARD_LEDGER_MAX_BULK_ROWS", value_name = "N", default_value_t = BULK_ROWS_MAX)]
+    max_bulk_rows: usize,
     #[command(flatten)]
     publish: PublishArgs,
 }
@@ -102,6 +106,7 @@ pub(super) async fn serve(args: ServeArgs, common: &Common) -> Result<Ended, Fai
     }
     let ledger = builder.open();
     let mut service = Service::bind(ledger.clone(), args.listen, access).await?;
+    service = service.max_bulk_rows(args.max_bulk_rows);
     if let Some(tls) = tls {
         service = service.encrypted_by(tls);
     }

@@ -116,6 +116,7 @@ proptest! {
         let (status, answer, report) = carry_out(async {
             let state = State {
 tls: None,
+                bulk: Default::default(),
                 ledger: Ledger::open(MemoryStore::new()),
                 access: Arc::new(Access::LoopbackOnly),
                 metrics: Arc::new(Metrics::new(REQUESTS_MAX)),

@@ -11,6 +11,7 @@ mod access;
 mod audits;
 #[cfg(test)]
 mod bent_tests;
+mod bulk;
 mod claims;
 mod connections;
 #[cfg(test)]
@@ -57,6 +58,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 pub use self::access::{Access, BearerTokens};
+use self::bulk::Bulk;
 use self::connections::Patience;
 use self::metrics::Metrics;
 pub(crate) use self::roles::OPERATOR_HEADER;
@@ -108,6 +110,7 @@ pub(crate) struct State {
     ledger: Ledger,
     access: Arc<Access>,
     metrics: Arc<Metrics>,
+    bulk: Bulk,
     tls: Option<lease_tls::Server>,
 }
 
@@ -141,6 +144,7 @@ impl Service {
             socket,
             state: State {
                 tls: None,
+                bulk: Bulk::default(),
                 ledger,
                 access: Arc::new(access),
                 metrics: Arc::new(Metrics::new(REQUESTS_MAX)),
@@ -153,6 +157,13 @@ impl Service {
     #[must_use]
     pub fn encrypted_by(mut self, tls: lease_tls::Server) -> Self {
         self.state.tls = Some(tls);
+        self
+    }
+
+    /// Sets the row limit of a payout or a counted reversal, in place of [`BULK_ROWS_MAX`](crate::limits::BULK_ROWS_MAX).
+    #[must_use]
+    pub const fn max_bulk_rows(mut self, rows: usize) -> Self {
+        self.state.bulk.rows_max = rows;
         self
     }
 
@@ -190,13 +201,16 @@ struct Api {
 
 static API: LazyLock<Api> = LazyLock::new(|| {
     // A layer applies to the routes above it.
-    let (application, of_application) = OpenApiRouter::default()
+    let voids = OpenApiRouter::default()
         .routes(routes!(reversals::void))
         .routes(routes!(reversals::void_source))
-        .layer(from_fn(roles::log))
+        .layer(from_fn(roles::log));
+    let (application, of_application) = OpenApiRouter::default()
         .routes(routes!(claims::claim))
         .routes(routes!(claims::bundle))
         .routes(routes!(claims::batch))
+        .layer(from_fn(roles::log_if_named))
+        .merge(voids)
         .routes(routes!(claims::record))
         .routes(routes!(search::totals))
         .routes(routes!(fences::get))

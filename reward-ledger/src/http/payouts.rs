@@ -7,9 +7,10 @@ use serde_json::json;
 use utoipa::IntoParams;
 
 use super::audits::BOOKS_BYTES_MAX;
+use super::bulk::Bulk;
 use super::problem::Problem;
 use super::request::{Params, ok, read_body};
-use super::{Reply, State};
+use super::{Reply, State, roles};
 use crate::json::{self, BadField};
 use crate::payout::{Payout, PayoutOptions};
 
@@ -89,6 +90,18 @@ enum Flag {
     False,
 }
 
+fn bad_body(error: impl std::error::Error) -> BadField {
+    BadField::new("body", error.to_string())
+}
+
+fn read(file: &[u8], options: &PayoutOptions, bulk: &Bulk) -> Result<Payout, Problem> {
+    if Payout::is_longer_than(bulk.rows_max, file, options).map_err(bad_body)? {
+        let remedy = "pay the file with `reward-ledger payout`, which has no such limit, split it";
+        return Err(bulk.too_many_rows("body", remedy));
+    }
+    Ok(Payout::read(file, options).map_err(bad_body)?)
+}
+
 /// Pay the rows of a CSV file, each at most once
 ///
 /// Nothing is paid unless every row passes the check. If the response is lost, send the same file again.
@@ -102,17 +115,20 @@ enum Flag {
 )]
 pub(super) async fn pay(state: State, Params(params): Params, body: Body) -> Reply {
     let params: PayoutParams = params.read()?;
+    let reservation = state.bulk.writes.reserve_for(&body).await;
     let file = read_body(body, BOOKS_BYTES_MAX).await?;
     let options = params.options()?;
-    let read = tokio::task::spawn_blocking(move || Payout::read(&file, &options)).await;
-    let mut payout = read
-        .map_err(|error| BadField::new("body", error.to_string()))?
-        .map_err(|error| BadField::new("body", error.to_string()))?;
+    let bulk = state.bulk.clone();
+    // The task holds the reservation, because it continues if the client disconnects.
+    let task = tokio::task::spawn_blocking(move || (reservation, read(&file, &options, &bulk)));
+    let (_reservation, payout) = task.await.map_err(bad_body)?;
+    let mut payout = payout?;
     let fence = Fence::new(params.resource.0, params.fence_token.0);
     match params.dry_run {
         Some(Flag::True) => payout.check(&state.ledger, Some(&fence), |_| {}).await?,
         Some(Flag::False) | None => {
             payout.pay(&state.ledger, &fence, |_| {}).await?;
+            roles::record_grants(payout.rows().iter().filter_map(|row| row.outcome()));
             payout
                 .rows()
                 .iter()

@@ -82,12 +82,13 @@ impl<S: Send + Sync, const IS_OPTIONAL: bool> FromRequest<S> for Json<IS_OPTIONA
         let (parts, body) = request.into_parts();
         match &*read_body(body, BODY_BYTES_MAX).await? {
             [] if IS_OPTIONAL => Ok(Self(Fields::default())),
-            body => parse_json(&parts.headers, body).map(Self),
+            body => Ok(Self(Fields::parse(json_text(&parts.headers, body)?.as_bytes())?)),
         }
     }
 }
 
-pub(super) fn parse_json(headers: &HeaderMap, body: &[u8]) -> Result<Fields, Problem> {
+/// The decoded text of a body that is declared as JSON.
+pub(super) fn json_text(headers: &HeaderMap, body: &[u8]) -> Result<String, Problem> {
     let media = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let media = media
         .and_then(|media| media.split(';').next())
@@ -98,7 +99,7 @@ pub(super) fn parse_json(headers: &HeaderMap, body: &[u8]) -> Result<Fields, Pro
         return Err(problem.with(json!({ "field": "content-type" })));
     }
     let text = lease_core::text::decode(body).map_err(|error| BadField::new("body", error.to_string()))?;
-    Ok(Fields::parse(text.as_bytes())?)
+    Ok(text)
 }
 
 pub(super) async fn no_such_route() -> Problem {

@@ -13,7 +13,7 @@ use super::{Reply, State};
 use crate::core::VoidRefusal;
 use crate::json::{self, BadField, Fields, Raw};
 use crate::ledger::{ClaimFilter, CountedReversals, Reversals};
-use crate::types::ClaimField;
+use crate::types::{ClaimField, Reason};
 
 #[derive(Serialize, ToSchema)]
 struct ReversalResult {
@@ -134,24 +134,43 @@ pub(super) async fn reverse(
         tracing::info!(filter = %logged, reason = reason.as_str(), "bulk reversal requested");
     }
     let (ledger, reason) = (&state.ledger, reason.as_ref());
-    let page = match (request.expect, request.after) {
+    match (request.expect, request.after) {
         (None, after) if !has_expect => {
-            ledger
-                .reverse_matching(&filter, reason, after.map(|it| it.0))
-                .await?
+            let page = ledger.reverse_matching(&filter, reason, after.map(|it| it.0));
+            ok(json::ReversalPage::from(page.await?))
         }
-        (Some(json::Count(expected)), None) => match ledger.reverse_exactly(&filter, reason, expected).await?
-        {
-            CountedReversals::Done(claims) => Reversals { claims, next: None },
-            CountedReversals::Unexpected(matched) => {
-                let detail = format!("{matched} claims match, not {expected}; nothing was changed");
-                let problem = Problem::conflict("unexpected-count", detail);
-                return Err(problem.with(json!({ "matched": json::Count(matched) })));
-            }
-        },
-        _ => return Err(BadField::new("expect", "must not be null, or combined with after").into()),
+        (Some(json::Count(expected)), None) => reverse_counted(&state, &filter, reason, expected).await,
+        _ => Err(BadField::new("expect", "must not be null, or combined with after").into()),
+    }
+}
+
+async fn reverse_counted(
+    state: &State,
+    filter: &ClaimFilter,
+    reason: Option<&Reason>,
+    expected: u64,
+) -> Reply {
+    // Above the limit the claims are only counted, so that a wrong count is still reported as such.
+    let held = if expected > state.bulk.rows_max as u64 {
+        0
+    } else {
+        expected
     };
-    ok(json::ReversalPage::from(page))
+    let _reservation = state.bulk.writes.reserve(held).await;
+    let matched = match state.ledger.reverse_exactly(filter, reason, held).await? {
+        CountedReversals::Done(claims) if held == expected => {
+            return ok(json::ReversalPage::from(Reversals { claims, next: None }));
+        }
+        CountedReversals::Done(_) => 0,
+        CountedReversals::Unexpected(matched) => matched,
+    };
+    if matched == expected {
+        return Err(state
+            .bulk
+            .too_many_rows("expect", "omit the expected count, narrow the filter"));
+    }
+    let detail = format!("{matched} claims match, not {expected}; nothing was changed");
+    Err(Problem::conflict("unexpected-count", detail).with(json!({ "matched": json::Count(matched) })))
 }
 
 /// Cancel an event: reverse it if it was granted, and otherwise refuse its claim in future

@@ -6,10 +6,12 @@ use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::Response;
+use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 
 use super::Reply;
 use super::problem::Problem;
+use crate::core::ClaimOutcome;
 
 /// The header in which a client names the person that it acts for. It is logged and not verified.
 pub(crate) const OPERATOR_HEADER: &str = "x-operator";
@@ -38,11 +40,49 @@ pub(super) async fn log(request: Request, next: Next) -> Response {
         name = name.map(|name| tracing::field::debug(String::from_utf8_lossy(name.as_bytes()))),
         method = %request.method(),
         uri = ?request.uri().to_string(),
+        dry_run = Empty,
+        applied = Empty,
+        amount = Empty,
+        first = Empty,
+        last = Empty,
     );
     let mut entry = Entry { span, status: None };
     let response = next.run(request).instrument(entry.span.clone()).await;
     entry.status = Some(response.status());
     response
+}
+
+/// Like [`log`], for the routes that applications use at a high rate: only if the request names an operator.
+pub(super) async fn log_if_named(request: Request, next: Next) -> Response {
+    match request.headers().contains_key(OPERATOR_HEADER) {
+        true => log(request, next).await,
+        false => next.run(request).await,
+    }
+}
+
+/// Marks the request's log entry, if it has one, as that of a dry run.
+pub(super) fn record_dry_run() {
+    Span::current().record("dry_run", true);
+}
+
+/// Adds what the request granted to its log entry, if it has one.
+pub(super) fn record_grants<'a>(outcomes: impl IntoIterator<Item = &'a ClaimOutcome>) {
+    let span = Span::current();
+    if !span.has_field("applied") {
+        return;
+    }
+    let applied = outcomes
+        .into_iter()
+        .filter(|it| matches!(it, ClaimOutcome::Applied(_)));
+    let receipts = Vec::from_iter(applied.filter_map(ClaimOutcome::receipt));
+    let amount: i128 = receipts.iter().map(|it| i128::from(it.amount().get())).sum();
+    span.record("applied", receipts.len()).record("amount", amount);
+    if let [first, ..] = receipts.as_slice() {
+        span.record("first", first.to_string());
+    }
+    if let [_, .., last] = receipts.as_slice() {
+        span.record("last", last.to_string());
+    }
 }
 
 /// Logs when it is dropped, because a request whose client disconnects may still be applied.
