@@ -4,6 +4,7 @@ use clap::Args;
 use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
+use super::other_ledgers::OtherLedgerArgs;
 use super::{Common, Ended, Failure, Intent};
 use crate::core::ClaimOutcome;
 use crate::event_id::RewardEventId;
@@ -51,6 +52,8 @@ pub(super) struct ClaimArgs {
     /// Another item to grant in the same bundle; can be repeated
     #[arg(long, value_name = "ITEM=AMOUNT", value_parser = bundled)]
     also: Vec<(Item, Amount)>,
+    #[command(flatten)]
+    other_ledgers: OtherLedgerArgs,
 }
 
 fn entry(text: &str) -> Result<(String, String), Failure> {
@@ -95,6 +98,10 @@ pub(super) async fn claim(args: ClaimArgs, common: &Common) -> Result<Ended, Fai
         claim = claim.metadata(key, value);
     }
     let bundle = claim.build_bundle(args.also)?;
+    let events = Vec::from_iter(bundle.claims().iter().map(|claim| (&args.player, claim.event())));
+    args.other_ledgers
+        .check(common, Intent::Create, &events, None)
+        .await?;
     let ledger = common.open(Intent::Create).await?;
     let outcomes = match bundle.claims() {
         [claim] => ledger.claim_each(vec![claim.clone()]).await?,

@@ -8,7 +8,10 @@ mod audit;
 mod backend;
 mod claims;
 mod fences;
+mod migrate;
 mod opening;
+mod operator;
+mod other_ledgers;
 mod outbox;
 mod output;
 mod payout;
@@ -46,7 +49,7 @@ Exit codes:
   1  error
   2  invalid arguments
   3  refused by the ledger: stale token, conflict or not found
-  4  an audit found violations
+  4  an audit found violations, or migrate --check found problems
 
 REWARD_LEDGER_LOG sets the filter for logs on standard error, such as warn or reward_ledger=debug.";
 
@@ -151,7 +154,8 @@ enum Command {
     #[command(subcommand)]
     Fence(fences::FenceCommand),
     /// Create or upgrade the ledger and exit; on PostgreSQL, run it as the owner of the tables
-    Migrate(Common),
+    #[command(mut_arg("store", migrate::optional_store))]
+    Migrate(Invocation<migrate::MigrateArgs>),
     /// Print a shell completion script
     Completions {
         /// Shell to generate the script for
@@ -237,14 +241,7 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
         Command::Export(it) => it.run(archive::export).await,
         Command::Import(it) => it.run(archive::import).await,
         Command::Fence(command) => fences::fence(command).await,
-        Command::Migrate(common) => {
-            common.store.open().await?.open().close().await?;
-            common.end(
-                Ended::Done,
-                "the ledger is up to date",
-                json!({"up_to_date": true}),
-            )
-        }
+        Command::Migrate(it) => it.run(migrate::migrate).await,
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "reward-ledger", &mut script);

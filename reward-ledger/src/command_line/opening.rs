@@ -14,7 +14,7 @@ use crate::store::MemoryStore;
 #[cfg(feature = "sled")]
 use crate::store::SledStore;
 #[cfg(feature = "postgres")]
-use crate::store::{OpenPostgresError, PostgresConfig, PostgresStore};
+use crate::store::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder, PostgresStore};
 
 /// The arguments that select a ledger.
 #[derive(Args)]
@@ -29,7 +29,7 @@ pub(super) struct StoreArgs {
     store: StoreAddress,
     /// PostgreSQL schema that holds the ledger [default: the role's search path]
     #[arg(long, env = "REWARD_LEDGER_SCHEMA", value_name = "NAME")]
-    schema: Option<String>,
+    pub(super) schema: Option<String>,
     /// Accept a PostgreSQL server with fsync=off; only for storage that is durable without fsync, such as Neon
     #[arg(long, env = "REWARD_LEDGER_ALLOW_FSYNC_OFF", value_parser = clap::builder::BoolishValueParser::new())]
     allow_fsync_off: bool,
@@ -49,6 +49,17 @@ pub(super) enum Intent {
     Read,
     /// Like `Read`, but a missing ledger counts as empty.
     Preview,
+}
+
+#[cfg(feature = "postgres")]
+impl Intent {
+    pub(super) fn restrict(self, config: PostgresConfigBuilder) -> PostgresConfigBuilder {
+        match self {
+            Self::Create => config,
+            Self::Write => config.existing(),
+            Self::Read | Self::Preview => config.read_only(),
+        }
+    }
 }
 
 #[cfg(feature = "sled")]
@@ -106,13 +117,38 @@ impl StoreArgs {
             return Remote::new(url, self.store_token_file.as_deref(), self.store_ca.as_deref())
                 .map(Backend::Remote);
         }
-        Ok(Backend::Local(match self.open_to(intent).await {
+        let ledger = match self.open_to(intent).await {
             Err(error) if intent == Intent::Preview && is_missing(&error) => {
                 say_progress("warning: the ledger does not exist yet, so every row is unpaid");
                 Ledger::open(MemoryStore::new())
             }
             opened => opened?.open(),
-        }))
+        };
+        if matches!(intent, Intent::Create | Intent::Write) {
+            super::operator::log_direct_write();
+        }
+        Ok(Backend::Local(ledger))
+    }
+
+    /// The settings of a PostgreSQL store.
+    #[cfg(feature = "postgres")]
+    pub(super) fn postgres_config(&self) -> Option<PostgresConfigBuilder> {
+        let StoreAddress::Postgres(url) = &self.store else {
+            return None;
+        };
+        Some(self.postgres_config_at(url))
+    }
+
+    #[cfg(feature = "postgres")]
+    fn postgres_config_at(&self, url: &str) -> PostgresConfigBuilder {
+        let mut config = PostgresConfig::builder(url);
+        if let Some(schema) = &self.schema {
+            config = config.schema(schema);
+        }
+        if self.allow_fsync_off {
+            config = config.allow_fsync_off();
+        }
+        config
     }
 
     /// The directory in which opening would create a sled ledger.
@@ -157,17 +193,7 @@ impl StoreArgs {
             StoreAddress::Sled(_dir) => Err("this build has no sled store".into()),
             #[cfg(feature = "postgres")]
             StoreAddress::Postgres(url) => {
-                let mut config = match intent {
-                    Intent::Create => PostgresConfig::builder(url),
-                    Intent::Write => PostgresConfig::builder(url).existing(),
-                    Intent::Read | Intent::Preview => PostgresConfig::builder(url).read_only(),
-                };
-                if let Some(schema) = &self.schema {
-                    config = config.schema(schema);
-                }
-                if self.allow_fsync_off {
-                    config = config.allow_fsync_off();
-                }
+                let config = intent.restrict(self.postgres_config_at(url));
                 let store = PostgresStore::open_with(config.build()?).await;
                 Ok(Ledger::builder(store.map_err(OpenPostgresError::concise)?))
             }

@@ -10,6 +10,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
+use super::other_ledgers::OtherLedgerArgs;
 use super::output::{list, printable, progress_every, say_progress, say_warning, text};
 use super::sheet::SheetArgs;
 use super::{BadArguments, Common, Ended, Failure, Intent, of_file};
@@ -42,6 +43,8 @@ pub(super) struct PayoutArgs {
     #[arg(long)]
     allow_random_event_id: bool,
     #[command(flatten)]
+    other_ledgers: OtherLedgerArgs,
+    #[command(flatten)]
     sheet: SheetArgs,
 }
 
@@ -71,6 +74,9 @@ pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, F
     } else {
         Intent::Create
     };
+    let distinct = payout.rows().iter().filter(|row| row.duplicate_of.is_none());
+    let events = Vec::from_iter(distinct.map(|row| (&row.player, &row.event)));
+    args.other_ledgers.check(common, intent, &events, None).await?;
     let backend = common.open(intent).await?;
     if let Some(dir) = new_directory {
         payout.warn(format!(

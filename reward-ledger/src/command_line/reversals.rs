@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::Args;
 use serde_json::json;
 
+use super::other_ledgers::OtherLedgerArgs;
 use super::output::{list, say_progress, text};
 use super::support::Filter;
 use super::{BadArguments, Common, Ended, Failure, Intent, each_page};
@@ -127,6 +128,8 @@ pub(super) struct VoidArgs {
     /// Why the event is cancelled; stored with the void or the reversal
     #[arg(long)]
     reason: String,
+    #[command(flatten)]
+    other_ledgers: OtherLedgerArgs,
 }
 
 pub(super) async fn void(args: VoidArgs, common: &Common) -> Result<Ended, Failure> {
@@ -135,6 +138,10 @@ pub(super) async fn void(args: VoidArgs, common: &Common) -> Result<Ended, Failu
         .map(RewardEventId::parse_allowing_random_look)
         .transpose()?;
     let reason = Reason::new(&args.reason)?;
+    let events = Vec::from_iter(args.player.as_ref().zip(event.as_ref()));
+    args.other_ledgers
+        .check(common, Intent::Write, &events, args.source_key.as_deref())
+        .await?;
     let ledger = common.open(Intent::Write).await?;
     let Some((player, event)) = args.player.zip(event) else {
         let key = args.source_key.unwrap_or_default();

@@ -44,6 +44,8 @@ pub(crate) use self::inspection::{
 use self::inspection::{ReversalEntry, Table};
 #[cfg(all(feature = "postgres", any(test, feature = "test-util")))]
 pub use self::postgres::PostgresStage;
+#[cfg(all(feature = "postgres", feature = "server"))]
+pub(crate) use self::postgres::{Grants, OtherLedgers};
 #[cfg(feature = "postgres")]
 pub use self::postgres::{OpenPostgresError, PostgresConfig, PostgresConfigBuilder, PostgresStore};
 #[cfg(any(test, feature = "server"))]
@@ -158,6 +160,12 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
         after: Option<ClaimId>,
         rows_max: usize,
     ) -> StoreFuture<'_, Deliveries>;
+
+    /// Puts all undelivered rows in doubt and returns their number, or `None` if the store is restored only by import.
+    #[doc(hidden)]
+    fn mark_restored(&self) -> StoreFuture<'_, Option<usize>> {
+        Box::pin(async { Ok(None) })
+    }
 
     // Payments.
 

@@ -33,16 +33,24 @@ mod grants;
 mod hazard_tests;
 mod health;
 mod import;
+#[cfg(test)]
+mod job_tests;
 mod link;
 mod lookup;
+#[cfg(feature = "server")]
+mod migrate;
 #[cfg(test)]
 mod migration_tests;
 mod migrations;
+mod objects;
 mod open_error;
 #[cfg(test)]
 #[cfg(feature = "server")]
 mod open_tests;
 mod operations;
+mod origin;
+#[cfg(feature = "server")]
+mod other_ledgers;
 mod outbox;
 #[cfg(test)]
 mod pause_tests;
@@ -57,12 +65,15 @@ mod scan;
 #[cfg(test)]
 mod scan_tests;
 mod schema;
+mod sequence;
 #[cfg(test)]
 mod settings_tests;
 #[cfg(test)]
 #[cfg(feature = "sled")]
 mod spelling_tests;
 mod stage;
+#[cfg(test)]
+mod takeover_tests;
 #[cfg(any(test, feature = "test-util"))]
 mod testing;
 #[cfg(test)]
@@ -80,6 +91,8 @@ use tokio::task::JoinSet;
 
 pub use config::{PostgresConfig, PostgresConfigBuilder};
 pub use open_error::OpenPostgresError;
+#[cfg(feature = "server")]
+pub(crate) use other_ledgers::{Grants, OtherLedgers};
 #[cfg(any(test, feature = "test-util"))]
 pub use stage::PostgresStage;
 

@@ -21,6 +21,14 @@ pub(super) struct Pooler {
 }
 
 impl Pooler {
+    /// Works behind any pooler without detection, for a connection that runs only a few statements.
+    #[cfg(feature = "server")]
+    pub(super) fn assumed() -> Self {
+        Self {
+            loses_statements: Arc::new(AtomicBool::new(true)),
+        }
+    }
+
     pub(super) fn loses_statements(&self) -> bool {
         self.loses_statements.load(Ordering::Relaxed)
     }

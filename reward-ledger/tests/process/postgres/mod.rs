@@ -1,11 +1,17 @@
 //! PostgreSQL as it is deployed: restricted roles, poolers, standbys, TLS and libpq's settings.
 
+mod credited;
 mod health;
+mod migrate;
+mod migration_locks;
+mod other_ledgers;
 mod poolers;
 mod replication;
+mod restores;
 mod roles;
 mod startup;
 mod tls;
+mod transactions_page;
 
 use std::process::Command;
 use std::time::Duration;

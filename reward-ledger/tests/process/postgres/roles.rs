@@ -101,7 +101,7 @@ async fn a_second_ledger_in_a_database_must_be_named() {
     done(&run(&admin, &format!("{} --schema {name}", claim(1))), "replayed");
     // The name may be a typing error, so creating the ledger warns. Using it later does not.
     for (outcome, warns) in [("applied", true), ("replayed", false)] {
-        let exit = run(&admin, &format!("{} --schema second", claim(1)));
+        let exit = run(&admin, &format!("{} --schema second --separate-ledger", claim(1)));
         done(&exit, outcome);
         assert_eq!(
             exit.stderr.contains("can grant the same claim"),
