@@ -158,13 +158,15 @@ impl StoreError {
         }
     }
 
-    /// What is wrong, where that is the request's own trouble and not the storage's.
+    /// What is wrong, where a client may be told: the request's own trouble, or a sequence that needs repair.
     #[cfg(any(test, feature = "server", feature = "test-util"))]
     pub(crate) fn own_trouble(&self) -> Option<&StorageFailure> {
         let Self::Unavailable { failure, .. } = self else {
             return None;
         };
-        failure.is_of_one_request().then_some(&**failure)
+        let is_shown =
+            failure.is_of_one_request() || matches!(**failure, StorageFailure::SequenceBehind { .. });
+        is_shown.then_some(&**failure)
     }
 
     /// Returns whether the ledger has stopped permanently, so that the process must restart.
@@ -235,6 +237,12 @@ pub enum StorageFailure {
         "an import into this ledger was not finished: run the same import again, or start over with an empty ledger"
     )]
     ImportUnfinished,
+    /// The sequence of claim ids is behind the stored claims, for example after logical replication.
+    #[error("{message}")]
+    SequenceBehind {
+        /// The problem, and the statement that repairs it.
+        message: String,
+    },
 }
 
 impl StorageFailure {
@@ -242,9 +250,11 @@ impl StorageFailure {
     pub(crate) const fn is_of_one_request(&self) -> bool {
         match self {
             Self::CorruptRow { .. } | Self::ImportUnfinished => true,
-            Self::Files { .. } | Self::Database { .. } | Self::UnsafeSetting { .. } | Self::WriterDied => {
-                false
-            }
+            Self::Files { .. }
+            | Self::Database { .. }
+            | Self::UnsafeSetting { .. }
+            | Self::WriterDied
+            | Self::SequenceBehind { .. } => false,
         }
     }
 }

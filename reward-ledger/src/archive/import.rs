@@ -170,6 +170,7 @@ async fn cross_check(ledger: &Ledger) -> Result<(), ImportError> {
     let against = Against {
         expectations: &[],
         outside: None,
+        now: ledger.now(),
     };
     audit(ledger.store(), against, found, |_| {}).await?;
     first.map_or(Ok(()), |problem| Err(ImportError::Inconsistent { problem }))

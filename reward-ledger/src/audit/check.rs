@@ -3,6 +3,7 @@
 use lease_core::FenceToken;
 use unicode_normalization::UnicodeNormalization as _;
 
+use super::examples::Examples;
 use super::expectations::Matching;
 use super::outside::Comparison;
 use super::spellings::Spellings;
@@ -13,6 +14,7 @@ use crate::store::{
 };
 use crate::types::{
     ClaimId, Delivery, DeliveryState, Doubt, FenceState, PaymentAttempt, PaymentStatus, PlayerId, Receipt,
+    UnixMillis,
 };
 
 /// Judges rows one at a time and counts.
@@ -26,6 +28,9 @@ pub(super) struct Checker<'a, F, P> {
     /// Delivered reversals whose discarded grant may never have been given: how many, and the first.
     unexplained: Option<(u64, ClaimId)>,
     spellings: Spellings,
+    now: UnixMillis,
+    /// Payment attempts from before `now` that have no result.
+    unresolved: Examples,
     report: AuditReport,
 }
 
@@ -41,6 +46,8 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             effects: Comparison::with(against.outside.and_then(OutsideRecords::effects), period),
             charges: Comparison::with(against.outside.and_then(OutsideRecords::charges), period),
             spellings: Spellings::default(),
+            now: against.now,
+            unresolved: Examples::default(),
             report: AuditReport::default(),
         }
     }
@@ -79,6 +86,8 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
         report
             .warnings
             .extend(self.expectations.iter().flat_map(Matching::warnings));
+        let unresolved = "payment attempts without a result, which the gateway may have charged";
+        report.warnings.extend(self.unresolved.warning(unresolved));
         let undelivered = report.outbox_dead + report.discarded;
         if undelivered > 0 && self.expectations.iter().any(Matching::has_matched) {
             report.warnings.push(format!(
@@ -329,6 +338,7 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             });
         }
         let agrees = match (delivery.progress.state(), delivery.progress.doubt()) {
+            _ if delivery.progress.is_credited() => times == 0,
             (&DeliveryState::Delivered { at }, _) => {
                 let sent = delivery.progress.first_sent().unwrap_or(at);
                 self.effects.is_once(&key, times, (sent, at))
@@ -341,7 +351,10 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
             self.violated(Violation::EffectsDiffer {
                 id: delivery.id,
                 key,
-                state: delivery.progress.state().name(),
+                state: match delivery.progress.is_credited() {
+                    true => "credited",
+                    false => delivery.progress.state().name(),
+                },
                 times,
             });
         }
@@ -361,6 +374,12 @@ impl<'a, F: FnMut(&Violation), P: FnMut(u64)> Checker<'a, F, P> {
                 order: entry.attempt.order.clone(),
                 attempt: entry.attempt.attempt.clone(),
             });
+        }
+        if entry.attempt.is_unresolved() && entry.attempt.started_at < self.now {
+            let (id, status) = (&entry.attempt.attempt, entry.attempt.status.name());
+            let age = self.now.seconds_since(entry.attempt.started_at);
+            self.unresolved
+                .note(format_args!("{id} is {status} after {age} s"));
         }
         let fence = &entry.attempt.fence;
         if !fence_holds(entry.fence.as_ref(), fence.token) {

@@ -26,7 +26,7 @@ pub use violation::Violation;
 
 use crate::error::{StorageFailure, StoreError};
 use crate::store::{Entry, Store, TablePages};
-use crate::types::{ClaimId, PlayerId};
+use crate::types::{ClaimId, PlayerId, UnixMillis};
 use check::Checker;
 
 /// What a ledger is held to besides its own invariants.
@@ -35,6 +35,8 @@ pub(crate) struct Against<'a> {
     pub(crate) expectations: &'a [&'a Expectations],
     /// What the outside says it did.
     pub(crate) outside: Option<&'a OutsideRecords>,
+    /// When the audit began.
+    pub(crate) now: UnixMillis,
 }
 
 /// Audits `store`, handing each violation to `found`, and the number of rows looked at to `progress`.
@@ -55,6 +57,9 @@ pub(crate) async fn audit(
         Err(error) => return Err(error),
     }
     let inspection = store.inspect().await?;
+    if let Some(problem) = inspection.sequence_fault {
+        checker.violated(Violation::UnusableSequence { problem });
+    }
     checker.derived_attempts(inspection.derived_attempts);
     let [mut claims, mut ledger, others @ ..] = inspection.tables.map(|pages| Walk {
         pages,
@@ -77,7 +82,9 @@ pub(crate) async fn audit(
     for mut walk in others {
         walk.check(None, &mut checker).await?;
     }
-    Ok(checker.finish())
+    let mut report = checker.finish();
+    report.warnings.extend(inspection.warning);
+    Ok(report)
 }
 
 /// Goes through one table, a page at a time.

@@ -64,6 +64,7 @@ async fn report(store: &dyn Store, expectations: &Expectations) -> AuditReport {
     let against = Against {
         expectations: &[expectations],
         outside: None,
+        now: UnixMillis::new(0),
     };
     audit(store, against, |_| {}, |_| {}).await.unwrap()
 }
@@ -257,6 +258,7 @@ async fn an_audit_lists_a_bounded_number_of_violations_and_counts_all() {
     let against = Against {
         expectations: &[],
         outside: None,
+        now: UnixMillis::new(0),
     };
     let report = audit(&store, against, |_| handed_over += 1, |_| {})
         .await
@@ -390,6 +392,7 @@ async fn the_outsides_books_are_compared_key_by_key() {
         let against = Against {
             expectations: &[],
             outside: Some(&outside),
+            now: UnixMillis::new(0),
         };
         let report = audit(&store, against, |_| {}, |_| {}).await.unwrap();
         let found = report.violations.iter().map(|violation| {

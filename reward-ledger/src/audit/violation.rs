@@ -395,12 +395,19 @@ pub enum Violation {
         /// The payment status.
         status: &'static str,
     },
+    /// The sequence of claim ids needs repair.
+    #[error("{problem}")]
+    UnusableSequence {
+        /// The problem, and the statement that repairs it.
+        problem: String,
+    },
 }
 
 impl Violation {
     /// Returns the code of the failed check: `C1` (one grant per player and event), `C2` (acknowledged claims exist),
     /// `C3` (retries get the same response), `C4` (claims, ledger and outbox match), `C5` and `C6` (downstream effects),
-    /// `C7` (sums and reversals), `C8` (outbox indexes), `F1` (fences), `amount`, `payment`, `input`, `import` or `read`.
+    /// `C7` (sums and reversals), `C8` (outbox indexes), `F1` (fences), `amount`, `payment`, `input`, `import`,
+    /// `sequence` or `read`.
     #[must_use]
     pub const fn check(&self) -> &'static str {
         match self {
@@ -431,6 +438,7 @@ impl Violation {
             | Self::GrantUnmatched { .. }
             | Self::UnexpectedItem { .. } => "amount",
             Self::ImportUnfinished => "import",
+            Self::UnusableSequence { .. } => "sequence",
             Self::UnusableInput { .. } => "input",
             Self::PaidTwice { .. }
             | Self::PaymentContradicted { .. }

@@ -1,4 +1,4 @@
-//! `outbox list|retry|discard|prune`.
+//! `outbox list|retry|discard|prune|mark-restored`.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::backend::Backend;
 use super::output::say_progress;
-use super::{Common, Ended, Failure, Intent, Invocation, each_page};
+use super::{BadArguments, Common, Ended, Failure, Intent, Invocation, each_page};
 use crate::json;
 use crate::store::{Amended, OutboxQuery};
 use crate::types::{ClaimId, Delivery, PlayerId, Reason};
@@ -22,7 +22,12 @@ pub(super) enum OutboxCommand {
     Discard(Invocation<DiscardArgs>),
     /// Remove the delivery details of old delivered grants; claims are kept
     Prune(Invocation<PruneArgs>),
+    /// Mark all undelivered rows as possibly applied, after PostgreSQL was restored from a backup or a disk snapshot
+    MarkRestored(Invocation<MarkRestoredArgs>),
 }
+
+#[derive(Args)]
+pub(super) struct MarkRestoredArgs;
 
 #[derive(Args)]
 pub(super) struct PruneArgs {
@@ -121,6 +126,7 @@ pub(super) async fn outbox(command: OutboxCommand) -> Result<Ended, Failure> {
         OutboxCommand::Retry(it) => it.run(retry).await,
         OutboxCommand::Discard(it) => it.run(discard).await,
         OutboxCommand::Prune(it) => it.run(prune).await,
+        OutboxCommand::MarkRestored(it) => it.run(mark_restored).await,
     }
 }
 
@@ -144,6 +150,22 @@ async fn prune(args: PruneArgs, common: &Common) -> Result<Ended, Failure> {
     let rows = common.open(Intent::Write).await?.prune(args.older_than).await?;
     let words = format!("{rows} rows pruned");
     common.end(Ended::Done, &words, json!({ "pruned": json::Count(rows) }))
+}
+
+async fn mark_restored(_: MarkRestoredArgs, common: &Common) -> Result<Ended, Failure> {
+    let rows = match common.open(Intent::Write).await? {
+        Backend::Local(ledger) => ledger.store().mark_restored().await?,
+        Backend::Remote(_) => None,
+    };
+    let rows = rows.ok_or(BadArguments(
+        "mark-restored requires a postgres:// store; restore a sled ledger with import",
+    ))?;
+    let words = format!("{rows} undelivered rows are in doubt");
+    common.end(
+        Ended::Done,
+        &words,
+        json!({ "in_doubt": json::Count(rows as u64) }),
+    )
 }
 
 async fn retry(args: RetryArgs, common: &Common) -> Result<Ended, Failure> {

@@ -1,17 +1,20 @@
 //! `find`, `totals` and `payments`.
 
+use std::time::Duration;
+
 use clap::Args;
 use lease_core::{FenceToken, LeaseName};
 
 use super::claims::say_record;
 use super::output::{list, text};
 use super::{Common, Ended, Failure, Intent, each_page};
+use crate::clock::{Clock as _, SystemClock};
 use crate::event_id::RewardEventId;
 use crate::json;
 use crate::ledger::ClaimFilter;
 use crate::payout::Payer as _;
 use crate::store::PaymentQuery;
-use crate::types::{Item, PlayerId, UnixMillis};
+use crate::types::{Item, PaymentAttempt, PlayerId, UnixMillis};
 
 #[derive(Args)]
 pub(super) struct Filter {
@@ -97,28 +100,47 @@ pub(super) async fn totals(args: TotalsArgs, common: &Common) -> Result<Ended, F
 
 #[derive(Args)]
 pub(super) struct PaymentsArgs {
-    /// Only attempts with this status
-    #[arg(long, value_parser = ["ready", "unknown", "approved", "failed"])]
+    /// Only attempts with this status; unresolved lists the ready and unknown ones, oldest first
+    #[arg(long, value_parser = ["ready", "unknown", "approved", "failed", "unresolved"])]
     status: Option<String>,
+    /// Only attempts that were started at least this long ago, such as 15m
+    #[arg(long, value_name = "AGE", value_parser = humantime::parse_duration)]
+    older_than: Option<Duration>,
 }
 
 pub(super) async fn payments(args: PaymentsArgs, common: &Common) -> Result<Ended, Failure> {
     let query = PaymentQuery::named(args.status.as_deref());
     let ledger = common.open(Intent::Read).await?;
+    let now = SystemClock.now();
+    let is_old = |it: &PaymentAttempt| args.older_than.is_none_or(|age| it.started_at <= now.before(age));
+    let mut unresolved = Vec::new();
     each_page(async |after| {
         let page = ledger.payments(query, after).await?;
-        for it in &page.attempts {
-            let words = format!(
-                "{}: {} {} for order {}; {}",
-                it.attempt,
-                it.amount,
-                it.currency,
-                it.order,
-                it.status.name()
-            );
-            common.say(&words, json::PaymentAttempt::from(it))?;
+        for attempt in page.attempts.into_iter().filter(is_old) {
+            match query == PaymentQuery::Unresolved {
+                true => unresolved.push(attempt),
+                false => common.say(&describe(&attempt), json::PaymentAttempt::from(&attempt))?,
+            }
         }
         Ok(page.next)
     })
-    .await
+    .await?;
+    unresolved.sort_by_key(|attempt| attempt.started_at);
+    for attempt in &unresolved {
+        let age = humantime::format_duration(Duration::from_secs(now.seconds_since(attempt.started_at)));
+        let words = format!("{}, started {age} ago", describe(attempt));
+        common.say(&words, json::PaymentAttempt::from(attempt))?;
+    }
+    Ok(Ended::Done)
+}
+
+fn describe(it: &PaymentAttempt) -> String {
+    format!(
+        "{}: {} {} for order {}; {}",
+        it.attempt,
+        it.amount,
+        it.currency,
+        it.order,
+        it.status.name()
+    )
 }

@@ -9,7 +9,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::problem::Problem;
 use super::request::{Json, Path, answer, ok};
-use super::{Reply, State};
+use super::{Reply, State, roles};
 use crate::core::{BatchOutcome, ClaimOutcome};
 use crate::json::{self, BadField, Fields, Raw};
 use crate::types::{Amount, Claim, ClaimBuilder, InvalidClaim};
@@ -91,8 +91,9 @@ fn invalid(error: InvalidClaim) -> BadField {
     (status = 403), (status = 409), (status = 422),
 ))]
 pub(super) async fn claim(state: State, Json(body): Json) -> Reply {
-    let outcome = state.ledger.claim(read_claim(body)?).await?;
+    let outcome = state.metrics.timed(state.ledger.claim(read_claim(body)?)).await?;
     state.metrics.note(&outcome);
+    roles::record_grants([&outcome]);
     let mut receipt = json::Receipt::from(outcome.receipt().ok_or_else(|| refusal(&outcome))?);
     receipt.reversal = outcome.reversal().map(Into::into);
     answer(status(&outcome), receipt)
@@ -155,7 +156,8 @@ pub(super) async fn bundle(state: State, Json(mut body): Json) -> Reply {
         .item(item)
         .build_bundle(items)
         .map_err(invalid)?;
-    let outcomes = json::bundle_outcomes(state.ledger.claim_bundle(&bundle).await?);
+    let outcomes = json::bundle_outcomes(state.metrics.timed(state.ledger.claim_bundle(&bundle)).await?);
+    roles::record_grants(&outcomes);
     let (mut code, mut receipts) = (StatusCode::OK, Vec::new());
     for outcome in &outcomes {
         state.metrics.note(outcome);
@@ -222,6 +224,7 @@ pub(super) async fn batch(state: State, Json(body): Json) -> Reply {
         })
         .collect::<Result<Vec<Claim>, BadField>>()?;
     if dry_run == Some(true) {
+        roles::record_dry_run();
         let outcomes = state.ledger.preview(claims).await?;
         let would_apply = || json!({ "outcome": "would-apply" });
         let results = outcomes
@@ -231,16 +234,18 @@ pub(super) async fn batch(state: State, Json(body): Json) -> Reply {
         return ok(BatchResults { results });
     }
     let outcome = match mode {
-        Mode::Each => BatchOutcome::Accepted(state.ledger.claim_each(claims).await?),
-        Mode::All => state.ledger.claim_all(claims).await?,
+        Mode::Each => BatchOutcome::Accepted(state.metrics.timed(state.ledger.claim_each(claims)).await?),
+        Mode::All => state.metrics.timed(state.ledger.claim_all(claims)).await?,
     };
     match outcome {
         BatchOutcome::Accepted(outcomes) => {
+            roles::record_grants(&outcomes);
             outcomes.iter().for_each(|outcome| state.metrics.note(outcome));
             let results = outcomes.iter().map(result).collect();
             ok(BatchResults { results })
         }
         BatchOutcome::Refused(refused) => {
+            refused.iter().for_each(|it| state.metrics.note(&it.outcome));
             let refused: Vec<_> = refused
                 .iter()
                 .map(|it| json::merged(result(&it.outcome), json!({ "index": it.index })))

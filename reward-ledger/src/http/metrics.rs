@@ -11,6 +11,7 @@ use lease_process::metrics::{CONTENT_TYPE, Exposition, Kind};
 use tokio::sync::Semaphore;
 
 use super::State;
+use crate::clock::monotonic_now;
 use crate::core::ClaimOutcome;
 use crate::store::Health;
 
@@ -18,6 +19,23 @@ use crate::store::Health;
 const STANDING_WITHIN: Duration = Duration::from_secs(1);
 
 const OUTCOMES: [&str; 4] = ["applied", "replayed", "stale", "conflict"];
+/// The upper bounds of the latency buckets, in seconds.
+const BOUNDS: [f64; 14] = [
+    0.001,
+    0.0025,
+    0.005,
+    0.01,
+    0.025,
+    0.05,
+    0.1,
+    0.25,
+    0.5,
+    1.0,
+    2.5,
+    5.0,
+    10.0,
+    f64::INFINITY,
+];
 
 #[derive(Debug)]
 pub(super) struct Metrics {
@@ -31,6 +49,9 @@ pub(super) struct Metrics {
     pub(super) connections_refused: AtomicU64,
     /// By the position in [`OUTCOMES`].
     claims: [AtomicU64; 4],
+    /// Claim requests by the first of [`BOUNDS`] that they met.
+    latencies: [AtomicU64; BOUNDS.len()],
+    latency_sum_micros: AtomicU64,
     /// By the first digit of the status.
     responses: [AtomicU64; 6],
 }
@@ -43,6 +64,8 @@ impl Metrics {
             connections_max: AtomicUsize::new(0),
             connections_refused: AtomicU64::new(0),
             claims: Default::default(),
+            latencies: Default::default(),
+            latency_sum_micros: AtomicU64::new(0),
             responses: Default::default(),
         }
     }
@@ -60,7 +83,33 @@ impl Metrics {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Awaits a claim, bundle or batch, and records its latency even if it fails.
+    pub(super) async fn timed<T>(&self, request: impl Future<Output = T>) -> T {
+        let start = monotonic_now();
+        let result = request.await;
+        let latency = monotonic_now().duration_since(start);
+        let bucket = BOUNDS.partition_point(|bound| *bound < latency.as_secs_f64());
+        if let Some(count) = self.latencies.get(bucket) {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+        let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
+        self.latency_sum_micros.fetch_add(micros, Ordering::Relaxed);
+        result
+    }
+
+    fn expose_latency(&self, out: &mut Exposition) {
+        let (mut buckets, mut total) = (Vec::new(), 0);
+        for (bound, count) in BOUNDS.into_iter().zip(&self.latencies) {
+            total += count.load(Ordering::Relaxed);
+            buckets.push((bound, total));
+        }
+        let sum = Duration::from_micros(self.latency_sum_micros.load(Ordering::Relaxed));
+        let help = "Time that the store took for a claim, bundle or batch.";
+        out.histogram("reward_ledger_claim_seconds", help, &buckets, sum.as_secs_f64());
+    }
+
     fn expose(&self, out: &mut Exposition) {
+        self.expose_latency(out);
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let claims = OUTCOMES.into_iter().zip(&self.claims);
         let claims = claims.map(|(outcome, count)| ([("outcome", outcome.to_owned())], read(count)));
@@ -149,16 +198,23 @@ pub(super) async fn metrics(state: State) -> Response {
         out.gauge("reward_ledger_outbox_open", help, standing.outbox_open);
         let help = "Seconds since the claim or reversal of the oldest open outbox row; 0 if there is none.";
         let now = state.ledger.now();
-        let age_ms = now
-            .get()
-            .saturating_sub(standing.outbox_oldest.unwrap_or(now).get());
-        out.gauge("reward_ledger_outbox_oldest_age_seconds", help, age_ms / 1_000);
+        let age = now.seconds_since(standing.outbox_oldest.unwrap_or(now));
+        out.gauge("reward_ledger_outbox_oldest_age_seconds", help, age);
         out.gauge("reward_ledger_outbox_dead", "Dead letters.", standing.outbox_dead);
         let (help, count) = (
             "Unsettled payment contradictions.",
             standing.payments_contradicted,
         );
         out.gauge("reward_ledger_payments_contradicted", help, count);
+        let help = "Payment attempts that are ready or unknown.";
+        out.gauge(
+            "reward_ledger_payments_unresolved",
+            help,
+            standing.payments_unresolved,
+        );
+        let help = "Seconds since the oldest unresolved payment attempt was started; 0 if there is none.";
+        let age = now.seconds_since(standing.payments_oldest.unwrap_or(now));
+        out.gauge("reward_ledger_payments_oldest_age_seconds", help, age);
     }
     let expiry = state.tls.as_ref().and_then(lease_tls::Server::expires_at);
     let text = out.into_text() + &lease_tls::expiry_metric(expiry, None);

@@ -1,5 +1,7 @@
 //! Payment attempts. The gateway is called by the worker, with the attempt's id as its idempotency key.
 
+use std::time::Duration;
+
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -102,8 +104,10 @@ pub(super) async fn list(state: State, Path(mut path): Path) -> Reply {
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct PaymentParams {
-    #[param(schema_with = json::payment_statuses)]
+    #[param(schema_with = json::payment_filters)]
     status: Option<String>,
+    /// Only attempts that were started at least this many milliseconds ago
+    older_than_ms: Option<json::Count>,
     /// The next value of the previous page
     after: Option<json::Attempt>,
     /// Page size, 1 to 500; default 100
@@ -111,7 +115,9 @@ struct PaymentParams {
     limit: Option<json::Limit>,
 }
 
-/// List payment attempts by status
+/// List payment attempts by status and age
+///
+/// The status unresolved selects both ready and unknown attempts.
 #[utoipa::path(get, path = "/v1/payments", operation_id = "findPayments", params(PaymentParams), responses(
     (status = 200, description = "A page of attempts, possibly empty; pass next as after until it is null", body = json::PaymentPage),
 ))]
@@ -119,10 +125,16 @@ pub(super) async fn find(state: State, Params(params): Params) -> Reply {
     let params: PaymentParams = params.read()?;
     let query = PaymentQuery::named(params.status.as_deref());
     if query.status() != params.status.as_deref() {
-        return Err(json::BadField::new("status", "must be ready, unknown, approved or failed").into());
+        return Err(
+            json::BadField::new("status", "must be ready, unknown, approved, failed or unresolved").into(),
+        );
     }
     let (after, rows_max) = (params.after.map(|id| id.0), params.limit.unwrap_or_default().0);
-    let found = state.ledger.find_payments(query, after, rows_max).await?;
+    let mut found = state.ledger.find_payments(query, after, rows_max).await?;
+    if let Some(json::Count(age)) = params.older_than_ms {
+        let latest = state.ledger.now().before(Duration::from_millis(age));
+        found.attempts.retain(|attempt| attempt.started_at <= latest);
+    }
     ok(json::PaymentPage::from(found))
 }
 

@@ -278,7 +278,11 @@ fn delivery_outcomes() -> ObjectBuilder {
     one_of(["done", "not-done", "unknown"])
 }
 
-pub(crate) fn payment_statuses() -> ObjectBuilder {
+pub(crate) fn payment_filters() -> ObjectBuilder {
+    one_of(["ready", "unknown", "approved", "failed", "unresolved"])
+}
+
+fn payment_statuses() -> ObjectBuilder {
     one_of(["ready", "unknown", "approved", "failed"])
 }
 

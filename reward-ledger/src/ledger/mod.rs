@@ -362,6 +362,7 @@ impl Ledger {
         let against = Against {
             expectations: &[&self.config.expectations, expectations],
             outside,
+            now: self.now(),
         };
         audit(&*self.store, against, found, progress).await
     }

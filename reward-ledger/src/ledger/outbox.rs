@@ -113,6 +113,9 @@ impl Amended {
                     (DeliveryState::Leased { .. }, _) => {
                         "it is in flight, so try again when its request has ended"
                     }
+                    (DeliveryState::Delivered { .. }, _) if row.progress.is_credited() => {
+                        "the application credited it, so a resend would apply it twice"
+                    }
                     (DeliveryState::Delivered { .. }, None) => {
                         "if the target did not apply it, give a reason to resend it"
                     }

@@ -168,7 +168,9 @@ impl<R: Runtime> Courier<R> {
                 self.ledger
                     .deliveries(OutboxQuery::All, Some(ClaimId::new(after)), RECALL_ROWS.into());
             for row in &page.await?.deliveries {
-                if matches!(row.progress.state(), DeliveryState::Delivered { .. }) {
+                if matches!(row.progress.state(), DeliveryState::Delivered { .. })
+                    && !row.progress.is_credited()
+                {
                     self.target.remember_delivered(row);
                 }
             }

@@ -39,6 +39,10 @@ pub struct Inspection<'a> {
     pub(crate) upto: ClaimId,
     /// Attempts that no page lists, because they are derived from claims and checked with those.
     pub(crate) derived_attempts: u64,
+    /// What is wrong with the sequence of claim ids.
+    pub(crate) sequence_fault: Option<String>,
+    /// What the rows do not show.
+    pub(crate) warning: Option<String>,
     /// In the order of [`Table`].
     pub(crate) tables: [Box<dyn TablePages + 'a>; 5],
 }

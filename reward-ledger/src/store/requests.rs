@@ -160,6 +160,10 @@ pub struct Standing {
     pub outbox_dead: u64,
     /// Payment attempts with an unsettled contradiction.
     pub payments_contradicted: u64,
+    /// Payment attempts that are ready or unknown.
+    pub payments_unresolved: u64,
+    /// When the oldest of those was started.
+    pub payments_oldest: Option<UnixMillis>,
 }
 
 /// Selects claims.
@@ -237,6 +241,8 @@ pub enum PaymentQuery {
     Approved,
     /// Not paid.
     Failed,
+    /// Ready or unknown.
+    Unresolved,
 }
 
 impl PaymentQuery {
@@ -248,13 +254,21 @@ impl PaymentQuery {
             Self::Unknown => Some("unknown"),
             Self::Approved => Some("approved"),
             Self::Failed => Some("failed"),
+            Self::Unresolved => Some("unresolved"),
         }
     }
 
     /// The query for a status name; all attempts for any other text.
     #[cfg(feature = "server")]
     pub(crate) fn named(status: Option<&str>) -> Self {
-        let mut queries = [Self::Ready, Self::Unknown, Self::Approved, Self::Failed].into_iter();
+        let mut queries = [
+            Self::Ready,
+            Self::Unknown,
+            Self::Approved,
+            Self::Failed,
+            Self::Unresolved,
+        ]
+        .into_iter();
         queries
             .find(|query| query.status() == status)
             .unwrap_or(Self::All)

@@ -149,7 +149,13 @@ impl PaymentQuery {
     pub(super) fn page(self, mut attempts: Vec<PaymentAttempt>, rows_max: usize) -> Payments {
         let last = attempts.last().filter(|_| attempts.len() == rows_max);
         let next = last.map(|last| last.attempt.clone());
-        attempts.retain(|attempt| self.status().is_none_or(|status| status == attempt.status.name()));
+        attempts.retain(|attempt| match self {
+            Self::All => true,
+            Self::Unresolved => attempt.is_unresolved(),
+            Self::Ready | Self::Unknown | Self::Approved | Self::Failed => {
+                self.status() == Some(attempt.status.name())
+            }
+        });
         Payments { attempts, next }
     }
 }

@@ -108,6 +108,12 @@ impl DeliveryProgress {
         }
     }
 
+    /// Whether the application applied the row in its own transaction, so that it counts as delivered without being sent.
+    #[must_use]
+    pub fn is_credited(&self) -> bool {
+        matches!(self.state, DeliveryState::Delivered { .. }) && self.note.as_str() == "credited"
+    }
+
     /// A description of the last failure, or the reason for discarding the row.
     #[must_use]
     pub const fn note(&self) -> &Note {

@@ -36,4 +36,9 @@ impl UnixMillis {
                 .saturating_sub(u64::try_from(span.as_millis()).unwrap_or(u64::MAX)),
         )
     }
+
+    /// Whole seconds since `earlier`; 0 if that is later.
+    pub(crate) const fn seconds_since(self, earlier: Self) -> u64 {
+        self.0.saturating_sub(earlier.0) / 1_000
+    }
 }

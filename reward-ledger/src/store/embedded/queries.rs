@@ -51,7 +51,7 @@ pub(crate) fn payments(
 ) -> Result<Payments, StorageFailure> {
     let after = after.cloned();
     let (range, after) = match query {
-        PaymentQuery::Ready | PaymentQuery::Unknown => {
+        PaymentQuery::Ready | PaymentQuery::Unknown | PaymentQuery::Unresolved => {
             (Range::Unresolved, after.map(Index::Unresolved).map(Key::Index))
         }
         PaymentQuery::All | PaymentQuery::Approved | PaymentQuery::Failed => {

@@ -207,6 +207,8 @@ impl<S: RowStore> Store for S {
             Ok(Inspection {
                 upto,
                 derived_attempts,
+                sequence_fault: None,
+                warning: None,
                 tables: tables.map(|table| Box::new(Pages(self, table, None)) as Box<dyn TablePages + '_>),
             })
         })

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use super::decode::{Decoded, Fields, columns, part_of};
 use super::lookup::Found;
-use super::payments;
 use super::pool::Pool;
 use super::scan::{Pages, Scan, Source, logged};
+use super::trouble::describe;
+use super::{origin, payments, sequence};
 use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::store::records::LedgerRow;
@@ -22,7 +23,7 @@ const SET_KEYS: &str = "SELECT set_config('reward.order_ids', $1::text[]::text, 
 
 /// Opens the snapshot. Payments of 0.1.0 have no order key, SQL cannot compute it, and an audit cannot write it, so it is
 /// passed in settings of the transaction.
-pub(super) async fn begin(reads: Arc<Pool>) -> Result<Scan, StoreError> {
+async fn begin(reads: Arc<Pool>) -> Result<Scan, StoreError> {
     let scan = Scan::begin(reads).await?;
     let link = &scan.session.link;
     let set_keys = async {
@@ -34,7 +35,17 @@ pub(super) async fn begin(reads: Arc<Pool>) -> Result<Scan, StoreError> {
     Ok(scan)
 }
 
-pub(super) fn inspect(mut scan: Scan) -> Inspection<'static> {
+pub(super) async fn inspect(reads: Arc<Pool>) -> Result<Inspection<'static>, StoreError> {
+    let mut scan = begin(reads).await?;
+    let session = &scan.session;
+    let fault = session
+        .watch(sequence::fault(&session.link))
+        .await
+        .map_err(logged)?;
+    let warning = session
+        .watch(origin::warning(&session.link))
+        .await
+        .map_err(logged)?;
     let payments = format!(
         "SELECT {}, count(*) FILTER (WHERE status <> 'failed') OVER (PARTITION BY coalesce(order_key, computed)), \
            token, reset_from, reset_at_ms, reset_reason \
@@ -58,11 +69,14 @@ pub(super) fn inspect(mut scan: Scan) -> Inspection<'static> {
         }),
         (payments, |row| Table::Payments.entry(payment(row))),
     ];
-    Inspection {
-        upto: scan.last_id,
+    Ok(Inspection {
+        // A snapshot has all rows of a claim or none.
+        upto: ClaimId::new(u64::MAX),
+        sequence_fault: fault.as_ref().map(describe),
+        warning,
         derived_attempts: 0,
         tables: sources.map(|source| Box::new(scan.pages(vec![source])) as Box<dyn TablePages>),
-    }
+    })
 }
 
 impl TablePages for Pages<Entry> {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::link::{BEGIN_READING, Link};
 use super::trouble::{Trouble, describe, failed};
-use super::{Access, OpenPostgresError, PostgresConfig, grants};
+use super::{Access, OpenPostgresError, PostgresConfig, grants, sequence};
 use crate::clock::monotonic_now;
 use crate::mutex::lock;
 use crate::store::Health;
@@ -103,6 +103,7 @@ async fn probe(open: Option<Link>, config: &PostgresConfig, schema: &str) -> Res
         let row = link.last_row(action, SETTINGS).await?;
         let [fsync, synchronous_commit, standbys] = [0, 1, 2].map(|at| row.get(at).unwrap_or_default());
         config.refuse_unsafe(fsync, synchronous_commit)?;
+        sequence::check(&link).await?;
         if !standbys.is_empty() && !link.rows(action, STUCK_COMMITS, &[]).await?.is_empty() {
             return Err(failed("commit", "the synchronous standby does not respond").into());
         }

@@ -9,10 +9,11 @@ use super::batcher::Batch;
 use super::export::PostgresSnapshot;
 use super::link::Link;
 use super::pool::Mode::{Exclusive, Import, Inspect, Read, Write};
-use super::scan::{LAST_ID, Scan};
+use super::scan::Scan;
 use super::trouble::{Trouble, failed};
 use super::{
-    Access, LOCK_LEDGER, PostgresStore, audit, claims, fences, import, lookup, outbox, payments, reversals,
+    Access, LOCK_LEDGER, PostgresStore, audit, claims, fences, import, lookup, origin, outbox, payments,
+    reversals,
 };
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
@@ -31,6 +32,9 @@ use crate::types::{
     AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, Receipt, Settled,
     SourceVoid, UnixMillis, Void,
 };
+
+/// The sequence may be behind the stored rows.
+const LAST_ID: &str = "SELECT greatest(last_value - (NOT is_called)::int, (SELECT max(id) FROM reward_ledger)) FROM reward_claim_number";
 
 /// Defines each operation that is one transaction: `name(arguments) -> Result = mode, statements;`.
 macro_rules! transactions {
@@ -118,21 +122,41 @@ impl Store for PostgresStore {
 
     fn inspect(&self) -> StoreFuture<'_, Inspection<'_>> {
         Box::pin(async {
-            let scan = self.spawn(audit::begin(Arc::clone(&self.reads))).await?;
-            Ok(audit::inspect(scan))
+            let inspection: Inspection<'_> = self.spawn(audit::inspect(Arc::clone(&self.reads))).await?;
+            Ok(inspection)
         })
     }
 
     fn snapshot(&self) -> StoreFuture<'_, Box<dyn Snapshot>> {
         Box::pin(async {
             let _turn = Arc::clone(&self.export).acquire_owned().await.ok();
-            self.run(Read, (), |_, ()| Box::pin(async { Ok(()) })).await?;
+            if let Some(warning) = self
+                .run(Read, (), |link, ()| Box::pin(origin::warning(link)))
+                .await?
+            {
+                tracing::warn!("{warning}");
+            }
             let scan = self.spawn(Scan::begin(Arc::clone(&self.reads))).await?;
             Ok(Box::new(PostgresSnapshot {
                 reading: None,
                 scan,
                 _turn,
             }) as Box<dyn Snapshot>)
+        })
+    }
+
+    fn mark_restored(&self) -> StoreFuture<'_, Option<usize>> {
+        Box::pin(async {
+            self.run(Exclusive, (), |link, ()| Box::pin(origin::declare_restored(link)))
+                .await?;
+            let mut marked = 0;
+            while let Some(rows) = self
+                .run(Write, (), |link, ()| Box::pin(origin::mark_next(link)))
+                .await?
+            {
+                marked += rows;
+            }
+            Ok(Some(marked))
         })
     }
 
@@ -181,6 +205,8 @@ async fn standing(link: &Link) -> Result<Vec<Standing>, Trouble> {
             outbox_oldest: row.time()?,
             outbox_dead: row.count()?,
             payments_contradicted: row.count()?,
+            payments_unresolved: row.count()?,
+            payments_oldest: row.time()?,
         })
     });
     counters.await

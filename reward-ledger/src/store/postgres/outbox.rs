@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::decode::{Decoded, Fields, column, columns, id_column, millis, part_of, signed};
-use super::fences;
 use super::link::{Link, Params};
 use super::lookup::Found;
 use super::trouble::{Trouble, failed};
+use super::{fences, origin};
 use crate::core::delivery;
 use crate::limits::{LEASED_ROWS_OF_PLAYER_MAX, QUERY_ROWS_MAX};
 use crate::store::{
@@ -19,7 +19,7 @@ use crate::types::{ClaimId, Delivery, DeliveryState, Doubt, Settled, UnixMillis}
 pub(super) const PRUNE: &str = "prune the outbox";
 
 const OPEN: &str = include_str!("sql/open_rows.sql");
-const LOCK_HEADS: &str = "SELECT FROM reward_outbox_head \
+pub(super) const LOCK_HEADS: &str = "SELECT FROM reward_outbox_head \
      WHERE player_id = ANY (ARRAY(SELECT player_id FROM reward_outbox WHERE claim_id = ANY ($1))) \
      ORDER BY player_id FOR UPDATE";
 const LOCK_ROW: &str = "SELECT FROM reward_outbox WHERE claim_id = $1 FOR UPDATE";
@@ -43,6 +43,9 @@ pub(super) async fn lease(link: &Link, request: &LeaseRequest) -> Result<LeasedR
             true => parts.push(share.partition.get().cast_signed()),
             false => leased.lost.push(share.partition),
         }
+    }
+    if !origin::prepare_lease(link).await? {
+        return Ok(leased);
     }
     let (mut passed, mut quota) = (Vec::<i64>::new(), request.rows_max.div_ceil(parts.len().max(1)));
     while let left @ 1.. = request.rows_max.saturating_sub(leased.deliveries.len()) {
@@ -80,6 +83,9 @@ pub(super) async fn lease(link: &Link, request: &LeaseRequest) -> Result<LeasedR
     leased.deliveries.sort_by_key(|row| row.id);
     leased.unsent.sort_by_key(|row| row.id);
     put(link, &[leased.deliveries.as_slice(), &leased.unsent].concat()).await?;
+    if !leased.deliveries.is_empty() {
+        origin::confirm(link, request.at).await?;
+    }
     Ok(leased)
 }
 
@@ -172,13 +178,13 @@ pub(super) async fn prune(link: &Link, request: &PruneRequest) -> Result<Pruned,
         row.reversal.is_none().then_some((row.id, at))
     }));
     if let Some(latest) = old.iter().map(|(_, at)| *at).max() {
+        put_pruned(link, &Vec::from_iter(old.iter().map(|(id, _)| (*id, latest)))).await?;
         let delete = "DELETE FROM reward_outbox WHERE claim_id = ANY ($1) RETURNING true";
         let ids = columns!(old, |it| [id_column(it.0)]);
         if link.rows(PRUNE, delete, &ids).await?.len() != old.len() {
             let problem = "not every row was deleted; check the table's row-level security policies";
             return Err(failed(PRUNE, problem).into());
         }
-        put_pruned(link, &Vec::from_iter(old.iter().map(|(id, _)| (*id, latest)))).await?;
     }
     let last = rows.last().filter(|_| rows.len() == QUERY_ROWS_MAX);
     let next = last.map(|row| column::<i64>(row, row.len() - 1)).transpose()?;

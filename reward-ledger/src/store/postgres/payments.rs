@@ -97,7 +97,9 @@ pub(super) async fn find(
     (query, after, rows_max): &(PaymentQuery, Option<AttemptId>, usize),
 ) -> Result<Payments, Trouble> {
     let unresolved = match query {
-        PaymentQuery::Ready | PaymentQuery::Unknown => "status IN ('READY', 'unknown') AND",
+        PaymentQuery::Ready | PaymentQuery::Unknown | PaymentQuery::Unresolved => {
+            "status IN ('READY', 'unknown') AND"
+        }
         PaymentQuery::All | PaymentQuery::Approved | PaymentQuery::Failed => "",
     };
     let rest = format!("{unresolved} attempt_id > $1 ORDER BY attempt_id LIMIT $2");

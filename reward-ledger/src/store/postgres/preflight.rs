@@ -1,17 +1,9 @@
 //! The checks and migrations that run when a store opens.
 
-use super::decode::column;
 use super::link::{BEGIN_READING, Link};
 use super::{Access, OpenPostgresError, PostgresConfig, grants, migrations, schema};
 
 const SETTINGS: &str = "SELECT current_setting('fsync'), current_setting('synchronous_commit'), current_setting('server_encoding')";
-/// The sequence is read after the snapshot is taken, so concurrent claims cannot make it appear to be behind.
-const SEQUENCE: &str = "SELECT last_value - (NOT is_called)::int, \
-       greatest(0, (SELECT max(claim_id) FROM reward_claim), (SELECT max(id) FROM reward_ledger), \
-         (SELECT max(claim_id) FROM reward_outbox)), \
-       seqincrement = 1 AND seqcache = 1, name, quote_literal(name) \
-     FROM reward_claim_number, pg_sequence, format('%I.reward_claim_number', $1::text) AS name \
-     WHERE seqrelid = 'reward_claim_number'::regclass";
 /// Returns the statement that stops every role from creating objects in schema `$1`, if they can.
 const PUBLIC_CREATE: &str = "SELECT format('REVOKE CREATE ON SCHEMA %I FROM PUBLIC', $1::text) \
      WHERE has_schema_privilege('public', $1::text, 'CREATE')";
@@ -26,6 +18,10 @@ pub(super) async fn run(link: &mut Link, config: &PostgresConfig) -> Result<Stri
     }
     check_settings(link, config, &ledgers).await?;
     if let Some(schema) = &ledgers.selected {
+        // Refusing to start would not protect the ledger, and revoking could cut off a running application.
+        if let Some(exposure) = grants::exposure(link, schema).await? {
+            tracing::warn!("{exposure}");
+        }
         grants::check(link, config, schema).await?;
     }
     // Naming an existing ledger is a choice. A new name may be a typing error.
@@ -45,7 +41,9 @@ pub(super) async fn run(link: &mut Link, config: &PostgresConfig) -> Result<Stri
         .selected
         .ok_or(OpenPostgresError::NoLedger)?;
     grants::check(link, config, &schema).await?;
-    check_sequence(link, &schema).await?;
+    if config.access() == Access::ReadWrite {
+        super::sequence::check(link).await?;
+    }
     for remedy in link
         .select(PUBLIC_CREATE, &[&schema], |row| row.get::<String>())
         .await?
@@ -58,6 +56,7 @@ pub(super) async fn run(link: &mut Link, config: &PostgresConfig) -> Result<Stri
     link.roll_back().await?;
     if config.access() == Access::ReadWrite {
         super::payments::fill_order_keys(link).await?;
+        super::origin::detect_at_open(link).await?;
     }
     Ok(schema)
 }
@@ -96,30 +95,6 @@ async fn check_settings(
             return Err(error);
         }
         tracing::warn!("{error}, and move the ledger with export and import");
-    }
-    Ok(())
-}
-
-/// Readers need this too: an audit ignores claims above the sequence.
-async fn check_sequence(link: &Link, schema: &str) -> Result<(), OpenPostgresError> {
-    for row in link
-        .rows("check the claim sequence", SEQUENCE, &[&schema])
-        .await?
-    {
-        let (last, highest): (i64, i64) = (column(&row, 0)?, column(&row, 1)?);
-        let (name, literal): (&str, &str) = (column(&row, 3)?, column(&row, 4)?);
-        if last < highest {
-            return Err(OpenPostgresError::Sequence {
-                problem: format!("is at {last}, behind the highest claim id {highest}"),
-                repair: format!("SELECT setval({literal}, {highest});"),
-            });
-        }
-        if !column::<bool>(&row, 2)? {
-            return Err(OpenPostgresError::Sequence {
-                problem: "does not issue consecutive numbers".to_owned(),
-                repair: format!("ALTER SEQUENCE {name} INCREMENT 1 CACHE 1;"),
-            });
-        }
     }
     Ok(())
 }

@@ -16,7 +16,6 @@ use super::trouble::{Trouble, describe, failed};
 use crate::error::StoreError;
 use crate::limits::DATABASE_PAGE_ROWS_MAX;
 use crate::store::Cursor;
-use crate::types::ClaimId;
 
 /// Pages that are read while earlier ones are processed.
 const PAGES_AHEAD: usize = 4;
@@ -25,8 +24,6 @@ const PAGES_AHEAD: usize = 4;
 const SETTINGS: &str = "SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = '300s'; \
      SET LOCAL cursor_tuple_fraction = 1; SET LOCAL work_mem = '32MB'; SET LOCAL jit = off; \
      SELECT set_config(name, 'off', true) FROM pg_settings WHERE name = 'enable_memoize'";
-/// A sequence is read at its current value, so this is at least the highest id in the snapshot.
-pub(super) const LAST_ID: &str = "SELECT last_value - (NOT is_called)::int FROM reward_claim_number";
 const BACKEND: &str = "SELECT pg_backend_pid(), pg_postmaster_start_time(), pg_is_in_recovery()";
 /// Returns a row if that backend is not waiting for its client. Where connections are spread over standbys, another server may
 /// answer, which cannot tell. Another primary means that the first is gone.
@@ -46,7 +43,6 @@ pub(super) struct Scan {
     pub(super) session: Arc<Session>,
     runtime: Handle,
     cursors: usize,
-    pub(super) last_id: ClaimId,
 }
 
 /// The connection of a scan. Its statements have no timeout, since one can take as long as a sort of the whole ledger.
@@ -136,11 +132,6 @@ impl Scan {
     pub(super) async fn begin(reads: Arc<Pool>) -> Result<Self, StoreError> {
         let mut link = Link::open(&reads.config).await.map_err(logged)?;
         link.begin_with(BEGIN_READING, SETTINGS).await.map_err(logged)?;
-        let last_id = link
-            .select(LAST_ID, &[], |row| row.id())
-            .await
-            .map_err(logged)?
-            .pop();
         let backend = link.select(BACKEND, &[], |row| Ok((row.get()?, row.get()?, row.get()?)));
         let none = || logged(failed("read the ledger", "the server returned no row").into());
         let backend = backend.await.map_err(logged)?.pop().ok_or_else(none)?;
@@ -149,7 +140,6 @@ impl Scan {
             session: Arc::new(Session { link, backend, reads }),
             runtime: Handle::current(),
             cursors: 0,
-            last_id: last_id.unwrap_or(ClaimId::new(0)),
         })
     }
 

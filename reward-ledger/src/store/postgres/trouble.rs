@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use tokio_postgres::error::SqlState;
+use tokio_postgres::error::{DbError, SqlState};
 
 use crate::error::{Cause, StorageFailure};
 use crate::store::corrupt;
@@ -41,6 +41,10 @@ impl Trouble {
                     "synchronous_commit"
                 };
                 return StorageFailure::UnsafeSetting { setting }.into();
+            }
+            Some(("55000", Some("sequence"))) => {
+                let message = error.as_db_error().map_or("", DbError::message).to_owned();
+                return StorageFailure::SequenceBehind { message }.into();
             }
             Some(("XX001", _)) => return corrupt("ledger", "of this request", error).into(),
             Some(_) | None => {}

@@ -1,6 +1,7 @@
 //! `/healthz` and the log when the database fails.
 
-use super::{ADVISORY_LOCKS, Service, own_server, shared_server, sql};
+use super::{ADVISORY_LOCKS, Service, own_server, run, shared_server, sql};
+use crate::done;
 
 #[tokio::test]
 async fn a_refused_statement_is_logged_and_leaves_no_lock() {
@@ -53,4 +54,43 @@ async fn an_idle_service_notices_a_stopped_server() {
     drop(server);
     service.wait_for_health(503).await;
     service.wait_for_log("the database is unavailable").await;
+}
+
+#[tokio::test]
+async fn a_sequence_that_falls_behind_is_reported_with_its_repair() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = server.restricted_database().await;
+    let (owner, store) = (server.url(&name), server.uri(&name, &name));
+    let service = Service::start(&store, "");
+    service.grants_all(1..7);
+    let exported = crate::rows(&run(&store, "export").stdout);
+
+    sql(&owner, "SELECT setval('reward_claim_number', 1)").await;
+    let repair = "SELECT setval('public.reward_claim_number', 6);";
+    service.wait_for_health(503).await;
+    service.wait_for_log(repair).await;
+    let void = service
+        .http
+        .post("/v1/claims/6/s34:player-6:rank-3/void", r#"{"reason": "refund"}"#);
+    for (status, problem) in [service.claim(7), void] {
+        assert!(status == 503 && problem.contains(repair), "{problem}");
+    }
+    for store in [&store, &format!("http://{}", service.http.address)] {
+        super::fails(run(store, &super::claim(7)), &[repair]);
+        let audit = run(store, "audit --json");
+        assert_eq!(audit.code, Some(4), "{audit:#?}");
+        assert!(
+            audit.stdout.contains(repair) && audit.stdout.contains(r#""granted":"3000""#),
+            "{audit:#?}"
+        );
+        assert_eq!(crate::rows(&run(store, "export").stdout), exported);
+        done(&run(store, "reverse --item gold --dry-run --expect 6"), "6");
+    }
+
+    sql(&owner, repair).await;
+    service.wait_for_health(200).await;
+    service.grants_all(7..8);
+    done(&run(&store, "audit"), "7 claims");
 }

@@ -49,7 +49,11 @@ async fn an_unusable_sequence_is_refused_with_its_repair() {
     done(&run(&store, &claim(1)), "applied");
     for (player, change) in (2..).zip(["RESTART", "CACHE 20", "INCREMENT 2"]) {
         sql(&store, &format!("ALTER SEQUENCE reward_claim_number {change}")).await;
-        fails(run(&store, "audit"), &["sequence reward_claim_number"]);
+        let audit = run(&store, "audit");
+        assert!(
+            audit.code == Some(4) && audit.stderr.contains("sequence reward_claim_number"),
+            "{audit:#?}"
+        );
         let refusal = fails(run(&store, &claim(player)), &["sequence reward_claim_number"]);
         apply_remedy(&store, &refusal).await;
         done(&run(&store, &claim(player)), "applied");

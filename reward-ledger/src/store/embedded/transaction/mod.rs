@@ -67,6 +67,11 @@ impl<'a> Transaction<'a> {
 
     /// How far the ledger has come, this transaction included.
     pub(crate) fn standing(&self) -> Result<Standing, StorageFailure> {
+        let mut started = Vec::new();
+        for row in self.rows.scan(&Range::Unresolved, None, usize::MAX)? {
+            started
+                .extend(split_failure(listed_payment(&self.rows, &row))?.map(|attempt| attempt.started_at));
+        }
         Ok(Standing {
             last: self.last_number(),
             outbox_open: self.head.outbox_open,
@@ -74,6 +79,8 @@ impl<'a> Transaction<'a> {
             outbox_oldest: split_failure(self.oldest_open())?.unwrap_or(None),
             outbox_dead: self.head.outbox_dead,
             payments_contradicted: self.rows.scan(&Range::Contradicted, None, usize::MAX)?.len() as u64,
+            payments_unresolved: started.len() as u64,
+            payments_oldest: started.into_iter().min(),
         })
     }
 

@@ -71,6 +71,7 @@ impl Transaction<'_> {
             // A row that is corrupt or disagrees with its claim stays, for the audit to report.
             if let Row::Outbox(id, row) = row
                 && let Some(at) = delivery::prunable(&row.progress(), request.before)
+                && !row.progress().is_credited()
                 && let Some(Row::Claim(.., receipt)) =
                     self.rows.get(&Key::Claim(row.player, row.event.clone()))?
                 && (receipt.claim_id(), row.subject) == (id, SubjectRow::Grant)

@@ -11,7 +11,8 @@ LEFT JOIN LATERAL (
     FROM reward_outbox o
     WHERE o.claim_id = c.claim_id AND (o.about, o.player_id, o.reward_event_id) = (c.claim_id, c.player_id, c.reward_event_id)
     UNION ALL
-    SELECT 'pruned', NULL, NULL, NULL, delivered_by_ms, 0, 0, NULL, false, '', NULL
+    SELECT CASE WHEN credited THEN 'delivered' ELSE 'pruned' END, NULL, NULL, NULL, delivered_by_ms, 0, 0, NULL, false,
+        CASE WHEN credited THEN 'credited' ELSE '' END, NULL
     FROM (SELECT * FROM reward_outbox_pruned WHERE last_id >= c.claim_id ORDER BY last_id LIMIT 1) run
     WHERE first_id <= c.claim_id
     LIMIT 1

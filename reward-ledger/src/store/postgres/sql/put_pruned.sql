@@ -1,6 +1,7 @@
--- Records pruned outbox rows as runs of consecutive ids.
-INSERT INTO reward_outbox_pruned (first_id, last_id, delivered_by_ms)
-SELECT min(id), max(id), by_ms FROM (
-    SELECT id, by_ms, id - row_number() OVER (PARTITION BY by_ms ORDER BY id) AS run
-    FROM unnest($1::bigint[], $2::bigint[]) AS n (id, by_ms)
-) numbered GROUP BY by_ms, run
+-- Records outbox rows as runs of consecutive ids, before they are pruned.
+INSERT INTO reward_outbox_pruned (first_id, last_id, delivered_by_ms, credited)
+SELECT min(id), max(id), by_ms, credited FROM (
+    SELECT id, by_ms, credited, id - row_number() OVER (PARTITION BY by_ms, credited ORDER BY id) AS run
+    FROM unnest($1::bigint[], $2::bigint[]) AS n (id, by_ms),
+        LATERAL (SELECT (SELECT note = 'credited' FROM reward_outbox WHERE claim_id = id) IS true) o (credited)
+) numbered GROUP BY by_ms, credited, run

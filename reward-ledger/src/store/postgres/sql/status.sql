@@ -5,5 +5,7 @@ SELECT (SELECT last_value - (NOT is_called)::int FROM reward_claim_number),
         (SELECT at_ms FROM reward_reversal WHERE reversal_id = id)),
     (SELECT count(*) FROM reward_outbox WHERE state = 'dead'),
     (SELECT count(*) FROM payment_attempt
-     WHERE contradicted_at_ms IS NOT NULL AND settled_at_ms IS NULL AND status IN ('approved', 'failed'))
-FROM (SELECT count(*), min(claim_id) FROM reward_outbox WHERE due_ms IS NOT NULL) counted (open, id)
+     WHERE contradicted_at_ms IS NOT NULL AND settled_at_ms IS NULL AND status IN ('approved', 'failed')),
+    unresolved.*
+FROM (SELECT count(*), min(claim_id) FROM reward_outbox WHERE due_ms IS NOT NULL) counted (open, id),
+    (SELECT count(*), min(started_at_ms) FROM payment_attempt WHERE status IN ('READY', 'unknown')) unresolved
