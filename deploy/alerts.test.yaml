@@ -268,6 +268,30 @@ tests:
         exp_samples:
           - {labels: '{alertname="RewardLedgerPaymentContradicted"}', value: 1}
 
+  - name: a payment attempt is abandoned
+    interval: 1m
+    input_series:
+      - {series: 'reward_ledger_payments_oldest_age_seconds', values: 3x4 60+60x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 19m, exp_samples: []}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="RewardLedgerPaymentUnresolved"}', value: 1}
+
+  - name: a claim is stale
+    interval: 1m
+    input_series:
+      - {series: 'reward_ledger_claims_total{outcome="applied"}', values: 0+600x30}
+      - {series: 'reward_ledger_claims_total{outcome="stale"}', values: 7x4 8x25}
+    promql_expr_test:
+      - *healthy
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="RewardLedgerStaleClaims"}', value: 1}
+      - {expr: *firing, eval_time: 20m, exp_samples: []}
+
   - name: a certificate enters its last 14 days
     interval: 1m
     input_series:

@@ -162,6 +162,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A payment was reported as both approved and failed. Find it with reward-ledger audit and settle it."
+      - alert: RewardLedgerPaymentUnresolved
+        expr: max by (job) (reward_ledger_payments_oldest_age_seconds) > 900
+        labels: {severity: warning}
+        annotations:
+          summary: "A payment has had no result for 15 minutes, and may have been charged. Find it with: reward-ledger payments --status unresolved"
+      - alert: RewardLedgerStaleClaims
+        expr: sum by (job) (increase(reward_ledger_claims_total{outcome="stale"}[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Claims were refused for a stale token. Look for workers that outlive their leases, or a fence above the store's tokens."
       - alert: RewardLedgerConnectionsNearlyFull
         expr: reward_ledger_http_connections / reward_ledger_http_connections_max > 0.8
         for: 1m
