@@ -1,0 +1,196 @@
+//! Runs the SQL blocks of `docs/ledger/transactions.md`, under a role that has only the page's grants.
+
+use std::io::Write;
+use std::process::{Child, Command, Stdio};
+
+use reward_ledger::testing::server::execute;
+
+use super::{own_server, run, sql, wait_for_value};
+use crate::done;
+
+const PAGE: &str = include_str!("../../../../docs/ledger/transactions.md");
+const IDLE_TRANSACTIONS: &str =
+    "SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND backend_xid IS NOT NULL";
+
+/// All SQL blocks between a heading and the next one.
+fn blocks<const N: usize>(heading: &str) -> [&'static str; N] {
+    let (_, rest) = PAGE.split_once(&format!("# {heading}\n")).unwrap();
+    let section = rest.split("\n#").next().unwrap();
+    let starts = section.split("```sql\n").skip(1);
+    let blocks: Vec<_> = starts.map(|start| start.split_once("```").unwrap().0).collect();
+    blocks.try_into().unwrap()
+}
+
+/// One database's URIs for the ledger's owner and for the application.
+struct Database {
+    owner: String,
+    game: String,
+}
+
+impl Database {
+    #[track_caller]
+    fn operator(&self, line: &str, expected: &str) {
+        done(&run(&self.owner, &format!("{line} --schema ledger")), expected);
+    }
+
+    /// Runs a block twice, and checks the wallet after each run.
+    async fn applies_once(&self, block: &str, expected: &[&str]) {
+        let wallet = "SELECT concat_ws(' ', player, item, balance) FROM wallet WHERE balance <> 0 ORDER BY 1";
+        for _ in 0..2 {
+            sql(&self.game, block).await;
+            assert_eq!(sql(&self.game, wallet).await, expected, "{block}");
+        }
+    }
+
+    async fn outbox(&self) -> Vec<String> {
+        let states = "SELECT concat_ws(' ', count(*), state, nullif(note, '')) FROM ledger.reward_outbox \
+             GROUP BY state, note ORDER BY state";
+        sql(&self.owner, states).await
+    }
+
+    /// Runs one statement in a transaction that stays open until the returned process's input is closed.
+    async fn pause_after(&self, statement: &str) -> Child {
+        let mut psql = Command::new("psql");
+        psql.args(["-X", &self.game])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null());
+        let worker = psql.spawn().unwrap();
+        writeln!(worker.stdin.as_ref().unwrap(), "BEGIN; {statement};").unwrap();
+        wait_for_value(&self.owner, IDLE_TRANSACTIONS, "1").await;
+        worker
+    }
+}
+
+#[tokio::test]
+async fn the_examples_keep_the_wallet_the_order_and_the_outbox_consistent() {
+    let Some(server) = own_server().await else { return };
+    let db = Database {
+        owner: server.uri("postgres", "postgres"),
+        game: server.uri("game", "postgres"),
+    };
+    let [grants, tables] = blocks("Setup");
+    db.operator("migrate", "");
+    sql(
+        &db.owner,
+        "CREATE ROLE game LOGIN; GRANT CREATE ON SCHEMA public TO game",
+    )
+    .await;
+    sql(&db.owner, grants).await;
+    sql(&db.game, tables).await;
+
+    rewards_and_refunds(&db).await;
+    backlog_and_operators(&db).await;
+    payments(&db).await;
+    db.operator("audit", "0 deliveries open, 0 dead: no violation");
+    claim_inside_an_update(&db).await;
+    timeouts(&db).await;
+}
+
+async fn rewards_and_refunds(db: &Database) {
+    let [reward] = blocks("Granting a reward");
+    let [purchase, refund] = blocks("Purchases and refunds");
+    let mut earlier = db
+        .pause_after("SELECT ledger.ledger_take_over('lock:player-42', 100)")
+        .await;
+    db.applies_once(reward, &["42 gold 500"]).await;
+    earlier.wait().unwrap();
+
+    db.applies_once(purchase, &["42 gems 5", "42 gold 700"]).await;
+    db.applies_once(refund, &["42 gold 500"]).await;
+    db.applies_once(purchase, &["42 gold 500"]).await;
+    let stale = execute(&db.game, reward).await.unwrap_err();
+    assert!(format!("{stale:?}").contains("FN001"), "{stale:?}");
+    assert_eq!(db.outbox().await, ["5 delivered credited"]);
+}
+
+async fn backlog_and_operators(db: &Database) {
+    let [close] = blocks("Closing the backlog");
+    let [deliver] = blocks("Operators' grants and reversals");
+    let old_worker = "INSERT INTO wallet SELECT 43, 'gold', 70 \
+         FROM ledger.ledger_claim('lock:player-43', 1, 43, 'quest-1', 'gold', 70, 'old')";
+    sql(&db.game, old_worker).await;
+    db.operator(
+        "claim --resource lock:support --fence-token 1 --player 42 --event apology --item gold --amount 30 --attempt t-1",
+        "applied",
+    );
+    db.operator(
+        "reverse --player 42 --event s34:player-42:rank-3 --reason cheating",
+        "",
+    );
+
+    assert_eq!(sql(&db.owner, close).await, ["1"]);
+    assert_eq!(sql(&db.owner, close).await, ["0"]);
+    sql(&db.game, &format!("BEGIN; {deliver} ROLLBACK")).await;
+    assert_eq!(db.outbox().await, ["6 delivered credited", "2 pending"]);
+    db.applies_once(deliver, &["42 gold 30", "43 gold 70"]).await;
+
+    db.operator("reverse --player 43 --event quest-1 --reason cheating", "");
+    db.applies_once(deliver, &["42 gold 30"]).await;
+    assert_eq!(db.outbox().await, ["9 delivered credited"]);
+}
+
+async fn payments(db: &Database) {
+    let [start, report] = blocks("Payments");
+    let [unresolved] = blocks("Unresolved attempts");
+    let of_any_age = unresolved.replace("5 minutes", "0");
+    let order = "SELECT status FROM orders";
+    sql(&db.game, "INSERT INTO orders VALUES ('order-1')").await;
+
+    let attempt = sql(&db.game, start).await.pop().unwrap();
+    assert!(sql(&db.game, unresolved).await.is_empty());
+    assert_eq!(sql(&db.game, &of_any_age).await, ["order-1"]);
+    assert_eq!(
+        sql(&db.game, &start.replace("201", "202")).await,
+        ["202", &attempt]
+    );
+
+    let report_under = |token| report.replace("201", token).replace("ATTEMPT_ID", &attempt);
+    assert_eq!(sql(&db.game, &report_under("201")).await, ["", "stale"]);
+    assert_eq!(sql(&db.game, order).await, ["paying"]);
+    let evidence = "SELECT contradiction_note FROM ledger.payment_attempt";
+    assert_eq!(sql(&db.owner, evidence).await, ["ch_1"]);
+
+    assert_eq!(sql(&db.game, &report_under("202")).await, ["202", "recorded"]);
+    assert_eq!(sql(&db.game, order).await, ["paid"]);
+    assert!(sql(&db.game, &of_any_age).await.is_empty());
+}
+
+/// The statement that the page warns of loses its reward in the way that the page describes.
+async fn claim_inside_an_update(db: &Database) {
+    let [wrong] = blocks("Never claim inside an UPDATE");
+    let wrong = wrong.replace("101", "103");
+    let mut other = db.pause_after("UPDATE wallet SET balance = balance").await;
+    tokio::join!(db.applies_once(&wrong, &["42 gold 30"]), async {
+        wait_for_value(&db.owner, "SELECT count(*) FROM pg_locks WHERE NOT granted", "1").await;
+        writeln!(other.stdin.as_ref().unwrap(), "COMMIT;").unwrap();
+    });
+    other.wait().unwrap();
+    assert_eq!(db.outbox().await, ["10 delivered credited"]);
+}
+
+async fn timeouts(db: &Database) {
+    let [since_17, before_17, terminate] = blocks("Timeouts");
+    let mut worker = db
+        .pause_after("SELECT ledger.ledger_take_over('lock:paused', 1)")
+        .await;
+    assert!(sql(&db.game, &terminate.replace("30s", "1h")).await.is_empty());
+    wait_for_value(&db.game, &terminate.replace("30s", "0s"), "t").await;
+    wait_for_value(&db.owner, IDLE_TRANSACTIONS, "0").await;
+    worker.wait().unwrap();
+
+    sql(&db.owner, before_17).await;
+    assert_eq!(
+        sql(&db.game, "SHOW idle_in_transaction_session_timeout").await,
+        ["30s"]
+    );
+    if sql(
+        &db.owner,
+        "SELECT current_setting('server_version_num')::int >= 170000",
+    )
+    .await
+        == ["t"]
+    {
+        sql(&db.owner, since_17).await;
+        assert_eq!(sql(&db.game, "SHOW transaction_timeout").await, ["30s"]);
+    }
+}
