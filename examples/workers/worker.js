@@ -3,7 +3,7 @@
 // Setup:
 //   npm ci && npm install --no-save PATH/fence-client-0.3.0.tgz
 //   reward-ledger migrate --store postgres://USER@HOST/DATABASE --schema ledger
-//   psql -c 'CREATE TABLE wallet (player bigint PRIMARY KEY, gold bigint NOT NULL)'
+//   psql -c 'CREATE TABLE wallet (player bigint, item text, balance bigint NOT NULL, PRIMARY KEY (player, item))'
 //
 // node worker.js PLAYER EVENT AMOUNT TTL_MS WORK_MS
 //   LEASE_SERVERS    the nodes, such as 10.0.0.1:7420,10.0.0.2:7420,10.0.0.3:7420
@@ -17,14 +17,16 @@
 //   stale      the lease ended unnoticed, and the database refused the write
 "use strict";
 
-const { randomUUID } = require("node:crypto");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { FenceClient, LeaseHeldError, LeaseLostError } = require("fence-client");
 const { Client, DatabaseError } = require("pg");
 
 const STALE_TOKEN = "FN001";
-const CLAIM = "SELECT outcome FROM ledger.ledger_claim($1, $2, $3, $4, 'gold', $5, $6)";
-const CREDIT = "INSERT INTO wallet VALUES ($1, $2) ON CONFLICT (player) DO UPDATE SET gold = wallet.gold + $2";
+// A named statement is prepared once per connection.
+const TAKE_OVER = { name: "take-over", text: "SELECT ledger.ledger_take_over($1, $2)" };
+const CLAIM = { name: "claim", text: "SELECT outcome FROM ledger.ledger_claim_items($1, $2, $3, $4, $5, credited => true)" };
+const CREDIT = `INSERT INTO wallet VALUES ($1, 'gold', $2)
+  ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + excluded.balance`;
 
 /** @typedef {{player: string, event: string, amount: string}} Reward */
 
@@ -38,14 +40,15 @@ const CREDIT = "INSERT INTO wallet VALUES ($1, $2) ON CONFLICT (player) DO UPDAT
 async function pay(db, fence, { player, event, amount }) {
   await db.query("BEGIN");
   try {
-    const { rows } = await db.query(CLAIM, [fence.name, fence.token, player, event, amount, randomUUID()]);
+    await db.query({ ...TAKE_OVER, values: [fence.name, fence.token] });
+    const { rows } = await db.query({ ...CLAIM, values: [fence.name, fence.token, player, event, { gold: amount }] });
     if (rows[0].outcome === "applied") await db.query(CREDIT, [player, amount]);
     await db.query("COMMIT");
     return rows[0].outcome;
   } catch (error) {
-    // After a connection error the reward may have been paid. Running the worker again is safe.
+    // After a connection error, which a takeover also causes, the reward may have been paid. Running the worker again is safe.
     if (!(error instanceof DatabaseError)) throw error;
-    await db.query("ROLLBACK");
+    await db.query("ROLLBACK").catch(() => {});
     if (error.code === STALE_TOKEN) return "stale";
     throw error;
   }

@@ -3,7 +3,8 @@
 python worker.py PLAYER EVENT AMOUNT TTL_MS WORK_MS
     REDIS_URL   the lease store, such as redis://127.0.0.1:7420
     PGHOST, PGUSER, PGDATABASE   as libpq reads them
-Prints one line: granted, replayed, stale or held. WORK_MS stands for the work, and for whatever pauses it.
+The database needs the setup in worker.js.
+Prints one line: applied, replayed, stale or held. WORK_MS stands for the work, and for whatever pauses it.
 """
 
 import os
@@ -13,9 +14,13 @@ import uuid
 
 import psycopg
 import redis
+from psycopg.types.json import Jsonb
 
 # Somebody else holds the lease, or did since. It is not ours to retry.
 STALE = "FN001"
+CLAIM = "SELECT outcome FROM ledger.ledger_claim_items(%s, %s, %s, %s, %s, credited => true)"
+CREDIT = """INSERT INTO wallet VALUES (%s, 'gold', %s)
+    ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + excluded.balance"""
 
 
 def work(player: int, event: str, amount: int, ttl_ms: int, work_ms: int) -> str:
@@ -36,10 +41,11 @@ def work(player: int, event: str, amount: int, ttl_ms: int, work_ms: int) -> str
         time.sleep(work_ms / 1000)
         # The fence is checked in the transaction that writes, so that no pause in between matters.
         with psycopg.connect("") as db:
-            row = db.execute(
-                "SELECT outcome FROM reward_grant_once(%s, %s, %s, %s, %s)", (lease, token, player, event, amount)
-            ).fetchone()
-            return row[0]
+            db.execute("SELECT ledger.ledger_take_over(%s, %s)", (lease, token))
+            (outcome,) = db.execute(CLAIM, (lease, token, player, event, Jsonb({"gold": amount}))).fetchone()
+            if outcome == "applied":
+                db.execute(CREDIT, (player, amount))
+            return outcome
     except psycopg.Error as error:
         if error.sqlstate == STALE:
             return "stale"

@@ -3,10 +3,12 @@ import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
+import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.Objects;
+import java.util.Set;
 import leasestore.client.FenceClient;
 import leasestore.client.Lease;
 import leasestore.client.LeaseHeldException;
@@ -18,7 +20,6 @@ import org.slf4j.LoggerFactory;
 public final class PaymentWorker {
     private static final Logger LOG = LoggerFactory.getLogger(PaymentWorker.class);
     private static final String STALE_TOKEN = "FN001";
-    private static final String OTHER_ATTEMPT_ACTIVE = "FN004";
 
     /** A retry keeps its attempt id, which is also the gateway's idempotency key. */
     record Payment(String order, String attempt, long amount) {
@@ -61,19 +62,17 @@ public final class PaymentWorker {
             if (STALE_TOKEN.equals(error.getSQLState())) {
                 return "stale"; // Another worker has taken over. Never retry with this token.
             }
-            if (OTHER_ATTEMPT_ACTIVE.equals(error.getSQLState())) {
-                return "conflict";
-            }
             throw error;
         }
     }
 
     private String payLocked(Payment payment, Lease lease) throws SQLException, InterruptedException {
         // The attempt is committed before the charge, so a successor knows what may have happened.
-        String status = query(
-            "SELECT CASE outcome WHEN 'started' THEN outcome ELSE status END FROM order_payment_start(?, ?, ?, ?, ?)",
-            lease.name(), lease.token(), payment.order(), payment.attempt(), payment.amount());
-        if (status.equals("approved") || status.equals("failed")) {
+        String status = transaction(lease, """
+            SELECT CASE WHEN outcome = 'started' THEN outcome WHEN outcome = 'existing' AND NOT contradicted THEN status ELSE 'conflict' END
+            FROM ledger.ledger_payment_start(?, ?, ?, 'EUR-cent', ?, ?)""",
+            lease.name(), lease.token(), payment.order(), payment.amount(), payment.attempt());
+        if (Set.of("approved", "failed", "conflict").contains(status)) {
             return status;
         }
 
@@ -93,8 +92,11 @@ public final class PaymentWorker {
             case 422 -> "failed";
             default -> "unknown";
         };
-        query("SELECT order_payment_report(?, ?, ?, ?)", lease.name(), lease.token(), payment.attempt(), result);
-        return result;
+        // A stale report is committed too, because its approval is evidence of a charge.
+        return transaction(lease, """
+            SELECT CASE WHEN outcome = 'stale' THEN outcome WHEN contradicted THEN 'conflict' ELSE status END
+            FROM ledger.ledger_payment_report(?, ?, ?, ?)""",
+            lease.name(), lease.token(), payment.attempt(), result);
     }
 
     /** Returns the HTTP status, or 0 if no reply came. The request may then still have been applied. */
@@ -107,9 +109,19 @@ public final class PaymentWorker {
         }
     }
 
-    /** Each routine of the SQL kit checks the token and writes in one transaction. */
-    private String query(String sql, Object... parameters) throws SQLException {
-        try (var connection = DriverManager.getConnection(databaseUrl); var statement = connection.prepareStatement(sql)) {
+    /** Takes over from earlier holders, and runs a statement that checks the token itself. */
+    private String transaction(Lease lease, String sql, Object... parameters) throws SQLException {
+        try (var connection = DriverManager.getConnection(databaseUrl)) {
+            connection.setAutoCommit(false);
+            query(connection, "SELECT ledger.ledger_take_over(?, ?, allow_stale => true)", lease.name(), lease.token());
+            String result = query(connection, sql, parameters);
+            connection.commit();
+            return result;
+        }
+    }
+
+    private static String query(Connection connection, String sql, Object... parameters) throws SQLException {
+        try (var statement = connection.prepareStatement(sql)) {
             for (int i = 0; i < parameters.length; i++) {
                 statement.setObject(i + 1, parameters[i]);
             }

@@ -65,7 +65,7 @@ class TakeoverTest {
 
     @Test
     void aWorkerThatLostItsLeaseDoesNotCharge() throws Exception {
-        query("SELECT order_payment_start('lock:payment:order-2', 1, 'order-2', 'attempt-3', 4900)");
+        query("SELECT ledger.ledger_payment_start('lock:payment:order-2', 1, 'order-2', 'EUR-cent', 4900, 'attempt-3')");
         Process worker = worker("order-2", "attempt-3");
         HttpExchange status = request("GET /charges/attempt-3");
         try (var store = new Socket("127.0.0.1", Integer.parseInt(STORE.address().split(":")[1]))) {
@@ -75,6 +75,16 @@ class TakeoverTest {
         reply(status, 404);
         assertEquals("lost", outcome(worker), "a worker whose lease was ended by force");
         assertEquals(0, requests.size(), "further gateway requests");
+    }
+
+    @Test
+    void aStaleApprovalIsCommitted() throws Exception {
+        Process worker = worker("order-3", "attempt-4");
+        HttpExchange charge = request("POST /charges");
+        query("SELECT ledger.ledger_payment_report('lock:payment:order-3', " + Long.MAX_VALUE + ", 'attempt-4', 'failed')");
+        reply(charge, 200);
+        assertEquals("stale", outcome(worker), "a worker whose successor has reported");
+        assertEquals("attempt-4 failed t", payments("order-3"), "the order's payments");
     }
 
     private Process worker(String order, String attempt) throws IOException {
@@ -113,8 +123,8 @@ class TakeoverTest {
     }
 
     private static String payments(String order) throws SQLException {
-        return query("SELECT string_agg(concat_ws(' ', attempt_id, status, contradicted), ', ') FROM order_payment WHERE order_id = '"
-            + order + "'");
+        return query("SELECT string_agg(concat_ws(' ', attempt_id, status, contradicted_at_ms IS NOT NULL), ', ') "
+            + "FROM ledger.payment_attempt WHERE order_id = '" + order + "'");
     }
 
     private static String query(String sql) throws SQLException {

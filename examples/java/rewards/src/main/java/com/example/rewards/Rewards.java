@@ -1,6 +1,5 @@
 package com.example.rewards;
 
-import java.util.UUID;
 import leasestore.client.Lease;
 import leasestore.spring.Leases;
 import leasestore.spring.WithLease;
@@ -20,11 +19,12 @@ public class Rewards {
     @Transactional
     public String grant(long player, String event) {
         Lease lease = Leases.current();
-        String outcome = jdbc.sql("SELECT outcome FROM ledger.ledger_claim(?, ?, ?, ?, 'gold', 500, ?)")
-            .params(lease.name(), lease.token(), player, event, UUID.randomUUID())
+        jdbc.sql("SELECT ledger.ledger_take_over(?, ?)").params(lease.name(), lease.token()).query().singleValue();
+        String outcome = jdbc.sql("SELECT outcome FROM ledger.ledger_claim_items(?, ?, ?, ?, ?::jsonb, credited => true)")
+            .params(lease.name(), lease.token(), player, event, "{\"gold\": 500}")
             .query(String.class).single();
         if (outcome.equals("applied")) {
-            jdbc.sql("INSERT INTO wallet VALUES (?, 500) ON CONFLICT (player) DO UPDATE SET gold = wallet.gold + 500")
+            jdbc.sql("INSERT INTO wallet VALUES (?, 'gold', 500) ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + 500")
                 .param(player).update();
         }
         return outcome;

@@ -52,7 +52,7 @@ class RewardsTest {
     void aRewardIsPaidOnce(@Autowired Rewards rewards, @Autowired JdbcClient jdbc) {
         assertEquals("applied", rewards.grant(42, "s34:player-42:rank-3"));
         assertEquals("replayed", rewards.grant(42, "s34:player-42:rank-3"));
-        assertEquals(500, jdbc.sql("SELECT gold FROM wallet WHERE player = 42").query(Long.class).single());
+        assertEquals(500, jdbc.sql("SELECT balance FROM wallet WHERE player = 42").query(Long.class).single());
     }
 
     @Test
@@ -60,8 +60,8 @@ class RewardsTest {
         Lease ended = STORE.client().lease("lock:player-43").acquire();
         ended.release();
         rewards.grant(43, "s34:player-43:rank-3");
-        var late = jdbc.sql("SELECT outcome FROM ledger.ledger_claim(?, ?, 43, 's34:player-43:quest-9', 'gold', 500, 'late')")
-            .params(ended.name(), ended.token()).query(String.class);
+        assertEquals("credited", jdbc.sql("SELECT note FROM ledger.reward_outbox WHERE player_id = 43").query(String.class).single());
+        var late = jdbc.sql("SELECT ledger.ledger_take_over(?, ?)").params(ended.name(), ended.token()).query(String.class);
         assertEquals("FN001", assertThrows(UncategorizedSQLException.class, late::single).getSQLException().getSQLState());
     }
 
