@@ -1006,13 +1006,9 @@ BEGIN
 END
 $$;
 
--- Migration 7 defined it without the last two arguments.
-DROP FUNCTION IF EXISTS reward_claim_one(text, bigint, text, text, text, bigint, text, text, boolean, boolean);
-
 -- Claims one item. r and d are parameters only so that their types are fixed here.
-CREATE OR REPLACE FUNCTION reward_claim_one(resource text, token bigint, player text, event text, item text, amount bigint,
-    attempt text, source_key text, source_once boolean, allow_random_look boolean,
-    bundle integer DEFAULT NULL, credited boolean DEFAULT false,
+CREATE OR REPLACE FUNCTION reward_claim_item(resource text, token bigint, player text, event text, item text, amount bigint,
+    attempt text, source_key text, source_once boolean, allow_random_look boolean, bundle integer, credited boolean,
     OUT outcome text, OUT claim_id bigint, OUT receipt bytea, OUT reversed boolean, OUT r reward_request, OUT d reward_decision)
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -1082,7 +1078,7 @@ BEGIN
         ELSIF place > 1 THEN
             suffix := '#' || place::text;
         END IF;
-        claim := reward_claim_one(resource, token, player, event || suffix, item, amount, attempt || suffix,
+        claim := reward_claim_item(resource, token, player, event || suffix, item, amount, attempt || suffix,
             source_key, source_once, allow_random_look, CASE WHEN size > 1 THEN 256 * place + size END, credited);
         outcome := coalesce(outcome, claim.outcome);
         claim_id := coalesce(claim_id, claim.claim_id);
@@ -1363,8 +1359,8 @@ CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player text
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    claim  record := reward_claim_one(resource, token, player::text, event, item, amount, attempt::text,
-        source_key, source_once, allow_random_look);
+    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+        source_key, source_once, allow_random_look, NULL, false);
 BEGIN
     outcome := claim.outcome;
     claim_id := claim.claim_id;
@@ -1484,7 +1480,8 @@ BEGIN
 END
 $$;
 
--- What processes of older versions need during a rolling upgrade.
+-- What processes of older versions need during a rolling upgrade. Never drop a released function: a call that has waited
+-- for the migration would fail.
 
 -- 0.2.0 locks the result of this function before a void. The lock that counts now is the one taken here.
 CREATE OR REPLACE FUNCTION reward_void_lock(subject text) RETURNS bigint
@@ -1492,6 +1489,17 @@ LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM reward_lock_subject(subject);
     RETURN x'7265776172650000'::bigint + (hashtext(subject COLLATE "C") & 255);
+END
+$$;
+
+-- Migration 7's ledger_claim calls this.
+CREATE OR REPLACE FUNCTION reward_claim_one(resource text, token bigint, player text, event text, item text, amount bigint, attempt text,
+    source_key text, source_once boolean, allow_random_look boolean,
+    OUT outcome text, OUT claim_id bigint, OUT receipt bytea, OUT reversed boolean, OUT r reward_request, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+BEGIN
+    SELECT c.outcome, c.claim_id, c.receipt, c.reversed INTO outcome, claim_id, receipt, reversed
+    FROM reward_claim_item(resource, token, player, event, item, amount, attempt, source_key, source_once, allow_random_look, NULL, false) c;
 END
 $$;
 

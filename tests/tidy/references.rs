@@ -9,7 +9,7 @@ const API_PAGE: &str = "docs/reference/ledger-api.md";
 const SQL_PAGE: &str = "docs/reference/ledger-sql.md";
 const MIGRATIONS: &str = "reward-ledger/migrations/";
 /// Creates the table that records the migrations.
-const MIGRATION_RUNNER: &str = "reward-ledger/src/store/postgres/migrations.rs";
+const MIGRATION_RUNNER: &str = "reward-ledger/sql/installer.sql.in";
 
 /// The text of all files whose path starts with `prefix`.
 fn source(prefix: &str) -> String {

@@ -224,18 +224,7 @@ impl PostgresConfigBuilder {
                 value: self.patience,
             });
         }
-        if let Some(name) = &self.schema
-            && (!(1..=SCHEMA_BYTES_MAX).contains(&name.len())
-                || name.contains('\0')
-                || name.trim() != name
-                || name.starts_with("pg_")
-                || name == "$user")
-        {
-            return Err(invalid(format!(
-                "invalid schema name {name:?}; use 1 to {SCHEMA_BYTES_MAX} bytes without surrounding spaces, \
-                 and not the reserved $user or pg_*"
-            )));
-        }
+        self.schema.as_deref().map(check_schema_name).transpose()?;
         let info = Conninfo::resolve(&self.url, &|name| std::env::var_os(name))?;
         Ok(PostgresConfig {
             servers: Servers::new(&info, self.access(), self.patience)?,
@@ -243,4 +232,19 @@ impl PostgresConfigBuilder {
             options: self,
         })
     }
+}
+
+pub(super) fn check_schema_name(name: &str) -> Result<(), InvalidConfig> {
+    if !(1..=SCHEMA_BYTES_MAX).contains(&name.len())
+        || name.contains('\0')
+        || name.trim() != name
+        || name.starts_with("pg_")
+        || name == "$user"
+    {
+        return Err(invalid(format!(
+            "invalid schema name {name:?}; use 1 to {SCHEMA_BYTES_MAX} bytes without surrounding spaces, \
+             and not the reserved $user or pg_*"
+        )));
+    }
+    Ok(())
 }

@@ -1,8 +1,10 @@
-//! Checks the role's privileges on every object that the migrations create.
+//! Checks the role's privileges on every object of the ledger, and that `PUBLIC` cannot write to it.
 
 use super::decode::column;
 use super::link::{Link, Params};
-use super::migrations::{MIGRATIONS, Migration};
+use super::migrations::MIGRATIONS;
+use super::objects::{self, RELATIONS};
+use super::trouble::Trouble;
 use super::{Access, OpenPostgresError, PostgresConfig};
 
 /// Returns one GRANT statement for each object in schema `$1` on which a privilege is missing.
@@ -36,6 +38,12 @@ const HIDDEN: &str = "SELECT format('CREATE POLICY %I ON %I.%I TO %I USING (true
 const NEEDS_OWNER: &str = "SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
      WHERE nspname = $1::text AND relname = 'reward_migration' AND NOT pg_has_role(relowner, 'USAGE') \
        AND NOT $2::text[]::name[] <@ ARRAY(SELECT proname FROM pg_proc WHERE pronamespace = n.oid)";
+/// Returns those of the functions `$2` in schema `$1` that every role can run with their owner's privileges. The type of a
+/// result distinguishes them from an application's functions of the same name.
+const EXPOSED: &str = "SELECT DISTINCT proname::text FROM pg_namespace n \
+     JOIN pg_proc p ON pronamespace = n.oid JOIN pg_type t ON typnamespace = n.oid AND typname = 'ledger_number' \
+     WHERE nspname = $1::text AND proname = ANY ($2::text[]::name[]) AND t.oid = ANY (proallargtypes) AND prosecdef \
+       AND has_function_privilege('public', p.oid, 'EXECUTE') ORDER BY 1";
 
 /// Fails with the grants and policies that the role lacks. Objects of pending migrations are skipped.
 pub(super) async fn check(
@@ -44,19 +52,15 @@ pub(super) async fn check(
     schema: &str,
 ) -> Result<(), OpenPostgresError> {
     let writes = config.access() == Access::ReadWrite;
-    let tables = created(MIGRATIONS, "TABLE")
-        .chain(["reward_migration"])
-        .map(|table| (table, privileges(table)));
-    let sequences = created(MIGRATIONS, "SEQUENCE").map(|sequence| (sequence, &["USAGE", "SELECT"][..]));
     let mut wanted: (Vec<&str>, Vec<&str>) = Default::default();
-    for (name, all) in tables.chain(sequences) {
+    for &(name, all) in RELATIONS {
         let needed = all
             .iter()
             .filter(|privilege| writes || (**privilege == "SELECT" && name != "reward_lane"));
         wanted.extend(needed.map(|privilege| (name, *privilege)));
     }
     // Only older versions call reward_claim_draw, and only applications call the ledger_* functions.
-    let functions: Vec<_> = created(MIGRATIONS, "FUNCTION")
+    let functions: Vec<_> = objects::functions()
         .filter(|name| writes && name.starts_with("reward_") && *name != "reward_claim_draw")
         .collect();
     let params: Params<'_> = &[&schema, &wanted.0, &wanted.1, &functions];
@@ -67,15 +71,14 @@ pub(super) async fn check(
         return Ok(());
     }
     // No grant helps a role that cannot apply a pending migration.
-    for migration in MIGRATIONS {
-        let functions = created(&[*migration], "FUNCTION");
-        if !link
-            .rows(action, NEEDS_OWNER, &[&schema, &functions.as_slice()])
+    let functions = Vec::from_iter(objects::functions());
+    if let Some(latest) = MIGRATIONS.last()
+        && !link
+            .rows(action, NEEDS_OWNER, &[&schema, &functions])
             .await?
             .is_empty()
-        {
-            return Err(migration.not_allowed("the role does not own them"));
-        }
+    {
+        return Err(latest.not_allowed("the role does not own them"));
     }
     let grants = missing
         .iter()
@@ -84,32 +87,17 @@ pub(super) async fn check(
     Err(OpenPostgresError::MissingPrivileges { grants })
 }
 
-/// What a writer needs. The history tables may be append-only; a table that is not listed needs all four privileges.
-fn privileges(table: &str) -> &'static [&'static str] {
-    match table {
-        "reward_migration" | "reward_import" => &["SELECT"],
-        "reward_claim" | "reward_ledger" | "reward_reversal" | "reward_void" | "reward_outbox_pruned" => {
-            &["SELECT", "INSERT"]
-        }
-        "resource_fence" | "reward_outbox" | "payment_attempt" | "reward_subject_lock" => {
-            &["SELECT", "INSERT", "UPDATE"]
-        }
-        "claim_answer" => &["SELECT", "INSERT", "DELETE"],
-        _ => &["SELECT", "INSERT", "UPDATE", "DELETE"],
-    }
-}
-
-/// The names of the objects of one kind that these migrations create.
-fn created(migrations: &[Migration], kind: &str) -> std::vec::IntoIter<&'static str> {
-    let lines = migrations.iter().flat_map(|migration| migration.text.lines());
-    let names = lines.filter_map(|line| {
-        let rest = line
-            .strip_prefix("CREATE ")?
-            .trim_start_matches("OR REPLACE ")
-            .strip_prefix(kind)?;
-        rest.trim_start_matches(" IF NOT EXISTS")
-            .split([' ', '(', ';'])
-            .nth(1)
-    });
-    names.collect::<Vec<_>>().into_iter()
+/// Describes the problem and its remedy if `PUBLIC` can call the ledger's public functions.
+pub(super) async fn exposure(link: &Link, schema: &str) -> Result<Option<String>, Trouble> {
+    let functions = Vec::from_iter(objects::functions());
+    let exposed = link
+        .select(EXPOSED, &[&schema, &functions], |row| row.get::<String>())
+        .await?;
+    Ok((!exposed.is_empty()).then(|| {
+        format!(
+            "PUBLIC has EXECUTE on {}, as after pg_restore --no-acl, so any role that can use schema {schema} can change \
+             the ledger; grant EXECUTE to your application's role, then run `reward-ledger migrate` as the owner",
+            exposed.join(", ")
+        )
+    }))
 }

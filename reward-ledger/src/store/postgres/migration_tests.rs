@@ -7,10 +7,11 @@ use tokio::task::JoinSet;
 use super::hazard_tests::until_somebody_waits;
 use super::link::Link;
 use super::migrations::{MIGRATIONS, Migration, apply};
+use super::objects::{RELATIONS, functions};
 use super::tests::{gold, is_sound};
 use super::{OpenPostgresError, PostgresConfig, PostgresStore};
 use crate::ledger::Ledger;
-use crate::testing::server::{PostgresServer, connect, installed_or_skip};
+use crate::testing::server::{PostgresServer, connect, execute, installed_or_skip};
 
 const PATIENCE: Duration = Duration::from_secs(2);
 /// A step that takes longer than [`PATIENCE`].
@@ -98,6 +99,8 @@ async fn a_killed_migration_leaves_nothing_and_can_be_run_again() {
     let config = PostgresConfig::builder(&url).build().unwrap();
     let mut link = Link::open(&config).await.unwrap();
     apply(&mut link, &config, &MIGRATIONS[..6]).await.unwrap();
+    let keep_waiting = "SET reward.migration_lock_timeout = 0";
+    link.run("configure the session", keep_waiting).await.unwrap();
     let admin = connect(&url).await.unwrap();
     admin
         .batch_execute("BEGIN; LOCK reward_claim IN SHARE MODE")
@@ -121,4 +124,20 @@ async fn a_killed_migration_leaves_nothing_and_can_be_run_again() {
     let told = ledger.claim(gold(1, 42, "week-34").build().unwrap()).await;
     assert!(told.unwrap().is_accepted());
     is_sound(&ledger).await;
+}
+
+#[tokio::test]
+async fn the_listed_objects_are_those_in_the_catalog() {
+    if !installed_or_skip() {
+        return;
+    }
+    let url = older().await;
+    let relations = "SELECT relname FROM pg_class \
+         WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'S', 'v') ORDER BY 1";
+    assert_eq!(
+        execute(&url, relations).await.unwrap(),
+        Vec::from_iter(RELATIONS.iter().map(|(name, _)| *name))
+    );
+    let names = "SELECT DISTINCT proname FROM pg_proc WHERE pronamespace = 'public'::regnamespace ORDER BY 1";
+    assert_eq!(execute(&url, names).await.unwrap(), Vec::from_iter(functions()));
 }

@@ -1,5 +1,6 @@
 //! Brings an empty or an older database to the tables of this version, one process at a time.
 
+use std::error::Error as _;
 use std::time::Duration;
 
 use tokio_postgres::error::SqlState;
@@ -9,7 +10,7 @@ use super::link::{BEGIN, BEGIN_READING, Link};
 use super::open_error::OpenPostgresError;
 use super::trouble::{Trouble, describe, sql_state};
 use super::{PostgresConfig, schema};
-use crate::error::Cause;
+use crate::error::{Cause, StorageFailure};
 
 /// A step from one shape of the tables to the next. Numbers are never used again, and what was released never changes.
 #[derive(Debug, Clone, Copy)]
@@ -41,14 +42,23 @@ pub(super) const MIGRATIONS: &[Migration] = &[
     migration!(9, "functions", "0009_functions.sql"),
 ];
 
-/// Taken for as long as tables are changed.
-const MIGRATION_LOCK: i64 = 0x7265_7761_7264_0003;
-
-const TABLE: &str = "CREATE TABLE IF NOT EXISTS reward_migration (\
-     version int PRIMARY KEY, name text NOT NULL, applied_at timestamptz NOT NULL DEFAULT now())";
-const LOCK: &str = "SELECT pg_advisory_xact_lock($1)::text";
+/// Locks, applies and records the migrations. Other migration tools run the same statement.
+const INSTALLER: &str = include_str!("../../../sql/installer.sql.in");
+/// The expression in [`INSTALLER`] that names the schema.
+const NAMED_SCHEMA: &str = "nullif(current_setting('reward.schema', true), '')";
 const LAST: &str = "SELECT coalesce(max(version), 0) FROM reward_migration";
-const NOTE: &str = "INSERT INTO reward_migration (version, name) VALUES ($1, $2)";
+
+/// The statement that applies those of `migrations` that a ledger lacks.
+pub(super) fn installer(migrations: &[Migration], schema: Option<&str>) -> String {
+    let rows = migrations.iter().map(|Migration { version, name, text }| {
+        format!("['{version}', '{name}', $migration$\n{text}$migration$]")
+    });
+    let statement = INSTALLER.replace("@MIGRATIONS@", &Vec::from_iter(rows).join(",\n"));
+    match schema {
+        Some(name) => statement.replacen(NAMED_SCHEMA, &schema::literal(name), 1),
+        None => statement,
+    }
+}
 
 /// Applies what is missing of `migrations`, all of it or nothing. It takes its time, and waits for others that do.
 pub(super) async fn apply(
@@ -57,65 +67,67 @@ pub(super) async fn apply(
     migrations: &[Migration],
 ) -> Result<(), OpenPostgresError> {
     // An up-to-date database requires neither the lock nor the privilege to create tables.
-    link.begin(BEGIN_READING).await?;
-    let (_, missing) = pending(link, config, migrations).await?;
-    link.roll_back().await?;
+    let missing = pending(link, config, migrations).await?;
     let Some(first) = missing.first() else {
         return Ok(());
     };
-    link.begin(BEGIN).await.map_err(|trouble| first.failed(trouble))?;
-    link.run("disable the statement timeout", "SET LOCAL statement_timeout = 0")
-        .await?;
-    link.patience = Duration::MAX;
-    // Before any query in this transaction, so that the catalog caches are refreshed after the wait.
-    link.rows("lock the migrations", LOCK, &[&MIGRATION_LOCK]).await?;
-    let (schema, missing) = pending(link, config, migrations).await?;
-    if let Some(schema) = schema.as_deref().or(config.schema()) {
-        schema::enter(link, schema)
-            .await
-            .map_err(|trouble| first.failed(trouble))?;
-    }
-    for migration in &missing {
-        apply_one(link, migration)
-            .await
-            .map_err(|trouble| migration.failed(trouble))?;
+    if let Err(trouble) = run_installer(link, config, migrations).await {
+        let version = failed_version(trouble.failure());
+        let failed = missing
+            .iter()
+            .find(|migration| Some(migration.version) == version);
+        return Err(failed.unwrap_or(first).failed(trouble));
     }
     link.commit().await?;
-    link.patience = config.options.patience;
+    // Fails if a newer version migrated the ledger during the wait.
+    pending(link, config, migrations).await?;
     for Migration { version, name, .. } in missing {
         tracing::info!(version, name, "applied a migration");
     }
     Ok(())
 }
 
-async fn apply_one(link: &Link, migration: &Migration) -> Result<(), Trouble> {
-    let action = "apply a migration";
-    link.run(action, TABLE).await?;
-    link.run(action, migration.text).await?;
-    link.rows(action, NOTE, &[&migration.version, &migration.name])
-        .await?;
-    Ok(())
+/// Runs the installer without a time limit, in a transaction that the caller must commit.
+pub(super) async fn run_installer(
+    link: &mut Link,
+    config: &PostgresConfig,
+    migrations: &[Migration],
+) -> Result<(), Trouble> {
+    link.begin_with(BEGIN, "SET LOCAL statement_timeout = 0").await?;
+    link.patience = Duration::MAX;
+    let result = link
+        .run("apply a migration", &installer(migrations, config.schema()))
+        .await;
+    link.patience = config.options.patience;
+    result
 }
 
-/// The schema of the existing ledger, and the migrations that it lacks.
-async fn pending(
+/// The installer reports the version of a failed migration as the error's constraint.
+fn failed_version(failure: &StorageFailure) -> Option<i32> {
+    let error = failure.source()?.downcast_ref::<tokio_postgres::Error>()?;
+    error.as_db_error()?.constraint()?.parse().ok()
+}
+
+/// The migrations that the ledger lacks. Runs in a transaction of its own.
+pub(super) async fn pending(
     link: &Link,
     config: &PostgresConfig,
     migrations: &[Migration],
-) -> Result<(Option<String>, Vec<Migration>), OpenPostgresError> {
-    let schema = schema::locate(link, config).await?.selected;
+) -> Result<Vec<Migration>, OpenPostgresError> {
+    link.begin(BEGIN_READING).await?;
     let mut found = 0;
-    if schema.is_some()
+    if schema::locate(link, config).await?.selected.is_some()
         && let Some(row) = link.rows("read the migrations", LAST, &[]).await?.first()
     {
         found = column(row, 0)?;
     }
+    link.roll_back().await?;
     let known = migrations.last().map_or(0, |migration| migration.version);
     if found > known {
         return Err(OpenPostgresError::Newer { found, known });
     }
     let missing = migrations.iter().filter(|migration| migration.version > found);
-    Ok((schema, missing.copied().collect()))
+    Ok(missing.copied().collect())
 }
 
 impl Migration {

@@ -6,6 +6,7 @@ use tokio::task::JoinSet;
 use tokio_postgres::Client;
 
 use super::hazard_tests::until_somebody_waits;
+use super::migrations::{MIGRATIONS, installer};
 use super::tests::{gold, is_sound, ledger};
 use crate::ledger::Ledger;
 use crate::limits::BATCH_CLAIMS_MAX;
@@ -181,16 +182,21 @@ async fn rows_that_waited_before_there_were_heads_are_found() {
         return;
     }
     let (url, admin) = waiting(PostgresServer::shared().await, 6, 2).await;
+    let first_migration = installer(&MIGRATIONS[..1], Some("public"));
+    let tables = [
+        "resource_fence",
+        "reward_claim",
+        "reward_ledger",
+        "reward_outbox",
+        "claim_attempt",
+        "claim_answer",
+    ];
+    let copy_rows = String::from_iter(tables.map(|table| {
+        format!("INSERT INTO {table} SELECT kept.* FROM newer.{table} r, json_populate_record(NULL::{table}, to_json(r)) kept;")
+    }));
     let older = format!(
-        "DO $$ BEGIN EXECUTE (SELECT 'DROP FUNCTION ' || string_agg(oid::regprocedure::text, ', ') || ' CASCADE' \
-           FROM pg_proc WHERE pronamespace = 'public'::regnamespace AND proname <> 'reward_claim_draw'); END $$; \
-         DROP TYPE reward_request, reward_decision, ledger_number; DROP TABLE reward_outbox_head; \
-         ALTER TABLE reward_claim DROP event_key, DROP is_duplicate; \
-         ALTER TABLE reward_claim DROP player_text, DROP redeemed_source; DROP TABLE reward_void, reward_outbox_pruned; \
-         DROP INDEX payment_attempt_unresolved; \
-         ALTER TABLE payment_attempt DROP order_key, DROP contradicted_at_ms, DROP contradicted_by_token, \
-           DROP contradicted_by_reason, DROP contradiction_note, DROP settled_at_ms, DROP settled_reason; \
-         DELETE FROM reward_migration WHERE version >= 2; {DELIVER} WHERE claim_id <= 3; \
+        "ALTER SCHEMA public RENAME TO newer; {first_migration} {copy_rows} DROP SCHEMA newer CASCADE; \
+         SELECT setval('reward_claim_number', 6); {DELIVER} WHERE claim_id <= 3; \
          CREATE ROLE older_process; GRANT INSERT ON reward_outbox TO older_process"
     );
     admin.batch_execute(&older).await.unwrap();

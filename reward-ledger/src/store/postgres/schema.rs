@@ -8,9 +8,6 @@ use super::{OpenPostgresError, PostgresConfig};
 const LEDGERS: &str = "SELECT nspname::text, pg_table_is_visible(c.oid) \
      FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
      WHERE relname = 'reward_migration' AND relkind = 'r' AND relpersistence <> 't' ORDER BY 1";
-const EXISTS: &str = "SELECT FROM pg_namespace WHERE nspname = $1::text";
-const PUT_FIRST: &str = "SELECT set_config('search_path', $1 || ', ' || current_setting('search_path'), true) \
-     WHERE current_schema() <> $2::text";
 
 /// The ledgers of a database, by schema.
 pub(super) struct Ledgers {
@@ -38,16 +35,13 @@ pub(super) async fn locate(link: &Link, config: &PostgresConfig) -> Result<Ledge
     Ok(Ledgers { selected, others })
 }
 
-/// Makes the transaction create its tables in `schema`, and creates the schema if it is missing.
-pub(super) async fn enter(link: &Link, schema: &str) -> Result<(), super::trouble::Trouble> {
-    let (action, name) = ("create the schema", quoted(schema));
-    // IF NOT EXISTS would require CREATE on the database even for a schema that exists.
-    if link.rows(action, EXISTS, &[&schema]).await?.is_empty() {
-        link.run(action, &format!("CREATE SCHEMA {name}")).await?;
-    }
-    link.rows("select the schema", PUT_FIRST, &[&name, &schema])
-        .await?;
-    Ok(())
+/// Quotes a string. A dollar sign is escaped, because it could end the installer's body or start a Flyway placeholder.
+pub(super) fn literal(text: &str) -> String {
+    let escaped = text
+        .replace('\\', r"\\")
+        .replace('\'', "''")
+        .replace('$', r"\x24");
+    format!("E'{escaped}'")
 }
 
 /// Quotes an SQL identifier.

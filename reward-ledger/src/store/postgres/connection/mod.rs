@@ -16,6 +16,8 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use super::trouble::{Trouble, failed};
 
 pub(super) const CONNECT: &str = "open a session";
+/// The SQLSTATE of the warnings in `sql/installer.sql.in`.
+const INSTALLER_WARNING: &str = "01FN0";
 const ROLE: &str = "SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::boolean";
 
 /// The kind of server that `target_session_attrs` selects.
@@ -47,8 +49,14 @@ impl Connection {
         // A notice is handled before the response that follows it. An error reaches the pending requests.
         driver.spawn(async move {
             while let Some(Ok(message)) = poll_fn(|context| socket.poll_message(context)).await {
+                let AsyncMessage::Notice(notice) = message else {
+                    continue;
+                };
+                if notice.code().code() == INSTALLER_WARNING {
+                    tracing::warn!("{}", notice.message());
+                }
                 // The warning has no SQLSTATE of its own, and its text is translated.
-                if matches!(message, AsyncMessage::Notice(notice) if notice.routine() == Some("SyncRepWaitForLSN")) {
+                if notice.routine() == Some("SyncRepWaitForLSN") {
                     skipped.store(true, Ordering::SeqCst);
                 }
             }

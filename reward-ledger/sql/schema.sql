@@ -1,0 +1,3123 @@
+-- Installs or upgrades a reward ledger in PostgreSQL. Run it as the role that owns the ledger.
+--
+-- It is one statement, so it applies all pending migrations or none. It can be run again at any time.
+-- It uses the schema in the setting reward.schema, or else the ledger on the search path, or else the current schema.
+--
+-- scripts/ledger-sql generates schema.sql from installer.sql.in and the migrations. Do not edit schema.sql.
+
+DO $installer$
+DECLARE
+    named_schema   text := nullif(current_setting('reward.schema', true), '');
+    -- Claims queue behind a migration that waits for a lock, so each wait is short.
+    lock_wait      text := coalesce(nullif(current_setting('reward.migration_lock_timeout', true), ''), '250ms');
+    migration_lock bigint := x'7265776172640003'::bigint;
+    -- Before migration 9, the writers of all ledgers in a database shared this lock.
+    database_lock  bigint := x'7265776172640001'::bigint;
+    -- Migrations contain this call. It is removed, because a new ledger must not wait for the writers of another.
+    lock_call      text := $$pg_advisory_xact_lock(x'7265776172640001'::bigint)$$;
+    saved_path     text := current_setting('search_path');
+    saved_timeout  text := current_setting('lock_timeout');
+    -- Each has a version, a name and its statements.
+    migrations     text[] := ARRAY[
+['1', 'claims', $migration$
+-- Claims: fence, claim, ledger row, outbox row and the answers to attempts. One transaction writes all of a claim.
+--
+-- Texts that are keys sort by their bytes (COLLATE "C"), as in the other stores. Times are for people; the exact time of
+-- a grant is in its receipt.
+
+-- The highest token that a claim has shown for a resource. 0: none; a row is made, and locked, before it is known whether
+-- the claim is accepted.
+CREATE TABLE resource_fence (
+    resource     bytea  PRIMARY KEY,
+    token        bigint NOT NULL CHECK (token >= 0),
+    -- The last reset by an operator.
+    reset_from   bigint,
+    reset_at_ms  bigint,
+    reset_reason text,
+    CHECK (num_nulls(reset_from, reset_at_ms, reset_reason) IN (0, 3))
+);
+
+-- Numbers of claims. Drawn after the fences are locked, so that accepted tokens of a resource rise with them.
+CREATE SEQUENCE reward_claim_number AS bigint MINVALUE 1 NO CYCLE;
+
+-- Draws `count` numbers that follow each other, and returns the first. The lock keeps two sessions from drawing in between;
+-- it is given back at once, since numbers are not part of the transaction.
+CREATE FUNCTION reward_claim_draw(lock_key bigint, count bigint) RETURNS bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    first bigint;
+BEGIN
+    PERFORM pg_advisory_lock(lock_key);
+    first := nextval('reward_claim_number');
+    IF count > 1 THEN
+        PERFORM setval('reward_claim_number', first + count - 1);
+    END IF;
+    PERFORM pg_advisory_unlock(lock_key);
+    RETURN first;
+END
+$$;
+
+-- What was granted: a player is granted an event once.
+CREATE TABLE reward_claim (
+    claim_id        bigint      PRIMARY KEY,
+    player_id       bigint      NOT NULL,
+    reward_event_id text        COLLATE "C" NOT NULL,
+    -- Both null: an unfenced claim.
+    resource        bytea,
+    fence_token     bigint,
+    item            text        NOT NULL,
+    amount          bigint      NOT NULL CHECK (amount > 0),
+    attempt_id      text        NOT NULL,
+    status          text        NOT NULL DEFAULT 'applied' CHECK (status = 'applied'),
+    recorded_at_ms  bigint      NOT NULL,
+    updated_at      timestamptz NOT NULL,
+    -- What everybody who asks for this event is answered, byte for byte.
+    receipt         bytea       NOT NULL,
+    CONSTRAINT reward_claim_once UNIQUE (player_id, reward_event_id),
+    CHECK ((resource IS NULL) = (fence_token IS NULL)),
+    -- Columns that people and other services read say what the receipt says.
+    CONSTRAINT reward_claim_agrees CHECK (
+        substring(receipt FROM 2 FOR 8) = int8send(claim_id)
+        AND substring(receipt FROM 18 FOR 8) = int8send(player_id)
+        AND substring(receipt FROM 26 FOR 8) = int8send(amount)
+        AND substring(receipt FROM 34 FOR 8) = int8send(coalesce(fence_token, 0)))
+);
+CREATE INDEX reward_claim_event ON reward_claim (reward_event_id, claim_id);
+CREATE INDEX reward_claim_token ON reward_claim (resource, fence_token, claim_id);
+CREATE INDEX reward_claim_time ON reward_claim (recorded_at_ms, claim_id);
+
+-- Grants that were taken back, each once.
+CREATE TABLE reward_reversal (
+    claim_id        bigint PRIMARY KEY REFERENCES reward_claim,
+    reversal_id     bigint NOT NULL UNIQUE,
+    player_id       bigint NOT NULL,
+    reward_event_id text   NOT NULL,
+    at_ms           bigint NOT NULL,
+    reason          text   NOT NULL
+);
+
+-- The players' accounts. `id` is the number of the claim, or of its reversal, which has a negative amount.
+CREATE TABLE reward_ledger (
+    id              bigint      PRIMARY KEY,
+    player_id       bigint      NOT NULL,
+    reward_event_id text        COLLATE "C" NOT NULL,
+    item            text        NOT NULL,
+    amount          bigint      NOT NULL CHECK (amount <> 0),
+    created_at      timestamptz NOT NULL
+);
+CREATE INDEX reward_ledger_player ON reward_ledger (player_id, id);
+CREATE UNIQUE INDEX reward_ledger_once ON reward_ledger (player_id, reward_event_id) WHERE amount > 0;
+CREATE UNIQUE INDEX reward_ledger_reversed_once ON reward_ledger (player_id, reward_event_id) WHERE amount < 0;
+
+-- What the outside world is to be told, and how far that has come. `claim_id` is the row's own number: that of the
+-- claim, or of the reversal; `about` is the claim.
+CREATE TABLE reward_outbox (
+    claim_id        bigint   PRIMARY KEY,
+    player_id       bigint   NOT NULL,
+    reward_event_id text     COLLATE "C" NOT NULL,
+    about           bigint   NOT NULL,
+    part            smallint NOT NULL,
+    state           text     NOT NULL CHECK (state IN ('pending', 'leased', 'delivered', 'dead', 'discarded')),
+    -- When a publisher may take it; only an open row has it.
+    due_ms          bigint,
+    owner           text,
+    since_ms        bigint,
+    -- When it came to its end.
+    ended_ms        bigint,
+    epoch           bigint   NOT NULL,
+    tries           bigint   NOT NULL,
+    first_sent_ms   bigint,
+    in_doubt        boolean  NOT NULL,
+    note            text     NOT NULL,
+    -- Why a person had it sent anew although the outside may have done it.
+    resend_reason   text,
+    CHECK ((state IN ('pending', 'leased')) = (due_ms IS NOT NULL)),
+    CHECK ((state = 'leased') = (owner IS NOT NULL AND since_ms IS NOT NULL)),
+    CHECK ((state IN ('delivered', 'dead', 'discarded')) = (ended_ms IS NOT NULL))
+);
+CREATE INDEX reward_outbox_open ON reward_outbox (part, player_id, claim_id) INCLUDE (due_ms) WHERE due_ms IS NOT NULL;
+CREATE INDEX reward_outbox_dead ON reward_outbox (claim_id) WHERE state = 'dead';
+
+-- Charges. An order has at most one that is not known to have failed.
+CREATE TABLE payment_attempt (
+    attempt_id      text     COLLATE "C" PRIMARY KEY,
+    order_id        text     COLLATE "C" NOT NULL,
+    status          text     NOT NULL CHECK (status IN ('READY', 'unknown', 'approved', 'failed')),
+    resource        bytea    NOT NULL,
+    fencing_token   bigint   NOT NULL,
+    currency        text     NOT NULL,
+    amount          bigint   NOT NULL CHECK (amount > 0),
+    started_at_ms   bigint   NOT NULL,
+    -- 'active', or null once it has failed: nulls do not conflict.
+    active_key      text     CHECK (active_key = 'active'),
+    -- What was found out, when, and by whom: a worker, by its token, or a person, with a reason.
+    found_at_ms     bigint,
+    found_by_token  bigint,
+    found_by_reason text,
+    note            text,
+    -- Looked at when a statement ends: within one, an attempt may fail and another begin.
+    CONSTRAINT payment_attempt_one_active UNIQUE (order_id, active_key) DEFERRABLE INITIALLY IMMEDIATE,
+    CHECK ((status = 'READY') = (found_at_ms IS NULL)),
+    CHECK ((found_at_ms IS NULL) = (note IS NULL)),
+    CHECK (num_nonnulls(found_by_token, found_by_reason) = num_nonnulls(found_at_ms))
+);
+CREATE INDEX payment_attempt_order ON payment_attempt (order_id, attempt_id);
+
+-- What an attempt id is bound to: everything of its claim but the token.
+CREATE TABLE claim_attempt (
+    attempt_id      text   COLLATE "C" PRIMARY KEY,
+    resource        bytea,
+    player_id       bigint NOT NULL,
+    reward_event_id text   NOT NULL,
+    item            text   NOT NULL,
+    amount          bigint NOT NULL
+);
+
+-- The first answer to an attempt with a token (0: unfenced). Receipts are not copied: claims are kept for ever.
+CREATE TABLE claim_answer (
+    attempt_id      text     COLLATE "C",
+    fence_token     bigint,
+    outcome         text     NOT NULL CHECK (outcome IN ('accepted', 'stale', 'conflict')),
+    at_ms           bigint   NOT NULL,
+    -- Of a stale one: the highest token then seen, and whether a receipt was shown.
+    seen            bigint,
+    receipt_shown   boolean,
+    -- Of a conflict: the fields that differ, a bit each.
+    fields          smallint,
+    PRIMARY KEY (attempt_id, fence_token),
+    CHECK ((outcome = 'stale') = (seen IS NOT NULL AND receipt_shown IS NOT NULL)),
+    CHECK ((outcome = 'conflict') = (fields IS NOT NULL))
+);
+-- Refusals are forgotten by age.
+CREATE INDEX claim_answer_refused ON claim_answer (at_ms) WHERE outcome <> 'accepted';
+
+-- The number of the last group of each connection that writes, so that one whose answer was lost can be looked up.
+CREATE TABLE reward_lane (
+    lane      uuid        PRIMARY KEY,
+    committed bigint      NOT NULL,
+    seen_at   timestamptz NOT NULL DEFAULT now()
+);
+
+-- The export that this ledger began with, by the time when it was made; none, if it began empty. Until it is all in, nothing is
+-- served.
+CREATE TABLE reward_import (
+    one         boolean PRIMARY KEY DEFAULT true CHECK (one),
+    exported_ms bigint  NOT NULL,
+    is_finished boolean NOT NULL
+);
+$migration$],
+['2', 'outbox heads', $migration$
+-- The head of each player's queue: its first open outbox row. Publishers find their work here, so a lease costs the same
+-- however many rows wait behind the heads, are not due, or were delivered before them.
+--
+-- Triggers keep it, so that it also follows a process of an older version, and a repair by hand. Whoever changes a player's
+-- rows holds that player's head until the commit: a claim that comes while the last row is being delivered is either seen by
+-- the publisher, or finds the head gone and makes a new one. After a TRUNCATE, or a change of a player_id, make the heads anew in
+-- one transaction: LOCK reward_outbox, delete all heads, and run the last statement of this file.
+CREATE TABLE reward_outbox_head (
+    player_id bigint   PRIMARY KEY,
+    part      smallint NOT NULL,
+    claim_id  bigint   NOT NULL,
+    due_ms    bigint   NOT NULL
+) WITH (
+    -- Each move of a head leaves a dead entry at the front of the index. They are cleared by their number, not by their share
+    -- of the table, and without the lock that shortening the table would take.
+    autovacuum_vacuum_scale_factor = 0,
+    autovacuum_vacuum_threshold = 1000,
+    vacuum_index_cleanup = on,
+    vacuum_truncate = off
+);
+CREATE INDEX reward_outbox_head_due ON reward_outbox_head (part, due_ms, player_id);
+
+-- Whoever writes the outbox writes its heads from now on, also a process that runs already under a role of its own.
+DO $$
+DECLARE
+    writer text;
+BEGIN
+    FOR writer IN
+        SELECT DISTINCT CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner))) acl
+        WHERE oid = 'reward_outbox'::regclass AND acl.privilege_type IN ('INSERT', 'UPDATE', 'DELETE')
+    LOOP
+        EXECUTE 'GRANT SELECT, INSERT, UPDATE, DELETE ON reward_outbox_head TO ' || writer;
+    END LOOP;
+END
+$$;
+
+CREATE FUNCTION reward_outbox_move_heads() RETURNS trigger
+LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+BEGIN
+    -- An older snapshot would miss a new claim, and take away the head that it needs.
+    IF TG_OP <> 'INSERT' AND current_setting('transaction_isolation') <> 'read committed' THEN
+        RAISE 'change reward_outbox at the isolation level READ COMMITTED';
+    END IF;
+
+    -- Moves each head back to the first changed row, if that lies before it, and locks it either way; in the order of players.
+    INSERT INTO reward_outbox_head AS head (player_id, part, claim_id, due_ms)
+    SELECT DISTINCT ON (player_id) player_id, part, claim_id, coalesce(due_ms, 0) FROM changed
+    WHERE due_ms IS NOT NULL OR TG_OP <> 'INSERT'
+    ORDER BY player_id, claim_id
+    ON CONFLICT (player_id) DO UPDATE SET part = excluded.part, claim_id = excluded.claim_id, due_ms = excluded.due_ms
+    WHERE excluded.claim_id < head.claim_id OR (excluded.claim_id = head.claim_id AND excluded.part <> head.part);
+    IF TG_OP = 'INSERT' THEN
+        RETURN NULL;
+    END IF;
+
+    -- Moves it on to the first open row. A statement of its own, so that it sees what was committed while it waited for the
+    -- locks. Whole keys are compared, so that no other index than reward_outbox_open gives the order.
+    WITH moved AS (
+        SELECT head.player_id, head.part, first.claim_id, first.due_ms
+        FROM reward_outbox_head head LEFT JOIN LATERAL (
+            SELECT o.claim_id, o.due_ms FROM reward_outbox o
+            WHERE o.part = head.part AND o.due_ms IS NOT NULL
+                AND (o.player_id, o.claim_id) >= (head.player_id, head.claim_id) AND o.player_id <= head.player_id
+            ORDER BY o.player_id, o.claim_id LIMIT 1
+        ) first ON true
+        WHERE head.player_id = ANY (ARRAY(SELECT player_id FROM changed))
+    ), emptied AS (
+        DELETE FROM reward_outbox_head WHERE player_id = ANY (ARRAY(SELECT player_id FROM moved WHERE claim_id IS NULL))
+    )
+    INSERT INTO reward_outbox_head (player_id, part, claim_id, due_ms)
+    SELECT * FROM moved WHERE claim_id IS NOT NULL
+    ON CONFLICT (player_id) DO UPDATE SET claim_id = excluded.claim_id, due_ms = excluded.due_ms;
+    RETURN NULL;
+END
+$$;
+
+-- From here to the commit nobody else writes to the outbox.
+CREATE TRIGGER reward_outbox_inserted AFTER INSERT ON reward_outbox
+    REFERENCING NEW TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION reward_outbox_move_heads();
+CREATE TRIGGER reward_outbox_updated AFTER UPDATE ON reward_outbox
+    REFERENCING NEW TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION reward_outbox_move_heads();
+CREATE TRIGGER reward_outbox_deleted AFTER DELETE ON reward_outbox
+    REFERENCING OLD TABLE AS changed FOR EACH STATEMENT EXECUTE FUNCTION reward_outbox_move_heads();
+
+INSERT INTO reward_outbox_head (player_id, part, claim_id, due_ms)
+SELECT DISTINCT ON (player_id) player_id, part, claim_id, due_ms FROM reward_outbox
+WHERE due_ms IS NOT NULL ORDER BY player_id, claim_id;
+$migration$],
+['3', 'canonical ids', $migration$
+-- Events and orders are found by their canonical ids, and contradicting payment reports are recorded.
+
+-- Every writer takes this lock before any table, so that none can deadlock with the statements below.
+SELECT pg_advisory_xact_lock(x'7265776172640001'::bigint);
+
+ALTER TABLE reward_claim
+    -- The canonical event id. Null in rows written by 0.1.0, whose ids are all ASCII.
+    ADD COLUMN event_key    text COLLATE "C",
+    -- The event had already been granted under another spelling, which 0.1.0 allowed.
+    ADD COLUMN is_duplicate boolean NOT NULL DEFAULT false;
+
+-- Player and canonical event id as one key. It is computed where event_key is null, so that existing rows need no update
+-- and claims of 0.1.0 processes that are still running are covered too.
+CREATE FUNCTION reward_claim_key(player bigint, event text, event_key text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE AS $$
+DECLARE
+    id text;
+BEGIN
+    IF event_key IS NOT NULL THEN
+        RETURN player::text || ' ' || event_key;
+    END IF;
+    id := btrim(regexp_replace(lower(event COLLATE "C"), '::+', ':', 'g'), ':');
+    IF id !~ '^[a-z0-9_.-]+:player-[+-]?[0-9]+:[a-z0-9_.-]+(:(?!v[0-9]+:)[a-z0-9_.-]+(:v[0-9]+)?)?$' THEN
+        RETURN player::text || ' ' || event;
+    END IF;
+    IF id ~ ':player-[+0-]|:v[01]' THEN
+        id := regexp_replace(id, '^([^:]+:player-)(?:[+]|-(?=0+:))', E'\\1');
+        id := regexp_replace(id, '^([^:]+:player--?)0+(?=[0-9])', E'\\1');
+        id := regexp_replace(id, '^((?:[^:]+:){3,4}v)0+(?=[0-9]+$)', E'\\1');
+        id := regexp_replace(id, '^((?:[^:]+:){2,3}[^:]+):v[01]$', E'\\1');
+    END IF;
+    RETURN player::text || ' ' || id;
+END
+$$;
+GRANT EXECUTE ON FUNCTION reward_claim_key TO PUBLIC;
+
+UPDATE reward_claim SET is_duplicate = true WHERE claim_id IN (
+    SELECT claim_id FROM (
+        SELECT claim_id,
+            row_number() OVER (PARTITION BY reward_claim_key(player_id, reward_event_id, NULL) ORDER BY claim_id) AS place
+        FROM reward_claim
+    ) AS numbered WHERE place > 1);
+CREATE UNIQUE INDEX reward_claim_spelled_once ON reward_claim (reward_claim_key(player_id, reward_event_id, event_key))
+    WHERE NOT is_duplicate;
+
+ALTER TABLE payment_attempt
+    -- The canonical order id. Null in rows written by 0.1.0: every lookup reads those, until an opening process fills it in.
+    ADD COLUMN order_key              text COLLATE "C",
+    -- The report that disagrees with the final status: from a worker, by its token, or an operator, with a reason.
+    ADD COLUMN contradicted_at_ms     bigint,
+    ADD COLUMN contradicted_by_token  bigint,
+    ADD COLUMN contradicted_by_reason text,
+    ADD COLUMN contradiction_note     text,
+    ADD COLUMN settled_at_ms          bigint,
+    ADD COLUMN settled_reason         text,
+    ADD CONSTRAINT payment_attempt_contradiction CHECK (
+        (contradicted_at_ms IS NULL) = (contradiction_note IS NULL)
+        AND num_nonnulls(contradicted_by_token, contradicted_by_reason) = num_nonnulls(contradicted_at_ms)
+        AND (settled_at_ms IS NULL) = (settled_reason IS NULL)
+        AND (settled_at_ms IS NULL OR contradicted_at_ms IS NOT NULL));
+CREATE INDEX payment_attempt_order_key ON payment_attempt (order_key);
+CREATE INDEX payment_attempt_contradicted ON payment_attempt (attempt_id)
+    WHERE contradicted_at_ms IS NOT NULL AND settled_at_ms IS NULL;
+$migration$],
+['4', 'players and purchases', $migration$
+-- Player ids as text, source keys, voids, and an index of unresolved payments. No existing row is rewritten.
+
+-- Every writer takes this lock before any table, so that none can deadlock with the statements below.
+SELECT pg_advisory_xact_lock(x'7265776172640001'::bigint);
+
+ALTER TABLE reward_claim
+    -- The player id as it was sent, unless that is player_id in decimal. For an id that is not a number, player_id holds
+    -- the first 8 bytes of the SHA-256 of its canonical form, in every table.
+    ADD COLUMN player_text     text COLLATE "C",
+    -- The source key, in the first claim that has it. Later claims have it only in their receipts.
+    ADD COLUMN redeemed_source text COLLATE "C";
+CREATE UNIQUE INDEX reward_claim_source ON reward_claim (redeemed_source) WHERE redeemed_source IS NOT NULL;
+
+CREATE INDEX payment_attempt_unresolved ON payment_attempt (attempt_id) WHERE status IN ('READY', 'unknown');
+
+-- Events that were cancelled before they were granted.
+CREATE TABLE reward_void (
+    player_id       bigint NOT NULL,
+    -- The canonical event id.
+    event_key       text   COLLATE "C" NOT NULL,
+    -- Both ids as they were sent.
+    player_text     text   NOT NULL,
+    reward_event_id text   NOT NULL,
+    at_ms           bigint NOT NULL,
+    reason          text   NOT NULL,
+    PRIMARY KEY (player_id, event_key)
+);
+
+-- Whoever may read or insert claims may do the same with voids.
+DO $$
+DECLARE
+    privilege text;
+    grantee text;
+BEGIN
+    FOR privilege, grantee IN
+        SELECT acl.privilege_type, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner))) acl
+        WHERE oid = 'reward_claim'::regclass AND acl.privilege_type IN ('SELECT', 'INSERT')
+    LOOP
+        EXECUTE format('GRANT %s ON reward_void TO %s', privilege, grantee);
+    END LOOP;
+END
+$$;
+$migration$],
+['5', 'pruned outbox', $migration$
+-- Runs of consecutive delivered grants whose rows were deleted from reward_outbox. Any other missing row is damage.
+CREATE TABLE reward_outbox_pruned (
+    first_id        bigint NOT NULL,
+    last_id         bigint PRIMARY KEY,
+    -- None of them was delivered later.
+    delivered_by_ms bigint NOT NULL,
+    CHECK (first_id <= last_id)
+);
+
+-- Whoever may read or insert outbox rows may do the same here.
+DO $$
+DECLARE
+    privilege text;
+    grantee text;
+BEGIN
+    FOR privilege, grantee IN
+        SELECT acl.privilege_type, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner))) acl
+        WHERE oid = 'reward_outbox'::regclass AND acl.privilege_type IN ('SELECT', 'INSERT')
+    LOOP
+        EXECUTE format('GRANT %s ON reward_outbox_pruned TO %s', privilege, grantee);
+    END LOOP;
+END
+$$;
+$migration$],
+['6', 'outbox trigger schema', $migration$
+-- The outbox trigger writes the heads in the schema of the table that fired it. It used the search path of the session that
+-- ran migration 2, which can name another schema under another role or after a rename.
+CREATE OR REPLACE FUNCTION reward_outbox_move_heads() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    -- Because of the SET clause above, this lasts only until the function returns.
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+
+    -- An older snapshot would miss a new claim, and take away the head that it needs.
+    IF TG_OP <> 'INSERT' AND current_setting('transaction_isolation') <> 'read committed' THEN
+        RAISE 'change reward_outbox at the isolation level READ COMMITTED';
+    END IF;
+
+    -- Moves each head back to the first changed row, if that lies before it, and locks it either way; in the order of players.
+    INSERT INTO reward_outbox_head AS head (player_id, part, claim_id, due_ms)
+    SELECT DISTINCT ON (player_id) player_id, part, claim_id, coalesce(due_ms, 0) FROM changed
+    WHERE due_ms IS NOT NULL OR TG_OP <> 'INSERT'
+    ORDER BY player_id, claim_id
+    ON CONFLICT (player_id) DO UPDATE SET part = excluded.part, claim_id = excluded.claim_id, due_ms = excluded.due_ms
+    WHERE excluded.claim_id < head.claim_id OR (excluded.claim_id = head.claim_id AND excluded.part <> head.part);
+    IF TG_OP = 'INSERT' THEN
+        RETURN NULL;
+    END IF;
+
+    -- Moves it on to the first open row. A statement of its own, so that it sees what was committed while it waited for the
+    -- locks. Whole keys are compared, so that no other index than reward_outbox_open gives the order.
+    WITH moved AS (
+        SELECT head.player_id, head.part, first.claim_id, first.due_ms
+        FROM reward_outbox_head head LEFT JOIN LATERAL (
+            SELECT o.claim_id, o.due_ms FROM reward_outbox o
+            WHERE o.part = head.part AND o.due_ms IS NOT NULL
+                AND (o.player_id, o.claim_id) >= (head.player_id, head.claim_id) AND o.player_id <= head.player_id
+            ORDER BY o.player_id, o.claim_id LIMIT 1
+        ) first ON true
+        WHERE head.player_id = ANY (ARRAY(SELECT player_id FROM changed))
+    ), emptied AS (
+        DELETE FROM reward_outbox_head WHERE player_id = ANY (ARRAY(SELECT player_id FROM moved WHERE claim_id IS NULL))
+    )
+    INSERT INTO reward_outbox_head (player_id, part, claim_id, due_ms)
+    SELECT * FROM moved WHERE claim_id IS NOT NULL
+    ON CONFLICT (player_id) DO UPDATE SET claim_id = excluded.claim_id, due_ms = excluded.due_ms;
+    RETURN NULL;
+END
+$$;
+
+-- Rebuilds the heads, because the old trigger may have written some into another ledger. Writers wait until the commit.
+SELECT pg_advisory_xact_lock(x'7265776172640001'::bigint);
+LOCK reward_outbox IN SHARE MODE;
+DELETE FROM reward_outbox_head;
+INSERT INTO reward_outbox_head (player_id, part, claim_id, due_ms)
+SELECT DISTINCT ON (player_id) player_id, part, claim_id, due_ms FROM reward_outbox
+WHERE due_ms IS NOT NULL ORDER BY player_id, claim_id;
+$migration$],
+['7', 'claim functions', $migration$
+-- Claims are decided in the database: by reward_claim_many for the service, and by ledger_claim in an application's own
+-- transaction. No table changes, so processes of an older version keep working.
+--
+-- The ledger_* functions are the public interface. They run with their owner's privileges, and need a grant.
+-- The reward_* functions are internal, and run with the caller's privileges and search path. Their variables have qualified
+-- types: PL/pgSQL resolves those once per session, so a caller could otherwise plant its own before the owner runs them.
+
+-- Every writer takes this lock before any table, so that none can deadlock with the statements below.
+SELECT pg_advisory_xact_lock(x'7265776172640001'::bigint);
+
+-- A valid claim.
+CREATE TYPE reward_request AS (
+    -- Null, with token 0, for an unfenced claim.
+    resource    bytea,
+    token       bigint,
+    player_id   bigint,
+    player_text text,
+    part        smallint,
+    event       text COLLATE "C",
+    event_key   text COLLATE "C",
+    item        text,
+    amount      bigint,
+    attempt     text COLLATE "C",
+    source_key  text COLLATE "C",
+    source_once boolean,
+    -- The position in its bundle times 256, plus the bundle's size.
+    bundle      integer,
+    at_ms       bigint,
+    -- With any claim id.
+    receipt     bytea
+);
+
+CREATE TYPE reward_decision AS (
+    -- applied, replayed, stale, conflict (of the event), attempt, source, spelling or voided.
+    outcome     text,
+    -- The fields that differ: resource 1, player 2, event 4, item 8, amount 16, source key 32, bundle 64.
+    fields      smallint,
+    seen        bigint,
+    -- Of the earlier grant.
+    receipt     bytea,
+    -- The spelling under which the event was granted, and the event that the attempt id is bound to for this player.
+    earlier     text,
+    bound_event text,
+    -- The void, or the reversal of a replayed grant.
+    void_player text,
+    void_event  text,
+    reversal_id bigint,
+    at_ms       bigint,
+    reason      text,
+    -- What to write: the token, the answer to the attempt, the attempt itself, and the source key as redeemed.
+    raises      boolean,
+    answers     boolean,
+    binds       boolean,
+    redeems     boolean
+);
+
+-- As in migration 3, but for the type of its variable.
+CREATE OR REPLACE FUNCTION reward_claim_key(player bigint, event text, event_key text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE AS $$
+DECLARE
+    id pg_catalog.text;
+BEGIN
+    IF event_key IS NOT NULL THEN
+        RETURN player::text || ' ' || event_key;
+    END IF;
+    id := btrim(regexp_replace(lower(event COLLATE "C"), '::+', ':', 'g'), ':');
+    IF id !~ '^[a-z0-9_.-]+:player-[+-]?[0-9]+:[a-z0-9_.-]+(:(?!v[0-9]+:)[a-z0-9_.-]+(:v[0-9]+)?)?$' THEN
+        RETURN player::text || ' ' || event;
+    END IF;
+    IF id ~ ':player-[+0-]|:v[01]' THEN
+        id := regexp_replace(id, '^([^:]+:player-)(?:[+]|-(?=0+:))', E'\\1');
+        id := regexp_replace(id, '^([^:]+:player--?)0+(?=[0-9])', E'\\1');
+        id := regexp_replace(id, '^((?:[^:]+:){3,4}v)0+(?=[0-9]+$)', E'\\1');
+        id := regexp_replace(id, '^((?:[^:]+:){2,3}[^:]+):v[01]$', E'\\1');
+    END IF;
+    RETURN player::text || ' ' || id;
+END
+$$;
+
+-- No unique key spans claims and voids. A claim shares this advisory lock for its player and for its source key, and a void
+-- takes it exclusively.
+CREATE FUNCTION reward_void_lock(subject text) RETURNS bigint
+LANGUAGE sql IMMUTABLE AS $$ SELECT x'7265776172650000'::bigint + (hashtext(subject COLLATE "C") & 255) $$;
+
+CREATE FUNCTION reward_check_import() RETURNS void
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF EXISTS (SELECT FROM reward_import WHERE one AND NOT is_finished) THEN
+        RAISE 'an import into this ledger was not finished' USING ERRCODE = '55000', CONSTRAINT = 'import';
+    END IF;
+END
+$$;
+
+-- Starts a transaction that writes. Settings can change under a connection, so they are checked each time.
+CREATE FUNCTION reward_begin(allow_fsync_off boolean) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    unsafe pg_catalog.text := CASE
+        WHEN current_setting('fsync') = 'off' AND NOT allow_fsync_off THEN 'fsync'
+        WHEN current_setting('synchronous_commit') = 'off' THEN 'synchronous_commit' END;
+BEGIN
+    IF unsafe IS NOT NULL THEN
+        RAISE '% is off, so a crash could lose this transaction; turn it on', unsafe
+            USING ERRCODE = '55000', CONSTRAINT = unsafe;
+    END IF;
+    -- An older snapshot would miss a void that was committed while its lock was awaited.
+    IF current_setting('transaction_isolation') <> 'read committed' THEN
+        RAISE 'the ledger requires the isolation level READ COMMITTED' USING ERRCODE = '25000';
+    END IF;
+    PERFORM pg_advisory_xact_lock_shared(x'7265776172640001'::bigint), set_config('reward.checks_voids', 'on', true);
+END
+$$;
+
+-- The form in which a player id is compared, as PlayerId::canonical.
+CREATE FUNCTION reward_player_canonical(id text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+DECLARE
+    bare pg_catalog.text;
+BEGIN
+    IF id ~ '^[0-9]+$' THEN
+        id := CASE length(id) WHEN 32 THEN id ELSE coalesce(nullif(ltrim(id, '0'), ''), '0') END;
+        IF length(id) <> 32 THEN
+            RETURN id;
+        END IF;
+    END IF;
+    bare := regexp_replace(lower(id COLLATE "C"), '^(?:[{](.*)[}]|urn:uuid:(.*))$', E'\\1\\2');
+    RETURN CASE
+        WHEN bare ~ '^([0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$' THEN bare::uuid::text
+        WHEN id ~ '^[0-9A-Fa-f]{12,}$' THEN lpad(bare, greatest(16, length(bare)), '0')
+        ELSE id END;
+END
+$$;
+
+-- The optional fields of a receipt that decisions depend on.
+CREATE FUNCTION reward_receipt_extras(receipt bytea, OUT source_key text, OUT source_once boolean, OUT bundle integer)
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    place integer := 41;
+    -- The four texts before the first tag count as the values of tag 0.
+    tag   integer := 0;
+    value pg_catalog.bytea;
+BEGIN
+    source_once := false;
+    WHILE substr(receipt, 1, 1) = decode('02', 'hex') LOOP
+        FOR unused IN 1 .. CASE tag WHEN 0 THEN 4 WHEN 4 THEN 2 WHEN 5 THEN 0 ELSE 1 END LOOP
+            EXIT WHEN place + 2 > length(receipt);
+            value := substr(receipt, place + 3, get_byte(receipt, place) * 256 + get_byte(receipt, place + 1));
+            place := place + 2 + length(value);
+        END LOOP;
+        IF tag = 2 THEN
+            source_key := replace(encode(value, 'escape'), E'\\\\', E'\\');
+        ELSIF tag = 3 AND length(value) = 2 THEN
+            bundle := get_byte(value, 0) * 256 + get_byte(value, 1);
+        ELSIF tag = 5 THEN
+            source_once := true;
+        END IF;
+        EXIT WHEN place >= length(receipt);
+        tag := get_byte(receipt, place);
+        place := place + 1;
+    END LOOP;
+END
+$$;
+
+-- The claim with exactly this spelling. Whole keys are compared, so that only reward_claim_once gives the order: with an
+-- equality, the planner may pick the index of events and walk through every player of an event.
+CREATE FUNCTION reward_claim_of(player bigint, event text) RETURNS SETOF reward_claim
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM (
+        SELECT * FROM reward_claim WHERE (player_id, reward_event_id) >= (player, event) AND player_id <= player
+        ORDER BY player_id, reward_event_id LIMIT 1) c
+    WHERE reward_event_id = event
+$$;
+
+-- The claim under which an event was first granted, in any spelling.
+CREATE FUNCTION reward_claim_first(player bigint, canonical text) RETURNS SETOF reward_claim
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM reward_claim
+    WHERE reward_claim_key(player_id, reward_event_id, event_key) = player::text || ' ' || canonical AND NOT is_duplicate LIMIT 1
+$$;
+
+-- Returns a row if nothing is known of a claim's attempt and event. Only its token and its source key can then refuse it.
+CREATE FUNCTION reward_claim_is_new(player bigint, event text, canonical text, attempt text) RETURNS SETOF boolean
+LANGUAGE sql STABLE AS $$
+    SELECT true WHERE coalesce(
+        (SELECT true FROM claim_attempt WHERE attempt_id = attempt),
+        (SELECT true FROM reward_claim_of(player, event)),
+        (SELECT true FROM reward_claim_first(player, canonical)),
+        (SELECT true FROM reward_void WHERE player_id = player AND event_key = canonical)) IS NULL
+$$;
+
+-- Decides one claim and writes nothing. The checks and their order are those of core::decide.
+CREATE FUNCTION reward_claim_decide(r reward_request, OUT d reward_decision)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    player   pg_catalog.text := coalesce(r.player_text, r.player_id::text);
+    granted  pg_catalog.record;
+    redeemed pg_catalog.record;
+    extras   pg_catalog.record;
+    bound    pg_catalog.record;
+    answer   pg_catalog.record;
+    holder   pg_catalog.text;
+    -- The fields in which the claim contradicts the extras of the grant.
+    contradicted smallint := 0;
+BEGIN
+    SELECT c.claim_id, coalesce(c.player_text, c.player_id::text) AS player, c.item, c.amount, c.receipt INTO granted
+    FROM reward_claim_of(r.player_id, r.event) c;
+    IF FOUND THEN
+        d.receipt := granted.receipt;
+        extras := reward_receipt_extras(granted.receipt);
+        contradicted := 32 * (r.source_key IS NOT NULL AND r.source_key IS DISTINCT FROM extras.source_key)::int
+            + 64 * (r.bundle IS DISTINCT FROM extras.bundle)::int;
+        SELECT v.reversal_id, v.at_ms, v.reason INTO d.reversal_id, d.at_ms, d.reason
+        FROM reward_reversal v WHERE v.claim_id = granted.claim_id;
+    ELSE
+        SELECT c.reward_event_id INTO d.earlier FROM reward_claim_first(r.player_id, r.event_key) c;
+        -- A void of pack#2 concerns another purchase, not the second item of the bundle pack.
+        SELECT v.player_text, v.reward_event_id, v.at_ms, v.reason INTO d.void_player, d.void_event, d.at_ms, d.reason
+        FROM reward_void v WHERE v.player_id = r.player_id AND v.event_key = r.event_key AND coalesce(r.bundle, 0) < 512;
+        IF NOT FOUND AND r.source_key IS NOT NULL THEN
+            SELECT player, r.event, v.at_ms, v.reason INTO d.void_player, d.void_event, d.at_ms, d.reason
+            FROM reward_void v WHERE v.player_id = 0 AND v.event_key = 'source_key ' || r.source_key;
+        END IF;
+    END IF;
+
+    -- Two players whose ids have the same hash cannot both use one event id.
+    holder := coalesce(granted.player, d.void_player, player);
+    IF holder <> player AND reward_player_canonical(holder) <> reward_player_canonical(player) THEN
+        d.outcome := 'conflict';
+        d.fields := 2;
+        RETURN;
+    END IF;
+
+    SELECT * INTO bound FROM claim_attempt a WHERE a.attempt_id = r.attempt;
+    d.binds := NOT FOUND;
+    IF FOUND THEN
+        SELECT * INTO answer FROM claim_answer w WHERE w.attempt_id = r.attempt AND w.fence_token = r.token
+            AND bound.player_id = r.player_id AND bound.reward_event_id = r.event;
+        IF (answer.outcome = 'accepted' OR answer.receipt_shown) AND d.receipt IS NULL THEN
+            RAISE 'attempt % refers to a missing claim', r.attempt USING ERRCODE = 'XX001';
+        END IF;
+        d.fields := (bound.resource IS DISTINCT FROM r.resource)::int + 2 * (bound.player_id <> r.player_id)::int
+            + 4 * (bound.reward_event_id <> r.event)::int + 8 * (bound.item <> r.item)::int
+            + 16 * (bound.amount <> r.amount)::int + CASE answer.outcome WHEN 'accepted' THEN contradicted ELSE 0 END;
+        IF d.fields <> 0 THEN
+            d.outcome := 'attempt';
+            d.bound_event := CASE bound.player_id WHEN r.player_id THEN bound.reward_event_id END;
+            RETURN;
+        ELSIF answer.outcome IS NOT NULL THEN
+            d.outcome := replace(answer.outcome, 'accepted', 'replayed');
+            d.fields := answer.fields;
+            d.seen := answer.seen;
+            d.receipt := CASE WHEN answer.receipt_shown IS NOT false THEN d.receipt END;
+            RETURN;
+        END IF;
+    END IF;
+
+    SELECT f.token INTO d.seen FROM resource_fence f WHERE f.resource = r.resource AND f.token > r.token;
+    IF d.seen IS NOT NULL THEN
+        d.outcome := 'stale';
+        d.answers := true;
+        RETURN;
+    END IF;
+
+    d.raises := true;
+    IF granted.claim_id IS NOT NULL THEN
+        d.fields := nullif(8 * (granted.item <> r.item)::int + 16 * (granted.amount <> r.amount)::int + contradicted, 0);
+        d.outcome := CASE WHEN d.fields IS NULL THEN 'replayed' ELSE 'conflict' END;
+        d.answers := true;
+        RETURN;
+    ELSIF d.earlier IS NOT NULL THEN
+        d.outcome := 'spelling';
+        RETURN;
+    ELSIF d.void_event IS NOT NULL THEN
+        d.outcome := 'voided';
+        RETURN;
+    END IF;
+
+    -- A source key pays one player. If this claim or the first grant has source_once, it also pays one event or bundle.
+    IF r.source_key IS NOT NULL THEN
+        SELECT coalesce(c.player_text, c.player_id::text) AS player, c.reward_event_id, c.receipt INTO redeemed
+        FROM reward_claim c WHERE c.redeemed_source = r.source_key;
+        d.redeems := NOT FOUND;
+        d.fields := CASE
+            WHEN d.redeems THEN NULL
+            WHEN reward_player_canonical(redeemed.player) <> reward_player_canonical(player) THEN 2
+            WHEN (r.source_once OR (reward_receipt_extras(redeemed.receipt)).source_once) AND redeemed.reward_event_id
+                <> CASE WHEN r.bundle >= 512 THEN regexp_replace(r.event, '#[^#]*$', '') ELSE r.event END THEN 4 END;
+        IF d.fields IS NOT NULL THEN
+            d.outcome := 'source';
+            RETURN;
+        END IF;
+    END IF;
+    d.outcome := 'applied';
+    d.answers := true;
+END
+$$;
+
+-- Deletes refusals from before a time, a bounded number in each call.
+CREATE FUNCTION reward_forget_refusals(before_ms bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    attempts pg_catalog.text[] := ARRAY(SELECT attempt_id FROM claim_attempt WHERE attempt_id = ANY (ARRAY(
+        SELECT attempt_id FROM claim_answer WHERE outcome <> 'accepted' AND at_ms < before_ms ORDER BY at_ms LIMIT 1024))
+        FOR UPDATE SKIP LOCKED);
+BEGIN
+    DELETE FROM claim_answer WHERE attempt_id = ANY (attempts) AND outcome <> 'accepted' AND at_ms < before_ms;
+    DELETE FROM claim_attempt a WHERE attempt_id = ANY (attempts)
+        AND (SELECT true FROM claim_answer w WHERE w.attempt_id = a.attempt_id LIMIT 1) IS NULL;
+END
+$$;
+
+-- Records a single claim if it is new and its token is current, and returns its id. Otherwise returns null and changes
+-- nothing. This is the usual case under low load, where setting up the statements of reward_claim_many would cost most.
+CREATE FUNCTION reward_claim_grant_new(r reward_request) RETURNS bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    id bigint;
+    at pg_catalog.timestamptz := timestamptz 'epoch' + r.at_ms * interval '1 millisecond';
+BEGIN
+    IF r.source_key IS NOT NULL OR r.resource IS NULL THEN
+        RETURN NULL;
+    END IF;
+    PERFORM pg_advisory_xact_lock_shared(reward_void_lock(r.player_id::text));
+    INSERT INTO resource_fence AS f (resource, token)
+    SELECT r.resource, r.token FROM reward_claim_is_new(r.player_id, r.event, r.event_key, r.attempt)
+    ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token <= excluded.token;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+    id := nextval('reward_claim_number');
+    INSERT INTO reward_claim (claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id,
+        recorded_at_ms, updated_at, receipt, event_key, player_text)
+    VALUES (id, r.player_id, r.event, r.resource, r.token, r.item, r.amount, r.attempt,
+        r.at_ms, at, overlay(r.receipt PLACING int8send(id) FROM 2), r.event_key, r.player_text);
+    INSERT INTO claim_attempt (attempt_id, resource, player_id, reward_event_id, item, amount)
+    VALUES (r.attempt, r.resource, r.player_id, r.event, r.item, r.amount);
+    INSERT INTO claim_answer (attempt_id, fence_token, outcome, at_ms) VALUES (r.attempt, r.token, 'accepted', r.at_ms);
+    INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
+    VALUES (id, r.player_id, r.event, r.item, r.amount, at);
+    INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, epoch, tries, in_doubt, note)
+    VALUES (id, r.player_id, r.event, id, r.part, 'pending', r.at_ms, 0, 0, false, '');
+    RETURN id;
+END
+$$;
+
+-- Decides and records claims, and returns a row for each, in order. claim_id is set for a new grant.
+--
+-- The claims of one round are decided together, so they must not share an attempt id, an event or a source key, nor have
+-- different tokens for one resource. round_ends has the position of each round's last claim.
+-- Another transaction that writes the same keys meanwhile causes a unique violation, after which the caller tries again.
+--
+-- Plans are kept, and may have been made while the tables were empty, so every lookup is forced to use its index.
+CREATE FUNCTION reward_claim_many(requests reward_request[], round_ends integer[], forget_before_ms bigint, allow_fsync_off boolean)
+RETURNS TABLE (claim_id bigint, decision reward_decision)
+LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+#variable_conflict use_column
+DECLARE
+    round_start integer := 1;
+    round_end   integer;
+    created     pg_catalog.bytea[];
+BEGIN
+    PERFORM reward_begin(allow_fsync_off);
+    PERFORM (SELECT reward_check_import() FROM reward_import WHERE one AND NOT is_finished),
+        (SELECT reward_forget_refusals(forget_before_ms) FROM claim_answer
+         WHERE outcome <> 'accepted' AND at_ms < forget_before_ms LIMIT 1);
+
+    claim_id := CASE cardinality(requests) WHEN 1 THEN reward_claim_grant_new(requests[1]) END;
+    IF claim_id IS NOT NULL THEN
+        decision.outcome := 'applied';
+        RETURN NEXT;
+        RETURN;
+    END IF;
+
+    -- A known attempt is locked so that it is not forgotten meanwhile. Any row lock also makes the commit wait for a
+    -- synchronous standby, which a replay must do.
+    PERFORM pg_advisory_xact_lock_shared(reward_void_lock(r.player_id::text)),
+        pg_advisory_xact_lock_shared(reward_void_lock(r.source_key)),
+        (SELECT true FROM claim_attempt a WHERE a.attempt_id = r.attempt FOR KEY SHARE)
+    FROM unnest(requests) r;
+
+    -- Locks the fences in order. A new one gets the token of the first round at once, which saves its update.
+    WITH inserted AS (
+        INSERT INTO resource_fence (resource, token)
+        SELECT r.resource, max(CASE WHEN r.ordinality <= round_ends[1] THEN r.token ELSE 0 END)
+        FROM unnest(requests) WITH ORDINALITY r WHERE r.resource IS NOT NULL GROUP BY r.resource ORDER BY r.resource
+        ON CONFLICT (resource) DO UPDATE SET token = 0 WHERE false
+        RETURNING resource
+    )
+    SELECT array_agg(resource) INTO created FROM inserted;
+
+    FOREACH round_end IN ARRAY round_ends LOOP
+        -- A statement of its own, so that it sees what was committed while the locks were awaited.
+        RETURN QUERY
+        WITH decided AS MATERIALIZED (
+            SELECT r.*, f.token AS highest, CASE
+                WHEN r.source_key IS NULL AND r.token >= coalesce(f.token, 0)
+                    AND (SELECT true FROM reward_claim_is_new(r.player_id, r.event, r.event_key, r.attempt))
+                THEN ('applied', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, true, true, true, NULL)::reward_decision
+                ELSE reward_claim_decide(r) END AS d
+            FROM unnest(requests[round_start:round_end]) r
+            LEFT JOIN LATERAL (SELECT token FROM resource_fence f WHERE f.resource = r.resource LIMIT 1) f ON true
+        ), numbered AS MATERIALIZED (
+            SELECT *, CASE (d).outcome WHEN 'applied' THEN nextval('reward_claim_number') END AS id FROM decided
+        ), fences AS (
+            -- Raises fences, and clears a new one that no claim was entitled to raise.
+            INSERT INTO resource_fence (resource, token)
+            SELECT resource, CASE WHEN bool_or((d).raises) THEN token ELSE 0 END FROM numbered
+            WHERE resource IS NOT NULL GROUP BY resource, token, highest
+            HAVING CASE WHEN bool_or((d).raises) THEN token > highest ELSE round_start = 1 AND resource = ANY (created) END
+            ON CONFLICT (resource) DO UPDATE SET token = excluded.token
+        ), outbox AS (
+            INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, epoch, tries, in_doubt, note)
+            SELECT id, player_id, event, id, part, 'pending', at_ms, 0, 0, false, '' FROM numbered WHERE id IS NOT NULL
+        ), ledger AS (
+            INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
+            SELECT id, player_id, event, item, amount, timestamptz 'epoch' + at_ms * interval '1 millisecond'
+            FROM numbered WHERE id IS NOT NULL
+        ), answers AS (
+            INSERT INTO claim_answer (attempt_id, fence_token, outcome, at_ms, seen, receipt_shown, fields)
+            SELECT attempt, token, CASE WHEN (d).outcome IN ('applied', 'replayed') THEN 'accepted' ELSE (d).outcome END, at_ms,
+                (d).seen, CASE (d).outcome WHEN 'stale' THEN (d).receipt IS NOT NULL END,
+                CASE (d).outcome WHEN 'conflict' THEN (d).fields END
+            FROM numbered WHERE (d).answers
+        ), attempts AS (
+            INSERT INTO claim_attempt (attempt_id, resource, player_id, reward_event_id, item, amount)
+            SELECT attempt, resource, player_id, event, item, amount FROM numbered WHERE (d).answers AND (d).binds
+        ), claims AS (
+            -- In order of their keys, so that transactions that race for the same events do not deadlock.
+            INSERT INTO reward_claim (claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id,
+                recorded_at_ms, updated_at, receipt, event_key, player_text, redeemed_source)
+            SELECT id, player_id, event, resource, nullif(token, 0), item, amount, attempt, at_ms,
+                timestamptz 'epoch' + at_ms * interval '1 millisecond', overlay(receipt PLACING int8send(id) FROM 2),
+                event_key, player_text, CASE WHEN (d).redeems THEN source_key END
+            FROM numbered WHERE id IS NOT NULL ORDER BY player_id, event_key
+        )
+        SELECT id, d FROM numbered;
+        round_start := round_end + 1;
+    END LOOP;
+END
+$$;
+
+-- Older processes do not take the void locks. This takes them on their behalf, and makes them decide again after a void.
+CREATE FUNCTION reward_claim_check_voids() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+    PERFORM pg_advisory_xact_lock_shared(reward_void_lock(NEW.player_id::text)),
+        pg_advisory_xact_lock_shared(reward_void_lock(extras.source_key))
+    FROM reward_receipt_extras(NEW.receipt) extras;
+    PERFORM FROM reward_receipt_extras(NEW.receipt) extras, LATERAL (
+        SELECT FROM reward_void v WHERE v.player_id = NEW.player_id AND coalesce(extras.bundle, 0) < 512
+            AND v.event_key = split_part(reward_claim_key(NEW.player_id, NEW.reward_event_id, NEW.event_key), ' ', 2)
+        UNION ALL
+        SELECT FROM reward_void v WHERE v.player_id = 0 AND v.event_key = 'source_key ' || extras.source_key LIMIT 1) voided;
+    IF FOUND THEN
+        RAISE 'event % of player % was voided', NEW.reward_event_id, NEW.player_id USING ERRCODE = '40001';
+    END IF;
+    RETURN NEW;
+END
+$$;
+CREATE TRIGGER reward_claim_of_older_process BEFORE INSERT ON reward_claim FOR EACH ROW
+    WHEN (current_setting('reward.checks_voids', true) IS DISTINCT FROM 'on') EXECUTE FUNCTION reward_claim_check_voids();
+
+-- 0.1.0 calls this. It must no longer use setval, which could undo a nextval that does not take its lock.
+CREATE OR REPLACE FUNCTION reward_claim_draw(lock_key bigint, count bigint) RETURNS bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    first bigint;
+    last  bigint;
+BEGIN
+    SELECT min(n), max(n) INTO first, last FROM (SELECT nextval('reward_claim_number') FROM generate_series(1, $2)) drawn (n);
+    IF last - first + 1 <> count THEN
+        RAISE 'another session drew claim ids meanwhile' USING ERRCODE = '40001';
+    END IF;
+    RETURN first;
+END
+$$;
+
+-- The canonical form of a valid player id, or null. The rules are those of PlayerId::parse.
+CREATE FUNCTION reward_player_parse(id text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+BEGIN
+    IF id ~ '^(0|-?[1-9][0-9]{0,18})$' THEN
+        IF id::numeric BETWEEN -9223372036854775808 AND 9223372036854775807 THEN
+            RETURN id;
+        END IF;
+    END IF;
+    IF octet_length(id) > 64 OR id !~ '[A-Za-z0-9]' OR lower(id COLLATE "C") IN ('null', 'nil', 'none', 'undefined', 'nan')
+        OR (id !~ '^[A-Za-z0-9_.:@|+=-]+$' AND (id !~ '^[{]' OR reward_player_canonical(id) = id))
+        OR (id ~ '^[+-]?[0-9]+$' AND id !~ '^[0-9]{16,}$')
+        OR (id ~ '[.+]' AND lower(id COLLATE "C") ~ '^[+-]?(([0-9]+[.]?[0-9]*|[.][0-9]+)(e[+-]?[0-9]+)?|inf|infinity|nan)$') THEN
+        RETURN NULL;
+    END IF;
+    RETURN reward_player_canonical(id);
+END
+$$;
+
+-- The number that a text spells, if it fits a bigint.
+CREATE FUNCTION reward_bigint(digits text) RETURNS bigint
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE WHEN digits !~ '^[+-]?[0-9]+$' THEN NULL
+        WHEN digits::numeric BETWEEN -9223372036854775808 AND 9223372036854775807 THEN digits::bigint END
+$$;
+
+-- The canonical form of a structured ASCII event id of a numeric player, or null for a free-form id. reward_claim_key
+-- leaves only a free-form id in upper case.
+CREATE FUNCTION reward_event_structured(event text) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT nullif(substr(reward_claim_key(0, upper(event COLLATE "C"), NULL), 3), upper(event COLLATE "C"))
+$$;
+
+-- An ASCII event id with every spelling of a canonical UUID or hexadecimal player id replaced by that id.
+CREATE FUNCTION reward_event_respelled(event text, player text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    unpadded pg_catalog.text := CASE WHEN length(ltrim(player, '0')) BETWEEN 8 AND length(player) - 1 THEN ltrim(player, '0') END;
+    form     pg_catalog.text;
+    done     pg_catalog.text;
+    place    integer;
+BEGIN
+    FOREACH form IN ARRAY CASE
+        WHEN player ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$'
+            THEN ARRAY[replace(player, '-', ''), '{' || player || '}', 'urn:uuid:' || player, player]
+        WHEN player ~ '^[0-9a-f]{16,}$' THEN array_remove(ARRAY[player, unpadded], NULL)
+        ELSE '{}' END
+    LOOP
+        done := '';
+        LOOP
+            place := strpos(reverse(lower(event COLLATE "C")), reverse(form));
+            EXIT WHEN place = 0;
+            done := right(event, place - 1) || done;
+            place := length(event) - place - length(form) + 1;
+            -- After a letter or a digit, an unpadded id cannot be told from the end of a longer one.
+            done := CASE WHEN form = unpadded AND left(event, place) ~ '[A-Za-z0-9]$'
+                THEN substr(event, place + 1, length(form)) ELSE player END || done;
+            event := left(event, place);
+        END LOOP;
+        event := event || done;
+    END LOOP;
+    RETURN event;
+END
+$$;
+
+-- Validates an ASCII event id of a canonical player as the library does, and returns its canonical form.
+CREATE FUNCTION reward_event_parse(event text, player text, allow_random_look boolean) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    is_text   boolean := reward_bigint(player) IS NULL;
+    digits    pg_catalog.text := CASE WHEN split_part(event, ':', 2) LIKE 'player-%' THEN substr(split_part(event, ':', 2), 8) END;
+    respelled pg_catalog.text;
+    head      pg_catalog.text;
+    own       pg_catalog.text;
+    canonical pg_catalog.text;
+    named     pg_catalog.text;
+    masked    pg_catalog.text;
+    problem   pg_catalog.text;
+BEGIN
+    IF event IS NULL OR octet_length(event) > 256 OR event !~ '^[!-~]+$' THEN
+        RAISE 'the event id must be 1 to 256 visible ASCII characters' USING ERRCODE = '23514',
+            HINT = 'Claim an event whose id is in another script with POST /v1/claims.';
+    END IF;
+    respelled := CASE WHEN is_text THEN reward_event_respelled(event, player) ELSE event END;
+    IF is_text THEN
+        head := substring(respelled FROM '^:*[^:]+:+[^:].{6}');
+        IF starts_with(respelled, head || player || ':') THEN
+            own := reward_event_structured(head || '0' || substr(respelled, length(head || player) + 1));
+        END IF;
+    END IF;
+    IF own IS NOT NULL THEN
+        canonical := overlay(own PLACING player FROM strpos(own, ':') + 8 FOR 1);
+    ELSE
+        canonical := reward_event_structured(respelled);
+        named := reward_bigint(substr(split_part(canonical, ':', 2), 8))::text;
+        canonical := coalesce(canonical, respelled);
+        IF named IS NULL AND is_text THEN
+            named := substring(canonical FROM '^[^:]*:player-([0-9A-Fa-f-]+)(?::|$)');
+            named := CASE WHEN length(replace(named, '-', '')) >= 16 THEN reward_player_parse(named) END;
+        END IF;
+    END IF;
+    masked := CASE WHEN length(player) < 8 THEN event ELSE replace(respelled, player, ':') END;
+
+    IF named <> player THEN
+        problem := format('names player %s, but the claim is for player %s', named, player);
+    ELSIF reward_bigint(digits)::text <> digits AND digits !~ '^[0-9]{16,}$' THEN
+        problem := 'must name its player without a plus sign or leading zeros';
+    ELSIF reward_bigint(digits) IS NOT NULL AND event ~ '^([^:]*:){3,}v[0-9]+$'
+        AND (event ~ ':v(0[0-9]*|1)$' OR substring(event FROM '[0-9]+$')::numeric > 4294967295) THEN
+        problem := 'must omit version 1, and write any other from v2 to v4294967295 without leading zeros';
+    ELSIF length(canonical) > 256 THEN
+        problem := 'is longer than 256 bytes with the player id in its usual spelling';
+    ELSIF allow_random_look IS NOT true AND masked ~ '[0-9A-Za-z]{12}' THEN
+        SELECT 'looks random, and a retry with a new id would be paid again; build it from what the reward is, '
+            'or pass allow_random_look => true' INTO problem
+        WHERE masked ~ '[0-9A-Fa-f]{8}(-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}' OR EXISTS (
+            SELECT FROM unnest(ARRAY['[0-9A-Fa-f]{16,}', '[0-9A-Za-z]{20,}']) pattern, regexp_matches(masked, pattern, 'g') run
+            WHERE run[1] ~ '[0-9]' AND run[1] ~ '[A-Za-z]');
+    END IF;
+    IF problem IS NOT NULL THEN
+        RAISE 'the event id % %', event, problem USING ERRCODE = '23514';
+    END IF;
+    RETURN canonical;
+END
+$$;
+
+-- A text as a receipt holds it: its length in two bytes, then UTF-8 without control characters.
+CREATE FUNCTION reward_receipt_text(what text, value text, min_bytes integer, max_bytes integer) RETURNS bytea
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    bytes pg_catalog.bytea := convert_to(value, 'UTF8');
+BEGIN
+    IF bytes IS NULL OR length(bytes) NOT BETWEEN min_bytes AND max_bytes THEN
+        RAISE 'the % must be % to % bytes long', what, min_bytes, max_bytes USING ERRCODE = '23514';
+    END IF;
+    IF what <> 'resource' AND value !~ '^[ -~]*$' AND encode(bytes, 'hex') ~ '^(..)*([01].|7f|c2[89].)' THEN
+        RAISE 'the % must not contain control characters', what USING ERRCODE = '23514';
+    END IF;
+    RETURN int2send(length(bytes)::smallint) || bytes;
+END
+$$;
+
+CREATE FUNCTION reward_check_token(resource text, token bigint, seen bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF token IS NULL OR token < 1 THEN
+        RAISE 'fencing token must be 1 or more, not %', token USING ERRCODE = 'FN002';
+    ELSIF seen > token THEN
+        RAISE 'stale fencing token % for %: % was seen', token, resource, seen
+            USING ERRCODE = 'FN001', HINT = 'The lease has had a newer holder. Roll back, and do not retry under this lease.';
+    END IF;
+END
+$$;
+
+-- The body of ledger_claim. r and d are parameters only so that their types are fixed here.
+CREATE FUNCTION reward_claim_one(resource text, token bigint, player text, event text, item text, amount bigint, attempt text,
+    source_key text, source_once boolean, allow_random_look boolean,
+    OUT outcome text, OUT claim_id bigint, OUT receipt bytea, OUT reversed boolean, OUT r reward_request, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    canonical pg_catalog.text := reward_player_parse(player);
+    result    pg_catalog.record;
+    tagged    pg_catalog.bytea;
+    differing pg_catalog.text;
+BEGIN
+    PERFORM reward_check_token(resource, token, NULL);
+    IF canonical IS NULL THEN
+        RAISE 'invalid player id %', quote_nullable(left(player, 80)) USING ERRCODE = '23514',
+            HINT = 'Send an integer without leading zeros, a UUID, or 1 to 64 ASCII letters, digits and - _ . : @ | + =';
+    ELSIF amount IS NULL OR amount < 1 THEN
+        RAISE 'the amount must be 1 or more, not %', amount USING ERRCODE = '23514';
+    ELSIF source_key !~ '^[!-~]+$' THEN
+        RAISE 'the source key must be 1 to 512 visible ASCII characters' USING ERRCODE = '23514';
+    ELSIF source_once AND source_key IS NULL THEN
+        RAISE 'source_once requires a source key' USING ERRCODE = '23514';
+    END IF;
+    r.resource := convert_to(resource, 'UTF8');
+    r.token := token;
+    r.player_id := coalesce(reward_bigint(canonical),
+        ('x' || left(encode(sha256(convert_to(canonical, 'UTF8')), 'hex'), 16))::bit(64)::bigint);
+    r.player_text := nullif(player, r.player_id::text);
+    -- Partition::of: bits 48 to 51 of the product.
+    r.part := div(mod((r.player_id & x'000fffffffffffff'::bigint) * 11400714819323198485, 4503599627370496), 281474976710656);
+    r.event := event;
+    r.event_key := reward_event_parse(event, canonical, allow_random_look);
+    r.item := item;
+    r.amount := amount;
+    r.attempt := attempt;
+    r.source_key := source_key;
+    r.source_once := source_once IS true;
+    r.at_ms := floor(extract(epoch FROM clock_timestamp()) * 1000);
+    tagged := CASE WHEN r.player_text IS NULL THEN '' ELSE decode('01', 'hex') || reward_receipt_text('player id', player, 1, 64) END
+        || CASE WHEN source_key IS NULL THEN '' ELSE decode('02', 'hex') || reward_receipt_text('source key', source_key, 1, 512) END
+        || CASE WHEN source_once THEN decode('05', 'hex') ELSE '' END;
+    r.receipt := decode(CASE tagged WHEN '' THEN '01' ELSE '02' END, 'hex')
+        || int8send(0) || int8send(r.at_ms) || int8send(r.player_id) || int8send(amount) || int8send(token)
+        || reward_receipt_text('resource', resource, 1, 1024) || reward_receipt_text('event id', event, 1, 256)
+        || reward_receipt_text('item', item, 0, 128) || reward_receipt_text('attempt id', attempt, 1, 128) || tagged;
+
+    -- Each violation means that a rival has committed the event, the attempt id or the source key, so a few tries suffice.
+    FOR try IN 1 .. 5 LOOP
+        BEGIN
+            SELECT * INTO result FROM reward_claim_many(ARRAY[r], '{1}', NULL, true);
+            EXIT;
+        EXCEPTION WHEN unique_violation THEN
+            IF try = 5 THEN
+                RAISE;
+            END IF;
+        END;
+    END LOOP;
+
+    d := result.decision;
+    IF d.outcome IN ('applied', 'replayed') THEN
+        outcome := d.outcome;
+        receipt := coalesce(overlay(r.receipt PLACING int8send(result.claim_id) FROM 2), d.receipt);
+        claim_id := ('x' || encode(substr(receipt, 2, 8), 'hex'))::bit(64)::bigint;
+        reversed := d.outcome = 'replayed' AND d.reversal_id IS NOT NULL;
+        RETURN;
+    END IF;
+    PERFORM reward_check_token(resource, token, d.seen);
+    SELECT string_agg(name, ', ' ORDER BY place) INTO differing
+    FROM unnest('{resource,player_id,reward_event_id,item,amount,source_key,items}'::text[]) WITH ORDINALITY AS f (name, place)
+    WHERE d.fields & (1 << (place::int - 1)) <> 0;
+    RAISE USING ERRCODE = 'FN003',
+        CONSTRAINT = CASE d.outcome
+            WHEN 'attempt' THEN 'attempt_id' WHEN 'source' THEN 'source_key' WHEN 'voided' THEN 'void' ELSE 'reward_event_id' END,
+        MESSAGE = CASE d.outcome
+            WHEN 'attempt' THEN format('the attempt id %s was already used with a different %s', attempt, differing)
+            WHEN 'source' THEN format('the source key was already redeemed with a different %s', differing)
+            WHEN 'voided' THEN format('the event %s was voided: %s', event, d.reason)
+            WHEN 'spelling' THEN format('%s is another spelling of %s, which was already granted; use that id', event, d.earlier)
+            ELSE format('the event id %s was already used with a different %s', event, differing) END;
+END
+$$;
+
+-- A fixed search path would name another schema after a rename. So each public function finds its schema through the type
+-- of its result, which follows the schema.
+CREATE DOMAIN ledger_number AS bigint;
+
+-- Raises FN001 if the resource has seen a higher token. Otherwise stores the token, and locks the fence until the commit.
+CREATE FUNCTION ledger_fence(resource text, token bigint, OUT highest ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+#variable_conflict use_column
+BEGIN
+    PERFORM set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
+    PERFORM reward_check_token($1, $2, NULL), reward_receipt_text('resource', $1, 1, 1024), reward_begin(true);
+    PERFORM reward_check_import();
+    INSERT INTO resource_fence AS f (resource, token) VALUES (convert_to($1, 'UTF8'), $2)
+    ON CONFLICT (resource) DO UPDATE SET token = greatest(f.token, excluded.token) RETURNING f.token INTO highest;
+    PERFORM reward_check_token($1, $2, highest);
+END
+$$;
+
+DO $do$
+DECLARE
+    player  text;
+    attempt text;
+    routine regprocedure;
+    grantee text;
+BEGIN
+    -- Drivers that send typed parameters find their overload. Untyped parameters resolve to text.
+    FOREACH player IN ARRAY '{text,bigint,uuid}'::text[] LOOP
+        FOREACH attempt IN ARRAY '{text,uuid}'::text[] LOOP
+            EXECUTE format($create$
+CREATE FUNCTION ledger_claim(resource text, token bigint, player %s, event text, item text, amount bigint, attempt %s,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    SELECT c.outcome, c.claim_id, c.receipt, c.reversed INTO outcome, claim_id, receipt, reversed FROM reward_claim_one(
+        resource, token, player::text, event, item, amount, attempt::text, source_key, source_once, allow_random_look) c;
+END
+$$
+            $create$, player, attempt);
+        END LOOP;
+    END LOOP;
+
+    -- Default privileges must neither hide the internal functions nor expose the public ones.
+    FOR routine, grantee IN
+        SELECT DISTINCT p.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace, aclexplode(coalesce(proacl, acldefault('f', proowner))) acl
+        WHERE nspname = current_schema() AND proname IN ('ledger_claim', 'ledger_fence') AND acl.grantee <> proowner
+    LOOP
+        EXECUTE format('REVOKE ALL ON FUNCTION %s FROM %s', routine, grantee);
+    END LOOP;
+END
+$do$;
+GRANT EXECUTE ON FUNCTION reward_void_lock, reward_check_import, reward_begin, reward_player_canonical, reward_receipt_extras,
+    reward_claim_of, reward_claim_first, reward_claim_is_new, reward_claim_decide, reward_forget_refusals, reward_claim_grant_new,
+    reward_claim_many, reward_player_parse, reward_bigint, reward_event_structured,
+    reward_event_respelled, reward_event_parse, reward_receipt_text, reward_check_token, reward_claim_one TO PUBLIC;
+GRANT USAGE ON TYPE reward_request, reward_decision, ledger_number TO PUBLIC;
+$migration$],
+['8', 'subject locks', $migration$
+-- Tables for the functions of migration 9, and for detecting a restore. No existing row is rewritten.
+
+-- Every writer takes this lock before any table, so that none can deadlock with the statements below.
+SELECT pg_advisory_xact_lock(x'7265776172640001'::bigint);
+
+-- PostgreSQL parses a table's CHECK constraints again for every statement, but a function's body once per session. These
+-- functions have the conditions of migration 1. Existing rows have passed those, so they are not scanned.
+CREATE FUNCTION reward_claim_is_valid(claim_id bigint, player_id bigint, amount bigint, resource bytea, fence_token bigint,
+    status text, receipt bytea) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    RETURN amount > 0 AND status = 'applied' AND (resource IS NULL) = (fence_token IS NULL)
+        AND substr(receipt, 2, 8) = int8send(claim_id)
+        AND substr(receipt, 18, 24) = int8send(player_id) || int8send(amount) || int8send(coalesce(fence_token, 0));
+END
+$$;
+ALTER TABLE reward_claim
+    DROP CONSTRAINT IF EXISTS reward_claim_amount_check,
+    DROP CONSTRAINT IF EXISTS reward_claim_status_check,
+    DROP CONSTRAINT IF EXISTS reward_claim_check,
+    DROP CONSTRAINT IF EXISTS reward_claim_agrees,
+    ADD CONSTRAINT reward_claim_agrees
+        CHECK (reward_claim_is_valid(claim_id, player_id, amount, resource, fence_token, status, receipt)) NOT VALID;
+
+CREATE FUNCTION reward_outbox_is_valid(state text, due_ms bigint, owner text, since_ms bigint, ended_ms bigint) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF state IN ('pending', 'leased') THEN
+        RETURN due_ms IS NOT NULL AND ended_ms IS NULL AND (state = 'leased') = (owner IS NOT NULL AND since_ms IS NOT NULL);
+    END IF;
+    RETURN state IN ('delivered', 'dead', 'discarded') AND due_ms IS NULL AND ended_ms IS NOT NULL
+        AND (owner IS NULL OR since_ms IS NULL);
+END
+$$;
+ALTER TABLE reward_outbox
+    DROP CONSTRAINT IF EXISTS reward_outbox_state_check,
+    DROP CONSTRAINT IF EXISTS reward_outbox_check,
+    DROP CONSTRAINT IF EXISTS reward_outbox_check1,
+    DROP CONSTRAINT IF EXISTS reward_outbox_check2,
+    ADD CONSTRAINT reward_outbox_valid CHECK (reward_outbox_is_valid(state, due_ms, owner, since_ms, ended_ms)) NOT VALID;
+
+CREATE FUNCTION reward_answer_is_valid(outcome text, seen bigint, receipt_shown boolean, fields smallint) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    RETURN outcome IN ('accepted', 'stale', 'conflict') AND (outcome = 'conflict') = (fields IS NOT NULL)
+        AND (outcome = 'stale') = (seen IS NOT NULL AND receipt_shown IS NOT NULL);
+END
+$$;
+ALTER TABLE claim_answer
+    DROP CONSTRAINT IF EXISTS claim_answer_outcome_check,
+    DROP CONSTRAINT IF EXISTS claim_answer_check,
+    DROP CONSTRAINT IF EXISTS claim_answer_check1,
+    ADD CONSTRAINT claim_answer_valid CHECK (reward_answer_is_valid(outcome, seen, receipt_shown, fields)) NOT VALID;
+GRANT EXECUTE ON FUNCTION reward_claim_is_valid, reward_outbox_is_valid, reward_answer_is_valid TO PUBLIC;
+
+-- One row for each player and source key, which exists only to be locked; see reward_lock_subject.
+CREATE TABLE reward_subject_lock (
+    hash bigint PRIMARY KEY
+);
+
+-- Whether the application credited the grants of this run itself.
+ALTER TABLE reward_outbox_pruned ADD COLUMN IF NOT EXISTS credited boolean NOT NULL DEFAULT false;
+
+-- Identifies this copy of the outbox. A standby, or a server that withholds its identifier or timeline, returns the rest.
+CREATE OR REPLACE FUNCTION reward_identity(OUT identity jsonb)
+LANGUAGE plpgsql AS $$
+BEGIN
+    SELECT jsonb_build_object('database', oid, 'table', 'reward_outbox'::regclass::oid) INTO identity
+    FROM pg_database WHERE datname = current_database();
+    identity := identity || jsonb_build_object('system', (pg_control_system()).system_identifier);
+    -- The control file shows a new timeline only after the next checkpoint.
+    identity := identity || jsonb_build_object('timeline', left(pg_walfile_name(pg_current_wal_lsn()), 8));
+EXCEPTION WHEN insufficient_privilege OR feature_not_supported OR object_not_in_prerequisite_state THEN
+    RETURN;
+END
+$$;
+GRANT EXECUTE ON FUNCTION reward_identity() TO PUBLIC;
+
+-- Where the outbox was last seen. If this row is missing or does not match, the database was restored or has failed over.
+CREATE TABLE reward_origin (
+    one          boolean PRIMARY KEY DEFAULT true CHECK (one),
+    identity     jsonb   NOT NULL,
+    -- Equals xmin, unless the row was loaded from a dump. Every update resets it.
+    written_by   bigint  NOT NULL DEFAULT txid_current() % 4294967296,
+    -- The outbox records every delivery that was sent before this time.
+    confirmed_ms bigint  NOT NULL DEFAULT 0,
+    -- Undelivered rows up to this id remain to be marked as in doubt.
+    doubt_upto   bigint
+);
+
+-- Older versions recorded no origin, so their ledger gets one only if it shows no sign of a restore. A dump creates tables in
+-- alphabetical order, unlike migration 1, and recovery starts a new timeline.
+DO $$
+BEGIN
+    INSERT INTO reward_origin (identity)
+    SELECT identity FROM reward_identity()
+    WHERE NOT EXISTS (SELECT FROM reward_outbox)
+        OR ('resource_fence'::regclass < 'claim_answer'::regclass AND coalesce(identity ->> 'timeline' = '00000001', true));
+    -- A migration may run in a subtransaction, whose id the default does not return.
+    UPDATE reward_origin SET written_by = xmin::text::bigint WHERE one;
+END
+$$;
+
+-- Whoever may read or insert claims may read or write the new tables.
+DO $$
+DECLARE
+    privileges text;
+    grantee    text;
+BEGIN
+    FOR privileges, grantee IN
+        SELECT CASE acl.privilege_type WHEN 'SELECT' THEN 'SELECT' ELSE 'SELECT, INSERT, UPDATE' END,
+            CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner))) acl
+        WHERE oid = 'reward_claim'::regclass AND acl.privilege_type IN ('SELECT', 'INSERT')
+    LOOP
+        EXECUTE format('GRANT %s ON reward_subject_lock, reward_origin TO %s', privileges, grantee);
+    END LOOP;
+END
+$$;
+$migration$],
+['9', 'functions', $migration$
+-- Generated from sql/functions by scripts/ledger-sql. Do not edit.
+
+-- The ledger's functions.
+--
+-- The ledger_* functions are the public interface. They run with their owner's privileges, and need a grant.
+-- The reward_* functions are internal, and run with the caller's privileges and search path. Their variables have qualified
+-- types: PL/pgSQL resolves those once per session, so a caller could otherwise plant its own before the owner runs them.
+--
+-- On the path of a claim, `unused := f()` replaces `PERFORM f()`, which would start the executor.
+
+DO $$
+BEGIN
+    -- Waits for the transactions that use the previous definitions. Up to migration 7, all ledgers shared one lock.
+    IF to_regprocedure(format('%I.reward_ledger_lock()', current_schema())) IS NULL THEN
+        PERFORM pg_advisory_xact_lock(x'7265776172640001'::bigint);
+    ELSE
+        PERFORM pg_advisory_xact_lock(reward_ledger_lock());
+    END IF;
+    -- Existing functions keep their privileges.
+    PERFORM set_config('reward.existing_functions', ARRAY(
+        SELECT oid FROM pg_proc WHERE pronamespace = quote_ident(current_schema())::regnamespace)::text, true);
+END
+$$;
+
+-- What every write checks and locks.
+--
+-- Locks are taken in this order: the ledger, fences, orders, source keys, players, outbox heads.
+
+-- The advisory lock that this ledger's writers share. A migration and the start of an import take it exclusively.
+CREATE OR REPLACE FUNCTION reward_ledger_lock() RETURNS bigint
+LANGUAGE sql STABLE AS $$ SELECT x'7265776c00000000'::bigint + 'reward_migration'::regclass::oid::bigint $$;
+
+CREATE OR REPLACE FUNCTION reward_now_ms() RETURNS bigint
+LANGUAGE sql AS $$ SELECT floor(date_part('epoch', clock_timestamp()) * 1000)::bigint $$;
+
+-- Starts a transaction that writes. Settings can change under a connection, so they are checked each time.
+CREATE OR REPLACE FUNCTION reward_begin(allow_fsync_off boolean) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text;
+    unsafe pg_catalog.text := CASE
+        WHEN current_setting('fsync') = 'off' AND NOT allow_fsync_off THEN 'fsync'
+        WHEN current_setting('synchronous_commit') = 'off' THEN 'synchronous_commit' END;
+BEGIN
+    IF unsafe IS NOT NULL THEN
+        RAISE '% is off, so a crash could lose this transaction; turn it on', unsafe
+            USING ERRCODE = '55000', CONSTRAINT = unsafe;
+    END IF;
+    -- An older snapshot would miss a void that was committed while its lock was awaited.
+    IF current_setting('transaction_isolation') <> 'read committed' THEN
+        RAISE 'the ledger requires the isolation level READ COMMITTED' USING ERRCODE = '25000';
+    END IF;
+    unused := pg_advisory_xact_lock_shared(reward_ledger_lock());
+    unused := set_config('reward.checks_voids', 'on', true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_import() RETURNS void
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF EXISTS (SELECT FROM reward_import WHERE one AND NOT is_finished) THEN
+        RAISE 'an import into this ledger was not finished' USING ERRCODE = '55000', CONSTRAINT = 'import';
+    END IF;
+END
+$$;
+
+-- Logical replication copies rows, but not sequences. The sequence is read after the snapshot is taken, so concurrent
+-- claims cannot make it appear to be behind.
+CREATE OR REPLACE FUNCTION reward_check_sequence(highest bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF highest > coalesce(pg_sequence_last_value('reward_claim_number'), 0) THEN
+        -- That function returns null after setval(.., false).
+        IF highest > (SELECT last_value - (NOT is_called)::int FROM reward_claim_number) THEN
+            RAISE 'the claim sequence is behind the highest claim id %; as its owner, run: SELECT setval(%, %);',
+                highest, quote_literal((pg_identify_object('pg_class'::regclass, 'reward_claim_number'::regclass, 0)).identity), highest
+                USING ERRCODE = '55000', CONSTRAINT = 'sequence';
+        END IF;
+    END IF;
+END
+$$;
+
+-- Fails unless the ledger may number new claims and reversals.
+CREATE OR REPLACE FUNCTION reward_check_numbering() RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM (SELECT reward_check_import() FROM reward_import WHERE one AND NOT is_finished),
+        reward_check_sequence((SELECT id FROM reward_ledger ORDER BY id DESC LIMIT 1));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_subject_hash(subject text) RETURNS bigint
+LANGUAGE sql IMMUTABLE AS $$ SELECT hashtextextended(subject COLLATE "C", 0) $$;
+
+-- Locks a source key, or a player by its player_id, until the commit. Claims, voids and reversals take this lock, because
+-- no unique key spans them. It is a row lock, because a transaction can hold only a few thousand advisory locks.
+CREATE OR REPLACE FUNCTION reward_lock_subject(subject text) RETURNS void
+LANGUAGE plpgsql STRICT AS $$
+BEGIN
+    INSERT INTO reward_subject_lock VALUES (reward_subject_hash(subject)) ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+END
+$$;
+
+-- Player ids.
+
+-- The number that a text spells, if it fits a bigint.
+CREATE OR REPLACE FUNCTION reward_bigint(digits text) RETURNS bigint
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE WHEN digits !~ '^[+-]?[0-9]+$' THEN NULL
+        WHEN digits::numeric BETWEEN -9223372036854775808 AND 9223372036854775807 THEN digits::bigint END
+$$;
+
+-- The form in which a player id is compared, as PlayerId::canonical.
+CREATE OR REPLACE FUNCTION reward_player_canonical(id text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+DECLARE
+    bare pg_catalog.text;
+BEGIN
+    IF id ~ '^[0-9]+$' THEN
+        id := CASE length(id) WHEN 32 THEN id ELSE coalesce(nullif(ltrim(id, '0'), ''), '0') END;
+        IF length(id) <> 32 THEN
+            RETURN id;
+        END IF;
+    END IF;
+    bare := regexp_replace(lower(id COLLATE "C"), '^(?:[{](.*)[}]|urn:uuid:(.*))$', E'\\1\\2');
+    RETURN CASE
+        WHEN bare ~ '^([0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$' THEN bare::uuid::text
+        WHEN id ~ '^[0-9A-Fa-f]{12,}$' THEN lpad(bare, greatest(16, length(bare)), '0')
+        ELSE id END;
+END
+$$;
+
+-- The canonical form of a valid player id, or null. The rules are those of PlayerId::parse.
+CREATE OR REPLACE FUNCTION reward_player_parse(id text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+BEGIN
+    IF id ~ '^(0|-?[1-9][0-9]{0,18})$' THEN
+        IF id::numeric BETWEEN -9223372036854775808 AND 9223372036854775807 THEN
+            RETURN id;
+        END IF;
+    END IF;
+    IF octet_length(id) > 64 OR id !~ '[A-Za-z0-9]' OR lower(id COLLATE "C") IN ('null', 'nil', 'none', 'undefined', 'nan')
+        OR (id !~ '^[A-Za-z0-9_.:@|+=-]+$' AND (id !~ '^[{]' OR reward_player_canonical(id) = id))
+        OR (id ~ '^[+-]?[0-9]+$' AND id !~ '^[0-9]{16,}$')
+        OR (id ~ '[.+]' AND lower(id COLLATE "C") ~ '^[+-]?(([0-9]+[.]?[0-9]*|[.][0-9]+)(e[+-]?[0-9]+)?|inf|infinity|nan)$') THEN
+        RETURN NULL;
+    END IF;
+    RETURN reward_player_canonical(id);
+END
+$$;
+
+-- Validates a player id. `key` is its player_id in the tables.
+CREATE OR REPLACE FUNCTION reward_player(id text, OUT canonical text, OUT key bigint)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    -- The usual spellings are canonical already.
+    IF id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19 THEN
+        canonical := id;
+        key := id::bigint;
+        RETURN;
+    ELSIF id LIKE '________-____-____-____-____________' AND id ~ '^[0-9a-f]+(?:-[0-9a-f]+){4}$' THEN
+        canonical := id;
+    ELSE
+        canonical := reward_player_parse(id);
+        key := reward_bigint(canonical);
+    END IF;
+    IF canonical IS NULL THEN
+        RAISE 'invalid player id %', quote_nullable(left(id, 80)) USING ERRCODE = '23514',
+            HINT = 'Send an integer without leading zeros, a UUID, or 1 to 64 ASCII letters, digits and - _ . : @ | + =';
+    END IF;
+    key := coalesce(key, ('x' || left(encode(sha256(convert_to(canonical, 'UTF8')), 'hex'), 16))::bit(64)::bigint);
+END
+$$;
+
+-- The outbox partition of a player, as Partition::of: bits 48 to 51 of the product.
+CREATE OR REPLACE FUNCTION reward_partition(player bigint) RETURNS smallint
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT (mod((player & x'000fffffffffffff'::bigint) * 11400714819323198485, 4503599627370496)::bigint >> 48)::smallint
+$$;
+
+-- Event ids.
+
+-- Player and canonical event id as one key. An index stores the result, so it must never change.
+CREATE OR REPLACE FUNCTION reward_claim_key(player bigint, event text, event_key text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE AS $$
+DECLARE
+    id pg_catalog.text;
+BEGIN
+    IF event_key IS NOT NULL THEN
+        RETURN player::text || ' ' || event_key;
+    END IF;
+    id := btrim(regexp_replace(lower(event COLLATE "C"), '::+', ':', 'g'), ':');
+    IF id !~ '^[a-z0-9_.-]+:player-[+-]?[0-9]+:[a-z0-9_.-]+(:(?!v[0-9]+:)[a-z0-9_.-]+(:v[0-9]+)?)?$' THEN
+        RETURN player::text || ' ' || event;
+    END IF;
+    IF id ~ ':player-[+0-]|:v[01]' THEN
+        id := regexp_replace(id, '^([^:]+:player-)(?:[+]|-(?=0+:))', E'\\1');
+        id := regexp_replace(id, '^([^:]+:player--?)0+(?=[0-9])', E'\\1');
+        id := regexp_replace(id, '^((?:[^:]+:){3,4}v)0+(?=[0-9]+$)', E'\\1');
+        id := regexp_replace(id, '^((?:[^:]+:){2,3}[^:]+):v[01]$', E'\\1');
+    END IF;
+    RETURN player::text || ' ' || id;
+END
+$$;
+
+-- The canonical form of a structured ASCII event id of a numeric player, or null for a free-form id. reward_claim_key
+-- leaves only a free-form id in upper case.
+CREATE OR REPLACE FUNCTION reward_event_structured(event text) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT nullif(substr(reward_claim_key(0, upper(event COLLATE "C"), NULL), 3), upper(event COLLATE "C"))
+$$;
+
+-- An ASCII event id with every spelling of a canonical UUID or hexadecimal player id replaced by that id.
+CREATE OR REPLACE FUNCTION reward_event_respelled(event text, player text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    unpadded pg_catalog.text := CASE WHEN length(ltrim(player, '0')) BETWEEN 8 AND length(player) - 1 THEN ltrim(player, '0') END;
+    form     pg_catalog.text;
+    done     pg_catalog.text;
+    place    integer;
+BEGIN
+    FOREACH form IN ARRAY CASE
+        WHEN player ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$'
+            THEN ARRAY[replace(player, '-', ''), '{' || player || '}', 'urn:uuid:' || player, player]
+        WHEN player ~ '^[0-9a-f]{16,}$' THEN array_remove(ARRAY[player, unpadded], NULL)
+        ELSE '{}' END
+    LOOP
+        done := '';
+        LOOP
+            place := strpos(reverse(lower(event COLLATE "C")), reverse(form));
+            EXIT WHEN place = 0;
+            done := right(event, place - 1) || done;
+            place := length(event) - place - length(form) + 1;
+            -- After a letter or a digit, an unpadded id cannot be told from the end of a longer one.
+            done := CASE WHEN form = unpadded AND left(event, place) ~ '[A-Za-z0-9]$'
+                THEN substr(event, place + 1, length(form)) ELSE player END || done;
+            event := left(event, place);
+        END LOOP;
+        event := event || done;
+    END LOOP;
+    RETURN event;
+END
+$$;
+
+-- Validates an ASCII event id of a canonical player as the library does, and returns its canonical form.
+CREATE OR REPLACE FUNCTION reward_event_parse(event text, player text, allow_random_look boolean) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    is_text   boolean := reward_bigint(player) IS NULL;
+    digits    pg_catalog.text := CASE WHEN split_part(event, ':', 2) LIKE 'player-%' THEN substr(split_part(event, ':', 2), 8) END;
+    respelled pg_catalog.text;
+    head      pg_catalog.text;
+    own       pg_catalog.text;
+    canonical pg_catalog.text;
+    named     pg_catalog.text;
+    masked    pg_catalog.text;
+    problem   pg_catalog.text;
+BEGIN
+    IF event IS NULL OR octet_length(event) > 256 OR event !~ '^[!-~]+$' THEN
+        RAISE 'the event id must be 1 to 256 visible ASCII characters' USING ERRCODE = '23514',
+            HINT = 'Claim an event whose id is in another script with POST /v1/claims.';
+    END IF;
+    respelled := CASE WHEN is_text THEN reward_event_respelled(event, player) ELSE event END;
+    IF is_text THEN
+        head := substring(respelled FROM '^:*[^:]+:+[^:].{6}');
+        IF starts_with(respelled, head || player || ':') THEN
+            own := reward_event_structured(head || '0' || substr(respelled, length(head || player) + 1));
+        END IF;
+    END IF;
+    IF own IS NOT NULL THEN
+        canonical := overlay(own PLACING player FROM strpos(own, ':') + 8 FOR 1);
+    ELSE
+        canonical := reward_event_structured(respelled);
+        named := reward_bigint(substr(split_part(canonical, ':', 2), 8))::text;
+        canonical := coalesce(canonical, respelled);
+        IF named IS NULL AND is_text THEN
+            named := substring(canonical FROM '^[^:]*:player-([0-9A-Fa-f-]+)(?::|$)');
+            named := CASE WHEN length(replace(named, '-', '')) >= 16 THEN reward_player_parse(named) END;
+        END IF;
+    END IF;
+    masked := CASE WHEN length(player) < 8 THEN event ELSE replace(respelled, player, ':') END;
+
+    IF named <> player THEN
+        problem := format('names player %s, but the claim is for player %s', named, player);
+    ELSIF reward_bigint(digits)::text <> digits AND digits !~ '^[0-9]{16,}$' THEN
+        problem := 'must name its player without a plus sign or leading zeros';
+    ELSIF reward_bigint(digits) IS NOT NULL AND event ~ '^([^:]*:){3,}v[0-9]+$'
+        AND (event ~ ':v(0[0-9]*|1)$' OR substring(event FROM '[0-9]+$')::numeric > 4294967295) THEN
+        problem := 'must omit version 1, and write any other from v2 to v4294967295 without leading zeros';
+    ELSIF length(canonical) > 256 THEN
+        problem := 'is longer than 256 bytes with the player id in its usual spelling';
+    ELSIF allow_random_look IS NOT true AND masked ~ '[0-9A-Za-z]{12}' THEN
+        SELECT 'looks random, and a retry with a new id would be paid again; build it from what the reward is, '
+            'or pass allow_random_look => true' INTO problem
+        WHERE masked ~ '[0-9A-Fa-f]{8}(-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}' OR EXISTS (
+            SELECT FROM unnest(ARRAY['[0-9A-Fa-f]{16,}', '[0-9A-Za-z]{20,}']) pattern, regexp_matches(masked, pattern, 'g') run
+            WHERE run[1] ~ '[0-9]' AND run[1] ~ '[A-Za-z]');
+    END IF;
+    IF problem IS NOT NULL THEN
+        RAISE 'the event id % %', event, problem USING ERRCODE = '23514';
+    END IF;
+    RETURN canonical;
+END
+$$;
+
+-- Like reward_event_parse, which it skips for the usual id. That id is in lower case, names no other player, and has no empty
+-- part, no version, and nothing that could be random or another spelling of the player.
+CREATE OR REPLACE FUNCTION reward_event_key(event text, player text, allow_random_look boolean) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    rest pg_catalog.text := replace(event, ':player-' || player || ':', ':');
+BEGIN
+    IF octet_length(event) <= 256 AND rest ~ '^[a-z0-9_.-]+(?::[a-z0-9_.-]+)*$' AND rest !~ 'player-|:v[0-9]|[a-z0-9]{12}'
+        AND player !~ '^0[0-9a-f]*$|:' THEN
+        RETURN event;
+    END IF;
+    RETURN reward_event_parse(event, player, allow_random_look);
+END
+$$;
+
+-- The bytes of a receipt, as in types/receipt_bytes.rs.
+
+-- A text as a receipt holds it: its length in two bytes, then UTF-8 without control characters.
+CREATE OR REPLACE FUNCTION reward_receipt_text(what text, value text, min_bytes integer, max_bytes integer) RETURNS bytea
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    bytes pg_catalog.bytea := convert_to(value, 'UTF8');
+BEGIN
+    IF bytes IS NULL OR length(bytes) NOT BETWEEN min_bytes AND max_bytes THEN
+        RAISE 'the % must be % to % bytes long', what, min_bytes, max_bytes USING ERRCODE = '23514';
+    END IF;
+    IF what <> 'resource' AND value !~ '^[ -~]*$' AND encode(bytes, 'hex') ~ '^(..)*([01].|7f|c2[89].)' THEN
+        RAISE 'the % must not contain control characters', what USING ERRCODE = '23514';
+    END IF;
+    RETURN int2send(length(bytes)::smallint) || bytes;
+END
+$$;
+
+-- The optional fields of a receipt that decisions depend on.
+CREATE OR REPLACE FUNCTION reward_receipt_extras(receipt bytea, OUT source_key text, OUT source_once boolean, OUT bundle integer)
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    place integer := 41;
+    -- The four texts before the first tag count as the values of tag 0.
+    tag   integer := 0;
+    value pg_catalog.bytea;
+BEGIN
+    source_once := false;
+    WHILE substr(receipt, 1, 1) = decode('02', 'hex') LOOP
+        FOR unused IN 1 .. CASE tag WHEN 0 THEN 4 WHEN 4 THEN 2 WHEN 5 THEN 0 ELSE 1 END LOOP
+            EXIT WHEN place + 2 > length(receipt);
+            value := substr(receipt, place + 3, get_byte(receipt, place) * 256 + get_byte(receipt, place + 1));
+            place := place + 2 + length(value);
+        END LOOP;
+        IF tag = 2 THEN
+            source_key := replace(encode(value, 'escape'), E'\\\\', E'\\');
+        ELSIF tag = 3 AND length(value) = 2 THEN
+            bundle := get_byte(value, 0) * 256 + get_byte(value, 1);
+        ELSIF tag = 5 THEN
+            source_once := true;
+        END IF;
+        EXIT WHEN place >= length(receipt);
+        tag := get_byte(receipt, place);
+        place := place + 1;
+    END LOOP;
+END
+$$;
+
+-- The receipt of a claim, with claim id 0.
+CREATE OR REPLACE FUNCTION reward_receipt(r reward_request, resource text) RETURNS bytea
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    tagged pg_catalog.bytea := '';
+BEGIN
+    IF r.player_text IS NOT NULL THEN
+        tagged := decode('01', 'hex') || reward_receipt_text('player id', r.player_text, 1, 64);
+    END IF;
+    IF r.source_key IS NOT NULL THEN
+        tagged := tagged || decode('02', 'hex') || reward_receipt_text('source key', r.source_key, 1, 512);
+    END IF;
+    IF r.bundle IS NOT NULL THEN
+        tagged := tagged || decode('030002', 'hex') || int2send(r.bundle::smallint);
+    END IF;
+    IF r.source_once THEN
+        tagged := tagged || decode('05', 'hex');
+    END IF;
+    RETURN decode(CASE tagged WHEN '' THEN '01' ELSE '02' END, 'hex')
+        || int8send(0) || int8send(r.at_ms) || int8send(r.player_id) || int8send(r.amount) || int8send(r.token)
+        || reward_receipt_text('resource', resource, 1, 1024) || reward_receipt_text('event id', r.event COLLATE "default", 1, 256)
+        || reward_receipt_text('item', r.item, 0, 128) || reward_receipt_text('attempt id', r.attempt COLLATE "default", 1, 128)
+        || tagged;
+END
+$$;
+
+-- Fences.
+
+CREATE OR REPLACE FUNCTION reward_check_token(resource text, token bigint, seen bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF token IS NULL OR token < 1 THEN
+        RAISE 'fencing token must be 1 or more, not %', token USING ERRCODE = 'FN002';
+    ELSIF seen > token THEN
+        RAISE 'stale fencing token % for %: % was seen', token, resource, seen
+            USING ERRCODE = 'FN001', HINT = 'The lease has had a newer holder. Roll back, and do not retry under this lease.';
+    END IF;
+END
+$$;
+
+-- Locks a fence until the commit, raises it to at least `token`, and returns its token. An unchanged row is not rewritten,
+-- because each later statement of the transaction would have to walk through its versions.
+CREATE OR REPLACE FUNCTION reward_fence_raise(resource bytea, token bigint) RETURNS bigint
+LANGUAGE plpgsql AS $$
+#variable_conflict use_column
+BEGIN
+    INSERT INTO resource_fence AS f (resource, token) VALUES ($1, $2)
+    ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token;
+    IF FOUND THEN
+        RETURN $2;
+    END IF;
+    RETURN (SELECT f.token FROM resource_fence f WHERE f.resource = $1);
+END
+$$;
+
+-- Starts an application's write under a lease. Returns the fence's token, which is higher than `token` if that is stale.
+CREATE OR REPLACE FUNCTION reward_fence_enter(resource text, token bigint) RETURNS bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text := reward_check_token(resource, token, NULL);
+    name   pg_catalog.bytea := substr(reward_receipt_text('resource', resource, 1, 1024), 3);
+BEGIN
+    unused := reward_begin(true);
+    unused := reward_check_import();
+    RETURN reward_fence_raise(name, token);
+END
+$$;
+
+-- A lease's holder ends the open transactions of its earlier holders. These functions run with the caller's privileges.
+--
+-- An uncommitted fence is invisible to other sessions, but advisory locks are not. So a transaction *marks* itself with two
+-- shared advisory locks. Each has half of a 64-bit hash of the ledger and the resource, and half of the token.
+
+-- The other transactions that are marked with `hash`. The bounds differ only if one has presented several tokens.
+CREATE OR REPLACE FUNCTION reward_marked_transactions(hash bigint) RETURNS TABLE (pid integer, lowest bigint, highest bigint)
+LANGUAGE sql AS $$
+    WITH half AS MATERIALIZED (
+        SELECT l.pid, l.virtualtransaction, l.classid::bigint AS hash_half, l.objid::bigint AS token_half FROM pg_locks l
+        WHERE l.locktype = 'advisory' AND l.objsubid = 2 AND l.mode = 'ShareLock' AND l.pid <> pg_backend_pid()
+            AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())
+    )
+    SELECT pid, min(high.token_half << 32 | low.token_half), max(high.token_half << 32 | low.token_half)
+    FROM half high JOIN half low USING (pid, virtualtransaction)
+    WHERE high.hash_half = (hash >> 32) & 4294967295 AND low.hash_half = hash & 4294967295
+    GROUP BY pid
+$$;
+
+-- Ends the marked transactions with lower tokens, or raises FN001 if one has a higher token.
+CREATE OR REPLACE FUNCTION reward_end_earlier_holders(resource text, token bigint, hash bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    other pg_catalog.record;
+BEGIN
+    FOR other IN SELECT * FROM reward_marked_transactions(hash) ORDER BY lowest DESC LOOP
+        PERFORM reward_check_token(resource, token, other.lowest);
+        CONTINUE WHEN other.highest >= token;
+        BEGIN
+            -- Ending one session can let the next one finish, so its mark is read again.
+            PERFORM pg_terminate_backend(pid) FROM reward_marked_transactions(hash) WHERE pid = other.pid AND highest < token;
+        EXCEPTION WHEN insufficient_privilege THEN
+            RAISE 'process % holds the fence of % under the stale token %, and role % may not end it; '
+                'run all workers as one role that is not a superuser, or run: GRANT pg_signal_backend TO %;',
+                other.pid, resource, other.highest, current_user, quote_ident(current_user)
+                USING ERRCODE = 'FN007', DETAIL = SQLERRM;
+        END;
+        RAISE LOG 'token % took over % from token % in process %', token, quote_literal(resource), other.highest, other.pid;
+    END LOOP;
+END
+$$;
+
+-- Like ledger_fence, but ends the transactions with lower tokens whenever it has waited for 500 ms.
+-- With allow_stale, a stale token returns null and leaves the transaction usable.
+CREATE OR REPLACE FUNCTION ledger_take_over(resource text, token bigint, wait interval DEFAULT '5 seconds',
+    allow_stale boolean DEFAULT false, OUT highest ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '500ms' AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
+    began  timestamptz := clock_timestamp();
+    -- Players may choose a part of a resource's name, so the hash is a cryptographic one.
+    hash   bigint := ('x' || encode(sha256(int8send(reward_ledger_lock()) || convert_to(resource, 'UTF8')), 'hex'))::bit(64)::bigint;
+    waited boolean := false;
+BEGIN
+    unused := reward_check_token(resource, token, NULL);
+    unused := pg_advisory_xact_lock_shared((hash >> 32)::integer, (token >> 32)::integer);
+    unused := pg_advisory_xact_lock_shared(hash::bit(32)::integer, token::bit(32)::integer);
+    LOOP
+        BEGIN
+            IF waited THEN
+                PERFORM reward_end_earlier_holders(resource, token, hash);
+            END IF;
+            highest := ledger_fence(resource, token);
+            RETURN;
+        EXCEPTION
+            WHEN SQLSTATE 'FN001' THEN
+                IF allow_stale THEN
+                    RETURN;
+                END IF;
+                RAISE;
+            WHEN lock_not_available THEN
+                EXIT WHEN waited AND (clock_timestamp() < began + wait) IS NOT true;
+                waited := true;
+        END;
+    END LOOP;
+    RAISE 'the fence of % is still locked: by a transaction with the same token, one that did not call ledger_take_over, '
+        'or a migration; retry, or end that transaction', resource USING ERRCODE = 'FN007';
+END
+$$;
+
+-- Decides claims, and writes nothing.
+
+-- The claim with exactly this spelling. Whole keys are compared, so that only reward_claim_once gives the order: with an
+-- equality, the planner may pick the index of events and walk through every player of an event.
+CREATE OR REPLACE FUNCTION reward_claim_of(player bigint, event text) RETURNS SETOF reward_claim
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM (
+        SELECT * FROM reward_claim WHERE (player_id, reward_event_id) >= (player, event) AND player_id <= player
+        ORDER BY player_id, reward_event_id LIMIT 1) c
+    WHERE reward_event_id = event
+$$;
+
+-- The claim under which an event was first granted, in any spelling.
+CREATE OR REPLACE FUNCTION reward_claim_first(player bigint, canonical text) RETURNS SETOF reward_claim
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM reward_claim
+    WHERE reward_claim_key(player_id, reward_event_id, event_key) = player::text || ' ' || canonical AND NOT is_duplicate LIMIT 1
+$$;
+
+-- Returns a row if nothing is known of a claim's attempt and event. Only its token and its source key can then refuse it.
+CREATE OR REPLACE FUNCTION reward_claim_is_new(player bigint, event text, canonical text, attempt text) RETURNS SETOF boolean
+LANGUAGE sql STABLE AS $$
+    SELECT true WHERE coalesce(
+        (SELECT true FROM claim_attempt WHERE attempt_id = attempt),
+        (SELECT true FROM reward_claim_of(player, event)),
+        (SELECT true FROM reward_claim_first(player, canonical)),
+        (SELECT true FROM reward_void WHERE player_id = player AND event_key = canonical)) IS NULL
+$$;
+
+-- Decides one claim and writes nothing. The checks and their order are those of core::decide.
+CREATE OR REPLACE FUNCTION reward_claim_decide(r reward_request, OUT d reward_decision)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    player   pg_catalog.text := coalesce(r.player_text, r.player_id::text);
+    granted  pg_catalog.record;
+    redeemed pg_catalog.record;
+    extras   pg_catalog.record;
+    bound    pg_catalog.record;
+    answer   pg_catalog.record;
+    holder   pg_catalog.text;
+    -- The fields in which the claim contradicts the extras of the grant.
+    contradicted smallint := 0;
+BEGIN
+    SELECT c.claim_id, coalesce(c.player_text, c.player_id::text) AS player, c.item, c.amount, c.receipt INTO granted
+    FROM reward_claim_of(r.player_id, r.event) c;
+    IF FOUND THEN
+        d.receipt := granted.receipt;
+        extras := reward_receipt_extras(granted.receipt);
+        contradicted := 32 * (r.source_key IS NOT NULL AND r.source_key IS DISTINCT FROM extras.source_key)::int
+            + 64 * (r.bundle IS DISTINCT FROM extras.bundle)::int;
+        SELECT v.reversal_id, v.at_ms, v.reason INTO d.reversal_id, d.at_ms, d.reason
+        FROM reward_reversal v WHERE v.claim_id = granted.claim_id;
+    ELSE
+        SELECT c.reward_event_id INTO d.earlier FROM reward_claim_first(r.player_id, r.event_key) c;
+        -- A void of pack#2 concerns another purchase, not the second item of the bundle pack.
+        SELECT v.player_text, v.reward_event_id, v.at_ms, v.reason INTO d.void_player, d.void_event, d.at_ms, d.reason
+        FROM reward_void v WHERE v.player_id = r.player_id AND v.event_key = r.event_key AND coalesce(r.bundle, 0) < 512;
+        IF NOT FOUND AND r.source_key IS NOT NULL THEN
+            SELECT player, r.event, v.at_ms, v.reason INTO d.void_player, d.void_event, d.at_ms, d.reason
+            FROM reward_void v WHERE v.player_id = 0 AND v.event_key = 'source_key ' || r.source_key;
+        END IF;
+    END IF;
+
+    -- Two players whose ids have the same hash cannot both use one event id.
+    holder := coalesce(granted.player, d.void_player, player);
+    IF holder <> player AND reward_player_canonical(holder) <> reward_player_canonical(player) THEN
+        d.outcome := 'conflict';
+        d.fields := 2;
+        RETURN;
+    END IF;
+
+    SELECT * INTO bound FROM claim_attempt a WHERE a.attempt_id = r.attempt;
+    d.binds := NOT FOUND;
+    IF FOUND THEN
+        SELECT * INTO answer FROM claim_answer w WHERE w.attempt_id = r.attempt AND w.fence_token = r.token
+            AND bound.player_id = r.player_id AND bound.reward_event_id = r.event;
+        IF (answer.outcome = 'accepted' OR answer.receipt_shown) AND d.receipt IS NULL THEN
+            RAISE 'attempt % refers to a missing claim', r.attempt USING ERRCODE = 'XX001';
+        END IF;
+        d.fields := (bound.resource IS DISTINCT FROM r.resource)::int + 2 * (bound.player_id <> r.player_id)::int
+            + 4 * (bound.reward_event_id <> r.event)::int + 8 * (bound.item <> r.item)::int
+            + 16 * (bound.amount <> r.amount)::int + CASE answer.outcome WHEN 'accepted' THEN contradicted ELSE 0 END;
+        IF d.fields <> 0 THEN
+            d.outcome := 'attempt';
+            d.bound_event := CASE bound.player_id WHEN r.player_id THEN bound.reward_event_id END;
+            RETURN;
+        ELSIF answer.outcome IS NOT NULL THEN
+            d.outcome := replace(answer.outcome, 'accepted', 'replayed');
+            d.fields := answer.fields;
+            d.seen := answer.seen;
+            d.receipt := CASE WHEN answer.receipt_shown IS NOT false THEN d.receipt END;
+            RETURN;
+        END IF;
+    END IF;
+
+    SELECT f.token INTO d.seen FROM resource_fence f WHERE f.resource = r.resource AND f.token > r.token;
+    IF d.seen IS NOT NULL THEN
+        d.outcome := 'stale';
+        d.answers := true;
+        RETURN;
+    END IF;
+
+    d.raises := true;
+    IF granted.claim_id IS NOT NULL THEN
+        d.fields := nullif(8 * (granted.item <> r.item)::int + 16 * (granted.amount <> r.amount)::int + contradicted, 0);
+        d.outcome := CASE WHEN d.fields IS NULL THEN 'replayed' ELSE 'conflict' END;
+        d.answers := true;
+        RETURN;
+    ELSIF d.earlier IS NOT NULL THEN
+        d.outcome := 'spelling';
+        RETURN;
+    ELSIF d.void_event IS NOT NULL THEN
+        d.outcome := 'voided';
+        RETURN;
+    END IF;
+
+    -- A source key pays one player. If this claim or the first grant has source_once, it also pays one event or bundle.
+    IF r.source_key IS NOT NULL THEN
+        SELECT coalesce(c.player_text, c.player_id::text) AS player, c.reward_event_id, c.receipt INTO redeemed
+        FROM reward_claim c WHERE c.redeemed_source = r.source_key;
+        d.redeems := NOT FOUND;
+        d.fields := CASE
+            WHEN d.redeems THEN NULL
+            WHEN reward_player_canonical(redeemed.player) <> reward_player_canonical(player) THEN 2
+            WHEN (r.source_once OR (reward_receipt_extras(redeemed.receipt)).source_once) AND redeemed.reward_event_id
+                <> CASE WHEN r.bundle >= 512 THEN regexp_replace(r.event, '#[^#]*$', '') ELSE r.event END THEN 4 END;
+        IF d.fields IS NOT NULL THEN
+            d.outcome := 'source';
+            RETURN;
+        END IF;
+    END IF;
+    d.outcome := 'applied';
+    d.answers := true;
+END
+$$;
+
+-- The outbox, and deliveries that an application applies in its own transaction.
+
+-- Keeps reward_outbox_head current, in the schema of the table that fired it.
+CREATE OR REPLACE FUNCTION reward_outbox_move_heads() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    -- Because of the SET clause above, this lasts only until the function returns.
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+
+    -- An older snapshot would miss a new claim, and take away the head that it needs.
+    IF TG_OP <> 'INSERT' AND current_setting('transaction_isolation') <> 'read committed' THEN
+        RAISE 'change reward_outbox at the isolation level READ COMMITTED';
+    END IF;
+
+    -- Moves each head back to the first changed row, if that lies before it, and locks it either way; in the order of players.
+    INSERT INTO reward_outbox_head AS head (player_id, part, claim_id, due_ms)
+    SELECT DISTINCT ON (player_id) player_id, part, claim_id, coalesce(due_ms, 0) FROM changed
+    WHERE due_ms IS NOT NULL OR TG_OP <> 'INSERT'
+    ORDER BY player_id, claim_id
+    ON CONFLICT (player_id) DO UPDATE SET part = excluded.part, claim_id = excluded.claim_id, due_ms = excluded.due_ms
+    WHERE excluded.claim_id < head.claim_id OR (excluded.claim_id = head.claim_id AND excluded.part <> head.part);
+    IF TG_OP = 'INSERT' THEN
+        RETURN NULL;
+    END IF;
+
+    -- Moves it on to the first open row. A statement of its own, so that it sees what was committed while it waited for the
+    -- locks. Whole keys are compared, so that no other index than reward_outbox_open gives the order.
+    WITH moved AS (
+        SELECT head.player_id, head.part, first.claim_id, first.due_ms
+        FROM reward_outbox_head head LEFT JOIN LATERAL (
+            SELECT o.claim_id, o.due_ms FROM reward_outbox o
+            WHERE o.part = head.part AND o.due_ms IS NOT NULL
+                AND (o.player_id, o.claim_id) >= (head.player_id, head.claim_id) AND o.player_id <= head.player_id
+            ORDER BY o.player_id, o.claim_id LIMIT 1
+        ) first ON true
+        WHERE head.player_id = ANY (ARRAY(SELECT player_id FROM changed))
+    ), emptied AS (
+        DELETE FROM reward_outbox_head WHERE player_id = ANY (ARRAY(SELECT player_id FROM moved WHERE claim_id IS NULL))
+    )
+    INSERT INTO reward_outbox_head (player_id, part, claim_id, due_ms)
+    SELECT * FROM moved WHERE claim_id IS NOT NULL
+    ON CONFLICT (player_id) DO UPDATE SET claim_id = excluded.claim_id, due_ms = excluded.due_ms;
+    RETURN NULL;
+END
+$$;
+
+-- Adds the row of a grant, or of the reversal of the claim `about`. A credited row is delivered from the start.
+CREATE OR REPLACE FUNCTION reward_outbox_add(id bigint, about bigint, player bigint, event text, at_ms bigint, credited boolean)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF credited THEN
+        INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, ended_ms, epoch, tries, in_doubt, note)
+        VALUES (id, player, event, about, reward_partition(player), 'delivered', at_ms, 0, 0, false, 'credited');
+    ELSE
+        INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, epoch, tries, in_doubt, note)
+        VALUES (id, player, event, about, reward_partition(player), 'pending', at_ms, 0, 0, false, '');
+    END IF;
+END
+$$;
+
+-- The state of a row, even if it was pruned. A missing row counts as discarded.
+CREATE OR REPLACE FUNCTION reward_outbox_state(id bigint) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT coalesce(
+        (SELECT state FROM reward_outbox WHERE claim_id = id),
+        (SELECT CASE WHEN first_id <= id THEN 'delivered' END FROM reward_outbox_pruned WHERE last_id >= id ORDER BY last_id LIMIT 1),
+        'discarded')
+$$;
+
+-- Ledger rows as an application applies them. A reversal has a negative amount.
+CREATE OR REPLACE FUNCTION reward_entries(ids bigint[])
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
+LANGUAGE sql STABLE AS $$
+    SELECT l.id::ledger_number, coalesce(c.player_text, c.player_id::text), l.reward_event_id, l.item, l.amount
+    FROM reward_ledger l, reward_claim_of(l.player_id, l.reward_event_id) c WHERE l.id = ANY (ids) ORDER BY l.id
+$$;
+
+-- Marks due rows as credited, in each player's order, and returns their ids. A row that may have reached a target, or that
+-- reverses an undelivered grant, becomes a dead letter instead.
+CREATE OR REPLACE FUNCTION reward_outbox_take(max_rows integer) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    now_ms      bigint := reward_now_ms();
+    next        pg_catalog.record;
+    grant_state pg_catalog.text;
+    problem     pg_catalog.text;
+BEGIN
+    IF max_rows IS NULL OR max_rows NOT BETWEEN 1 AND 1000 THEN
+        RAISE 'max_rows must be 1 to 1000, not %', max_rows USING ERRCODE = '23514';
+    END IF;
+    PERFORM reward_begin(true), reward_check_import();
+    FOR turn IN 1 .. max_rows LOOP
+        -- Each turn starts at another partition.
+        SELECT h.claim_id INTO next FROM generate_series(now_ms + turn, now_ms + turn + 15) p, LATERAL (
+            SELECT claim_id FROM reward_outbox_head WHERE part = (p % 16)::smallint AND due_ms <= now_ms
+            ORDER BY due_ms LIMIT 1 FOR UPDATE SKIP LOCKED) h LIMIT 1;
+        EXIT WHEN NOT FOUND;
+        SELECT * INTO STRICT next FROM reward_outbox WHERE claim_id = next.claim_id AND due_ms IS NOT NULL;
+        grant_state := CASE WHEN next.about <> next.claim_id THEN reward_outbox_state(next.about) END;
+        problem := CASE
+            -- A retry with a reason clears first_sent_ms.
+            WHEN next.state = 'leased' OR (next.in_doubt AND next.first_sent_ms IS NOT NULL)
+                THEN 'held: it may have been applied already; retry it with a reason, or discard it'
+            WHEN grant_state <> 'delivered' AND (grant_state <> 'discarded' OR next.resend_reason IS NULL)
+                THEN 'held: the grant was not delivered; resolve the grant, then retry or discard this reversal' END;
+        UPDATE reward_outbox
+        SET state = CASE WHEN problem IS NULL THEN 'delivered' ELSE 'dead' END, note = coalesce(problem, 'credited'),
+            in_doubt = problem IS NOT NULL AND (in_doubt OR state = 'leased'), first_sent_ms = coalesce(first_sent_ms, since_ms),
+            ended_ms = now_ms, due_ms = NULL, owner = NULL, since_ms = NULL
+        WHERE claim_id = next.claim_id;
+        IF problem IS NULL THEN
+            RETURN NEXT next.claim_id;
+        END IF;
+    END LOOP;
+END
+$$;
+
+-- Marks the pending rows and dead letters among `ids` as credited, and returns their number.
+CREATE OR REPLACE FUNCTION reward_outbox_mark_credited(ids bigint[], OUT marked bigint)
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM reward_begin(true), reward_check_import();
+    PERFORM FROM reward_outbox_head WHERE player_id = ANY (ARRAY(SELECT player_id FROM reward_outbox WHERE claim_id = ANY (ids)))
+    ORDER BY player_id FOR UPDATE;
+    UPDATE reward_outbox SET state = 'delivered', note = 'credited', in_doubt = false, ended_ms = reward_now_ms(), due_ms = NULL
+    WHERE claim_id = ANY (ids) AND state IN ('pending', 'dead');
+    GET DIAGNOSTICS marked = ROW_COUNT;
+END
+$$;
+
+-- Records valid claims, for the service and for applications.
+
+-- Deletes refusals from before a time, a bounded number in each call.
+CREATE OR REPLACE FUNCTION reward_forget_refusals(before_ms bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    attempts pg_catalog.text[] := ARRAY(SELECT attempt_id FROM claim_attempt WHERE attempt_id = ANY (ARRAY(
+        SELECT attempt_id FROM claim_answer WHERE outcome <> 'accepted' AND at_ms < before_ms ORDER BY at_ms LIMIT 1024))
+        FOR UPDATE SKIP LOCKED);
+BEGIN
+    DELETE FROM claim_answer WHERE attempt_id = ANY (attempts) AND outcome <> 'accepted' AND at_ms < before_ms;
+    DELETE FROM claim_attempt a WHERE attempt_id = ANY (attempts)
+        AND (SELECT true FROM claim_answer w WHERE w.attempt_id = a.attempt_id LIMIT 1) IS NULL;
+END
+$$;
+
+-- The columns of claim_answer for a decision, if that is remembered.
+CREATE OR REPLACE FUNCTION reward_answer(d reward_decision)
+RETURNS TABLE (outcome text, seen bigint, receipt_shown boolean, fields smallint)
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE WHEN d.outcome IN ('applied', 'replayed') THEN 'accepted' ELSE d.outcome END, d.seen,
+        CASE d.outcome WHEN 'stale' THEN d.receipt IS NOT NULL END, CASE d.outcome WHEN 'conflict' THEN d.fields END
+    WHERE d.answers
+$$;
+
+-- Decides and records one claim. `id` is set for a new grant. For one claim, these plain statements cost much less than the
+-- one in reward_claim_many.
+CREATE OR REPLACE FUNCTION reward_claim_record(r reward_request, credited boolean, OUT id bigint, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused  pg_catalog.text;
+    highest bigint;
+    granted boolean;
+    at      pg_catalog.timestamptz;
+BEGIN
+    SELECT (SELECT token FROM resource_fence WHERE resource = r.resource FOR NO KEY UPDATE),
+        (SELECT true FROM reward_claim_of(r.player_id, r.event)) INTO highest, granted;
+    IF highest IS NULL AND r.resource IS NOT NULL THEN
+        highest := reward_fence_raise(r.resource, 0);
+    END IF;
+    -- A replay does not wait for the player's other claims.
+    IF granted IS NULL THEN
+        unused := reward_lock_subject(r.source_key);
+        unused := reward_lock_subject(r.player_id::text);
+    END IF;
+
+    IF r.source_key IS NULL AND r.token >= highest THEN
+        SELECT 'applied', true, true, true INTO d.outcome, d.raises, d.answers, d.binds
+        FROM reward_claim_is_new(r.player_id, r.event, r.event_key, r.attempt);
+    END IF;
+    LOOP
+        IF d.outcome IS NULL THEN
+            -- A known attempt is locked so that it is not forgotten meanwhile.
+            PERFORM FROM claim_attempt WHERE attempt_id = r.attempt FOR KEY SHARE;
+            d := reward_claim_decide(r);
+        END IF;
+        EXIT WHEN (d.answers AND d.binds) IS NOT true;
+        INSERT INTO claim_attempt (attempt_id, resource, player_id, reward_event_id, item, amount)
+        VALUES (r.attempt, r.resource, r.player_id, r.event, r.item, r.amount) ON CONFLICT (attempt_id) DO NOTHING;
+        EXIT WHEN FOUND;
+        -- A claim for another player has taken the attempt id meanwhile.
+        d.outcome := NULL;
+    END LOOP;
+
+    IF d.raises AND r.token > highest THEN
+        UPDATE resource_fence SET token = r.token WHERE resource = r.resource;
+    END IF;
+    IF d.outcome <> 'applied' THEN
+        INSERT INTO claim_answer (attempt_id, fence_token, at_ms, outcome, seen, receipt_shown, fields)
+        SELECT r.attempt, r.token, r.at_ms, a.* FROM reward_answer(d) a;
+        RETURN;
+    END IF;
+    id := nextval('reward_claim_number');
+    at := timestamptz 'epoch' + r.at_ms * interval '1 millisecond';
+    INSERT INTO claim_answer (attempt_id, fence_token, outcome, at_ms) VALUES (r.attempt, r.token, 'accepted', r.at_ms);
+    INSERT INTO reward_claim (claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id,
+        recorded_at_ms, updated_at, receipt, event_key, player_text, redeemed_source)
+    VALUES (id, r.player_id, r.event, r.resource, nullif(r.token, 0), r.item, r.amount, r.attempt, r.at_ms, at,
+        overlay(r.receipt PLACING int8send(id) FROM 2), r.event_key, r.player_text, CASE WHEN d.redeems THEN r.source_key END);
+    INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
+    VALUES (id, r.player_id, r.event, r.item, r.amount, at);
+    unused := reward_outbox_add(id, id, r.player_id, r.event, r.at_ms, credited);
+END
+$$;
+
+-- Decides and records claims, and returns a row for each, in order. claim_id is set for a new grant.
+--
+-- The claims of one round are decided together, so they must not share an attempt id, an event or a source key, nor have
+-- different tokens for one resource. round_ends has the position of each round's last claim.
+-- Another transaction that takes one of the attempt ids meanwhile causes a unique violation, after which the caller tries again.
+--
+-- Plans are kept, and may have been made while the tables were empty, so every lookup is forced to use its index.
+CREATE OR REPLACE FUNCTION reward_claim_many(requests reward_request[], round_ends integer[], forget_before_ms bigint, allow_fsync_off boolean)
+RETURNS TABLE (claim_id bigint, decision reward_decision)
+LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+#variable_conflict use_column
+DECLARE
+    round_start integer := 1;
+    round_end   integer;
+    created     pg_catalog.bytea[];
+BEGIN
+    PERFORM reward_begin(allow_fsync_off), reward_check_numbering();
+    PERFORM reward_forget_refusals(forget_before_ms) FROM claim_answer WHERE outcome <> 'accepted' AND at_ms < forget_before_ms LIMIT 1;
+    IF cardinality(requests) = 1 THEN
+        RETURN QUERY SELECT * FROM reward_claim_record(requests[1], false);
+        RETURN;
+    END IF;
+
+    -- Locks the fences in order. A new one gets the token of the first round at once, which saves its update.
+    WITH inserted AS (
+        INSERT INTO resource_fence (resource, token)
+        SELECT r.resource, max(CASE WHEN r.ordinality <= round_ends[1] THEN r.token ELSE 0 END)
+        FROM unnest(requests) WITH ORDINALITY r WHERE r.resource IS NOT NULL GROUP BY r.resource ORDER BY r.resource
+        ON CONFLICT (resource) DO UPDATE SET token = 0 WHERE false
+        RETURNING resource
+    )
+    SELECT array_agg(resource) INTO created FROM inserted;
+
+    -- As reward_lock_subject, in order. Any row lock also makes the commit wait for a synchronous standby, which a replay must do.
+    INSERT INTO reward_subject_lock
+    SELECT reward_subject_hash(subject) FROM unnest(requests) r,
+        LATERAL (VALUES (1, r.source_key), (2, r.player_id::text)) AS s (turn, subject)
+    WHERE subject IS NOT NULL GROUP BY 1 ORDER BY min(turn), 1
+    ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+
+    -- A known attempt is locked so that it is not forgotten meanwhile.
+    PERFORM (SELECT true FROM claim_attempt a WHERE a.attempt_id = r.attempt FOR KEY SHARE) FROM unnest(requests) r;
+
+    FOREACH round_end IN ARRAY round_ends LOOP
+        -- A statement of its own, so that it sees what was committed while the locks were awaited.
+        RETURN QUERY
+        WITH decided AS MATERIALIZED (
+            SELECT r.*, f.token AS highest, CASE
+                WHEN r.source_key IS NULL AND r.token >= coalesce(f.token, 0)
+                    AND (SELECT true FROM reward_claim_is_new(r.player_id, r.event, r.event_key, r.attempt))
+                THEN ('applied', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, true, true, true, NULL)::reward_decision
+                ELSE reward_claim_decide(r) END AS d
+            FROM unnest(requests[round_start:round_end]) r
+            LEFT JOIN LATERAL (SELECT token FROM resource_fence f WHERE f.resource = r.resource LIMIT 1) f ON true
+        ), numbered AS MATERIALIZED (
+            SELECT *, CASE (d).outcome WHEN 'applied' THEN nextval('reward_claim_number') END AS id FROM decided
+        ), fences AS (
+            -- Raises fences, and clears a new one that no claim was entitled to raise.
+            INSERT INTO resource_fence (resource, token)
+            SELECT resource, CASE WHEN bool_or((d).raises) THEN token ELSE 0 END FROM numbered
+            WHERE resource IS NOT NULL GROUP BY resource, token, highest
+            HAVING CASE WHEN bool_or((d).raises) THEN token > highest ELSE round_start = 1 AND resource = ANY (created) END
+            ON CONFLICT (resource) DO UPDATE SET token = excluded.token
+        ), outbox AS (
+            INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, epoch, tries, in_doubt, note)
+            SELECT id, player_id, event, id, part, 'pending', at_ms, 0, 0, false, '' FROM numbered WHERE id IS NOT NULL
+        ), ledger AS (
+            INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
+            SELECT id, player_id, event, item, amount, timestamptz 'epoch' + at_ms * interval '1 millisecond'
+            FROM numbered WHERE id IS NOT NULL
+        ), answers AS (
+            INSERT INTO claim_answer (attempt_id, fence_token, at_ms, outcome, seen, receipt_shown, fields)
+            SELECT attempt, token, at_ms, a.* FROM numbered, reward_answer(d) a
+        ), attempts AS (
+            INSERT INTO claim_attempt (attempt_id, resource, player_id, reward_event_id, item, amount)
+            SELECT attempt, resource, player_id, event, item, amount FROM numbered WHERE (d).answers AND (d).binds
+        ), claims AS (
+            INSERT INTO reward_claim (claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id,
+                recorded_at_ms, updated_at, receipt, event_key, player_text, redeemed_source)
+            SELECT id, player_id, event, resource, nullif(token, 0), item, amount, attempt, at_ms,
+                timestamptz 'epoch' + at_ms * interval '1 millisecond', overlay(receipt PLACING int8send(id) FROM 2),
+                event_key, player_text, CASE WHEN (d).redeems THEN source_key END
+            FROM numbered WHERE id IS NOT NULL
+        )
+        SELECT id, d FROM numbered;
+        round_start := round_end + 1;
+    END LOOP;
+END
+$$;
+
+-- An application's claims: validates their arguments, and turns refusals into errors.
+
+CREATE OR REPLACE FUNCTION reward_check_source_key(source_key text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF (octet_length(source_key) <= 512 AND source_key ~ '^[!-~]+$') IS NOT true THEN
+        RAISE 'the source key must be 1 to 512 visible ASCII characters' USING ERRCODE = '23514';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_refuse(resource text, token bigint, event text, attempt text, d reward_decision) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    differing pg_catalog.text;
+BEGIN
+    PERFORM reward_check_token(resource, token, d.seen);
+    SELECT string_agg(name, ', ' ORDER BY place) INTO differing
+    FROM unnest('{resource,player_id,reward_event_id,item,amount,source_key,items}'::text[]) WITH ORDINALITY AS f (name, place)
+    WHERE d.fields & (1 << (place::int - 1)) <> 0;
+    RAISE USING ERRCODE = 'FN003',
+        CONSTRAINT = CASE d.outcome
+            WHEN 'attempt' THEN 'attempt_id' WHEN 'source' THEN 'source_key' WHEN 'voided' THEN 'void' ELSE 'reward_event_id' END,
+        MESSAGE = CASE d.outcome
+            WHEN 'attempt' THEN format('the attempt id %s was already used with a different %s', attempt, differing)
+            WHEN 'source' THEN format('the source key was already redeemed with a different %s', differing)
+            WHEN 'voided' THEN format('the event %s was voided: %s', event, d.reason)
+            WHEN 'spelling' THEN format('%s is another spelling of %s, which was already granted; use that id', event, d.earlier)
+            ELSE format('the event id %s was already used with a different %s', event, differing) END;
+END
+$$;
+
+-- PostgreSQL evaluates the conditions of an UPDATE again after it has waited for a row. A statement that lists one claim
+-- twice looks the same and is correct, so this is not an error.
+CREATE OR REPLACE FUNCTION reward_warn_of_second_evaluation(id bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    -- The full id of the transaction or savepoint that wrote the claim, if that happened during this statement.
+    writer bigint := (
+        SELECT txid_current() + (xmin::text::bigint - txid_current())::bit(32)::integer FROM reward_claim
+        WHERE claim_id = id AND updated_at >= date_trunc('milliseconds', statement_timestamp()));
+BEGIN
+    -- Only this transaction's own rows are visible before their commit.
+    IF txid_status(writer) = 'in progress' AND current_query() ~* 'update|delete|merge' THEN
+        RAISE WARNING 'this statement applied claim % and then replayed it, so a write that depends on the outcome may be skipped', id
+            USING HINT = 'Make the claim in a statement of its own.';
+    END IF;
+END
+$$;
+
+-- Claims one item. r and d are parameters only so that their types are fixed here.
+CREATE OR REPLACE FUNCTION reward_claim_item(resource text, token bigint, player text, event text, item text, amount bigint,
+    attempt text, source_key text, source_once boolean, allow_random_look boolean, bundle integer, credited boolean,
+    OUT outcome text, OUT claim_id bigint, OUT receipt bytea, OUT reversed boolean, OUT r reward_request, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text := reward_check_token(resource, token, NULL);
+    parsed pg_catalog.record := reward_player(player);
+    result pg_catalog.record;
+BEGIN
+    IF amount IS NULL OR amount < 1 THEN
+        RAISE 'the amount must be 1 or more, not %', amount USING ERRCODE = '23514';
+    ELSIF source_key IS NOT NULL THEN
+        unused := reward_check_source_key(source_key);
+    ELSIF source_once THEN
+        RAISE 'source_once requires a source key' USING ERRCODE = '23514';
+    END IF;
+    r := ROW(convert_to(resource, 'UTF8'), token, parsed.key, nullif(player, parsed.key::text), NULL,
+        event, reward_event_key(event, parsed.canonical, allow_random_look), item, amount, attempt,
+        source_key, source_once IS true, bundle, reward_now_ms(), NULL)::reward_request;
+    r.receipt := reward_receipt(r, resource);
+
+    unused := reward_begin(true);
+    unused := reward_check_numbering();
+    result := reward_claim_record(r, credited);
+    d := result.d;
+    outcome := d.outcome;
+    reversed := d.reversal_id IS NOT NULL;
+    IF outcome = 'applied' THEN
+        claim_id := result.id;
+        receipt := overlay(r.receipt PLACING int8send(claim_id) FROM 2);
+    ELSIF outcome = 'replayed' THEN
+        receipt := d.receipt;
+        claim_id := ('x' || encode(substr(receipt, 2, 8), 'hex'))::bit(64)::bigint;
+        unused := reward_warn_of_second_evaluation(claim_id);
+    ELSE
+        PERFORM reward_claim_refuse(resource, token, event, attempt, d);
+    END IF;
+END
+$$;
+
+-- Claims the items of one event in the order of their names, as Bundle::new does.
+CREATE OR REPLACE FUNCTION reward_claim_items(resource text, token bigint, player text, event text, items jsonb, attempt text,
+    source_key text, source_once boolean, allow_random_look boolean, credited boolean,
+    OUT outcome text, OUT claim_id bigint, OUT reversed boolean)
+LANGUAGE plpgsql AS $$
+DECLARE
+    names  pg_catalog.jsonb;
+    item   pg_catalog.text;
+    size   integer;
+    amount bigint;
+    suffix pg_catalog.text := '';
+    claim  pg_catalog.record;
+BEGIN
+    names := jsonb_path_query_array(items, 'strict $.keyvalue().key', silent => true);
+    size := jsonb_array_length(names);
+    IF size IS NULL OR size NOT BETWEEN 1 AND 32 THEN
+        RAISE 'items must be a JSON object with 1 to 32 entries, such as {"gold": 500}' USING ERRCODE = '23514';
+    ELSIF size > 1 THEN
+        SELECT jsonb_agg(name ORDER BY convert_to(name, 'UTF8')) INTO names FROM jsonb_object_keys(items) name;
+    END IF;
+    -- Generated ids rise, so that they are added at the end of their indexes.
+    attempt := coalesce(attempt, concat('sql-', encode(timestamptz_send(clock_timestamp()), 'hex'), '-', pg_backend_pid()));
+
+    FOR place IN 1 .. size LOOP
+        item := names ->> (place - 1);
+        amount := reward_bigint(items ->> item);
+        IF amount IS NULL THEN
+            RAISE 'the amount of % must be a 64-bit integer', quote_literal(left(item, 128)) USING ERRCODE = '23514';
+        ELSIF place > 1 THEN
+            suffix := '#' || place::text;
+        END IF;
+        claim := reward_claim_item(resource, token, player, event || suffix, item, amount, attempt || suffix,
+            source_key, source_once, allow_random_look, CASE WHEN size > 1 THEN 256 * place + size END, credited);
+        outcome := coalesce(outcome, claim.outcome);
+        claim_id := coalesce(claim_id, claim.claim_id);
+        reversed := reversed IS true OR claim.reversed;
+    END LOOP;
+END
+$$;
+
+-- An application's voids. The rules are those of core/reversal.rs.
+
+-- Reverses those of one locked player's claims that are not reversed yet, and returns the new ledger rows.
+--
+-- A caller can only debit what has reached it. So with `credited`, the reversal of an undelivered grant is not returned, and
+-- follows that grant through the outbox.
+CREATE OR REPLACE FUNCTION reward_reverse(claim_ids bigint[], reason text, at_ms bigint, credited boolean) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    claim      pg_catalog.record;
+    new_id     bigint;
+    is_debited boolean;
+BEGIN
+    FOR claim IN
+        SELECT * FROM reward_claim c
+        WHERE c.claim_id = ANY (claim_ids) AND (SELECT true FROM reward_reversal v WHERE v.claim_id = c.claim_id) IS NULL
+        ORDER BY array_position(claim_ids, c.claim_id)
+    LOOP
+        new_id := nextval('reward_claim_number');
+        INSERT INTO reward_reversal (claim_id, reversal_id, player_id, reward_event_id, at_ms, reason)
+        VALUES (claim.claim_id, new_id, claim.player_id, claim.reward_event_id, at_ms, reason);
+        INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
+        VALUES (new_id, claim.player_id, claim.reward_event_id, claim.item, -claim.amount,
+            timestamptz 'epoch' + at_ms * interval '1 millisecond');
+        is_debited := credited AND reward_outbox_state(claim.claim_id) = 'delivered';
+        PERFORM reward_outbox_add(new_id, claim.claim_id, claim.player_id, claim.reward_event_id, at_ms, is_debited);
+        IF is_debited OR credited IS NOT true THEN
+            RETURN NEXT new_id;
+        END IF;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_void_event(player text, event text, reason text, credited boolean) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    parsed    pg_catalog.record := reward_player(player);
+    canonical pg_catalog.text := reward_event_key(event, parsed.canonical, true);
+    granted   pg_catalog.record;
+    holder    pg_catalog.text;
+BEGIN
+    PERFORM reward_receipt_text('reason', reason, 1, 256), reward_begin(true), reward_check_numbering();
+    PERFORM reward_lock_subject(parsed.key::text);
+    SELECT c.*, (reward_receipt_extras(c.receipt)).bundle INTO granted
+    FROM (SELECT * FROM reward_claim_of(parsed.key, event) UNION ALL SELECT * FROM reward_claim_first(parsed.key, canonical)) c
+    ORDER BY c.reward_event_id <> event LIMIT 1;
+    holder := coalesce(granted.player_text, granted.player_id::text,
+        (SELECT player_text FROM reward_void WHERE player_id = parsed.key AND event_key = canonical));
+
+    IF reward_player_canonical(holder) <> parsed.canonical THEN
+        RAISE 'the event id % was already used with a different player_id', event
+            USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
+    ELSIF granted.bundle >= 512 THEN
+        RAISE 'the event id % belongs to one item of a bundle; void the bundle', event
+            USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
+    ELSIF granted.claim_id IS NOT NULL THEN
+        RETURN QUERY SELECT reward_reverse(granted.claim_id || ARRAY(
+            SELECT c.claim_id FROM generate_series(2, granted.bundle % 256) place,
+                reward_claim_of(parsed.key, granted.reward_event_id || '#' || place::text) c
+            WHERE (reward_receipt_extras(c.receipt)).bundle = 256 * place + granted.bundle % 256 ORDER BY place
+        ), reason, reward_now_ms(), credited);
+    ELSIF holder IS NULL THEN
+        INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
+        VALUES (parsed.key, canonical, player, event, reward_now_ms(), reason);
+    END IF;
+END
+$$;
+
+-- The grants with a source key. Only the first is indexed, so the others are found among its player's claims.
+CREATE OR REPLACE FUNCTION reward_claims_of_source(source_key text) RETURNS SETOF bigint
+LANGUAGE sql STABLE AS $$
+    SELECT c.claim_id FROM (
+        SELECT claim_id, receipt FROM reward_claim
+        WHERE player_id = (SELECT player_id FROM reward_claim WHERE redeemed_source = source_key)
+            AND position(convert_to(source_key, 'UTF8') IN receipt) > 0 OFFSET 0
+    ) c WHERE (reward_receipt_extras(c.receipt)).source_key = source_key ORDER BY 1
+$$;
+
+CREATE OR REPLACE FUNCTION reward_void_source(source_key text, reason text, credited boolean) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    now_ms bigint;
+BEGIN
+    PERFORM reward_check_source_key(source_key), reward_receipt_text('reason', reason, 1, 256);
+    PERFORM reward_begin(true), reward_check_numbering(), reward_lock_subject(source_key);
+    PERFORM reward_lock_subject(player_id::text) FROM reward_claim WHERE redeemed_source = source_key;
+    now_ms := reward_now_ms();
+    INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
+    VALUES (0, 'source_key ' || source_key, '', '', now_ms, reason) ON CONFLICT DO NOTHING;
+    RETURN QUERY SELECT reward_reverse(ARRAY(SELECT reward_claims_of_source(source_key)), reason, now_ms, credited);
+END
+$$;
+
+-- An application's payment attempts. The rules are those of core/payment.rs for a worker.
+
+-- The canonical form of an ASCII order id, as OrderId::canonical.
+CREATE OR REPLACE FUNCTION reward_order_key(id text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    word pg_catalog.text;
+BEGIN
+    id := btrim(regexp_replace(id, ' +', ' ', 'g'));
+    IF right(id, 36) ~ '^[0-9A-Fa-f]{8}(?:-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}$' THEN
+        id := left(id, -36) || lower(right(id, 36) COLLATE "C");
+    END IF;
+    word := coalesce(substring(id FROM '^[A-Za-z]+[^A-Za-z0-9]'), '');
+    RETURN lower(word COLLATE "C") || substr(id, length(word) + 1);
+END
+$$;
+
+-- Locks an order until the commit.
+CREATE OR REPLACE FUNCTION reward_lock_order(key text) RETURNS void
+LANGUAGE sql AS $$ SELECT pg_advisory_xact_lock(x'72657764'::int, hashtext(key COLLATE "C")) $$;
+
+-- Only the service can compute the key of every order id.
+CREATE OR REPLACE FUNCTION reward_check_order_keys() RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF EXISTS (SELECT FROM payment_attempt WHERE order_key IS NULL) THEN
+        RAISE 'some payment attempts were written by version 0.1.0; stop its services, and run reward-ledger migrate'
+            USING ERRCODE = '55000', CONSTRAINT = 'order_key';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_payment_is_contradicted(p payment_attempt) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT p.status IN ('approved', 'failed') AND p.contradicted_at_ms IS NOT NULL AND p.settled_at_ms IS NULL
+$$;
+
+-- A gateway's message as Note::new stores it: without control characters, and cut to 256 bytes.
+CREATE OR REPLACE FUNCTION reward_note(note text) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    -- Works on bytes, so that the result is the same in a SQL_ASCII database.
+    hex  pg_catalog.text := regexp_replace(encode(convert_to(coalesce(note, ''), 'UTF8'), 'hex')::varchar(1040), '(..)', E' \\1', 'g');
+    kept pg_catalog.bytea := decode(regexp_replace(hex, ' ([01].|7f|c2 [89].)', ' 20', 'g') || '00', 'hex');
+    size integer := least(256, length(kept) - 1);
+BEGIN
+    WHILE get_byte(kept, size) BETWEEN 128 AND 191 LOOP
+        size := size - 1;
+    END LOOP;
+    RETURN convert_from(substr(kept, 1, size), 'UTF8');
+END
+$$;
+
+-- Returns the attempt that the outcome concerns. Without an attempt id, it adopts the order's active attempt, if there is one.
+CREATE OR REPLACE FUNCTION reward_payment_start(name text, token bigint, order_text text, currency text, amount bigint, attempt text,
+    OUT outcome text, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    key       pg_catalog.text;
+    seen      bigint;
+    differing pg_catalog.text;
+BEGIN
+    IF (octet_length(order_text) <= 128 AND order_text ~ '^[ -~]+$') IS NOT true THEN
+        RAISE 'the order id must be 1 to 128 printable ASCII characters' USING ERRCODE = '23514',
+            HINT = 'Pay an order whose id is in another script with POST /v1/payments.';
+    ELSIF amount IS NULL OR amount < 1 THEN
+        RAISE 'the amount must be 1 or more, not %', amount USING ERRCODE = '23514';
+    END IF;
+    key := reward_order_key(order_text);
+    seen := reward_fence_enter(name, token);
+    PERFORM reward_lock_order(key), reward_check_order_keys();
+    -- A contradicted attempt may have been charged, so no other is adopted in its place.
+    IF attempt IS NULL AND NOT EXISTS (SELECT FROM payment_attempt a WHERE order_key = key AND reward_payment_is_contradicted(a)) THEN
+        SELECT attempt_id INTO attempt FROM payment_attempt WHERE order_key = key AND status <> 'failed' ORDER BY started_at_ms, attempt_id;
+    END IF;
+    -- The id is a gateway's idempotency key, so it must not repeat in another database.
+    attempt := coalesce(attempt,
+        left(encode(sha256(convert_to(concat_ws(' ', random(), clock_timestamp(), token, key), 'UTF8')), 'hex'), 32)::uuid::text);
+    PERFORM reward_receipt_text('currency', currency, 0, 128), reward_receipt_text('attempt id', attempt, 1, 128);
+
+    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt;
+    differing := concat_ws(', ',
+        CASE WHEN p.order_key <> key THEN 'order_id' END, CASE WHEN p.resource <> convert_to(name, 'UTF8') THEN 'resource' END,
+        CASE WHEN p.currency <> currency THEN 'currency' END, CASE WHEN p.amount <> amount THEN 'amount' END);
+    IF differing <> '' THEN
+        RAISE 'the payment attempt % was started with a different %', attempt, differing USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+    PERFORM reward_check_token(name, token, seen);
+    IF p.attempt_id IS NOT NULL THEN
+        UPDATE payment_attempt SET fencing_token = token WHERE attempt_id = attempt AND fencing_token < token;
+        outcome := 'existing';
+        RETURN;
+    END IF;
+
+    SELECT * INTO p FROM payment_attempt a WHERE order_key = key AND (status <> 'failed' OR reward_payment_is_contradicted(a))
+    ORDER BY reward_payment_is_contradicted(a) DESC, started_at_ms, attempt_id LIMIT 1;
+    IF FOUND THEN
+        outcome := CASE WHEN reward_payment_is_contradicted(p) THEN 'contradicted' ELSE 'blocked' END;
+    ELSIF (SELECT count(*) FROM payment_attempt WHERE order_key = key) >= 100 THEN
+        outcome := 'too_many';
+    ELSE
+        INSERT INTO payment_attempt (attempt_id, order_id, order_key, resource, fencing_token, currency, amount, started_at_ms, status, active_key)
+        VALUES (attempt, order_text, key, convert_to(name, 'UTF8'), token, currency, amount, reward_now_ms(), 'READY', 'active')
+        ON CONFLICT (attempt_id) DO NOTHING RETURNING * INTO p;
+        IF NOT FOUND THEN
+            RAISE 'the payment attempt % was started with a different order_id', attempt USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+        END IF;
+        outcome := 'started';
+    END IF;
+END
+$$;
+
+-- `changed` is whether this call changed the attempt's status.
+CREATE OR REPLACE FUNCTION reward_payment_report(name text, token bigint, attempt text, result text, message text,
+    OUT outcome text, OUT changed boolean, OUT p payment_attempt)
+LANGUAGE plpgsql AS $$
+DECLARE
+    seen bigint;
+BEGIN
+    IF result IS NULL OR result NOT IN ('approved', 'failed', 'unknown') THEN
+        RAISE 'the result must be approved, failed or unknown, not %', quote_nullable(left(result, 80)) USING ERRCODE = '23514';
+    END IF;
+    PERFORM reward_check_token(name, token, NULL), reward_begin(true), reward_check_import(), reward_check_order_keys();
+    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt AND resource = convert_to(name, 'UTF8');
+    IF NOT FOUND THEN
+        RAISE 'no payment attempt % was started under %', left(attempt, 128), left(name, 1024)
+            USING ERRCODE = 'FN003', CONSTRAINT = 'attempt_id';
+    END IF;
+    seen := reward_fence_raise(p.resource, 0);
+    PERFORM reward_lock_order(p.order_key);
+    IF token > seen THEN
+        PERFORM reward_fence_raise(p.resource, token);
+        UPDATE payment_attempt SET fencing_token = token WHERE attempt_id = attempt AND fencing_token < token;
+    END IF;
+    SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt;
+    message := reward_note(message);
+    changed := false;
+
+    IF token >= seen AND p.status IN ('READY', 'unknown') THEN
+        changed := p.status <> result;
+        -- An approval confirms that of a stale worker.
+        UPDATE payment_attempt SET contradicted_at_ms = NULL, contradicted_by_token = NULL, contradicted_by_reason = NULL,
+            contradiction_note = NULL, settled_at_ms = NULL, settled_reason = NULL
+        WHERE attempt_id = attempt AND result = 'approved' AND contradicted_at_ms IS NOT NULL;
+        UPDATE payment_attempt SET status = result, active_key = CASE WHEN result <> 'failed' THEN 'active' END,
+            found_at_ms = reward_now_ms(), found_by_token = token, found_by_reason = NULL, note = message
+        WHERE attempt_id = attempt RETURNING * INTO p;
+    -- An approval is evidence of a charge, even from a stale worker. A retry does not reopen a settled contradiction.
+    ELSIF result <> p.status AND (result = 'approved' OR (result = 'failed' AND token >= seen))
+        AND (p.contradicted_by_token, p.contradiction_note) IS DISTINCT FROM (token, message) THEN
+        UPDATE payment_attempt SET contradicted_at_ms = reward_now_ms(), contradicted_by_token = token, contradicted_by_reason = NULL,
+            contradiction_note = message, settled_at_ms = NULL, settled_reason = NULL
+        WHERE attempt_id = attempt RETURNING * INTO p;
+    END IF;
+    outcome := CASE WHEN token < seen THEN 'stale' WHEN p.status = result THEN 'recorded' ELSE 'final' END;
+END
+$$;
+
+-- The public functions, apart from ledger_take_over. docs/reference/ledger-sql.md describes them.
+--
+-- A fixed search path would name another schema after a rename. So each function finds its schema through the type
+-- ledger_number of one of its results, which follows the schema.
+
+CREATE OR REPLACE FUNCTION ledger_fence(resource text, token bigint, OUT highest ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
+BEGIN
+    highest := reward_fence_enter(resource, token);
+    unused := reward_check_token(resource, token, highest);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player text, event text, item text, amount bigint, attempt text,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT receipt bytea, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+        source_key, source_once, allow_random_look, NULL, false);
+BEGIN
+    outcome := claim.outcome;
+    claim_id := claim.claim_id;
+    receipt := claim.receipt;
+    reversed := claim.reversed;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_claim_items(resource text, token bigint, player text, event text, items jsonb,
+    credited boolean DEFAULT false, attempt text DEFAULT NULL,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT false, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT reversed boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    claim  record := reward_claim_items(resource, token, player::text, event, items, attempt,
+        source_key, source_once, allow_random_look, credited);
+BEGIN
+    outcome := claim.outcome;
+    claim_id := claim.claim_id;
+    reversed := claim.reversed;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void(player text, event text, reason text, credited boolean DEFAULT false)
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    ids    bigint[] := ARRAY(SELECT reward_void_event(player::text, event, reason, credited));
+BEGIN
+    RETURN QUERY SELECT * FROM reward_entries(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void_source(source_key text, reason text, credited boolean DEFAULT false)
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    ids    bigint[] := ARRAY(SELECT reward_void_source(source_key, reason, credited));
+BEGIN
+    RETURN QUERY SELECT * FROM reward_entries(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_take_deliveries(max_rows integer DEFAULT 100)
+RETURNS TABLE (id ledger_number, player_id text, event_id text, item text, amount bigint)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+    ids    bigint[] := ARRAY(SELECT reward_outbox_take(max_rows));
+BEGIN
+    RETURN QUERY SELECT * FROM reward_entries(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_mark_credited(ids bigint[], OUT marked ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(marked), 0)).schema || ', pg_temp', true);
+BEGIN
+    marked := reward_outbox_mark_credited(ids);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_start(resource text, token bigint, order_id text, currency text, amount bigint,
+    attempt text DEFAULT NULL,
+    OUT outcome text, OUT attempt_id text, OUT status text, OUT note text, OUT contradicted boolean, OUT stale_approval text,
+    OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT s.outcome, (p).attempt_id, lower((p).status COLLATE "C"), (p).note, reward_payment_is_contradicted(p),
+        CASE WHEN (p).status IN ('READY', 'unknown') THEN (p).contradiction_note END, (p).started_at_ms
+    INTO outcome, attempt_id, status, note, contradicted, stale_approval, started_at_ms
+    FROM reward_payment_start(resource, token, order_id::text, currency, amount, attempt) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_payment_report(resource text, token bigint, attempt text, result text, note text DEFAULT '',
+    OUT outcome text, OUT status text, OUT changed boolean, OUT contradicted boolean, OUT started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT s.outcome, lower((p).status COLLATE "C"), s.changed, reward_payment_is_contradicted(p), (p).started_at_ms
+    INTO outcome, status, changed, contradicted, started_at_ms
+    FROM reward_payment_report(resource, token, attempt::text, result, note) s;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_unresolved_payments(older_than interval DEFAULT '5 minutes')
+RETURNS TABLE (attempt_id text, order_id text, resource text, currency text, amount bigint, status text, started_at_ms ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(started_at_ms), 0)).schema || ', pg_temp', true);
+    before bigint := reward_now_ms() - 1000 * date_part('epoch', older_than);
+BEGIN
+    IF older_than IS NULL THEN
+        RAISE 'older_than must not be null' USING ERRCODE = '23514';
+    END IF;
+    FOR attempt_id, order_id, resource, currency, amount, status, started_at_ms IN
+        SELECT p.attempt_id, p.order_id, p.resource, p.currency, p.amount, lower(p.status COLLATE "C"), p.started_at_ms
+        FROM payment_attempt p WHERE p.status IN ('READY', 'unknown') AND p.started_at_ms <= before
+        ORDER BY p.started_at_ms, p.attempt_id
+    LOOP
+        BEGIN
+            resource := convert_from(resource::bytea, 'UTF8');
+        EXCEPTION WHEN data_exception THEN
+            -- The library accepts lease names that are not text.
+            resource := NULL;
+        END;
+        RETURN NEXT;
+    END LOOP;
+END
+$$;
+
+-- What processes of older versions need during a rolling upgrade. Never drop a released function: a call that has waited
+-- for the migration would fail.
+
+-- 0.2.0 locks the result of this function before a void. The lock that counts now is the one taken here.
+CREATE OR REPLACE FUNCTION reward_void_lock(subject text) RETURNS bigint
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM reward_lock_subject(subject);
+    RETURN x'7265776172650000'::bigint + (hashtext(subject COLLATE "C") & 255);
+END
+$$;
+
+-- Migration 7's ledger_claim calls this.
+CREATE OR REPLACE FUNCTION reward_claim_one(resource text, token bigint, player text, event text, item text, amount bigint, attempt text,
+    source_key text, source_once boolean, allow_random_look boolean,
+    OUT outcome text, OUT claim_id bigint, OUT receipt bytea, OUT reversed boolean, OUT r reward_request, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+BEGIN
+    SELECT c.outcome, c.claim_id, c.receipt, c.reversed INTO outcome, claim_id, receipt, reversed
+    FROM reward_claim_item(resource, token, player, event, item, amount, attempt, source_key, source_once, allow_random_look, NULL, false) c;
+END
+$$;
+
+-- A call of migration 7's reward_claim_many that waited for the upgrade tries this first. Null selects its general path.
+CREATE OR REPLACE FUNCTION reward_claim_grant_new(r reward_request) RETURNS bigint
+LANGUAGE sql AS $$ SELECT NULL::bigint $$;
+
+-- Older processes do not take the subject locks. This takes them on their behalf, and makes them decide again after a void.
+CREATE OR REPLACE FUNCTION reward_claim_check_voids() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+    PERFORM reward_lock_subject((reward_receipt_extras(NEW.receipt)).source_key), reward_lock_subject(NEW.player_id::text);
+    PERFORM FROM reward_receipt_extras(NEW.receipt) extras, LATERAL (
+        SELECT FROM reward_void v WHERE v.player_id = NEW.player_id AND coalesce(extras.bundle, 0) < 512
+            AND v.event_key = split_part(reward_claim_key(NEW.player_id, NEW.reward_event_id, NEW.event_key), ' ', 2)
+        UNION ALL
+        SELECT FROM reward_void v WHERE v.player_id = 0 AND v.event_key = 'source_key ' || extras.source_key LIMIT 1) voided;
+    IF FOUND THEN
+        RAISE 'event % of player % was voided', NEW.reward_event_id, NEW.player_id USING ERRCODE = '40001';
+    END IF;
+    RETURN NEW;
+END
+$$;
+
+-- 0.1.0 calls this. It must no longer use setval, which could undo a nextval that does not take its lock.
+CREATE OR REPLACE FUNCTION reward_claim_draw(lock_key bigint, count bigint) RETURNS bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    first bigint;
+    last  bigint;
+BEGIN
+    SELECT min(n), max(n) INTO first, last FROM (SELECT nextval('reward_claim_number') FROM generate_series(1, $2)) drawn (n);
+    IF last - first + 1 <> count THEN
+        RAISE 'another session drew claim ids meanwhile' USING ERRCODE = '40001';
+    END IF;
+    RETURN first;
+END
+$$;
+
+-- The settings, overloads and privileges of the functions.
+
+-- The schema may also hold an application's functions, so the public ones are recognized by their results.
+CREATE OR REPLACE FUNCTION reward_public_functions() RETURNS SETOF regprocedure
+LANGUAGE sql STABLE AS $$
+    SELECT p.oid::regprocedure FROM pg_proc p JOIN pg_type t ON t.oid = ANY (p.proallargtypes) AND t.typnamespace = p.pronamespace
+    WHERE t.oid = 'ledger_number'::regtype AND p.prosecdef AND starts_with(p.proname, 'ledger_')
+$$;
+
+DO $$
+DECLARE
+    existing   oid[] := current_setting('reward.existing_functions');
+    definition text;
+    routine    regprocedure;
+    grantee    text;
+BEGIN
+    -- Drivers that send typed parameters find their overload. Untyped parameters resolve to text.
+    FOR definition IN
+        SELECT DISTINCT replace(replace(replace(pg_get_functiondef(f),
+            'player text,', format('player %s,', id)), 'order_id text, currency', format('order_id %s, currency', id)),
+            'attempt text,', format('attempt %s,', attempt))
+        FROM reward_public_functions() f, unnest('{text,bigint,uuid}'::text[]) id, unnest('{text,uuid}'::text[]) attempt
+        WHERE pg_get_function_arguments(f) !~ '(player|order_id|attempt) (bigint|uuid)'
+    LOOP
+        EXECUTE definition;
+    END LOOP;
+
+    -- Plans are kept, and may have been made while the tables were empty, so every lookup is forced to use its index.
+    FOR routine IN SELECT reward_public_functions() LOOP
+        EXECUTE format('ALTER FUNCTION %s SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off '
+            'SET plan_cache_mode = force_generic_plan', routine);
+    END LOOP;
+
+    -- Default privileges must neither expose the public functions nor hide those that run as their caller.
+    FOR routine, grantee IN
+        SELECT DISTINCT p.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM reward_public_functions() f JOIN pg_proc p ON p.oid = f, aclexplode(coalesce(proacl, acldefault('f', proowner))) acl
+        WHERE p.oid <> ALL (existing) AND acl.grantee <> proowner
+    LOOP
+        EXECUTE format('REVOKE ALL ON FUNCTION %s FROM %s', routine, grantee);
+    END LOOP;
+    FOR routine IN
+        SELECT oid FROM pg_proc
+        WHERE pronamespace = quote_ident(current_schema())::regnamespace AND oid <> ALL (existing) AND NOT prosecdef
+    LOOP
+        EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO PUBLIC', routine);
+    END LOOP;
+END
+$$;
+$migration$]
+    ];
+    latest         integer := migrations[array_length(migrations, 1)][1];
+    migration      text[];
+    ledgers        text[];
+    target         text;
+    installed      integer;
+    writers_lock   bigint;
+    transactions   text[];
+    blockers       integer[];
+    exposed        regprocedure[];
+    callers        oid[];
+    routine        regprocedure;
+    grantee        text;
+    detail         text;
+BEGIN
+    -- A failed attempt releases all of its locks.
+    LOOP
+        BEGIN
+            migration := NULL;
+            PERFORM set_config('lock_timeout', '0', true);
+            PERFORM pg_advisory_xact_lock(migration_lock);
+            PERFORM set_config('lock_timeout', lock_wait, true);
+
+            -- Selects the schema.
+            ledgers := ARRAY(
+                SELECT nspname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
+                WHERE relname = 'reward_migration' AND relkind = 'r' AND relpersistence <> 't' ORDER BY 1);
+            target := coalesce(named_schema, (
+                SELECT name::text FROM unnest(current_schemas(false)) WITH ORDINALITY AS path (name, place)
+                WHERE name = ANY (ledgers) ORDER BY place LIMIT 1));
+            -- A path names its schema if the connection set it, or if the session set it to just that schema.
+            IF target IS NULL AND ledgers <> '{}' AND NOT EXISTS (
+                SELECT FROM pg_settings
+                WHERE name = 'search_path' AND (source = 'client' OR (source = 'session' AND setting NOT LIKE '%,%'))
+            ) THEN
+                RAISE 'the database already has a ledger in schema %, and a second ledger would grant the same claims again; '
+                    'name the schema with the setting reward.schema, or with reward-ledger migrate --print --schema',
+                    array_to_string(ledgers, ', ') USING ERRCODE = '55000';
+            END IF;
+            target := coalesce(target, current_schema());
+            IF target IS NULL THEN
+                RAISE 'the search path has no schema that this role can use; create one, or name it with the setting reward.schema'
+                    USING ERRCODE = 'invalid_schema_name';
+            END IF;
+            -- IF NOT EXISTS would require CREATE on the database even for a schema that exists.
+            IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = target) THEN
+                EXECUTE format('CREATE SCHEMA %I', target);
+            END IF;
+            PERFORM set_config('search_path', quote_ident(target), true);
+
+            IF target <> ALL (ledgers) THEN
+                CREATE TABLE reward_migration (
+                    version    int         PRIMARY KEY,
+                    name       text        NOT NULL,
+                    applied_at timestamptz NOT NULL DEFAULT now()
+                );
+            END IF;
+            EXECUTE format('SELECT coalesce(max(version), 0) FROM %I.reward_migration', target) INTO installed;
+
+            -- Every writer takes its lock before any table, so none can deadlock with a migration that holds it.
+            IF installed > 0 AND installed < latest THEN
+                -- An older snapshot would miss the claims that were committed during the wait.
+                IF current_setting('transaction_isolation') <> 'read committed' THEN
+                    RAISE 'upgrade the ledger at the isolation level READ COMMITTED' USING ERRCODE = '25000';
+                END IF;
+                IF installed < 9 THEN
+                    writers_lock := database_lock;
+                ELSE
+                    writers_lock := reward_ledger_lock();
+                END IF;
+                PERFORM pg_advisory_xact_lock(writers_lock);
+            END IF;
+
+            FOREACH migration SLICE 1 IN ARRAY migrations LOOP
+                CONTINUE WHEN migration[1]::integer <= installed;
+                EXECUTE replace(migration[3], lock_call, 'NULL');
+                INSERT INTO reward_migration (version, name) VALUES (migration[1]::integer, migration[2]);
+            END LOOP;
+            EXIT;
+        EXCEPTION
+            WHEN lock_not_available OR deadlock_detected THEN
+                NULL;
+            WHEN OTHERS THEN
+                IF migration IS NULL THEN
+                    RAISE;
+                END IF;
+                -- The original error quotes the whole migration.
+                GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
+                RAISE USING MESSAGE = SQLERRM, ERRCODE = SQLSTATE, CONSTRAINT = migration[1],
+                    DETAIL = rtrim(format('In migration %s (%s). %s', migration[1], migration[2], detail));
+        END;
+
+        -- Waits outside the lock's queue for the transactions that were in the way, so a long one delays claims only once.
+        SELECT array_agg(DISTINCT virtualtransaction), array_agg(DISTINCT pid) INTO transactions, blockers FROM pg_locks
+        WHERE granted AND pid IS DISTINCT FROM pg_backend_pid()
+            AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+            AND CASE WHEN migration IS NULL
+                THEN locktype = 'advisory' AND objsubid = 1 AND (classid::bigint << 32 | objid::bigint) = writers_lock
+                ELSE relation IN (
+                    SELECT oid FROM pg_class WHERE relnamespace = to_regnamespace(quote_ident(target))
+                        AND relname ~ '^(reward_|claim_|payment_attempt|resource_fence)') END;
+        RAISE WARNING 'the migration of schema % is waiting for %', target,
+            coalesce('the open transactions of these server processes: ' || array_to_string(blockers, ', '), 'a lock')
+            USING ERRCODE = '01FN0';
+        LOOP
+            PERFORM pg_sleep(1);
+            blockers := ARRAY(SELECT DISTINCT pid FROM pg_locks WHERE virtualtransaction = ANY (transactions));
+            EXIT WHEN blockers = '{}';
+            -- The server cannot detect this deadlock.
+            IF EXISTS (SELECT FROM unnest(blockers) pid WHERE pg_backend_pid() = ANY (pg_blocking_pids(pid))) THEN
+                RAISE 'a user of the ledger is waiting for this transaction; migrate the ledger in a transaction of its own'
+                    USING ERRCODE = 'deadlock_detected';
+            END IF;
+        END LOOP;
+    END LOOP;
+
+    -- A restore without privileges grants the public functions to PUBLIC, and to the roles with default privileges.
+    IF to_regprocedure('reward_public_functions()') IS NOT NULL THEN
+        exposed := ARRAY(SELECT f FROM reward_public_functions() f WHERE has_function_privilege('public', f, 'EXECUTE'));
+    END IF;
+    IF exposed <> '{}' THEN
+        IF EXISTS (SELECT FROM pg_proc WHERE oid = ANY (exposed) AND NOT pg_has_role(proowner, 'USAGE')) THEN
+            RAISE 'PUBLIC can call the functions of the ledger in schema %, and only their owner can revoke that', target
+                USING ERRCODE = 'insufficient_privilege';
+        END IF;
+        FOR routine, grantee IN
+            SELECT unnest(exposed), 'PUBLIC'
+            UNION
+            SELECT p.oid::regprocedure, acl.grantee::regrole::text
+            FROM pg_proc p JOIN pg_default_acl ON defaclobjtype = 'f' AND defaclnamespace IN (0, pronamespace), aclexplode(defaclacl) acl
+            WHERE p.oid = ANY (exposed) AND acl.grantee NOT IN (0, proowner)
+        LOOP
+            EXECUTE format('REVOKE ALL ON FUNCTION %s FROM %s', routine, grantee);
+        END LOOP;
+        callers := ARRAY(
+            SELECT r.oid FROM pg_roles r WHERE rolcanlogin AND has_schema_privilege(r.oid, target, 'USAGE')
+                AND EXISTS (SELECT FROM unnest(exposed) f WHERE NOT has_function_privilege(r.oid, f, 'EXECUTE'))
+            ORDER BY rolname);
+        RAISE WARNING 'revoked the ledger''s functions from PUBLIC; login roles that lost access: %; '
+            'for a role that must write to the ledger, run: GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA % TO <role>;',
+            coalesce(nullif(array_to_string(callers::regrole[], ', '), ''), 'none'), quote_ident(target) USING ERRCODE = '01FN0';
+    END IF;
+
+    PERFORM set_config('search_path', saved_path, true), set_config('lock_timeout', saved_timeout, true);
+    RAISE NOTICE 'the ledger in schema % is at migration %', target, greatest(installed, latest);
+END
+$installer$;

@@ -1,0 +1,57 @@
+//! `migrate`: applies, prints or checks the ledger's schema.
+
+use clap::{Arg, Args};
+use serde_json::json;
+
+use super::{BadArguments, Common, Ended, Failure};
+#[cfg(feature = "postgres")]
+use crate::store::{OpenPostgresError, PostgresStore};
+
+const UP_TO_DATE: &str = "the ledger is up to date";
+
+#[derive(Args)]
+pub(super) struct MigrateArgs {
+    /// Print the SQL that installs or upgrades a PostgreSQL ledger; needs no --store, and connects to nothing
+    #[arg(long, conflicts_with = "check")]
+    print: bool,
+    /// Change nothing, and exit with 4 if the PostgreSQL ledger is missing, out of date or open to every role
+    #[arg(long)]
+    check: bool,
+}
+
+/// Makes `--store` optional with `--print`.
+pub(super) fn optional_store(store: Arg) -> Arg {
+    store
+        .required(false)
+        .required_unless_present("print")
+        .default_value_if("print", "true", "postgres://")
+}
+
+pub(super) async fn migrate(args: MigrateArgs, common: &Common) -> Result<Ended, Failure> {
+    #[cfg(feature = "postgres")]
+    if let Some(config) = common.store.postgres_config() {
+        if args.print {
+            let sql = PostgresStore::schema_sql(common.store.schema.as_deref())?;
+            return common.end(Ended::Done, sql.trim_end(), json!({"sql": sql}));
+        }
+        if args.check {
+            let problems = PostgresStore::schema_problems(&config.read_only().build()?).await;
+            return report(common, &problems.map_err(OpenPostgresError::concise)?);
+        }
+        PostgresStore::revoke_public_access(&config.build()?).await?;
+    }
+    if args.print || args.check {
+        return Err(BadArguments("--print and --check apply only to a postgres:// store").into());
+    }
+    common.store.open().await?.open().close().await?;
+    common.end(Ended::Done, UP_TO_DATE, json!({"up_to_date": true}))
+}
+
+#[cfg(feature = "postgres")]
+fn report(common: &Common, problems: &[String]) -> Result<Ended, Failure> {
+    let json = json!({"up_to_date": problems.is_empty(), "problems": problems});
+    match problems.is_empty() {
+        true => common.end(Ended::Done, UP_TO_DATE, json),
+        false => common.end(Ended::Violated, &problems.join("\n"), json),
+    }
+}

@@ -1,0 +1,172 @@
+//! Migrations while an application has an open claim.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::{Child, Command, Stdio};
+
+use reward_ledger::testing::server::execute;
+
+use super::migrate::{DUMP_0_2_0, sql_claim};
+use super::{command, empty_database, run, shared_server, sql, wait_for_value, wait_until};
+use crate::done;
+use crate::sql_files::read;
+
+const SLEEPING: &str =
+    "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
+
+/// An open transaction in `psql`. Dropping it rolls it back.
+struct Transaction {
+    psql: Child,
+    server_pid: String,
+}
+
+impl Transaction {
+    /// Returns after `statement`, which must return one row.
+    fn begin(uri: &str, statement: &str) -> Self {
+        let mut command = Command::new("psql");
+        command.args(["-XqAt", "--set=ON_ERROR_STOP=1", uri]);
+        let mut psql = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        writeln!(
+            psql.stdin.as_ref().unwrap(),
+            "BEGIN; {statement}; SELECT pg_backend_pid();"
+        )
+        .unwrap();
+        let server_pid = BufReader::new(psql.stdout.as_mut().unwrap())
+            .lines()
+            .nth(1)
+            .unwrap()
+            .unwrap();
+        Self { psql, server_pid }
+    }
+
+    fn send(&self, statements: &str) {
+        writeln!(self.psql.stdin.as_ref().unwrap(), "{statements};").unwrap();
+    }
+}
+
+impl Drop for Transaction {
+    fn drop(&mut self) {
+        // Waiting closes its input.
+        self.psql.wait().unwrap();
+    }
+}
+
+/// Fails instead of hanging if the migration is blocked.
+async fn migrate(owner: &str, schema: &str) {
+    let installer = read("sql/schema.sql");
+    sql(
+        owner,
+        &format!("SET statement_timeout = '30s'; SET reward.schema = {schema}; {installer}"),
+    )
+    .await;
+    done(
+        &run(owner, &format!("migrate --check --schema {schema}")),
+        "up to date",
+    );
+}
+
+#[tokio::test]
+async fn an_open_claim_does_not_delay_the_migration_of_another_schema() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let owner = server.uri("postgres", &empty_database(server).await);
+    sql(&owner, &read(DUMP_0_2_0)).await;
+    let at_migration_7 = Transaction::begin(&owner, &sql_claim(101));
+    migrate(&owner, "second").await;
+    drop(at_migration_7);
+
+    let _up_to_date = Transaction::begin(
+        &format!("{owner}?options=-csearch_path%3Dsecond"),
+        &sql_claim(101),
+    );
+    migrate(&owner, "third").await;
+    migrate(&owner, "public").await;
+}
+
+#[tokio::test]
+async fn claims_and_other_migrations_continue_while_an_upgrade_waits() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    // Ledgers at migration 7 share a lock, so the open claim delays the upgrade of either.
+    let (claim, reader) = (sql_claim(101), "SELECT count(*) FROM reward_claim");
+    for (upgraded, statement) in [
+        ("public", claim.as_str()),
+        ("neighbor", &claim),
+        ("public", reader),
+    ] {
+        let owner = server.uri("postgres", &empty_database(server).await);
+        sql(&owner, &read(DUMP_0_2_0)).await;
+        sql(
+            &owner,
+            "ALTER SCHEMA public RENAME TO neighbor; CREATE SCHEMA public",
+        )
+        .await;
+        sql(&owner, &read(DUMP_0_2_0)).await;
+        let open = Transaction::begin(&owner, statement);
+        let mut upgrade = command(&owner, &format!("migrate --schema {upgraded}"));
+        let mut upgrade = upgrade
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        wait_for_value(&owner, SLEEPING, "1").await;
+
+        let without_waiting = format!("SET lock_timeout = 1; {}", sql_claim(102));
+        assert_eq!(sql(&owner, &without_waiting).await, ["applied"]);
+        migrate(&owner, "third").await;
+
+        open.send("COMMIT");
+        wait_until("the upgrade", async || upgrade.try_wait().unwrap().is_some()).await;
+        let output = upgrade.wait_with_output().unwrap();
+        let log = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            output.status.success() && log.contains(&format!("processes: {}", open.server_pid)),
+            "{log}"
+        );
+        assert_eq!(sql(&owner, &sql_claim(102)).await, ["replayed"]);
+    }
+}
+
+#[tokio::test]
+async fn an_upgrade_fails_if_the_open_claim_waits_for_its_transaction() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let owner = server.uri("postgres", &empty_database(server).await);
+    sql(&owner, &format!("CREATE TABLE wallet (); {}", read(DUMP_0_2_0))).await;
+    let open = Transaction::begin(&owner, &sql_claim(101));
+    let upgrade = format!(
+        "SET statement_timeout = '30s'; LOCK wallet; {}",
+        read("sql/schema.sql")
+    );
+    let (result, ()) = tokio::join!(execute(&owner, &upgrade), async {
+        wait_for_value(&owner, SLEEPING, "1").await;
+        open.send("TABLE wallet; COMMIT");
+    });
+    assert!(
+        format!("{result:?}").contains("a transaction of its own"),
+        "{result:?}"
+    );
+}
+
+/// The call starts in the old definitions, and continues after they were replaced.
+#[tokio::test]
+async fn a_claim_that_waited_for_the_upgrade_succeeds() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let owner = server.uri("postgres", &empty_database(server).await);
+    sql(&owner, &read(DUMP_0_2_0)).await;
+    let upgrade = Transaction::begin(&owner, &(read("sql/schema.sql") + "SELECT 1"));
+    let claim = sql_claim(101);
+    let (outcome, ()) = tokio::join!(sql(&owner, &claim), async {
+        wait_for_value(&owner, &SLEEPING.replace("PgSleep", "advisory"), "1").await;
+        upgrade.send("COMMIT");
+    });
+    assert_eq!(outcome, ["applied"]);
+}
