@@ -1,8 +1,5 @@
 -- Tables for the functions of migration 9, and for detecting a restore. No existing row is rewritten.
 
--- Every writer takes this lock before any table, so that none can deadlock with the statements below.
-SELECT pg_advisory_xact_lock(x'7265776172640001'::bigint);
-
 -- PostgreSQL parses a table's CHECK constraints again for every statement, but a function's body once per session. These
 -- functions have the conditions of migration 1. Existing rows have passed those, so they are not scanned.
 CREATE FUNCTION reward_claim_is_valid(claim_id bigint, player_id bigint, amount bigint, resource bytea, fence_token bigint,

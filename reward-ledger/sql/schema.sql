@@ -1263,9 +1263,6 @@ $migration$],
 ['8', 'subject locks', $migration$
 -- Tables for the functions of migration 9, and for detecting a restore. No existing row is rewritten.
 
--- Every writer takes this lock before any table, so that none can deadlock with the statements below.
-SELECT pg_advisory_xact_lock(x'7265776172640001'::bigint);
-
 -- PostgreSQL parses a table's CHECK constraints again for every statement, but a function's body once per session. These
 -- functions have the conditions of migration 1. Existing rows have passed those, so they are not scanned.
 CREATE FUNCTION reward_claim_is_valid(claim_id bigint, player_id bigint, amount bigint, resource bytea, fence_token bigint,
@@ -1394,12 +1391,6 @@ $migration$],
 
 DO $$
 BEGIN
-    -- Waits for the transactions that use the previous definitions. Up to migration 7, all ledgers shared one lock.
-    IF to_regprocedure(format('%I.reward_ledger_lock()', current_schema())) IS NULL THEN
-        PERFORM pg_advisory_xact_lock(x'7265776172640001'::bigint);
-    ELSE
-        PERFORM pg_advisory_xact_lock(reward_ledger_lock());
-    END IF;
     -- Existing functions keep their privileges.
     PERFORM set_config('reward.existing_functions', ARRAY(
         SELECT oid FROM pg_proc WHERE pronamespace = quote_ident(current_schema())::regnamespace)::text, true);
@@ -1872,7 +1863,6 @@ DECLARE
     hash   bigint := ('x' || encode(sha256(int8send(reward_ledger_lock()) || convert_to(resource, 'UTF8')), 'hex'))::bit(64)::bigint;
     waited boolean := false;
 BEGIN
-    unused := reward_check_token(resource, token, NULL);
     unused := pg_advisory_xact_lock_shared((hash >> 32)::integer, (token >> 32)::integer);
     unused := pg_advisory_xact_lock_shared(hash::bit(32)::integer, token::bit(32)::integer);
     LOOP

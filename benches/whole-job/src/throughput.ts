@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { treeCpuUs } from "./cpu.js";
 import { createDatabase, type Database, transaction } from "./database.js";
 import { HAND_WRITTEN_SCHEMA, payByHand, withRedisLock } from "./hand-written.js";
-import { ledgerSchema, payWithLedger } from "./ledger.js";
+import { ledgerSchema, payInOneStatement, payWithLedger } from "./ledger.js";
 import { GOLD, type Reward, rewardNumber } from "./reward.js";
 import { alternate, median, reportRatio } from "./rounds.js";
 import type { Setup } from "./setup.js";
@@ -24,12 +24,13 @@ interface System extends Database {
 /** Rewards per second, and microseconds of CPU time per reward. */
 type Sample = Record<"rate" | "node" | "postgres" | "locks", number>;
 
-async function ledgerSystem(setup: Setup, style: { credited: boolean }): Promise<System> {
+async function ledgerSystem(setup: Setup, style: { credited: boolean; oneStatement: boolean }): Promise<System> {
     const database = await createDatabase(setup.postgres, ledgerSchema());
     const pay: System["pay"] = (reward) =>
-        setup.leases.withLease(reward.resource, (lease) =>
-            transaction(database.pool, (db) => payWithLedger(db, lease, reward, style)),
-        );
+        setup.leases.withLease(reward.resource, async (lease) => {
+            if (style.oneStatement) await payInOneStatement(database.pool, lease, reward, style);
+            else await transaction(database.pool, (db) => payWithLedger(db, lease, reward, style));
+        });
     return { ...database, lockPids: setup.leasePids, pay, rewards: 0 };
 }
 
@@ -86,22 +87,25 @@ function summarize(samples: readonly Sample[]): Record<string, number> {
 
 /** Returns the ledger's rate as a multiple of the baseline's. */
 export async function compareThroughput(setup: Setup, { callers, credited }: Workload): Promise<number> {
-    await using withLedger = await ledgerSystem(setup, { credited });
+    await using withLedger = await ledgerSystem(setup, { credited, oneStatement: false });
+    await using inOneStatement = await ledgerSystem(setup, { credited, oneStatement: true });
     await using byHand = await baselineSystem(setup, { credited, prepared: false });
     await using byHandPrepared = await baselineSystem(setup, { credited, prepared: true });
-    const systems = [withLedger, byHand, byHandPrepared];
-    const [ledger, baseline, prepared] = await alternate(setup.rounds, systems, (system) =>
+    const systems = [withLedger, inOneStatement, byHand, byHandPrepared];
+    const [ledger, single, baseline, prepared] = await alternate(setup.rounds, systems, (system) =>
         measure(setup, system, callers),
     );
-    assert(ledger && baseline && prepared);
+    assert(ledger && single && baseline && prepared);
     await Promise.all(systems.map(verifyWallets));
 
     console.table({
         ledger: summarize(ledger),
+        "ledger, one statement": summarize(single),
         baseline: summarize(baseline),
         "prepared baseline": summarize(prepared),
     });
     const rates = (samples: Sample[]): number[] => samples.map(({ rate }) => rate);
     reportRatio("ledger / prepared baseline", rates(ledger), rates(prepared));
+    reportRatio("ledger, one statement / baseline", rates(single), rates(baseline));
     return reportRatio("ledger / baseline", rates(ledger), rates(baseline));
 }

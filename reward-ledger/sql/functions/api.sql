@@ -19,8 +19,8 @@ CREATE OR REPLACE FUNCTION ledger_claim(resource text, token bigint, player text
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
-    claim  record := reward_claim_one(resource, token, player::text, event, item, amount, attempt::text,
-        source_key, source_once, allow_random_look);
+    claim  record := reward_claim_item(resource, token, player::text, event, item, amount, attempt::text,
+        source_key, source_once, allow_random_look, NULL, false);
 BEGIN
     outcome := claim.outcome;
     claim_id := claim.claim_id;

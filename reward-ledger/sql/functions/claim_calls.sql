@@ -48,13 +48,9 @@ BEGIN
 END
 $$;
 
--- Migration 7 defined it without the last two arguments.
-DROP FUNCTION IF EXISTS reward_claim_one(text, bigint, text, text, text, bigint, text, text, boolean, boolean);
-
 -- Claims one item. r and d are parameters only so that their types are fixed here.
-CREATE OR REPLACE FUNCTION reward_claim_one(resource text, token bigint, player text, event text, item text, amount bigint,
-    attempt text, source_key text, source_once boolean, allow_random_look boolean,
-    bundle integer DEFAULT NULL, credited boolean DEFAULT false,
+CREATE OR REPLACE FUNCTION reward_claim_item(resource text, token bigint, player text, event text, item text, amount bigint,
+    attempt text, source_key text, source_once boolean, allow_random_look boolean, bundle integer, credited boolean,
     OUT outcome text, OUT claim_id bigint, OUT receipt bytea, OUT reversed boolean, OUT r reward_request, OUT d reward_decision)
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -124,7 +120,7 @@ BEGIN
         ELSIF place > 1 THEN
             suffix := '#' || place::text;
         END IF;
-        claim := reward_claim_one(resource, token, player, event || suffix, item, amount, attempt || suffix,
+        claim := reward_claim_item(resource, token, player, event || suffix, item, amount, attempt || suffix,
             source_key, source_once, allow_random_look, CASE WHEN size > 1 THEN 256 * place + size END, credited);
         outcome := coalesce(outcome, claim.outcome);
         claim_id := coalesce(claim_id, claim.claim_id);

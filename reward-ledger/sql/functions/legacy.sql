@@ -1,4 +1,5 @@
--- What processes of older versions need during a rolling upgrade.
+-- What processes of older versions need during a rolling upgrade. Never drop a released function: a call that has waited
+-- for the migration would fail.
 
 -- 0.2.0 locks the result of this function before a void. The lock that counts now is the one taken here.
 CREATE OR REPLACE FUNCTION reward_void_lock(subject text) RETURNS bigint
@@ -6,6 +7,17 @@ LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM reward_lock_subject(subject);
     RETURN x'7265776172650000'::bigint + (hashtext(subject COLLATE "C") & 255);
+END
+$$;
+
+-- Migration 7's ledger_claim calls this.
+CREATE OR REPLACE FUNCTION reward_claim_one(resource text, token bigint, player text, event text, item text, amount bigint, attempt text,
+    source_key text, source_once boolean, allow_random_look boolean,
+    OUT outcome text, OUT claim_id bigint, OUT receipt bytea, OUT reversed boolean, OUT r reward_request, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+BEGIN
+    SELECT c.outcome, c.claim_id, c.receipt, c.reversed INTO outcome, claim_id, receipt, reversed
+    FROM reward_claim_item(resource, token, player, event, item, amount, attempt, source_key, source_once, allow_random_look, NULL, false) c;
 END
 $$;
 

@@ -8,12 +8,6 @@
 
 DO $$
 BEGIN
-    -- Waits for the transactions that use the previous definitions. Up to migration 7, all ledgers shared one lock.
-    IF to_regprocedure(format('%I.reward_ledger_lock()', current_schema())) IS NULL THEN
-        PERFORM pg_advisory_xact_lock(x'7265776172640001'::bigint);
-    ELSE
-        PERFORM pg_advisory_xact_lock(reward_ledger_lock());
-    END IF;
     -- Existing functions keep their privileges.
     PERFORM set_config('reward.existing_functions', ARRAY(
         SELECT oid FROM pg_proc WHERE pronamespace = quote_ident(current_schema())::regnamespace)::text, true);

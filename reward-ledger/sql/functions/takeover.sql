@@ -52,7 +52,6 @@ DECLARE
     hash   bigint := ('x' || encode(sha256(int8send(reward_ledger_lock()) || convert_to(resource, 'UTF8')), 'hex'))::bit(64)::bigint;
     waited boolean := false;
 BEGIN
-    unused := reward_check_token(resource, token, NULL);
     unused := pg_advisory_xact_lock_shared((hash >> 32)::integer, (token >> 32)::integer);
     unused := pg_advisory_xact_lock_shared(hash::bit(32)::integer, token::bit(32)::integer);
     LOOP

@@ -82,6 +82,10 @@ async fn the_examples_keep_the_wallet_the_order_and_the_outbox_consistent() {
     backlog_and_operators(&db).await;
     payments(&db).await;
     db.operator("audit", "0 deliveries open, 0 dead: no violation");
+    let [single] = blocks("In one statement");
+    db.applies_once(&single.replace("42", "44"), &["42 gold 30", "44 gold 500"])
+        .await;
+    sql(&db.game, "DELETE FROM wallet WHERE player = 44").await;
     claim_inside_an_update(&db).await;
     timeouts(&db).await;
 }
