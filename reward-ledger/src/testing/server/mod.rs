@@ -418,6 +418,7 @@ fn user_of(dir: &TempDir) -> io::Result<Option<(u32, u32)>> {
 
 fn as_user(program: &Path, user: Option<(u32, u32)>) -> Command {
     let mut command = Command::new(program);
+    command.env_remove("PGPORT");
     if let Some((uid, gid)) = user {
         command.uid(uid).gid(gid);
     }
