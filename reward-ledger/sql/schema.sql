@@ -1476,6 +1476,17 @@ BEGIN
 END
 $$;
 
+-- Like reward_lock_subject, but returns false instead of waiting. It can still wait for a subject's very first lock.
+CREATE OR REPLACE FUNCTION reward_try_lock_subject(subject text) RETURNS boolean
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF NOT EXISTS (SELECT FROM reward_subject_lock WHERE hash = reward_subject_hash(subject)) THEN
+        PERFORM reward_lock_subject(subject);
+    END IF;
+    RETURN EXISTS (SELECT FROM reward_subject_lock WHERE hash = reward_subject_hash(subject) FOR UPDATE SKIP LOCKED);
+END
+$$;
+
 -- Player ids.
 
 -- The number that a text spells, if it fits a bigint.
@@ -2107,6 +2118,8 @@ CREATE OR REPLACE FUNCTION reward_outbox_take(max_rows integer) RETURNS SETOF bi
 LANGUAGE plpgsql AS $$
 DECLARE
     now_ms      bigint := reward_now_ms();
+    turn        integer := 0;
+    busy        bigint[] := '{}';
     next        pg_catalog.record;
     grant_state pg_catalog.text;
     problem     pg_catalog.text;
@@ -2114,13 +2127,23 @@ BEGIN
     IF max_rows IS NULL OR max_rows NOT BETWEEN 1 AND 1000 THEN
         RAISE 'max_rows must be 1 to 1000, not %', max_rows USING ERRCODE = '23514';
     END IF;
+    -- The caller is about to lock the wallets of many players, and must not keep them while it waits for a paused worker.
+    IF current_setting('lock_timeout') = '0' THEN
+        SET LOCAL lock_timeout = '250ms';
+    END IF;
     PERFORM reward_begin(true), reward_check_import();
-    FOR turn IN 1 .. max_rows LOOP
+    WHILE turn < max_rows LOOP
         -- Each turn starts at another partition.
-        SELECT h.claim_id INTO next FROM generate_series(now_ms + turn, now_ms + turn + 15) p, LATERAL (
-            SELECT claim_id FROM reward_outbox_head WHERE part = (p % 16)::smallint AND due_ms <= now_ms
+        SELECT h.* INTO next FROM generate_series(now_ms + turn, now_ms + turn + 15) p, LATERAL (
+            SELECT claim_id, player_id FROM reward_outbox_head
+            WHERE part = (p % 16)::smallint AND due_ms <= now_ms AND player_id <> ALL (busy)
             ORDER BY due_ms LIMIT 1 FOR UPDATE SKIP LOCKED) h LIMIT 1;
         EXIT WHEN NOT FOUND;
+        IF NOT reward_try_lock_subject(next.player_id::text) THEN
+            busy := busy || next.player_id;
+            CONTINUE;
+        END IF;
+        turn := turn + 1;
         SELECT * INTO STRICT next FROM reward_outbox WHERE claim_id = next.claim_id AND due_ms IS NOT NULL;
         grant_state := CASE WHEN next.about <> next.claim_id THEN reward_outbox_state(next.about) END;
         problem := CASE
@@ -2607,6 +2630,15 @@ BEGIN
 END
 $$;
 
+-- The id is a gateway's idempotency key. It differs between ledgers, but an attempt that a rollback or a restore has erased
+-- gets the same id again.
+CREATE OR REPLACE FUNCTION reward_next_attempt_id(key text) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT encode(substr(sha256(timestamptz_send(installed) || int8send(attempts) || convert_to(key, 'UTF8')), 1, 16), 'hex')::uuid::text
+    FROM (SELECT min(applied_at) FROM reward_migration) AS ledger (installed),
+        (SELECT count(*) FROM payment_attempt WHERE order_key = key) AS earlier (attempts)
+$$;
+
 -- Returns the attempt that the outcome concerns. Without an attempt id, it adopts the order's active attempt, if there is one.
 CREATE OR REPLACE FUNCTION reward_payment_start(name text, token bigint, order_text text, currency text, amount bigint, attempt text,
     OUT outcome text, OUT p payment_attempt)
@@ -2629,9 +2661,7 @@ BEGIN
     IF attempt IS NULL AND NOT EXISTS (SELECT FROM payment_attempt a WHERE order_key = key AND reward_payment_is_contradicted(a)) THEN
         SELECT attempt_id INTO attempt FROM payment_attempt WHERE order_key = key AND status <> 'failed' ORDER BY started_at_ms, attempt_id;
     END IF;
-    -- The id is a gateway's idempotency key, so it must not repeat in another database.
-    attempt := coalesce(attempt,
-        left(encode(sha256(convert_to(concat_ws(' ', random(), clock_timestamp(), token, key), 'UTF8')), 'hex'), 32)::uuid::text);
+    attempt := coalesce(attempt, reward_next_attempt_id(key));
     PERFORM reward_receipt_text('currency', currency, 0, 128), reward_receipt_text('attempt id', attempt, 1, 128);
 
     SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt;

@@ -81,6 +81,8 @@ CREATE OR REPLACE FUNCTION reward_outbox_take(max_rows integer) RETURNS SETOF bi
 LANGUAGE plpgsql AS $$
 DECLARE
     now_ms      bigint := reward_now_ms();
+    turn        integer := 0;
+    busy        bigint[] := '{}';
     next        pg_catalog.record;
     grant_state pg_catalog.text;
     problem     pg_catalog.text;
@@ -88,13 +90,23 @@ BEGIN
     IF max_rows IS NULL OR max_rows NOT BETWEEN 1 AND 1000 THEN
         RAISE 'max_rows must be 1 to 1000, not %', max_rows USING ERRCODE = '23514';
     END IF;
+    -- The caller is about to lock the wallets of many players, and must not keep them while it waits for a paused worker.
+    IF current_setting('lock_timeout') = '0' THEN
+        SET LOCAL lock_timeout = '250ms';
+    END IF;
     PERFORM reward_begin(true), reward_check_import();
-    FOR turn IN 1 .. max_rows LOOP
+    WHILE turn < max_rows LOOP
         -- Each turn starts at another partition.
-        SELECT h.claim_id INTO next FROM generate_series(now_ms + turn, now_ms + turn + 15) p, LATERAL (
-            SELECT claim_id FROM reward_outbox_head WHERE part = (p % 16)::smallint AND due_ms <= now_ms
+        SELECT h.* INTO next FROM generate_series(now_ms + turn, now_ms + turn + 15) p, LATERAL (
+            SELECT claim_id, player_id FROM reward_outbox_head
+            WHERE part = (p % 16)::smallint AND due_ms <= now_ms AND player_id <> ALL (busy)
             ORDER BY due_ms LIMIT 1 FOR UPDATE SKIP LOCKED) h LIMIT 1;
         EXIT WHEN NOT FOUND;
+        IF NOT reward_try_lock_subject(next.player_id::text) THEN
+            busy := busy || next.player_id;
+            CONTINUE;
+        END IF;
+        turn := turn + 1;
         SELECT * INTO STRICT next FROM reward_outbox WHERE claim_id = next.claim_id AND due_ms IS NOT NULL;
         grant_state := CASE WHEN next.about <> next.claim_id THEN reward_outbox_state(next.about) END;
         problem := CASE

@@ -51,6 +51,15 @@ BEGIN
 END
 $$;
 
+-- The id is a gateway's idempotency key. It differs between ledgers, but an attempt that a rollback or a restore has erased
+-- gets the same id again.
+CREATE OR REPLACE FUNCTION reward_next_attempt_id(key text) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT encode(substr(sha256(timestamptz_send(installed) || int8send(attempts) || convert_to(key, 'UTF8')), 1, 16), 'hex')::uuid::text
+    FROM (SELECT min(applied_at) FROM reward_migration) AS ledger (installed),
+        (SELECT count(*) FROM payment_attempt WHERE order_key = key) AS earlier (attempts)
+$$;
+
 -- Returns the attempt that the outcome concerns. Without an attempt id, it adopts the order's active attempt, if there is one.
 CREATE OR REPLACE FUNCTION reward_payment_start(name text, token bigint, order_text text, currency text, amount bigint, attempt text,
     OUT outcome text, OUT p payment_attempt)
@@ -73,9 +82,7 @@ BEGIN
     IF attempt IS NULL AND NOT EXISTS (SELECT FROM payment_attempt a WHERE order_key = key AND reward_payment_is_contradicted(a)) THEN
         SELECT attempt_id INTO attempt FROM payment_attempt WHERE order_key = key AND status <> 'failed' ORDER BY started_at_ms, attempt_id;
     END IF;
-    -- The id is a gateway's idempotency key, so it must not repeat in another database.
-    attempt := coalesce(attempt,
-        left(encode(sha256(convert_to(concat_ws(' ', random(), clock_timestamp(), token, key), 'UTF8')), 'hex'), 32)::uuid::text);
+    attempt := coalesce(attempt, reward_next_attempt_id(key));
     PERFORM reward_receipt_text('currency', currency, 0, 128), reward_receipt_text('attempt id', attempt, 1, 128);
 
     SELECT * INTO p FROM payment_attempt WHERE attempt_id = attempt;

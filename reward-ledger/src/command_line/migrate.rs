@@ -10,6 +10,7 @@ use crate::store::{OpenPostgresError, PostgresStore};
 const UP_TO_DATE: &str = "the ledger is up to date";
 
 #[derive(Args)]
+#[expect(clippy::struct_excessive_bools, reason = "clap parses each flag into a bool")]
 pub(super) struct MigrateArgs {
     /// Print the SQL that installs or upgrades a PostgreSQL ledger; needs no --store, and connects to nothing
     #[arg(long, conflicts_with = "check")]

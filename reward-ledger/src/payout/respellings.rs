@@ -16,7 +16,12 @@ const SAMPLE_ROWS_MAX: usize = 256;
 /// Both ids without the differences that typing and autocorrection introduce.
 fn loose_key(player: PlayerId, event: &RewardEventId) -> [String; 2] {
     let loose = |id: &str| spelling::lower_case(id.trim_end_matches(['.', ',', ';', ':'])).replace('_', "-");
-    [loose(&player.canonical().to_string()), loose(event.canonical())]
+    let mut player = player.canonical().to_string();
+    // In other alphabets, such as base 62, case distinguishes players.
+    if player.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        player.make_ascii_lowercase();
+    }
+    [player, loose(event.canonical())]
 }
 
 /// Both ids as the ledger compares them.

@@ -62,8 +62,8 @@ fn two_spellings_of_one_reward_in_a_sheet_are_suspect() {
             "applied: 12 gold",
         );
     }
-    let distinct = "1,rank-1-23,gold,5\n1,rank-12-3,gold,5\n2,Rank-1-23,gold,5";
-    done(&pay("memory:", "", distinct), "applied: 15 gold");
+    let distinct = "1,rank-1-23,gold,5\n1,rank-12-3,gold,5\n2,Rank-1-23,gold,5\naB3x,a,gold,5\nAb3x,a,gold,5";
+    done(&pay("memory:", "", distinct), "applied: 25 gold");
 }
 
 #[tokio::test]

@@ -320,3 +320,35 @@ async fn a_claim_that_an_update_evaluates_twice_causes_a_warning() {
     let log = PostgresServer::shared().await.log();
     assert!(log.contains("this statement applied claim 7001 and then replayed it"));
 }
+
+#[tokio::test]
+async fn taking_deliveries_does_not_wait_for_a_paused_worker() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, ledger, session) = opened().await;
+    for player in [7, 8] {
+        let _granted = ledger.claim(gold(1, player, "a").build().unwrap()).await.unwrap();
+    }
+    let paused = connect(&url).await.unwrap();
+    let work =
+        r#"BEGIN; SELECT ledger_claim_items('r', 1, 7, 'b', '{"gold": 1}', true), pg_advisory_xact_lock(1)"#;
+    paused.batch_execute(work).await.unwrap();
+    let blocked =
+        "SET statement_timeout = '1min'; SELECT pg_advisory_xact_lock(1) FROM ledger_take_deliveries()";
+    expect(&session, &[(blocked, "55P03"), (TAKE, "8 500")]).await;
+    run(&paused, "COMMIT").await;
+    assert_eq!(run(&session, TAKE).await, "7 500");
+}
+
+#[tokio::test]
+async fn an_erased_attempt_gets_the_same_id_again_but_not_in_another_ledger() {
+    if !installed_or_skip() {
+        return;
+    }
+    let start = "BEGIN; SELECT attempt_id FROM ledger_payment_start('r', 1, 'o', 'EUR', 5); ROLLBACK";
+    let ((.., session), (.., other)) = (opened().await, opened().await);
+    let id = run(&session, start).await;
+    assert_eq!(run(&session, start).await, id);
+    assert_ne!(run(&other, start).await, id);
+}
