@@ -328,6 +328,7 @@ mod tests {
                 "reward-ledger outbox retry",
                 "reward-ledger outbox discard",
                 "reward-ledger outbox prune",
+                "reward-ledger outbox mark-restored",
                 "reward-ledger export",
                 "reward-ledger import",
                 "reward-ledger fence get",

@@ -58,7 +58,7 @@ async fn whatever_is_spoiled_by_hand_is_found_by_its_check() {
                attempt_id, status, recorded_at_ms, updated_at, receipt FROM reward_claim WHERE claim_id = 1; \
              INSERT INTO reward_ledger SELECT 9, player_id, reward_event_id, item, amount, created_at \
                FROM reward_ledger WHERE id = 1",
-            &["C1", "C4", "C7"][..],
+            &["C1", "C4", "sequence"][..],
         ),
         ("DELETE FROM reward_claim WHERE claim_id = 1", &["C2", "C4", "C7"]),
         (
@@ -74,7 +74,7 @@ async fn whatever_is_spoiled_by_hand_is_found_by_its_check() {
         (
             "INSERT INTO reward_ledger SELECT 9, player_id, reward_event_id, item, -amount, created_at \
                FROM reward_ledger WHERE id = 1",
-            &["C7"],
+            &["C7", "sequence"],
         ),
         // A partition whose publisher does not look for this player.
         (
