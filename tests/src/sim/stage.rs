@@ -65,6 +65,8 @@ struct Node {
     /// The term and the leader that it last named.
     term: u64,
     leader: Option<u64>,
+    /// Whether the operator has requested its removal.
+    is_leaving: bool,
 }
 
 /// What a node is doing.
@@ -123,8 +125,13 @@ impl Stage {
             random: Random::new(random.bits()),
             term: 0,
             leader: None,
+            is_leaving: false,
         };
         self.nodes().insert(id, node);
+    }
+
+    pub(super) fn note_leaving(&self, id: u64) {
+        self.nodes().entry(id).and_modify(|node| node.is_leaving = true);
     }
 
     /// Ends a node for good, with its disk.
@@ -246,8 +253,10 @@ impl Stage {
     fn did_not_start(&self, id: u64, life: u64, error: &lease_store::StartError) {
         let text = lease_core::error_chain(error);
         self.notes().say(&format!("node {id} did not start: {text}"));
-        // Only a disk that fails may keep a node from starting.
-        if !text.contains("simulated disk failed") {
+        // Only a failed disk or its own removal may keep a node from starting.
+        let is_leaving = self.nodes().get(&id).is_some_and(|node| node.is_leaving);
+        let is_removed = is_leaving && text.contains("has removed the node");
+        if !is_removed && !text.contains("simulated disk failed") {
             self.notes().wrong(format!("node {id} did not start: {text}"));
         }
         let current = self.nodes().get(&id).is_some_and(|node| node.life == life);

@@ -108,6 +108,7 @@ impl One {
     }
 
     async fn remove_member(&mut self, node: u64) {
+        self.stage.note_leaving(node);
         self.change(MemberChange::Remove { node }).await;
         self.stage.notes().count("member removed");
     }
