@@ -39,7 +39,7 @@ fn forwarded(random: &mut Random) -> Forwarded {
 
 fn request(random: &mut Random) -> Request {
     let node = random.number();
-    match random.below(5) {
+    match random.below(6) {
         0 => Request::Barrier,
         1 => Request::ChangeMembers(Change::Remove { node }),
         2 => Request::ChangeMembers(Change::Transfer { to: node }),
@@ -47,8 +47,10 @@ fn request(random: &mut Random) -> Request {
             node,
             address: random.text(),
         }),
+        4 => Request::Ping,
         _ => {
-            let commands = random.below(20);
+            // A submission without commands is a ping.
+            let commands = 1 + random.below(19);
             Request::Submit((0..commands).map(|_| forwarded(random)).collect())
         }
     }
