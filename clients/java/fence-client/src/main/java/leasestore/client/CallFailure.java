@@ -7,6 +7,8 @@ final class CallFailure extends Exception {
     enum Kind {
         /** The request was not sent, because there was no connection in time. */
         NOT_SENT,
+        /** The request was not sent, because the node has the wrong certificate or cluster id. */
+        UNTRUSTED,
         /** The request was not sent, because the node is at its connection limit. */
         FULL,
         /** The request was sent, and no reply came in time. */
@@ -37,6 +39,15 @@ final class CallFailure extends Exception {
             default -> Kind.UNKNOWN;
         };
         return new CallFailure(kind, node + " replied " + error, null);
+    }
+
+    /** Returns this failure as it applies to a request that was waiting behind the failed one. */
+    CallFailure asNotSent() {
+        return mayHaveApplied() ? new CallFailure(Kind.NOT_SENT, getMessage(), getCause()) : this;
+    }
+
+    boolean isUnreachable() {
+        return kind == Kind.NOT_SENT || kind == Kind.UNTRUSTED;
     }
 
     boolean mayHaveApplied() {

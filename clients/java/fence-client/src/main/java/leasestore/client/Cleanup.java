@@ -5,6 +5,7 @@ import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -27,9 +28,9 @@ final class Cleanup {
         executor.allowCoreThreadTimeOut(true);
     }
 
-    /** The command's first argument is the name of the lease. */
-    void send(List<String> command) {
-        String operation = "clean up lease " + command.get(1);
+    /** The command is built again for each attempt. */
+    void send(String name, Supplier<List<String>> command) {
+        String operation = "clean up lease " + name;
         try {
             executor.execute(() -> run(operation, command));
         } catch (RejectedExecutionException error) {
@@ -56,7 +57,7 @@ final class Cleanup {
         }
     }
 
-    private void run(String operation, List<String> command) {
+    private void run(String operation, Supplier<List<String>> command) {
         try {
             cluster.ask(new Retry(clock, operation, KEEP_TRYING), command);
         } catch (LeaseException error) {

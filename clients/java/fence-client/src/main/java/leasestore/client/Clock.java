@@ -46,6 +46,11 @@ final class Clock {
         return (duration.compareTo(LONGEST) < 0 ? duration : LONGEST).toNanos();
     }
 
+    /** Rounds a positive time up to whole milliseconds, as an argument of a command. */
+    static String millisArgument(long time) {
+        return Long.toString((time - 1) / MILLISECOND + 1);
+    }
+
     long now() {
         long offset = wall.getAsLong() - monotonic.getAsLong();
         if (Math.abs(offset - wallOffset) > DRIFT_TOLERANCE) {

@@ -1,5 +1,6 @@
 package leasestore.client;
 
+import java.net.InetAddress;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
@@ -24,11 +25,14 @@ final class Cluster {
     private final Settings settings;
     private final List<Node> nodes;
     private final Selector selector;
+    /** For releases and cancellations. Acquires have their own, and renewals need none. */
+    private final Throttle throttle;
     private final CountDownLatch closed = new CountDownLatch(1);
     private final CompletableFuture<Void> leaderFound = new CompletableFuture<>();
 
     Cluster(Settings settings) {
         this.settings = settings;
+        throttle = new Throttle(settings);
         selector = new Selector(settings.addresses().size());
         var guard = new ClusterGuard(settings, selector::forgetLeader);
         nodes = settings.addresses().stream().map(address -> new Node(address, settings, guard)).toList();
@@ -41,14 +45,31 @@ final class Cluster {
     /** Waits until a node answers. The probes first get a moment to find the leader, in case the first node is frozen. */
     void reach() throws InterruptedException {
         leaderFound.copy().completeOnTimeout(null, 200, TimeUnit.MILLISECONDS).join();
-        ask(new Retry(settings.clock(), "connect to lease-store", settings.operationTimeout()), List.of("PING"));
+        try (var time = new RunningTime(settings.clock())) {
+            var retry = new Retry(time::now, "connect to lease-store", settings.operationTimeout());
+            while (true) {
+                try {
+                    call(() -> List.of("PING"), settings.requestTimeout());
+                    return;
+                } catch (CallFailure failure) {
+                    if (failure.kind == Kind.UNTRUSTED && nodes.stream().allMatch(node -> node.dialer.isUntrusted())) {
+                        throw retry.result(failure);
+                    }
+                    retry.failed(failure);
+                }
+            }
+        }
+    }
+
+    Reply ask(Retry retry, List<String> command) throws InterruptedException {
+        return ask(retry, () -> command);
     }
 
     /** Repeats a command, which must be idempotent, until it is answered or {@code retry} gives up. */
-    Reply ask(Retry retry, List<String> command) throws InterruptedException {
+    Reply ask(Retry retry, Supplier<List<String>> command) throws InterruptedException {
         while (true) {
             try {
-                return call(() -> command, settings.requestTimeout());
+                return throttle.call(retry, () -> call(command, settings.requestTimeout()));
             } catch (CallFailure failure) {
                 retry.failed(failure);
             }
@@ -70,10 +91,10 @@ final class Cluster {
     /** Makes one attempt at a renewal, and repeats it as soon as there is a new leader. */
     Reply renew(Supplier<List<String>> command, long timeout) throws CallFailure, InterruptedException {
         if (nodes.size() == 1) {
-            return call(command, timeout);
+            return attempt(node -> nodes.get(node).renew(new CompletableFuture<>(), command, timeout), true);
         }
         try (var search = new LeaderSearch(nodes, selector.term(), timeout)) {
-            Reply reply = attempt(node -> nodes.get(node).shared().callUnless(search.found, command, timeout), true);
+            Reply reply = attempt(node -> nodes.get(node).renew(search.found, command, timeout), true);
             if (reply != null) {
                 return reply;
             }
@@ -93,14 +114,16 @@ final class Cluster {
         int first = selector.current();
         for (int skipped = 0; ; skipped++) {
             int node = (first + skipped) % nodes.size();
+            InetAddress ip = nodes.get(node).dialer.current();
             try {
                 return attempt.at(node);
             } catch (CallFailure failure) {
                 if (failure.kind == Kind.FULL && skipped + 1 < nodes.size()) {
                     continue;
                 }
-                boolean silent = failure.kind == Kind.NOT_SENT || (failure.kind == Kind.TIMED_OUT && expectsReply);
+                boolean silent = failure.isUnreachable() || (failure.kind == Kind.TIMED_OUT && expectsReply);
                 if (silent || failure.kind == Kind.UNKNOWN || failure.kind == Kind.NO_LEADER) {
+                    nodes.get(node).dialer.failed(ip);
                     selector.failed(node, silent, settings.clock().now());
                 }
                 throw failure;
@@ -128,16 +151,21 @@ final class Cluster {
 
     /** A frozen node does not close its connections, so only a probe can tell that waits at it must move. */
     private void probe(int node) throws InterruptedException {
+        InetAddress ip = nodes.get(node).dialer.current();
         try {
-            Reply view = nodes.get(node).shared().call(() -> List.of("LEASE.LEADER"), settings.requestTimeout());
+            Reply view = nodes.get(node).shared().call(() -> Connection.PROBE, settings.requestTimeout());
+            nodes.get(node).maintain();
             if (view.item(0).value().equals(view.item(1).value())) {
                 follow(node, view.number(2));
             }
         } catch (CallFailure failure) {
             LOG.debug("probe failed: {}", failure.getMessage());
-            if (failure.kind == Kind.NOT_SENT || failure.kind == Kind.TIMED_OUT) {
+            if (failure.isUnreachable() || failure.kind == Kind.TIMED_OUT) {
+                nodes.get(node).dialer.failed(ip);
                 selector.failed(node, true, settings.clock().now());
                 nodes.get(node).disconnect(failure.getMessage());
+            } else if (failure.kind == Kind.FULL) {
+                nodes.get(node).closeOptional();
             }
         } catch (RuntimeException error) {
             LOG.debug("probe failed", error);

@@ -56,7 +56,7 @@ final class ClusterGuard {
         if (!message.equals(logged.put(address, message))) {
             LOG.warn(message);
         }
-        throw new CallFailure(Kind.NOT_SENT, message, null);
+        throw new CallFailure(Kind.UNTRUSTED, message, null);
     }
 
     private boolean accepts(Identity node) {
@@ -101,9 +101,9 @@ final class ClusterGuard {
     private CompletableFuture<Answer> ask(Servers.Address address) {
         // The request that awaits the result must still fit into its timeout.
         long timeout = Math.min(settings.requestTimeout() / 2, MAX_SURVEY);
-        var connection = new Connection(address, settings, node -> {});
+        var connection = new Connection(new Dialer(address, settings, node -> {}), settings.clock());
         return connection.opened
-            .exceptionally(error -> error instanceof CallFailure failure && failure.kind != Kind.NOT_SENT ? Identity.UNKNOWN : null)
+            .exceptionally(error -> error instanceof CallFailure failure && !failure.isUnreachable() ? Identity.UNKNOWN : null)
             .completeOnTimeout(null, timeout, TimeUnit.NANOSECONDS)
             .thenApply(node -> {
                 connection.close("it has been surveyed");
@@ -126,6 +126,6 @@ final class ClusterGuard {
             .map(answer -> answer.address() + " is in " + answer.node().id())
             .toList();
         String problem = "the servers belong to different clusters (" + String.join(", ", members) + ")";
-        return new CallFailure(Kind.NOT_SENT, problem + "; correct the server list or pin a cluster id", null);
+        return new CallFailure(Kind.UNTRUSTED, problem + "; correct the server list or pin a cluster id", null);
     }
 }

@@ -1,9 +1,6 @@
 package leasestore.client;
 
 import java.io.IOException;
-import java.net.InetSocketAddress;
-import java.net.Socket;
-import java.nio.charset.StandardCharsets;
 import java.util.ArrayDeque;
 import java.util.List;
 import java.util.Optional;
@@ -13,25 +10,18 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
-import javax.net.ssl.SSLSocket;
 import leasestore.client.CallFailure.Kind;
-import redis.clients.jedis.CommandArguments;
-import redis.clients.jedis.Protocol;
 import redis.clients.jedis.exceptions.JedisDataException;
-import redis.clients.jedis.util.RedisInputStream;
-import redis.clients.jedis.util.RedisOutputStream;
 
 /**
  * A pipelined connection that any number of threads share. It never resends and never reconnects.
  *
  * <p>Background threads do all I/O, so a caller can always time out or be interrupted, and requests that arrive together
- * leave in one write. Jedis encodes and decodes.
+ * leave in one write.
  */
 final class Connection {
-    /** Decides whether a node may be used, before any request is sent to it. */
-    interface Admission {
-        void check(Identity node) throws CallFailure;
-    }
+    /** Any node answers this by itself, without a quorum. */
+    static final List<String> PROBE = List.of("LEASE.LEADER");
 
     private static final class Call {
         final Supplier<List<String>> command;
@@ -45,24 +35,24 @@ final class Connection {
 
     /** Completes when the node has been admitted, or with the failure that prevented it. */
     final CompletableFuture<Identity> opened = new CompletableFuture<>();
-    private final Admission admission;
+    private final CompletableFuture<Void> onClose = new CompletableFuture<>();
+    private final Dialer dialer;
     private final Servers.Address address;
-    private final Settings settings;
-    private final Socket socket = new Socket();
+    private final Clock clock;
     private final Queue<Call> unsent = new ArrayDeque<>();
     private final Queue<Call> unanswered = new ArrayDeque<>();
     /** Null until the greeting has been accepted. */
-    private RedisOutputStream output;
+    private Transport transport;
     private boolean writing;
     private int callers;
     private boolean retired;
     private CallFailure closed;
 
     /** Connects in the background. */
-    Connection(Servers.Address address, Settings settings, Admission admission) {
-        this.admission = admission;
-        this.address = address;
-        this.settings = settings;
+    Connection(Dialer dialer, Clock clock) {
+        this.dialer = dialer;
+        this.clock = clock;
+        address = dialer.address;
         Threads.POOL.execute(this::run);
     }
 
@@ -76,6 +66,27 @@ final class Connection {
 
     synchronized boolean isClosed() {
         return closed != null;
+    }
+
+    /** Returns whether the dialer has moved on from this connection's IP address. */
+    synchronized boolean isSuperseded() {
+        return transport != null && dialer.hasLeft(transport.ip);
+    }
+
+    /** Takes no new calls, and closes after those in progress. */
+    synchronized void retire() {
+        retired = true;
+        if (callers == 0) {
+            close("it was replaced");
+        }
+    }
+
+    /** Sends a request whose reply is ignored, so that a NAT or proxy sees traffic. It may follow a blocked request. */
+    synchronized void keepAlive() {
+        if (transport != null && closed == null && unsent.isEmpty()) {
+            unsent.add(new Call(() -> PROBE));
+            startWriting();
+        }
     }
 
     /** The command is built just before it is written. If it is null then, nothing is sent and the reply is empty. */
@@ -125,7 +136,7 @@ final class Connection {
 
     /** An open connection that times out takes no new calls. Those in progress keep their own timeouts. */
     private synchronized CallFailure timedOut(Call call, long timeout) {
-        retired |= output != null;
+        retired |= transport != null;
         Kind kind = unsent.remove(call) ? Kind.NOT_SENT : Kind.TIMED_OUT;
         return new CallFailure(kind, "no reply from " + address + " within " + timeout / Clock.MILLISECOND + " ms", null);
     }
@@ -135,7 +146,7 @@ final class Connection {
             unsent.remove(call);
         }
         if (--callers == 0 && retired) {
-            close("a request timed out");
+            close("it was replaced");
         }
     }
 
@@ -149,86 +160,30 @@ final class Connection {
         unanswered.forEach(call -> call.reply.completeExceptionally(new CallFailure(Kind.UNKNOWN, failure.getMessage(), failure.getCause())));
         unsent.clear();
         unanswered.clear();
-        try {
-            // The plain socket: closing a TLS socket can block.
-            socket.close();
-        } catch (IOException ignored) {
-            // The socket is unusable either way.
-        }
+        onClose.complete(null);
     }
 
     private void run() {
         try {
-            Socket stream = connect();
-            var input = new RedisInputStream(stream.getInputStream());
-            greet(input, new RedisOutputStream(stream.getOutputStream()));
+            Transport stream = dialer.dial(onClose);
+            opened.complete(stream.identity());
+            synchronized (this) {
+                transport = stream;
+                startWriting();
+            }
             while (true) {
-                read(input);
+                read(stream);
             }
         } catch (CallFailure failure) {
             close(failure);
-        } catch (JedisDataException error) {
-            CallFailure refusal = CallFailure.ofReply(address, error.getMessage());
-            close(refusal.mayHaveApplied() ? new CallFailure(Kind.NOT_SENT, refusal.getMessage(), null) : refusal);
-        } catch (IOException | RuntimeException | Error error) {
+        } catch (IOException | InterruptedException | RuntimeException | Error error) {
             broke(error);
         }
     }
 
-    private Socket connect() throws IOException {
-        int timeout = (int) (settings.requestTimeout() / Clock.MILLISECOND);
-        socket.setTcpNoDelay(true);
-        socket.setSoTimeout(timeout);
-        socket.connect(new InetSocketAddress(address.host(), address.port()), timeout);
-        if (settings.tls() == null) {
-            return socket;
-        }
-        var secure = (SSLSocket) settings.tls().getSocketFactory().createSocket(socket, address.host(), address.port(), true);
-        var parameters = secure.getSSLParameters();
-        parameters.setEndpointIdentificationAlgorithm("HTTPS");
-        secure.setSSLParameters(parameters);
-        secure.startHandshake();
-        return secure;
-    }
-
-    @SuppressWarnings("deprecation") // Its replacement is experimental, and differs only for RESP3.
-    private static Object decode(RedisInputStream input) {
-        return Protocol.read(input);
-    }
-
-    private static void encode(List<String> command, RedisOutputStream output) {
-        var arguments = new CommandArguments(() -> command.get(0).getBytes(StandardCharsets.UTF_8));
-        command.subList(1, command.size()).forEach(argument -> arguments.add(argument.getBytes(StandardCharsets.UTF_8)));
-        Protocol.sendCommand(output, arguments);
-    }
-
-    private void greet(RedisInputStream input, RedisOutputStream stream) throws IOException, CallFailure {
-        settings.greeting().forEach(command -> encode(command, stream));
-        encode(List.of("INFO", "cluster"), stream);
-        stream.flush();
-        settings.greeting().forEach(command -> decode(input));
-        Identity node = readIdentity(input);
-        admission.check(node);
-        socket.setSoTimeout(0);
-        opened.complete(node);
-        synchronized (this) {
-            output = stream;
-            startWriting();
-        }
-    }
-
-    private static Identity readIdentity(RedisInputStream input) {
+    private void read(Transport stream) {
         try {
-            return Identity.ofInfo(decode(input));
-        } catch (JedisDataException refusal) {
-            // An older release may deny INFO to this user.
-            return Identity.UNKNOWN;
-        }
-    }
-
-    private void read(RedisInputStream input) {
-        try {
-            Object value = decode(input);
+            Object value = stream.read();
             Call call = answered();
             call.reply.complete(new Reply(value, call.sent));
         } catch (JedisDataException error) {
@@ -241,18 +196,18 @@ final class Connection {
     }
 
     private void startWriting() {
-        if (output != null && !writing && !unsent.isEmpty()) {
-            RedisOutputStream stream = output;
+        if (transport != null && !writing && !unsent.isEmpty()) {
+            Transport stream = transport;
             Threads.POOL.execute(() -> write(stream));
             writing = true;
         }
     }
 
-    private void write(RedisOutputStream stream) {
+    private void write(Transport stream) {
         try {
             do {
                 for (List<String> command = nextCommand(); command != null; command = nextCommand()) {
-                    encode(command, stream);
+                    stream.write(command);
                 }
                 stream.flush();
             } while (keepWriting());
@@ -263,7 +218,7 @@ final class Connection {
 
     private synchronized List<String> nextCommand() {
         for (Call call = unsent.poll(); call != null; call = unsent.poll()) {
-            call.sent = settings.clock().now();
+            call.sent = clock.now();
             List<String> command = call.command.get();
             if (command != null) {
                 unanswered.add(call);
@@ -279,9 +234,7 @@ final class Connection {
         return writing;
     }
 
-    private synchronized void broke(Throwable error) {
-        String hint = output == null && socket.isConnected() ? " (check the TLS settings, and that this is the client port)" : "";
-        String cause = error instanceof IOException || error.getMessage() == null ? error.toString() : error.getMessage();
-        close(new CallFailure(Kind.NOT_SENT, "the connection to " + address + " failed: " + cause + hint, error));
+    private void broke(Throwable error) {
+        close(new CallFailure(Kind.NOT_SENT, Transport.describe(address, error), error));
     }
 }

@@ -4,8 +4,8 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 
@@ -24,18 +24,24 @@ public final class FenceClient implements AutoCloseable {
     final Cluster cluster;
     final Watchdog watchdog;
     final Cleanup cleanup;
-    final Semaphore waiterPermits;
+    final NameQueues queues;
+    final Throttle acquireThrottle;
+    final WaitLimit waitLimit;
+    final ScopedLeases scopedLeases = new ScopedLeases();
     final Set<Acquisition> acquisitions = ConcurrentHashMap.newKeySet();
     private final String requestPrefix = Long.toUnsignedString(UUID.randomUUID().getLeastSignificantBits(), 36) + "-";
     private final AtomicLong requests = new AtomicLong();
     private final AtomicBoolean closed = new AtomicBoolean();
+    private final CompletableFuture<Void> terminated = new CompletableFuture<>();
 
     FenceClient(Settings settings) {
         this.settings = settings;
         cluster = new Cluster(settings);
-        watchdog = new Watchdog(cluster, settings);
         cleanup = new Cleanup(cluster, settings.clock());
-        waiterPermits = new Semaphore(settings.maxWaiters(), true);
+        watchdog = new Watchdog(cluster, cleanup, settings);
+        queues = new NameQueues(settings.clock());
+        acquireThrottle = new Throttle(settings);
+        waitLimit = new WaitLimit(settings.maxWaiters());
     }
 
     /**
@@ -79,6 +85,15 @@ public final class FenceClient implements AutoCloseable {
      * @throws LeaseException if the store cannot serve requests
      */
     public void ping() {
+        try {
+            pingOnce();
+        } catch (UnknownOutcomeException unanswered) {
+            // A silently dropped connection uses up the whole timeout.
+            pingOnce();
+        }
+    }
+
+    private void pingOnce() {
         String operation = "reach lease-store";
         checkOpen(operation);
         var retry = new Retry(settings.clock(), operation, settings.requestTimeout());
@@ -99,21 +114,50 @@ public final class FenceClient implements AutoCloseable {
     }
 
     /**
-     * Closes the client. Acquires in progress fail, and leases that are still open are lost and then released. It waits
-     * up to the operation timeout for the store to confirm this.
+     * Closes the client. New acquires and those in progress fail. Open leases are lost and then released, except for
+     * {@linkplain LeaseRequest#scoped scoped} ones. Those stay valid until their work ends, for at most the close
+     * timeout; after that, they are lost and left to expire.
+     *
+     * <p>It waits for that work, and then up to the operation timeout for the store to confirm the releases. On a thread
+     * that acquired a scoped lease which is still open, it returns at once and finishes in the background.
      */
     @Override
     public void close() {
-        if (closed.getAndSet(true)) {
-            return;
+        boolean insideWork = scopedLeases.anyAcquiredBy(Thread.currentThread());
+        if (!closed.getAndSet(true)) {
+            beginClose();
+            if (insideWork) {
+                // Not a daemon, so that the releases are sent before the JVM exits.
+                var closer = new Thread(this::finishClose, "fence-client-close");
+                closer.setDaemon(false);
+                closer.start();
+            } else {
+                finishClose();
+            }
+        } else if (!insideWork) {
+            terminated.join();
         }
-        List<Acquisition> unfinished = List.copyOf(acquisitions);
-        List<Hold> holds = watchdog.close();
+    }
+
+    private void beginClose() {
+        acquireThrottle.permits.close();
+        waitLimit.permits.close();
+        // After this, no acquire can add a lease.
+        acquisitions.forEach(Acquisition::cancel);
+        List<Hold> holds = watchdog.plainHolds();
         holds.forEach(hold -> hold.lose("the client was closed"));
-        unfinished.forEach(Acquisition::cancel);
-        holds.forEach(hold -> cleanup.send(hold.releaseCommand()));
-        cleanup.close(settings.operationTimeout());
-        cluster.close();
+        holds.forEach(hold -> cleanup.send(hold.name, hold::releaseCommand));
+    }
+
+    private void finishClose() {
+        try {
+            scopedLeases.await(settings.closeTimeout()).forEach(Lease::abandon);
+            watchdog.close();
+            cleanup.close(settings.operationTimeout());
+            cluster.close();
+        } finally {
+            terminated.complete(null);
+        }
     }
 
     String nextRequestId() {

@@ -1,6 +1,7 @@
 package leasestore.client;
 
 import java.io.IOException;
+import java.net.InetAddress;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
@@ -19,6 +20,7 @@ import javax.net.ssl.TrustManagerFactory;
 /** The settings of a {@link FenceClient}. The defaults need no tuning for failover. Invalid values throw {@link IllegalArgumentException}. */
 public final class FenceClientBuilder {
     private final String servers;
+    private final List<LeaseListener> listeners = new ArrayList<>();
     private String user;
     private String password;
     private SSLContext tls;
@@ -27,8 +29,10 @@ public final class FenceClientBuilder {
     private long defaultTtl = 10 * Clock.SECOND;
     private long requestTimeout = 2 * Clock.SECOND;
     private long operationTimeout = 5 * Clock.SECOND;
+    private long closeTimeout = 10 * Clock.SECOND;
     private int maxWaiters = 256;
     Clock clock = Clock.system();
+    Dialer.Resolver resolver = InetAddress::getAllByName;
 
     FenceClientBuilder(String servers) {
         this.servers = Objects.requireNonNull(servers, "the server list is null");
@@ -109,7 +113,22 @@ public final class FenceClientBuilder {
         return this;
     }
 
-    /** Sets how many acquires may wait in the store's queues, each on its own connection. Further ones poll. The default is 256. */
+    /** Sets how long {@link FenceClient#close()} waits for scoped work. The default is 10 s. */
+    public FenceClientBuilder closeTimeout(Duration timeout) {
+        if (timeout == null || timeout.isNegative()) {
+            throw new IllegalArgumentException("the close timeout must be zero or more, not " + timeout);
+        }
+        closeTimeout = Clock.nanos(timeout);
+        return this;
+    }
+
+    /** Adds a listener for acquires, releases and losses. */
+    public FenceClientBuilder listener(LeaseListener listener) {
+        listeners.add(Objects.requireNonNull(listener, "the listener is null"));
+        return this;
+    }
+
+    /** Sets how many connections may wait at the store. All calls for one name share one, and further names poll. The default is 256. */
     public FenceClientBuilder maxWaiters(int count) {
         if (count < 1) {
             throw new IllegalArgumentException("the maximum number of waiters must be at least 1, not " + count);
@@ -131,11 +150,13 @@ public final class FenceClientBuilder {
         greeting.add(List.of("PING"));
         SSLContext context = tls == null && Boolean.TRUE.equals(parsed.tls) ? defaultTls() : tls;
         return new FenceClient(new Settings(parsed.addresses, greeting, context, owner == null ? uniqueOwner() : owner,
-            defaultTtl, requestTimeout, operationTimeout, maxWaiters, clock, clusterId));
+            defaultTtl, requestTimeout, operationTimeout, closeTimeout, maxWaiters, clock, clusterId,
+            resolver, new Listeners(List.copyOf(listeners))));
     }
 
     /**
-     * Returns a client once a node has accepted its connection.
+     * Returns a client once a node has accepted its connection. It retries for the operation timeout, except after wrong
+     * credentials, certificates or cluster ids.
      *
      * @throws LeaseException if no node is reachable or accepts the credentials
      */

@@ -12,6 +12,8 @@ final class Hold {
     final long token;
     final long fencingToken;
     final long ttl;
+    final HoldPolicy policy;
+    final long grantedAt;
     private final Clock clock;
     /** Shared by the holds of one {@link Lease}. Whatever depends on it must be asynchronous. */
     private final CompletableFuture<LeaseLostException> loss;
@@ -19,21 +21,26 @@ final class Hold {
     private boolean renewing;
     private boolean ended;
 
-    Hold(String name, long token, long fencingToken, long ttl, Window window, Clock clock, CompletableFuture<LeaseLostException> loss) {
+    Hold(String name, long token, long fencingToken, long ttl, HoldPolicy policy, Window window, Clock clock,
+         CompletableFuture<LeaseLostException> loss) {
         this.name = name;
         this.token = token;
         this.fencingToken = fencingToken;
         this.ttl = ttl;
+        this.policy = policy;
         this.window = window;
         this.clock = clock;
         this.loss = loss;
+        grantedAt = clock.now();
     }
 
     /** Reads the clock, so the first call after a pause sees the loss even if the watchdog has not run yet. */
     synchronized long remaining() {
-        long remaining = window.deadline() - clock.now();
+        long remaining = Math.min(window.deadline(), maxHoldEnd()) - clock.now();
         if (remaining <= 0) {
-            lose("no renewal was confirmed before its deadline");
+            lose(lastsUntilMaxHold()
+                ? "it reached its maximum hold of " + policy.max() / Clock.MILLISECOND + " ms"
+                : "no renewal was confirmed before its deadline");
         }
         return ended ? 0 : remaining;
     }
@@ -61,12 +68,15 @@ final class Hold {
         if (ended) {
             return Long.MAX_VALUE;
         }
+        if (lastsUntilMaxHold()) {
+            return maxHoldEnd();
+        }
         return renewing ? window.deadline() : Math.min(window.renewAt(), window.deadline());
     }
 
     /** Returns whether the hold should be part of a renewal now. If so, that renewal counts as in flight. */
     synchronized boolean joinRenewal(long now) {
-        boolean joins = !ended && !renewing && window.joinAt() <= now;
+        boolean joins = !ended && !renewing && !lastsUntilMaxHold() && window.joinAt() <= now;
         renewing |= joins;
         return joins;
     }
@@ -84,7 +94,26 @@ final class Hold {
         renewing = false;
     }
 
+    /** Is zero or less once the minimum hold is over. */
+    long minHoldLeft() {
+        return policy.min() == 0 ? 0 : grantedAt + policy.min() - clock.now();
+    }
+
+    long maxHoldEnd() {
+        return grantedAt + policy.max();
+    }
+
+    /** Before the end of the minimum hold, the command makes the lease expire at that time instead. */
     List<String> releaseCommand() {
-        return List.of("LEASE.RELEASE", name, Long.toString(token));
+        long left = minHoldLeft();
+        return left > 0 ? expireCommand(left) : List.of("LEASE.RELEASE", name, Long.toString(token));
+    }
+
+    List<String> expireCommand(long after) {
+        return List.of("LEASE.RENEW", name, Long.toString(token), Clock.millisArgument(after));
+    }
+
+    private boolean lastsUntilMaxHold() {
+        return window.deadline() >= maxHoldEnd();
     }
 }

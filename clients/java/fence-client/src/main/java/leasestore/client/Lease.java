@@ -6,6 +6,7 @@ import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
+import java.util.function.Supplier;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -22,12 +23,16 @@ public final class Lease implements AutoCloseable {
     private final List<Hold> holds;
     private final CompletableFuture<LeaseLostException> loss;
     private final AtomicBoolean released = new AtomicBoolean();
+    private volatile boolean abandoned;
 
     Lease(FenceClient client, List<Hold> holds, CompletableFuture<LeaseLostException> loss) {
         this.client = client;
         this.holds = holds;
         this.loss = loss;
-        onLost(lost -> LOG.warn(lost.getMessage()));
+        onLost(lost -> {
+            LOG.warn(lost.getMessage());
+            client.settings.listeners().lost(this, lost);
+        });
     }
 
     /** Returns the name, or the first of several. */
@@ -97,6 +102,7 @@ public final class Lease implements AutoCloseable {
     /**
      * Stops the renewals and releases the lease, also in an interrupted thread. It never ends a successor's lease. If
      * the store does not answer, the client keeps trying in the background. Only the first call has an effect.
+     * Before the end of a {@linkplain LeaseRequest#minHold minimum hold}, it sets the lease to expire at that time.
      *
      * @throws LeaseLostException if the lease was lost before the release
      * @throws LeaseException if the release was not confirmed
@@ -106,6 +112,8 @@ public final class Lease implements AutoCloseable {
             return;
         }
         holds.forEach(Hold::stop);
+        Hold first = holds.get(0);
+        client.settings.listeners().released(this, client.settings.clock().now() - first.grantedAt);
         int done = 0;
         try {
             if (loss.isDone()) {
@@ -114,16 +122,19 @@ public final class Lease implements AutoCloseable {
             var retry = new Retry(client.settings.clock(), "release lease " + name(), client.settings.operationTimeout());
             while (done < holds.size()) {
                 Hold hold = holds.get(done);
-                Reply reply = askUninterruptibly(retry, hold.releaseCommand());
+                boolean isEarly = hold.minHoldLeft() > 0;
+                Reply reply = askUninterruptibly(retry, hold::releaseCommand);
                 done++;
-                // "lost, released" answers a retry whose first attempt succeeded.
-                if (!reply.text(0).equals("released") && !reply.text(1).equals("released")) {
-                    throw new LeaseLostException(hold.name, "the store ended it (" + reply.text(1) + ")");
-                }
+                checkReleased(hold, reply, isEarly && retry.inDoubt());
             }
         } finally {
-            holds.subList(done, holds.size()).forEach(hold -> client.cleanup.send(hold.releaseCommand()));
+            if (!abandoned) {
+                holds.subList(done, holds.size()).forEach(hold -> client.cleanup.send(hold.name, hold::releaseCommand));
+            }
             holds.forEach(client.watchdog::remove);
+            if (first.policy.scoped()) {
+                client.scopedLeases.remove(this);
+            }
         }
     }
 
@@ -144,7 +155,50 @@ public final class Lease implements AutoCloseable {
         return "lease " + String.join(", ", names()) + " with token " + token();
     }
 
-    private Reply askUninterruptibly(Retry retry, List<String> command) {
+    /** Releases the lease after its work has returned. It throws only for a loss that may have come before that. */
+    void finishWork() {
+        Clock clock = client.settings.clock();
+        long deadline = clock.now() + remaining().toNanos();
+        if (loss.isDone()) {
+            throw loss.join();
+        }
+        try {
+            release();
+        } catch (LeaseException error) {
+            // Past the deadline, the lease may simply have expired while the release was delayed.
+            if (error instanceof LeaseLostException && clock.now() < deadline) {
+                throw error;
+            }
+            LOG.warn(error.getMessage());
+        }
+    }
+
+    /** Marks the lease as lost and leaves it to expire, because its work is still running. */
+    void abandon() {
+        abandoned = true;
+        for (Hold hold : holds) {
+            hold.lose("the client was closed, and the work did not end within the close timeout");
+            if (hold.minHoldLeft() > hold.ttl) {
+                client.cleanup.send(hold.name, () -> hold.expireCommand(Math.max(hold.minHoldLeft(), hold.ttl)));
+            }
+        }
+    }
+
+    /** A retry finds the lease ended if an earlier attempt released it or set it to expire. */
+    private void checkReleased(Hold hold, Reply reply, boolean mayHaveSetExpiry) {
+        if (reply.text(0).equals("released") || reply.text(0).equals("renewed")) {
+            return;
+        }
+        String reason = reply.text(1);
+        if (reason.equals("released") || (mayHaveSetExpiry && reason.equals("expired"))) {
+            return;
+        }
+        var lost = new LeaseLostException(hold.name, "the store ended it (" + reason + ")");
+        Threads.POOL.execute(() -> client.settings.listeners().lost(this, lost));
+        throw lost;
+    }
+
+    private Reply askUninterruptibly(Retry retry, Supplier<List<String>> command) {
         boolean interrupted = Thread.interrupted();
         try {
             while (true) {

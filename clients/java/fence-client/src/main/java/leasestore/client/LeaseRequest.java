@@ -3,6 +3,7 @@ package leasestore.client;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 
@@ -21,15 +22,16 @@ public final class LeaseRequest {
     final List<String> names;
     final long ttl;
     final long wait;
-    /** The sharing options of LEASE.LOCK; empty for an exclusive lease. */
-    final List<String> mode;
+    final Mode mode;
+    final HoldPolicy policy;
 
-    private LeaseRequest(FenceClient client, List<String> names, long ttl, long wait, List<String> mode) {
+    private LeaseRequest(FenceClient client, List<String> names, long ttl, long wait, Mode mode, HoldPolicy policy) {
         this.client = client;
         this.names = names;
         this.ttl = ttl;
         this.wait = wait;
         this.mode = mode;
+        this.policy = policy;
     }
 
     static LeaseRequest of(FenceClient client, List<String> names) {
@@ -40,25 +42,28 @@ public final class LeaseRequest {
         if (Set.copyOf(names).size() < names.size()) {
             throw new IllegalArgumentException("a lease name is repeated in " + names);
         }
-        return new LeaseRequest(client, List.copyOf(names), client.settings.defaultTtl(), 0, List.of());
+        return new LeaseRequest(client, List.copyOf(names), client.settings.defaultTtl(), 0, Mode.EXCLUSIVE, HoldPolicy.DEFAULT);
     }
 
     /** Sets how long the lease outlives a dead holder: at least 21 ms, and 10 s by default. The work may take longer. */
     public LeaseRequest ttl(Duration ttl) {
-        return new LeaseRequest(client, names, checkTtl("the TTL of " + this, ttl), wait, mode);
+        return new LeaseRequest(client, names, checkTtl("the TTL of " + this, ttl), wait, mode, policy);
     }
 
-    /** Waits up to this long for the lease, in order of arrival and through outages of the store. The default is not to wait. */
+    /**
+     * Waits up to this long for the lease, also through outages of the store. The default is not to wait. The calls of
+     * one client are granted in order of arrival, and clients take turns.
+     */
     public LeaseRequest waitUpTo(Duration wait) {
         if (wait == null || wait.isNegative()) {
             throw new IllegalArgumentException("the wait for " + this + " must be zero or more, not " + wait);
         }
-        return new LeaseRequest(client, names, ttl, Clock.nanos(wait), mode);
+        return new LeaseRequest(client, names, ttl, Clock.nanos(wait), mode, policy);
     }
 
     /** Asks for a shared lease, which excludes only exclusive ones. */
     public LeaseRequest shared() {
-        return new LeaseRequest(client, names, ttl, wait, List.of("SHARED"));
+        return new LeaseRequest(client, names, ttl, wait, Mode.SHARED, policy);
     }
 
     /** Asks for {@code permits} of a semaphore that has {@code limit}. All holders must give the same limit. */
@@ -66,7 +71,54 @@ public final class LeaseRequest {
         if (permits < 1 || permits > limit || limit > MAX_LIMIT) {
             throw new IllegalArgumentException(this + " needs 1 <= permits <= limit <= " + MAX_LIMIT + ", not " + permits + " of " + limit);
         }
-        return new LeaseRequest(client, names, ttl, wait, List.of("LIMIT", Integer.toString(limit), "PERMITS", Integer.toString(permits)));
+        return new LeaseRequest(client, names, ttl, wait, Mode.semaphore(limit, permits), policy);
+    }
+
+    /**
+     * Keeps the name for at least this long after the grant. An earlier release does not wait: it sets the lease to
+     * expire at that time, even if that exceeds the TTL. The default is zero.
+     */
+    public LeaseRequest minHold(Duration time) {
+        if (time == null || time.isNegative()) {
+            throw new IllegalArgumentException("the minimum hold of " + this + " must be zero or more, not " + time);
+        }
+        return with(new HoldPolicy(Clock.nanos(time), policy.max(), policy.scoped()));
+    }
+
+    /** Loses the lease this long after the grant, and frees the name even if the work goes on. It is at least 21 ms, and unlimited by default. */
+    public LeaseRequest maxHold(Duration time) {
+        return with(new HoldPolicy(policy.min(), checkTtl("the maximum hold of " + this, time), policy.scoped()));
+    }
+
+    /** Makes {@link FenceClient#close()} wait until the lease is closed, instead of releasing it. {@link #call} implies this. */
+    public LeaseRequest scoped() {
+        return with(new HoldPolicy(policy.min(), policy.max(), true));
+    }
+
+    /**
+     * Acquires the lease as {@link #acquire()} does, runs the work on this thread, and releases the lease. Closing the
+     * client does not release it under the work. A release that is not confirmed is only logged.
+     *
+     * @return the work's result
+     * @throws E if the work throws it, whether or not the lease was lost
+     * @throws LeaseLostException if the lease was lost before the work returned
+     */
+    public <T, E extends Throwable> T call(LeaseWork<T, E> work) throws E {
+        Objects.requireNonNull(work, "the work is null");
+        try (Lease lease = scoped().acquire()) {
+            T result = work.run(lease);
+            lease.finishWork();
+            return result;
+        }
+    }
+
+    /** Like {@link #call}, for work without a result. */
+    public <E extends Throwable> void run(LeaseAction<E> work) throws E {
+        Objects.requireNonNull(work, "the work is null");
+        call(lease -> {
+            work.run(lease);
+            return null;
+        });
     }
 
     /**
@@ -96,6 +148,14 @@ public final class LeaseRequest {
     @Override
     public String toString() {
         return "lease " + String.join(", ", names);
+    }
+
+    private LeaseRequest with(HoldPolicy changed) {
+        if (changed.min() > changed.max()) {
+            throw new IllegalArgumentException("the minimum hold of %s (%s) exceeds its maximum hold (%s)"
+                .formatted(this, Duration.ofNanos(changed.min()), Duration.ofNanos(changed.max())));
+        }
+        return new LeaseRequest(client, names, ttl, wait, mode, changed);
     }
 
     static long checkTtl(String what, Duration ttl) {

@@ -5,22 +5,26 @@ import java.util.Deque;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
 
-/** The connections to one node: a shared one for requests that do not block, and one for each wait. */
+/** The connections to one node: one for renewals, a shared one for other requests that do not block, and one for each wait. */
 final class Node {
     private static final int MAX_IDLE = 8;
+    /** An idle connection that does not answer within this time is replaced. */
+    private static final long MAX_IDLE_CHECK = 500 * Clock.MILLISECOND;
 
-    private final Servers.Address address;
+    final Dialer dialer;
     private final Settings settings;
     private final ClusterGuard guard;
     private final Set<Connection> connections = new HashSet<>();
     private final Deque<Connection> idle = new ArrayDeque<>();
     private Connection shared;
+    private Connection renewals;
     private boolean closed;
 
     Node(Servers.Address address, Settings settings, ClusterGuard guard) {
-        this.address = address;
+        dialer = new Dialer(address, settings, node -> guard.admit(address, node));
         this.settings = settings;
         this.guard = guard;
     }
@@ -32,9 +36,32 @@ final class Node {
         return shared;
     }
 
+    /** Like {@link Connection#callUnless}. If the node accepts no connection for renewals, the shared one is used. */
+    Reply renew(CompletableFuture<?> abandon, Supplier<List<String>> command, long timeout) throws CallFailure, InterruptedException {
+        long deadline = settings.clock().now() + timeout;
+        Connection connection = renewals();
+        try {
+            return connection.callUnless(abandon, command, timeout);
+        } catch (CallFailure failure) {
+            // After a timeout, the time is better spent at another node.
+            long timeLeft = deadline - settings.clock().now();
+            if (connection.admitted().isPresent() || timeLeft <= 0) {
+                throw failure;
+            }
+            return shared().callUnless(abandon, command, timeLeft);
+        }
+    }
+
+    private synchronized Connection renewals() throws CallFailure {
+        if (renewals == null || !isUsable(renewals)) {
+            renewals = open();
+        }
+        return renewals;
+    }
+
     /** Sends a command over a connection that no other request uses meanwhile. */
     Reply callAlone(Supplier<List<String>> command, long timeout) throws CallFailure, InterruptedException {
-        Connection connection = borrow();
+        Connection connection = borrow(Math.min(timeout / 4, MAX_IDLE_CHECK));
         try {
             Reply reply = connection.call(command, timeout);
             giveBack(connection);
@@ -45,9 +72,33 @@ final class Node {
         }
     }
 
-    private synchronized Connection borrow() throws CallFailure {
+    /** Checks an idle connection first, because a wait on one that was silently dropped would look like any other wait. */
+    private Connection borrow(long checkTimeout) throws CallFailure, InterruptedException {
+        Connection connection = takeIdle();
+        if (connection == null) {
+            return open();
+        }
+        try {
+            connection.call(() -> Connection.PROBE, checkTimeout);
+            return connection;
+        } catch (CallFailure failure) {
+            connection.retire();
+            closeIdle();
+            return open();
+        } catch (InterruptedException error) {
+            connection.retire();
+            throw error;
+        }
+    }
+
+    private synchronized Connection takeIdle() {
         idle.removeIf(connection -> !isUsable(connection));
-        return idle.isEmpty() ? open() : idle.pop();
+        return idle.poll();
+    }
+
+    private synchronized void closeIdle() {
+        idle.forEach(Connection::retire);
+        idle.clear();
     }
 
     /** Takes back a borrowed connection whose request was answered. */
@@ -56,6 +107,25 @@ final class Node {
             idle.push(connection);
         } else {
             connection.close("it is idle");
+        }
+    }
+
+    /** Keeps the connections for waits and renewals from looking idle, and closes those that the probe no longer covers. */
+    synchronized void maintain() {
+        for (Connection connection : connections) {
+            if (connection.isSuperseded()) {
+                connection.close("the client has moved to another address of this host");
+            } else if (connection != shared && !idle.contains(connection)) {
+                connection.keepAlive();
+            }
+        }
+    }
+
+    /** Makes room for the shared connection at a node that is at its connection limit. */
+    synchronized void closeOptional() {
+        closeIdle();
+        if (renewals != null) {
+            renewals.retire();
         }
     }
 
@@ -72,16 +142,18 @@ final class Node {
     private boolean isUsable(Connection connection) {
         if (guard.hasLeft(connection)) {
             connection.close("the client has moved to another cluster");
+        } else if (connection.isSuperseded()) {
+            connection.retire();
         }
         return connection.isUsable();
     }
 
-    private Connection open() throws CallFailure {
+    private synchronized Connection open() throws CallFailure {
         if (closed) {
             throw new CallFailure(CallFailure.Kind.REFUSED, "the client is closed", null);
         }
         connections.removeIf(Connection::isClosed);
-        var connection = new Connection(address, settings, node -> guard.admit(address, node));
+        var connection = new Connection(dialer, settings.clock());
         connections.add(connection);
         return connection;
     }

@@ -2,26 +2,40 @@ package leasestore.client;
 
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
+import java.util.function.LongSupplier;
 
 /** The attempts of one operation: when to try again, when to stop, and whether any of them may have been applied. */
 final class Retry {
     private static final long FIRST_PAUSE = 50 * Clock.MILLISECOND;
     private static final long LONGEST_PAUSE = 400 * Clock.MILLISECOND;
 
-    private final Clock clock;
+    private final LongSupplier clock;
     private final String operation;
     private long until;
     private long pause = FIRST_PAUSE;
     private boolean inDoubt;
 
     Retry(Clock clock, String operation, long budget) {
+        this(clock::now, operation, budget);
+    }
+
+    Retry(LongSupplier clock, String operation, long budget) {
         this.clock = clock;
         this.operation = operation;
-        until = clock.now() + budget;
+        until = clock.getAsLong() + budget;
     }
 
     boolean inDoubt() {
         return inDoubt;
+    }
+
+    long deadline() {
+        return until;
+    }
+
+    /** Excludes a time from the budget. */
+    void postpone(long time) {
+        until += time;
     }
 
     /** An interrupted attempt may have been sent. */
@@ -31,14 +45,14 @@ final class Retry {
 
     /** Allows attempts for at least {@code budget} from now. */
     void extend(long budget) {
-        until = Math.max(until, clock.now() + budget);
+        until = Math.max(until, clock.getAsLong() + budget);
         pause = FIRST_PAUSE;
     }
 
     /** Pauses before the next attempt, or throws the operation's result if there will be none. */
     void failed(CallFailure failure) throws InterruptedException {
         inDoubt |= failure.mayHaveApplied();
-        long left = until - clock.now();
+        long left = until - clock.getAsLong();
         if (failure.kind == CallFailure.Kind.REFUSED || left <= 0) {
             throw result(failure);
         }
@@ -46,7 +60,7 @@ final class Retry {
         pause = Math.min(2 * pause, LONGEST_PAUSE);
     }
 
-    private LeaseException result(CallFailure failure) {
+    LeaseException result(CallFailure failure) {
         if (inDoubt) {
             return new UnknownOutcomeException("the attempt to " + operation + " has an unknown outcome: " + failure.getMessage(), failure);
         }

@@ -5,7 +5,7 @@ import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 
-/** The client's threads. None of them keeps the JVM alive. */
+/** The client's background threads. None of them keeps the JVM alive. */
 final class Threads {
     /** Starts each task at once, so that none waits behind a blocked one. */
     static final Executor POOL = new ThreadPoolExecutor(0, Integer.MAX_VALUE, 5, TimeUnit.SECONDS, new SynchronousQueue<>(), Threads::daemon);

@@ -4,7 +4,8 @@ package leasestore.client;
 public final class UnknownOutcomeException extends LeaseException {
     private static final long serialVersionUID = 1;
 
-    UnknownOutcomeException(String message, Throwable cause) {
+    /** The ledger also throws this exception, when the reply to a commit is lost. */
+    public UnknownOutcomeException(String message, Throwable cause) {
         super(message, cause);
     }
 }

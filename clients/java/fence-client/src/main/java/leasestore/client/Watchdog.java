@@ -21,14 +21,16 @@ final class Watchdog {
     private static final long MAX_SLEEP = 250 * Clock.MILLISECOND;
 
     private final Cluster cluster;
+    private final Cleanup cleanup;
     private final Settings settings;
     private final Clock clock;
     private final Set<Hold> holds = ConcurrentHashMap.newKeySet();
     private long wakeAt = Long.MAX_VALUE;
     private boolean closed;
 
-    Watchdog(Cluster cluster, Settings settings) {
+    Watchdog(Cluster cluster, Cleanup cleanup, Settings settings) {
         this.cluster = cluster;
+        this.cleanup = cleanup;
         this.settings = settings;
         clock = settings.clock();
         Threads.POOL.execute(this::run);
@@ -43,11 +45,14 @@ final class Watchdog {
         holds.remove(hold);
     }
 
-    /** Stops, and returns the holds that have not been released. */
-    synchronized List<Hold> close() {
+    /** Returns the holds that have not been released and are not under scoped work. */
+    List<Hold> plainHolds() {
+        return holds.stream().filter(hold -> !hold.policy.scoped()).toList();
+    }
+
+    synchronized void close() {
         closed = true;
         notifyAll();
-        return new ArrayList<>(holds);
     }
 
     private synchronized void wakeBy(long time) {
@@ -86,17 +91,29 @@ final class Watchdog {
         boolean anyDue = holds.stream().anyMatch(hold -> hold.alarm() <= now);
         var due = new ArrayList<Hold>();
         for (Hold hold : holds) {
-            if (hold.isLost()) {
-                holds.remove(hold);
-            } else if (anyDue && hold.joinRenewal(now)) {
+            if (anyDue && hold.remaining() > 0 && hold.joinRenewal(now)) {
                 due.add(hold);
             }
-            next = Math.min(next, hold.alarm());
+            // In this order, a hold that another thread ends meanwhile is either dropped or visited again.
+            long alarm = hold.alarm();
+            if (hold.isLost()) {
+                drop(hold);
+            } else {
+                next = Math.min(next, alarm);
+            }
         }
         wakeBy(next);
         for (int from = 0; from < due.size(); from += MAX_BATCH) {
             List<Hold> batch = due.subList(from, Math.min(from + MAX_BATCH, due.size()));
             Threads.POOL.execute(() -> renew(batch));
+        }
+    }
+
+    /** After its maximum hold, a lease expires as soon as its holder has had the usual margin to stop. */
+    private void drop(Hold hold) {
+        holds.remove(hold);
+        if (clock.now() >= hold.maxHoldEnd()) {
+            cleanup.send(hold.name, () -> hold.expireCommand(Window.margin(hold.ttl)));
         }
     }
 

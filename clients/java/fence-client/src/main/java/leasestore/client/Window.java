@@ -17,8 +17,11 @@ record Window(long joinAt, long renewAt, long deadline) {
     static Window of(long ttl, long sent, long waitedMs, long remainingMs) {
         long remaining = remainingMs < 0 ? ttl : Math.min(remainingMs, ttl / Clock.MILLISECOND) * Clock.MILLISECOND;
         long start = sent + lessDrift(waitedMs * Clock.MILLISECOND);
-        long margin = Math.max(MIN_MARGIN, Math.min(ttl / 50, MAX_MARGIN));
-        return new Window(start + remaining / 6, start + remaining / 3, start + lessDrift(remaining) - margin);
+        return new Window(start + remaining / 6, start + remaining / 3, start + lessDrift(remaining) - margin(ttl));
+    }
+
+    static long margin(long ttl) {
+        return Math.max(MIN_MARGIN, Math.min(ttl / 50, MAX_MARGIN));
     }
 
     Window retryAt(long time) {

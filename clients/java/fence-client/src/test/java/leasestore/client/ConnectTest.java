@@ -72,14 +72,14 @@ class ConnectTest extends StoreFixture {
         String address = closeLater(TestStore.start("--tls-cert", dir + "/node-1.pem", "--tls-key", dir + "/node-1.key")).address();
         assertTrue(closeLater(patient(address).tlsCa(ca).connect()).lease(name).acquire().isValid());
 
-        Duration once = Duration.ofMillis(1);
-        assertMentions(assertThrows(StoreUnavailableException.class, patient("rediss://" + address).operationTimeout(once)::connect), "SSL");
+        // A wrong certificate is not retried.
+        assertMentions(assertThrows(StoreUnavailableException.class, patient("rediss://" + address).operationTimeout(HOUR)::connect), "SSL");
         assertMentions(assertThrows(LeaseException.class, patient(address)::connect), "TLS");
         assertMentions(assertThrows(IllegalArgumentException.class, () -> patient(address).tlsCa(dir.resolve("node-1.key"))), "node-1.key");
 
         assumeTrue(System.getProperty("os.name").equals("Linux"), "other systems have only one loopback address");
         Relay elsewhere = closeLater(new Relay(address, "127.0.0.2"));
-        assertMentions(assertThrows(StoreUnavailableException.class, patient(elsewhere.address()).tlsCa(ca).operationTimeout(once)::connect),
+        assertMentions(assertThrows(StoreUnavailableException.class, patient(elsewhere.address()).tlsCa(ca).operationTimeout(HOUR)::connect),
             "subject alternative");
     }
 

@@ -76,7 +76,7 @@ class HoldTest extends StoreFixture {
     void theLossIsReportedWithARenewalInFlight() {
         Lease lease = client.lease(name).acquire();
         var loss = lossOf(lease);
-        relay.onReply = reply -> Action.DISCARD;
+        relay.onReply = reply -> reply.contains("renewed") ? Action.DISCARD : Action.PASS;
         skip(PAST_RENEWAL);
         await(() -> relay.count("LEASE.MRENEW") == 1);
         skip(Duration.ofMinutes(35));
@@ -88,7 +88,8 @@ class HoldTest extends StoreFixture {
     void aLateRenewalDoesNotReviveALease() {
         var now = new AtomicLong();
         long ttl = 10 * Clock.SECOND;
-        var hold = new Hold(name, 1, 1, ttl, Window.of(ttl, 0, 0, 10_000), new Clock(now::get, now::get, now::get), new CompletableFuture<>());
+        var clock = new Clock(now::get, now::get, now::get);
+        var hold = new Hold(name, 1, 1, ttl, HoldPolicy.DEFAULT, Window.of(ttl, 0, 0, 10_000), clock, new CompletableFuture<>());
         now.set(ttl);
         hold.renewed(ttl - Clock.SECOND, 10_000);
         assertEquals(0, hold.remaining());

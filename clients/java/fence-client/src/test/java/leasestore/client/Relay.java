@@ -6,6 +6,10 @@ import java.net.ServerSocket;
 import java.net.Socket;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Function;
@@ -19,22 +23,29 @@ final class Relay implements AutoCloseable {
     volatile Function<String, Action> onReply = text -> Action.PASS;
     private final ServerSocket listener;
     private final List<Socket> sockets = new CopyOnWriteArrayList<>();
+    private final Map<Socket, String> sentByConnection = new ConcurrentHashMap<>();
+    private final Set<Socket> dropped = ConcurrentHashMap.newKeySet();
 
     Relay(String node) throws IOException {
         this(node, "127.0.0.1");
     }
 
     Relay(String node, String host) throws IOException {
-        listener = new ServerSocket(0, 500, InetAddress.getByName(host));
+        this(node, host, 0);
+    }
+
+    Relay(String node, String host, int port) throws IOException {
+        listener = new ServerSocket(port, 500, InetAddress.getByName(host));
         Threads.POOL.execute(() -> {
             try {
                 while (true) {
                     Socket client = listener.accept();
                     Socket server = connect(node);
                     sockets.addAll(List.of(client, server));
-                    Threads.POOL.execute(() -> copy(server, client, text -> onReply.apply(text)));
+                    Threads.POOL.execute(() -> copy(server, client, text -> dropped.contains(client) ? Action.DISCARD : onReply.apply(text)));
                     Threads.POOL.execute(() -> copy(client, server, text -> {
-                        Action action = onRequest.apply(text);
+                        Action action = dropped.contains(client) ? Action.DISCARD : onRequest.apply(text);
+                        sentByConnection.merge(client, text, String::concat);
                         requests.add(text);
                         return action;
                     }));
@@ -57,6 +68,35 @@ final class Relay implements AutoCloseable {
 
     String address() {
         return listener.getInetAddress().getHostAddress() + ":" + listener.getLocalPort();
+    }
+
+    int port() {
+        return listener.getLocalPort();
+    }
+
+    boolean anyConnectionSent(String pattern) {
+        return sentByConnection.values().stream().anyMatch(sent -> sent.matches(pattern));
+    }
+
+    /** Discards all further traffic of the connections that have sent this text, as a NAT does. */
+    void dropSilently(String text) {
+        sentByConnection.forEach((connection, sent) -> {
+            if (sent.contains(text)) {
+                dropped.add(connection);
+            }
+        });
+    }
+
+    /** Holds back replies that contain this text, and those behind them, until the result is completed. */
+    CompletableFuture<Void> delayReplies(String text) {
+        var resume = new CompletableFuture<Void>();
+        onReply = reply -> {
+            if (reply.contains(text)) {
+                resume.join();
+            }
+            return Action.PASS;
+        };
+        return resume;
     }
 
     long count(String text) {

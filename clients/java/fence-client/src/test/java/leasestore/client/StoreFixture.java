@@ -1,5 +1,7 @@
 package leasestore.client;
 
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
@@ -9,9 +11,12 @@ import java.util.Deque;
 import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
+import java.util.stream.IntStream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 
@@ -86,6 +91,25 @@ abstract class StoreFixture {
 
     static CompletableFuture<Lease> acquireInBackground(LeaseRequest request) {
         return CompletableFuture.supplyAsync(request::acquire, Threads.POOL);
+    }
+
+    /** Starts an acquire, and returns once it has its place in the client's queue. */
+    static CompletableFuture<Lease> enqueue(LeaseRequest request) {
+        var caller = new CompletableFuture<Thread>();
+        var lease = CompletableFuture.supplyAsync(() -> {
+            caller.complete(Thread.currentThread());
+            return request.acquire();
+        }, Threads.POOL);
+        await(() -> lease.isDone() || caller.join().getState() == Thread.State.TIMED_WAITING);
+        return lease.orTimeout(50, TimeUnit.SECONDS);
+    }
+
+    static List<CompletableFuture<Lease>> enqueue(int calls, LeaseRequest request) {
+        return IntStream.range(0, calls).mapToObj(call -> enqueue(request)).toList();
+    }
+
+    static <T extends Throwable> T assertFails(Class<T> type, CompletableFuture<?> call) {
+        return assertInstanceOf(type, assertThrows(CompletionException.class, call::join).getCause());
     }
 
     static CompletableFuture<LeaseLostException> lossOf(Lease lease) {

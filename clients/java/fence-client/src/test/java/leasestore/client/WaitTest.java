@@ -6,7 +6,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.TimeUnit;
@@ -19,11 +18,8 @@ class WaitTest extends StoreFixture {
     @Test
     void waitersAreGrantedInOrderOfArrival() {
         Lease held = other.lease(name).acquire();
-        var waiters = new ArrayList<CompletableFuture<Lease>>();
-        for (int i = 1; i <= 5; i++) {
-            waiters.add(acquireInBackground(client.lease(name).waitUpTo(HOUR)));
-            awaitWaiters(i);
-        }
+        var waiters = enqueue(5, client.lease(name).waitUpTo(HOUR));
+        awaitWaiters(1);
         held.release();
         waiters.forEach(waiter -> waiter.join().release());
         assertTrue(isFree(name));
