@@ -21,7 +21,9 @@ use crate::runtime::random::random_name;
 use crate::testing::{Observed, Observer, TestKit};
 use crate::transport::Transport;
 use crate::transport::caller::Caller;
+use crate::transport::in_flight::InFlight;
 use crate::transport::tcp::Tcp;
+use crate::transport::tcp::addresses::AddressOrder;
 use crate::transport::tcp::cluster_id::ClusterGuard;
 use crate::transport::tcp::failover::Failover;
 use crate::transport::tcp::link::Dialer;
@@ -131,7 +133,8 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the timeout of an operation, including retries but excluding time spent queued for a lease. Default: 5 s.
+    /// Sets the timeout of an operation, including retries but excluding time spent queued for a lease, or behind
+    /// other requests that the store is answering. Default: 5 s.
     pub const fn operation_timeout(mut self, timeout: Duration) -> Self {
         self.settings.operation_timeout = timeout;
         self
@@ -143,7 +146,8 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets how many acquires may wait at once, each on its own connection. Others queue in the client. Default: 64.
+    /// Sets how many names the client may wait for in the store's queues, each on its own connection. Further waits
+    /// poll, and can be overtaken by other clients. An embedded store has no limit. Default: 256.
     pub const fn waits_max(mut self, waits: usize) -> Self {
         self.settings.waits_max = waits;
         self
@@ -169,7 +173,8 @@ impl ClientBuilder {
         self
     }
 
-    /// Connects to the first server in `endpoints` that responds.
+    /// Connects to the first server in `endpoints` that responds, retrying within the operation timeout. Wrong
+    /// credentials, certificates or cluster ids fail at once.
     ///
     /// `endpoints` is a comma-separated list of `HOST[:PORT]` (default port 7420) or
     /// `redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DB]` (default port 6379). A URL's credentials and database apply to all
@@ -182,8 +187,9 @@ impl ClientBuilder {
     /// # Cancel safety
     /// Cancel safe.
     pub async fn connect(self, endpoints: &str) -> Result<FenceClient, ConnectError> {
+        let budget = self.settings.operation_timeout;
         let (client, tcp) = self.over_tcp(endpoints)?;
-        let reached = tcp.connect().await;
+        let reached = tcp.connect(budget).await;
         reached.map_err(|source| ConnectError::Unreachable { source })?;
         Ok(client)
     }
@@ -200,8 +206,7 @@ impl ClientBuilder {
         within_a_runtime()?;
         self.settings.check()?;
         let dialer = Arc::new(self.dialer(endpoints)?);
-        let waits_max = self.settings.waits_max.max(1);
-        let tcp = Arc::new(Tcp::new(Arc::clone(&dialer), self.settings.backoff, waits_max));
+        let tcp = Arc::new(Tcp::new(Arc::clone(&dialer), self.settings.backoff));
         let mut client = self.assemble(tcp.clone(), dialer.clock.clone())?;
         client.events = Events::Tcp(dialer);
         Ok((client, tcp))
@@ -219,9 +224,12 @@ impl ClientBuilder {
     fn dialer(&mut self, endpoints: &str) -> Result<Dialer, ConnectError> {
         let endpoints = parse_servers(endpoints, &mut self.settings)
             .map_err(|source| ConnectError::Endpoint { source })?;
-        let resolvers = endpoints
-            .iter()
-            .map(|endpoint| Resolver::new(&endpoint.host, endpoint.port));
+        let resolvers = endpoints.iter().map(|endpoint| {
+            (
+                Resolver::new(&endpoint.host, endpoint.port),
+                AddressOrder::default(),
+            )
+        });
         let failover = Failover::new(endpoints.clone());
         Ok(Dialer {
             resolvers: resolvers.collect(),
@@ -251,7 +259,7 @@ impl ClientBuilder {
             database: self.settings.database(),
             clock: clock.clone(),
         };
-        let mut client = self.assemble(Arc::new(embedded), clock)?;
+        let mut client = self.waits_max(usize::MAX).assemble(Arc::new(embedded), clock)?;
         client.events = Events::Embedded(store);
         Ok(client)
     }
@@ -295,6 +303,7 @@ impl ClientBuilder {
             request_timeout: settings.request_timeout,
             operation_timeout: settings.operation_timeout,
             backoff: settings.backoff,
+            in_flight: Arc::new(InFlight::new()),
         };
         Ok(FenceClient {
             core: Core::start(settings, caller, clock, owner),

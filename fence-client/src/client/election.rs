@@ -79,7 +79,7 @@ impl Election {
         self
     }
 
-    /// Waits until this client is the leader. Candidates are elected in order of arrival. Observers see `value`, such as
+    /// Waits until this client is the leader. Clients are elected in order of arrival. Observers see `value`, such as
     /// an address, as the lease's metadata.
     ///
     /// # Errors

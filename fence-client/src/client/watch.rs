@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use lease_core::wire::{ErrorReply, ErrorWord, HistoryEvent, LeaderReply, LossReason as EndReason, Reply};
 use lease_core::{Database, Fence, FenceToken, LeaseName, SharedBytes};
-use lease_process::dns::Resolver;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
@@ -98,7 +97,10 @@ impl Watch {
 
     async fn subscribe(&self) -> Result<(Subscription, Choice), CallError> {
         // DNS may be down by the time another server is needed.
-        self.dialer.resolvers.iter().for_each(Resolver::refresh);
+        self.dialer
+            .resolvers
+            .iter()
+            .for_each(|(resolver, _)| resolver.refresh());
         let failover = &self.dialer.failover;
         let mut result = Err(CallError::Stopped);
         for _ in 0..failover.len() {

@@ -67,7 +67,7 @@ impl Default for Settings {
                 base: Duration::from_millis(50),
                 cap: Duration::from_secs(1),
             },
-            waits_max: 64,
+            waits_max: 256,
             unavailable: UnavailablePolicy::closed(),
         }
     }

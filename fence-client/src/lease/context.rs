@@ -2,11 +2,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use lease_core::OwnerId;
+use tokio::sync::Notify;
 
 use crate::config::Settings;
 use crate::config::unavailable::Outage;
+use crate::lease::queue::Queues;
+use crate::lease::wait_limit::WaitLimit;
 use crate::runtime::clock::Clock;
 use crate::transport::caller::Caller;
+use crate::transport::in_flight::InFlight;
 use crate::watchdog::cleanup::CleanupHandle;
 use crate::watchdog::{HoldId, WatchdogHandle};
 
@@ -19,6 +23,12 @@ pub(crate) struct Core {
     pub(crate) cleanup: CleanupHandle,
     pub(crate) watchdog: WatchdogHandle,
     pub(crate) outage: Outage,
+    /// Acquires have their own bound, so that a release never waits for a backlog of them.
+    pub(super) acquires: InFlight,
+    pub(super) queues: Queues,
+    pub(super) waits: WaitLimit,
+    /// Tells the calls that wait in the client, and give up in an outage, that one may have begun.
+    pub(super) wait_failed: Notify,
     holds: AtomicU64,
 }
 
@@ -29,6 +39,10 @@ impl Core {
         let watchdog = WatchdogHandle::spawn(caller.clone(), clock.clone(), cleanup.clone());
         let outage = Outage::new(settings.unavailable.clone(), clock.clone());
         Arc::new(Self {
+            acquires: InFlight::new(),
+            queues: Queues::default(),
+            waits: WaitLimit::new(settings.waits_max),
+            wait_failed: Notify::new(),
             settings,
             caller,
             clock,

@@ -1,8 +1,11 @@
 mod acquire;
 pub(crate) mod context;
+mod denial;
 pub(crate) mod multi;
+mod queue;
 pub(crate) mod release;
 pub(crate) mod request;
+mod wait_limit;
 
 use std::fmt;
 use std::future::Future;

@@ -98,6 +98,9 @@ impl<Names> LeaseRequest<Names> {
 
     /// Sets how long to wait in the queue if the lease is held. Default: zero, which returns immediately.
     ///
+    /// The calls of one client are granted in order of arrival. Only the first of them is in the store's queue, so
+    /// clients take turns.
+    ///
     /// The wait also outlasts an unavailable or full store, and logs a warning meanwhile.
     pub const fn wait(mut self, wait: Duration) -> Self {
         self.wait = wait;
@@ -112,6 +115,8 @@ impl<Names> LeaseRequest<Names> {
 
     /// Sets the request id, so that a retry returns the same lease and never a second one. By default each acquire
     /// generates a random id and uses it for all of its attempts.
+    ///
+    /// Such a request bypasses the client's queue and waits at the store, where it can be retried or cancelled.
     pub fn request_id(mut self, request: RequestId) -> Self {
         self.request = Some(request);
         self

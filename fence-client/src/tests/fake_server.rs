@@ -9,7 +9,7 @@ use lease_core::wire::{
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::machine_store::MachineStore;
 use crate::runtime::tasks;
@@ -35,6 +35,7 @@ pub(super) struct FakeServer {
     connections: watch::Sender<usize>,
     claim: watch::Sender<Option<LeaderReply>>,
     asked: watch::Sender<usize>,
+    dropped: Arc<Notify>,
 }
 
 impl FakeServer {
@@ -52,12 +53,14 @@ impl FakeServer {
         let address = listener.local_addr().unwrap().to_string();
         let (mode, connections) = (watch::Sender::new(Mode::Up), watch::Sender::new(0));
         let (claim, asked) = (watch::Sender::new(None), watch::Sender::new(0));
+        let dropped = Arc::new(Notify::new());
         let serving = Serving {
             store: Arc::clone(&store),
             mode: mode.subscribe(),
             connections: connections.clone(),
             claim: claim.subscribe(),
             asked: asked.clone(),
+            dropped: Arc::clone(&dropped),
             password,
         };
         tasks::spawn(tracing::Span::none(), async move {
@@ -73,6 +76,7 @@ impl FakeServer {
             connections,
             claim,
             asked,
+            dropped,
         }
     }
 
@@ -84,6 +88,11 @@ impl FakeServer {
     /// Leases and waits that it was asked for, here and not at the others.
     pub(super) fn acquires(&self) -> usize {
         *self.asked.borrow()
+    }
+
+    /// Stops serving the current connections without closing them, as if a NAT had forgotten them.
+    pub(super) fn drop_silently(&self) {
+        self.dropped.notify_waiters();
     }
 
     pub(super) fn set(&self, mode: Mode) {
@@ -107,22 +116,28 @@ struct Serving {
     connections: watch::Sender<usize>,
     claim: watch::Receiver<Option<LeaderReply>>,
     asked: watch::Sender<usize>,
+    dropped: Arc<Notify>,
     password: Option<&'static str>,
 }
 
 impl Serving {
-    async fn serve(self, stream: TcpStream) {
+    async fn serve(self, mut stream: TcpStream) {
         self.connections.send_modify(|count| *count += 1);
         let mut mode = self.mode.clone();
+        let mut is_dropped = false;
         tokio::select! {
             biased;
             _ = mode.wait_for(|mode| *mode == Mode::Down) => {}
-            () = self.answer_all(stream) => {}
+            () = self.dropped.notified() => is_dropped = true,
+            () = self.answer_all(&mut stream) => {}
+        }
+        if is_dropped {
+            std::future::pending::<()>().await;
         }
         self.connections.send_modify(|count| *count -= 1);
     }
 
-    async fn answer_all(&self, mut stream: TcpStream) {
+    async fn answer_all(&self, stream: &mut TcpStream) {
         let mut decoder = RequestDecoder::new(RequestLimits::default(), Access::Authenticated);
         let mut authenticated = self.password.is_none();
         loop {
@@ -135,7 +150,7 @@ impl Serving {
                 let reply = tokio::select! {
                     reply = answering => reply,
                     // As the real one: a caller that hangs up gives its wait up.
-                    closed = closed(&mut stream, &mut decoder) => { assert!(closed); return }
+                    closed = closed(stream, &mut decoder) => { assert!(closed); return }
                 };
                 let _ = self.mode.clone().wait_for(|mode| *mode != Mode::Silent).await;
                 let mut out = BytesMut::new();

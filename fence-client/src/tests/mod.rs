@@ -5,6 +5,7 @@
 
 mod acquire_cases;
 mod cluster_cases;
+mod connecting;
 mod fake_server;
 mod hold_cases;
 mod locks;
@@ -13,6 +14,7 @@ pub(crate) mod real_store;
 mod release_cases;
 mod tcp_cases;
 mod two_clients;
+mod waiting;
 
 use std::sync::Arc;
 use std::time::Duration;

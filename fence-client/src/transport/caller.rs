@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use lease_core::Fence;
 use lease_core::wire::{AnswerError, LeaseCommand, LossReason as EndReason, ReleaseReply, Reply};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use crate::runtime::backoff::Backoff;
 use crate::runtime::clock::{Moment, timer_now};
 use crate::runtime::random::jitter;
 use crate::transport::error::CallError;
+use crate::transport::in_flight::InFlight;
 use crate::transport::{Command, Lane, Request, Transport};
 
 /// What came of several attempts: the last failure, and whether any of them may have been applied.
@@ -49,6 +51,8 @@ pub(crate) struct Caller {
     /// How long an operation with all its attempts takes at the most, waiting for a lease aside.
     pub(crate) operation_timeout: Duration,
     pub(crate) backoff: Backoff,
+    /// Bounds all requests other than acquires and the watchdog's renewals.
+    pub(crate) in_flight: Arc<InFlight>,
 }
 
 impl Caller {
@@ -97,10 +101,20 @@ impl Caller {
         budget: Duration,
     ) -> Result<Understood<R>, Failure> {
         let mut attempts = Attempts::new(budget, self.backoff);
+        if budget != self.operation_timeout {
+            // The caller has a deadline of its own.
+            attempts.grace = Duration::ZERO;
+        }
         loop {
+            if let Err(error) = attempts.admit(&self.in_flight).await {
+                attempts.failed(error, repeat).await?;
+                continue;
+            }
             let patience = attempts.left().min(self.request_timeout);
             let request = Request::new(command.clone(), patience);
-            let error = match self.once(Lane::Control, request, read).await {
+            let answered = self.once(Lane::Control, request, read).await;
+            self.in_flight.record(&answered);
+            let error = match answered {
                 Ok((answer, _)) => {
                     return Ok(Understood {
                         answer,
@@ -119,6 +133,9 @@ impl Caller {
 pub(crate) struct Attempts {
     budget: Duration,
     until: Instant,
+    /// How much of a wait for admission may be added to the budget.
+    grace: Duration,
+    admission: Option<OwnedSemaphorePermit>,
     backoff: Backoff,
     failures: u32,
     /// Why the previous attempt could not connect.
@@ -133,11 +150,24 @@ impl Attempts {
         Self {
             budget,
             until: timer_now() + budget,
+            grace: Duration::MAX,
+            admission: None,
             backoff,
             failures: 0,
             connect_error: None,
             may_have_applied: false,
         }
+    }
+
+    /// Waits until the next attempt may be sent.
+    pub(crate) async fn admit(&mut self, in_flight: &InFlight) -> Result<(), CallError> {
+        if self.admission.is_none() {
+            let admission = in_flight.admit(&mut self.until, self.grace).await;
+            self.admission = Some(admission.ok_or(CallError::NotSent {
+                patience: self.budget,
+            })?);
+        }
+        Ok(())
     }
 
     /// The store was there until now: the time for what follows begins anew.
@@ -168,6 +198,10 @@ impl Attempts {
             .unwrap_or(error);
         let again = error.is_retryable() && (repeat == Repeat::Safely || !error.may_have_applied());
         self.may_have_applied |= error.may_have_applied();
+        // A request that may have been granted keeps its admission: behind a backlog, its lease could expire.
+        if !error.may_have_applied() {
+            self.admission = None;
+        }
         self.failures = self.failures.saturating_add(1);
         let pause = self.backoff.delay(self.failures, jitter());
         if !again || pause >= self.left() {

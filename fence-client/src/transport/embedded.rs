@@ -1,7 +1,7 @@
 //! The store in the same process: no socket, no connection, the same answers.
 
 use lease_core::Database;
-use lease_core::wire::Reservation;
+use lease_core::wire::{Reply, Reservation};
 use lease_store::LeaseStore;
 use tokio::time::timeout;
 
@@ -29,6 +29,7 @@ impl Transport for Embedded {
                     Command::Lease(command) => store.execute(database, command).await,
                     Command::Lock(command) => store.lock(database, command).await?.to_reply(),
                     Command::Holders(command) => store.list_holders(database, command).await?.to_reply(),
+                    Command::Ping => Reply::OK,
                     Command::Reserved(name) => {
                         Reservation::to_reply(store.reserved(database, name).await?.as_ref())
                     }

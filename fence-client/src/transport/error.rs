@@ -113,6 +113,17 @@ impl CallError {
         }
     }
 
+    /// Whether a failure to connect points to wrong credentials, certificates, ports or cluster ids.
+    pub(crate) fn is_misconfiguration(&self) -> bool {
+        if let Self::Connect { source, .. } = self {
+            return matches!(
+                source.kind(),
+                io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput
+            );
+        }
+        matches!(self, Self::WrongCluster { .. }) || !self.is_retryable()
+    }
+
     /// What the server refused the request with, if it did and knows that nothing was applied.
     pub(crate) fn refusal(&self) -> Option<&ErrorReply> {
         let (Self::Greeting { reply, .. }

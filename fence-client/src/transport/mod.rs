@@ -7,6 +7,7 @@ pub(crate) mod caller;
 #[cfg(any(test, feature = "embedded"))]
 pub(crate) mod embedded;
 pub(crate) mod error;
+pub(crate) mod in_flight;
 pub(crate) mod tcp;
 
 use std::fmt;
@@ -40,6 +41,7 @@ pub(crate) enum Command {
     Lock(LockCommand),
     Holders(ListCommand),
     Reserved(LeaseName),
+    Ping,
 }
 
 impl Command {
@@ -48,7 +50,7 @@ impl Command {
             Self::Lease(command) => command.verb(),
             Self::Lock(_) => LeaseVerb::Acquire,
             Self::Holders(_) => LeaseVerb::List,
-            Self::Reserved(_) => LeaseVerb::Get,
+            Self::Reserved(_) | Self::Ping => LeaseVerb::Get,
         }
     }
 
@@ -58,6 +60,7 @@ impl Command {
             Self::Lock(command) => command.encode(out),
             Self::Holders(command) => command.encode_holders(out),
             Self::Reserved(name) => encode_request(&[Reservation::COMMAND.as_bytes(), name.as_bytes()], out),
+            Self::Ping => encode_request(&["PING"], out),
         }
     }
 }

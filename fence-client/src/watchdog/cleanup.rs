@@ -20,7 +20,7 @@ use crate::runtime::tasks;
 use crate::transport::caller::{Caller, Repeat};
 
 /// Tasks that wait for their turn: as many as a busy client drops while the store does not answer.
-const MAILBOX_DEPTH: usize = 4_096;
+const MAILBOX_DEPTH: usize = 65_536;
 /// Tasks under way at once: enough to fill one connection, few enough not to crowd out others.
 const UNDER_WAY_MAX: usize = 64;
 

@@ -134,11 +134,13 @@ impl Roster {
     }
 
     /// Whether a lease is in the schedule.
+    #[cfg(any(test, feature = "test-util"))]
     pub(crate) fn contains(&self, id: HoldId) -> bool {
         self.entries.contains_key(&id)
     }
 
     /// Number of leases.
+    #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }

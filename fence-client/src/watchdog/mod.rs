@@ -13,6 +13,7 @@ pub(crate) mod hold;
 pub(crate) mod validity;
 mod window;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -138,11 +139,12 @@ impl Watchdog {
             let pause = wake_at.map(|at| self.clock.now().until(at).min(SLEEP_MAX));
             tokio::select! {
                 biased;
+                // Renewals go first, because a burst of acquires can keep the mailbox full.
+                Some(renewed) = renewing.next(), if !renewing.is_empty() => self.on_renewed(renewed),
                 message = inbox.recv() => match message {
                     Some(message) => self.on_message(message),
                     None => break,
                 },
-                Some(renewed) = renewing.next(), if !renewing.is_empty() => self.on_renewed(renewed),
                 Some(()) = OptionFuture::from(pause.map(tokio::time::sleep)) => {}
             }
         }
@@ -167,10 +169,15 @@ impl Watchdog {
     /// Does what is due; gives when to look again.
     fn act(&mut self, renewing: &mut FuturesUnordered<Renewing>) -> Option<Moment> {
         let watched = &self.watched;
+        let over = RefCell::new(Vec::new());
         let standing = |id| {
-            watched
+            let standing = watched
                 .get(&id)
-                .map_or(Standing::Over, |watched| watched.hold.standing())
+                .map_or(Standing::Over, |watched| watched.hold.standing());
+            if standing == Standing::Over {
+                over.borrow_mut().push(id);
+            }
+            standing
         };
         let decision = self.roster.decide(self.clock.now(), standing);
         for id in &decision.lost {
@@ -178,9 +185,8 @@ impl Watchdog {
                 watched.hold.expire();
             }
         }
-        if self.roster.len() < self.watched.len() {
-            let roster = &self.roster;
-            self.watched.retain(|id, _| roster.contains(*id));
+        for id in over.into_inner() {
+            self.forget(id);
         }
         self.gauge.store(self.watched.len(), Ordering::Relaxed);
         for ids in decision.renew.chunks(RENEW_MANY_MAX) {

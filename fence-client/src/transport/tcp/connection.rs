@@ -166,10 +166,11 @@ impl<S: AsyncRead + AsyncWrite + Send + 'static> Socket<S> {
 
     fn on_asked(&mut self, envelope: Envelope) {
         let (request, reply) = (envelope.request, envelope.reply);
+        let patience = request.patience;
         if reply.is_closed() || envelope.expires <= timer_now() {
+            let _ = reply.send(Err(CallError::NotSent { patience }));
             return;
         }
-        let patience = request.patience;
         let sent = self.clock.now();
         let Some(command) = request.into_command() else {
             let _ = reply.send(Err(CallError::Withdrawn));

@@ -1,10 +1,11 @@
 //! One connection that is made when it is needed, and made anew after it broke.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lease_core::wire::{ErrorWord, Reply, ReplyDecoder};
+use lease_core::wire::{ErrorWord, LeaseVerb, Reply, ReplyDecoder};
 use lease_process::dns::{REFRESH_WITHIN, Resolver};
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
@@ -14,13 +15,14 @@ use crate::runtime::backoff::Backoff;
 use crate::runtime::clock::{Clock, timer_now};
 use crate::runtime::random::jitter;
 use crate::transport::error::CallError;
+use crate::transport::tcp::addresses::AddressOrder;
 use crate::transport::tcp::cluster_id::{ClusterGuard, Identity};
 use crate::transport::tcp::connection::Connection;
 use crate::transport::tcp::failover::{Choice, Failover};
 use crate::transport::tcp::handshake::{Handshake, HandshakeFailed};
 use crate::transport::tcp::leader_search::new_leader;
 use crate::transport::tcp::socket::{Encryption, Socket};
-use crate::transport::{Answered, Request};
+use crate::transport::{Answered, Command, Request};
 
 /// Makes connections to the servers of one client.
 #[derive(Debug)]
@@ -28,7 +30,7 @@ pub(crate) struct Dialer {
     pub(crate) failover: Failover,
     pub(crate) guard: ClusterGuard,
     /// One for each endpoint.
-    pub(crate) resolvers: Vec<Resolver>,
+    pub(crate) resolvers: Vec<(Resolver, AddressOrder)>,
     /// How long a host name that has never resolved is waited for.
     pub(crate) lookup_timeout: Duration,
     pub(crate) encryption: Encryption,
@@ -150,7 +152,9 @@ impl Dialer {
 
     /// Whether an address of this server is known.
     pub(crate) fn is_resolved(&self, index: usize) -> bool {
-        self.resolvers.get(index).is_some_and(Resolver::is_resolved)
+        self.resolvers
+            .get(index)
+            .is_some_and(|(resolver, _)| resolver.is_resolved())
     }
 
     pub(super) fn open(&self, greeted: Greeted) -> Connection {
@@ -166,27 +170,15 @@ impl Dialer {
 
     pub(super) async fn greet_unchecked(&self, index: usize) -> Result<Greeted, CallError> {
         let endpoint = self.failover.endpoint(index).ok_or(CallError::Stopped)?;
-        let resolver = self.resolvers.get(index).ok_or(CallError::Stopped)?;
+        let (resolver, order) = self.resolvers.get(index).ok_or(CallError::Stopped)?;
         let failed = |source: io::Error| CallError::Connect {
             endpoint: endpoint.to_string(),
             source,
         };
         let addresses = resolver.resolve(REFRESH_WITHIN, self.lookup_timeout).await;
         let addresses = addresses.map_err(failed)?;
-        let greeting = timeout(self.connect_timeout, async {
-            let stream = TcpStream::connect(addresses.as_slice()).await?;
-            stream.set_nodelay(true)?;
-            let mut stream = self.encryption.of(stream, &endpoint.host).await?;
-            let (decoder, identity) = self.handshake.exchange(&mut stream).await?;
-            Ok(Greeted {
-                stream,
-                decoder,
-                identity,
-            })
-        });
-        let greeted = greeting
-            .await
-            .map_err(|_| failed(io::ErrorKind::TimedOut.into()))?;
+        let greet = |address| self.greet_address(address, &endpoint.host);
+        let greeted = order.race(addresses, greet).await;
         greeted.map_err(|error| match error {
             HandshakeFailed::Io(error) => failed(error),
             HandshakeFailed::Garbled(source) => failed(io::Error::new(io::ErrorKind::InvalidData, source)),
@@ -195,6 +187,21 @@ impl Dialer {
                 reply,
             },
         })
+    }
+
+    async fn greet_address(&self, address: SocketAddr, host: &str) -> Result<Greeted, HandshakeFailed> {
+        let greeting = timeout(self.connect_timeout, async {
+            let stream = TcpStream::connect(address).await?;
+            stream.set_nodelay(true)?;
+            let mut stream = self.encryption.of(stream, host).await?;
+            let (decoder, identity) = self.handshake.exchange(&mut stream).await?;
+            Ok(Greeted {
+                stream,
+                decoder,
+                identity,
+            })
+        });
+        greeting.await.map_err(io::Error::from)?
     }
 }
 
@@ -244,6 +251,13 @@ impl Link {
             .await
             .map_err(|_| CallError::NotSent { patience })?
             .or_else(|error| error.is_retryable().then(other).flatten().ok_or(error))?;
+        if request.verb == LeaseVerb::Force {
+            // This request may not be repeatable, so it must not be the one that finds the connection dead.
+            let ping = self
+                .dialer
+                .call(&dialled, Request::new(Command::Ping, patience), expires);
+            ping.await.map_err(|_| CallError::NotSent { patience })?;
+        }
         self.dialer.call(&dialled, request, expires).await
     }
 

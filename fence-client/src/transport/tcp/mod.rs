@@ -1,5 +1,6 @@
 //! The store over TCP: one connection for short requests, one for renewals, and one for each acquire that waits.
 
+pub(crate) mod addresses;
 pub(crate) mod cluster_id;
 mod connection;
 pub(crate) mod endpoint;
@@ -12,19 +13,21 @@ pub(crate) mod password;
 mod selector;
 pub(crate) mod socket;
 
+use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
-use tokio::sync::{Semaphore, oneshot};
-use tokio::time::timeout_at;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::runtime::backoff::Backoff;
 use crate::runtime::clock::timer_now;
 use crate::transport::error::CallError;
 use crate::transport::tcp::link::{Dialer, Dialled, Link};
-use crate::transport::{Answered, Call, Lane, Request, Transport};
+use crate::transport::{Answered, Call, Command, Lane, Request, Transport};
 
 /// Connections of finished waits that are kept for the next ones.
-const IDLE_MAX: usize = 8;
+pub(crate) const IDLE_MAX: usize = 8;
 
 /// A client's connections.
 #[derive(Debug)]
@@ -36,8 +39,8 @@ pub(crate) struct Tcp {
 }
 
 impl Tcp {
-    /// No connection for requests is made yet. At most `waits_max` acquires wait at once; more queue here.
-    pub(crate) fn new(dialer: Arc<Dialer>, backoff: Backoff, waits_max: usize) -> Self {
+    /// No connection for requests is made yet.
+    pub(crate) fn new(dialer: Arc<Dialer>, backoff: Backoff) -> Self {
         let health_probe = health_probe::spawn(Arc::clone(&dialer));
         Self {
             control: Link::new(Arc::clone(&dialer), Some(backoff)),
@@ -45,7 +48,6 @@ impl Tcp {
             renewal: Link::new(Arc::clone(&dialer), None),
             waits: Waits {
                 dialer,
-                permits: Semaphore::new(waits_max),
                 idle: Mutex::default(),
                 lent: Mutex::default(),
             },
@@ -53,9 +55,33 @@ impl Tcp {
         }
     }
 
-    /// Opens the connection for short requests, unless it is open.
-    pub(crate) async fn connect(&self) -> Result<(), CallError> {
-        self.control.connection().await.map(drop)
+    /// Opens the connection for short requests, retrying for `budget`. Every server is tried at least once.
+    pub(crate) async fn connect(&self, budget: Duration) -> Result<(), CallError> {
+        let mut expired = pin!(sleep_while_running(budget));
+        let mut last_error = None;
+        loop {
+            let mut attempt = pin!(self.control.connection());
+            let result = tokio::select! {
+                biased;
+                () = &mut expired => match last_error {
+                    Some(error) => return Err(error),
+                    None => return attempt.await.map(drop),
+                },
+                result = &mut attempt => result,
+            };
+            match result {
+                Err(error) if !error.is_misconfiguration() => last_error = Some(error),
+                result => return result.map(drop),
+            }
+        }
+    }
+}
+
+/// Sleeps in steps, so that a period in which the runtime was blocked counts as one step at most.
+async fn sleep_while_running(time: Duration) {
+    const STEPS: u32 = 20;
+    for _ in 0..STEPS {
+        sleep(time / STEPS).await;
     }
 }
 
@@ -78,7 +104,6 @@ impl Transport for Tcp {
 #[derive(Debug)]
 struct Waits {
     dialer: Arc<Dialer>,
-    permits: Semaphore,
     idle: Mutex<Vec<Dialled>>,
     /// A connection that carries no more waits, because other requests depend on it.
     lent: Mutex<Option<Dialled>>,
@@ -88,24 +113,40 @@ impl Waits {
     async fn call(&self, request: Request) -> Result<Answered, CallError> {
         let (patience, asked_at) = (request.patience, timer_now());
         let expires = asked_at + patience;
-        let ready = timeout_at(expires, async {
-            let permit = self.permits.acquire().await.map_err(|_| CallError::Stopped)?;
-            let dialled = match self.take_idle() {
-                Some(dialled) => dialled,
-                None => self.dialer.dial().await?,
-            };
-            Ok((permit, dialled))
-        });
-        let (permit, dialled) = ready.await.unwrap_or(Err(CallError::NotSent { patience }))?;
+        let idle = self.take_idle();
+        let is_reused = idle.is_some();
+        let dialled = match idle {
+            Some(dialled) => dialled,
+            None => timeout_at(expires, self.dialer.dial())
+                .await
+                .unwrap_or(Err(CallError::NotSent { patience }))?,
+        };
         let waiting = self.dialer.failover.waiting(dialled.choice.index);
         let answered = tokio::select! {
             biased;
+            Err(error) = self.check_alive(&dialled, expires), if is_reused => return Err(error),
             answered = self.dialer.call(&dialled, request, expires) => answered?,
             () = waiting.silence() => return Err(CallError::NoAnswer { patience: timer_now() - asked_at }),
         };
         self.keep(dialled);
-        drop(permit);
         Ok(answered)
+    }
+
+    /// A wait on a silently dropped connection looks like a wait for a held name. A `PING` that is pipelined before it
+    /// tells them apart without another round trip.
+    async fn check_alive(&self, dialled: &Dialled, expires: Instant) -> Result<(), CallError> {
+        let patience = self.dialer.connect_timeout;
+        let ping = self
+            .dialer
+            .call(dialled, Request::new(Command::Ping, patience), expires);
+        let answered = timeout(patience, ping)
+            .await
+            .unwrap_or(Err(CallError::NoAnswer { patience }));
+        if answered.is_err() {
+            // The other connections have been idle for even longer.
+            self.idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        }
+        answered.map(drop)
     }
 
     /// Lends the connection of a finished wait.

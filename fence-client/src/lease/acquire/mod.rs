@@ -1,5 +1,7 @@
 //! Acquiring a lease: one request id over all attempts, and nothing left behind when it is given up.
 
+mod waiting;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +33,8 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_secs(30);
 const WARN_AFTER: Duration = Duration::from_secs(2);
 const WARN_EVERY: Duration = Duration::from_secs(30);
 
+type Acquired = Result<Vec<Lease>, AcquireError>;
+
 /// What a wait does when its attempts have failed for the operation timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OnOutage {
@@ -44,6 +48,9 @@ pub(crate) struct Acquiring {
     /// The request, without its wait.
     lock: LockCommand,
     caution: Caution,
+    called_at: Instant,
+    /// How long the granted request was in the store's queue.
+    waited: Duration,
     /// `None` is a wait beyond any clock.
     wait_until: Option<Instant>,
     on_outage: OnOutage,
@@ -82,6 +89,8 @@ impl Acquiring {
             core: asked.core,
             lock,
             caution,
+            called_at: timer_now(),
+            waited: Duration::ZERO,
             wait_until: timer_now().checked_add(asked.wait),
             on_outage: asked.on_outage,
             maximum_hold: asked.maximum_hold,
@@ -94,36 +103,62 @@ impl Acquiring {
 
     /// Returns a lease for each name. A wait whose grant ended before it arrived goes on, as a new request.
     pub(crate) async fn run(mut self) -> Result<Vec<Lease>, AcquireError> {
+        if left_until(self.wait_until).is_zero() {
+            return self.ask(Lane::Control, self.attempts()).await;
+        }
+        // Only the store knows whether the caller's own request id is already granted, or gets cancelled.
+        if self.is_named {
+            return self.wait_at_store().await;
+        }
+        let core = Arc::clone(&self.core);
+        let place = core.queues.join(self.lock.names.clone(), self.lock.sharing);
         loop {
-            match self.ask().await {
+            match self.wait_in_turn(&place).await {
                 Err(
                     error @ (AcquireError::Ended { token: Some(_), .. }
                     | AcquireError::AnsweredTooLate { .. }),
-                ) if !self.is_named && !left_until(self.wait_until).is_zero() => {
+                ) if !left_until(self.wait_until).is_zero() => {
                     tracing::warn!(lease = %self.lock.names.first(), %error, "waiting for the lease again");
                     self.give_up();
                     (self.lock.request, self.owed_if_held) = (random_request()?, Owed::Nothing);
                 }
-                result => return result,
+                result => return result.inspect(|_| place.granted(self.waited)),
             }
         }
     }
 
-    /// Asks under one request id until there is an answer, or the time for it is over.
-    async fn ask(&mut self) -> Result<Vec<Lease>, AcquireError> {
+    fn attempts(&self) -> Attempts {
+        Attempts::new(self.core.settings.operation_timeout, self.core.settings.backoff)
+    }
+
+    /// Asks under one request id until there is an answer, or the time for it is over. Only [`Lane::Wait`] joins the
+    /// store's queue.
+    async fn ask(&mut self, lane: Lane, mut attempts: Attempts) -> Acquired {
         let read: Read<LockReply> = match self.is_plain() {
             true => |reply| AcquireReply::from_reply(reply).map(LockReply::from),
             false => LockReply::from_reply,
         };
         let settings = &self.core.settings;
-        let mut attempts = Attempts::new(settings.operation_timeout, settings.backoff);
+        let was_in_doubt = self.owed == Owed::Cancel;
         let mut warn_at = None;
         loop {
             let wait = left_until(self.wait_until);
-            let (lane, request) = self.request(wait, attempts.left());
-            self.owed = Owed::Cancel;
+            let lane = if wait.is_zero() { Lane::Control } else { lane };
             let asked_at = timer_now();
-            let error = match self.core.caller.once(lane, request, read).await {
+            let answered = if lane == Lane::Wait {
+                self.owed = Owed::Cancel;
+                let request = self.request(wait, attempts.left());
+                self.core.caller.once(lane, request, read).await
+            } else if let Err(error) = attempts.admit(&self.core.acquires).await {
+                Err(error)
+            } else {
+                self.owed = Owed::Cancel;
+                let request = self.request(Duration::ZERO, attempts.left());
+                let answered = self.core.caller.once(lane, request, read).await;
+                self.core.acquires.record(&answered);
+                answered
+            };
+            let error = match answered {
                 Ok((reply, sent)) => return self.on_reply(reply, sent).await,
                 Err(error) => error,
             };
@@ -135,12 +170,16 @@ impl Acquiring {
                 // It stood in the queue, so far as anybody knows. An outage counts from here.
                 attempts.restart();
             }
-            if lane == Lane::Wait && self.on_outage == OnOutage::Wait {
+            if !wait.is_zero() && error.refusal().is_none() {
+                self.core.wait_failed.notify_waiters();
+            }
+            if !wait.is_zero() && self.on_outage == OnOutage::Wait {
                 // With room for the last pause, so that it does not give up early.
                 attempts.extend(left_until(self.wait_until).saturating_add(settings.backoff.cap));
                 self.warn(&error, asked_at, &mut warn_at);
             }
-            if let Err(failure) = attempts.failed(error, Repeat::Safely).await {
+            if let Err(mut failure) = attempts.failed(error, Repeat::Safely).await {
+                failure.may_have_applied |= was_in_doubt;
                 return Err(self.on_failure(failure));
             }
         }
@@ -164,14 +203,14 @@ impl Acquiring {
     }
 
     /// The next request: what is left of the wait, with the patience for it.
-    fn request(&self, wait: Duration, left: Duration) -> (Lane, Request) {
+    fn request(&self, wait: Duration, left: Duration) -> Request {
         let timeout = self.core.settings.request_timeout;
-        let (lane, patience) = if wait.is_zero() {
-            (Lane::Control, timeout.min(left))
+        let patience = if wait.is_zero() {
+            timeout.min(left)
         } else if wait > ASK_AGAIN_AFTER {
-            (Lane::Wait, ASK_AGAIN_AFTER)
+            ASK_AGAIN_AFTER
         } else {
-            (Lane::Wait, wait.saturating_add(timeout))
+            wait.saturating_add(timeout)
         };
         let wait_ms = wait.as_nanos().div_ceil(1_000_000);
         let wait_ms = u64::try_from(wait_ms).unwrap_or(WAIT_MS_MAX).min(WAIT_MS_MAX);
@@ -189,7 +228,7 @@ impl Acquiring {
             lock.wait_ms = wait_ms;
             Command::Lock(lock)
         };
-        (lane, Request::new(command, patience))
+        Request::new(command, patience)
     }
 
     async fn on_reply(&mut self, reply: LockReply, sent: Moment) -> Result<Vec<Lease>, AcquireError> {
@@ -208,8 +247,8 @@ impl Acquiring {
             } => {
                 // Without a deadline in the store the lease is renewed as it was asked for.
                 let remaining = remaining_ms.map_or(self.lock.ttl.as_duration(), Duration::from_millis);
-                let waited = Duration::from_millis(waited_ms);
-                let window = self.caution.granted(sent, waited, remaining);
+                self.waited = Duration::from_millis(waited_ms);
+                let window = self.caution.granted(sent, self.waited, remaining);
                 self.on_grant(&reply.tokens, window).await
             }
             AcquireReply::Held {
