@@ -88,7 +88,7 @@ public final class FenceClient implements AutoCloseable {
         try {
             pingOnce();
         } catch (UnknownOutcomeException unanswered) {
-            // A silently dropped connection uses up the whole timeout.
+            // Silently dropped connections to several nodes can use up all attempts.
             pingOnce();
         }
     }

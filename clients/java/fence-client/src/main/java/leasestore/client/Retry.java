@@ -51,9 +51,11 @@ final class Retry {
 
     /** Pauses before the next attempt, or throws the operation's result if there will be none. */
     void failed(CallFailure failure) throws InterruptedException {
+        // In a paused or starved process, one attempt can use up the budget. Another one usually settles its outcome.
+        boolean isFirstDoubt = !inDoubt && failure.mayHaveApplied();
         inDoubt |= failure.mayHaveApplied();
         long left = until - clock.getAsLong();
-        if (failure.kind == CallFailure.Kind.REFUSED || left <= 0) {
+        if (failure.kind == CallFailure.Kind.REFUSED || (left <= 0 && !isFirstDoubt)) {
             throw result(failure);
         }
         TimeUnit.NANOSECONDS.sleep(Math.min(left, ThreadLocalRandom.current().nextLong(pause)));

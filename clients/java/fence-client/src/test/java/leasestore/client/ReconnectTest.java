@@ -38,6 +38,19 @@ class ReconnectTest extends StoreFixture {
     }
 
     @Test
+    void anUnansweredAttemptIsRetriedEvenIfAPauseUsedUpTheTimeout() {
+        var grants = new AtomicInteger();
+        relay.onReply = reply -> {
+            if (!reply.contains("granted") || grants.incrementAndGet() > 1) {
+                return Action.PASS;
+            }
+            skip(Duration.ofMinutes(2));
+            return Action.DISCONNECT;
+        };
+        assertEquals(client.lease(name).acquire().token(), send("LEASE.GET", name).number(1));
+    }
+
+    @Test
     void connectDoesNotRetryAWrongClusterId() {
         FenceClientBuilder pinned = patient(STORE.address()).operationTimeout(HOUR).clusterId("0123456789abcdef");
         assertMentions(assertThrows(StoreUnavailableException.class, pinned::connect), "pinned");
