@@ -3,16 +3,16 @@ import { randomUUID } from "node:crypto";
 import { Attempts } from "./attempts.js";
 import { now } from "./clock.js";
 import { type Answer, CallError, type Command } from "./connection.js";
-import { describe, FenceError, LeaseHeldError, LeaseLostError } from "./errors.js";
+import { describe, FenceError, type Holder, LeaseHeldError, LeaseLostError } from "./errors.js";
 import { Hold } from "./hold.js";
+import { Turn } from "./name-queues.js";
 import type { LeaseRequest } from "./options.js";
 import type { Session } from "./session.js";
-import type { WaitSlot } from "./wait-slots.js";
+import type { Slot } from "./slots.js";
+import { Task } from "./task.js";
 
 /** A long wait is repeated on a new connection, in the same place of the queue, because the old one may be dead. */
 const ASK_AGAIN_MS = 30_000;
-/** How often a wait that has no connection of its own asks whether the lease is free. */
-const POLL_EVERY_MS = 500;
 const WARN_AFTER_MS = 3000;
 const WARN_EVERY_MS = 30_000;
 
@@ -21,90 +21,168 @@ type Granted = ["granted", token: number, remainingMs: number, waitedMs: number,
 type Held = ["held", token: number, remainingMs: number, owner: string, heldForMs: number, waiters: number];
 type Ended = ["ended", token: number | null, reason: string];
 
+/** A hold for each name, which the watchdog is already renewing, or the holder that is in the way. */
+type Result = Hold[] | Holder;
+/** What one call's last request means for identical calls, or `undefined` if they must ask for themselves. */
+export type LastAnswer = Holder | CallError | undefined;
+
 /** One acquire. All its attempts carry one request id, and it leaves nothing in the store if it fails. */
 export class Acquire {
+    readonly task = new Task();
     readonly #session: Session;
     readonly #request: LeaseRequest;
-    readonly #signal: AbortSignal;
-    readonly #what: string;
     readonly #waitUntil: number;
     readonly #attempts: Attempts;
     #requestId = randomUUID();
-    #slot: WaitSlot | undefined;
+    #wasSent = false;
+    #turn: Turn | undefined;
+    #slot: Slot | undefined;
     #warnAt: number | undefined;
 
-    constructor(session: Session, request: LeaseRequest, signal: AbortSignal) {
+    constructor(session: Session, request: LeaseRequest) {
         this.#session = session;
         this.#request = request;
-        this.#signal = signal;
-        this.#what = `acquire ${describe(request.names)}`;
         this.#waitUntil = now() + request.waitMs;
-        this.#attempts = new Attempts(this.#what, session.settings.operationTimeoutMs, request.waitMs);
+        this.#attempts = new Attempts(() => this.#what, session.settings.operationTimeoutMs, request.waitMs);
+        this.#attempts.onRetry = (error) => this.#warn(error);
     }
 
-    /** Returns a hold for each name. The watchdog is already renewing them. */
-    async run(): Promise<Hold[]> {
+    async run(): Promise<Result> {
+        const { operations, nameQueues } = this.#session;
+        operations.add(this.task);
+        if (this.#request.waitMs > 0) this.#turn = new Turn(nameQueues, this.#request, this.task);
+        let isGranted = false;
         try {
-            for (;;) {
-                const { reply, sentAt } = await this.#ask();
-                this.#signal.throwIfAborted();
-                const outcome = reply as Granted | Held | Ended;
-                if (outcome[0] === "held") throw this.#heldError(outcome);
-                const result = outcome[0] === "granted" ? this.#hold(outcome, sentAt) : this.#endedError(outcome);
-                if (!(result instanceof LeaseLostError)) return result;
-                // The grant ended before it could be used. A wait goes on as a new request.
-                this.#cancel();
-                if (this.#waitLeftMs === 0 || outcome[1] === null) throw result;
-            }
-        } catch (error) {
-            // An attempt without an answer may still arrive, even after its retry was refused as held.
-            if (this.#attempts.mayHaveApplied || this.#signal.aborted) this.#cancel();
-            throw error;
+            const result = await this.#obtain();
+            isGranted = Array.isArray(result);
+            return result;
         } finally {
-            if (this.#slot) this.#session.waitSlots.giveUp(this.#slot);
+            // An attempt without an answer may still arrive, even after its retry was refused as held.
+            if (!isGranted && (this.#attempts.mayHaveApplied || (this.task.isAborted && this.#wasSent))) this.#cancel();
+            this.#leaveQueues(isGranted);
+            operations.delete(this.task);
         }
+    }
+
+    get #what(): string {
+        return `acquire ${describe(this.#request.names)}`;
     }
 
     get #waitLeftMs(): number {
         return Math.max(this.#waitUntil - now(), 0);
     }
 
-    /** Returns the final answer to this request id. It first asks without blocking, which needs no connection of its own. */
-    async #ask(): Promise<Answer> {
+    async #obtain(): Promise<Result> {
+        for (;;) {
+            const answer = await this.#ask();
+            this.task.throwIfAborted();
+            if (!answer) return this.#askLast();
+            const outcome = answer.reply as Granted | Held | Ended;
+            if (outcome[0] === "held") return holderOf(outcome);
+            const result = outcome[0] === "granted" ? this.#hold(outcome, answer.sentAt) : this.#endedError(outcome);
+            if (!(result instanceof LeaseLostError)) return result;
+            // The grant ended before it could be used. A wait goes on as a new request.
+            this.#cancel();
+            if (this.#waitLeftMs === 0 || outcome[1] === null) throw result;
+        }
+    }
+
+    /**
+     * Returns the final answer to this request id, or nothing if the wait ends before this call's turn. It first asks
+     * without blocking, which needs no connection of its own.
+     */
+    async #ask(): Promise<Answer | undefined> {
+        const { acquireSender, waitSlots } = this.#session;
         let blocking = false;
         for (;;) {
-            const askedAt = now();
-            blocking &&= this.#waitLeftMs > 0;
-            try {
-                const answer = await this.#attempt(blocking);
-                if (blocking || this.#waitLeftMs === 0 || (answer.reply as unknown[])[0] !== "held") return answer;
-                this.#slot ??= this.#session.waitSlots.claim();
-                await this.#slot.wait(Math.min(this.#waitLeftMs, POLL_EVERY_MS), this.#signal);
-                blocking = this.#slot.isGranted;
-            } catch (error) {
-                if (!(error instanceof CallError)) throw error;
-                if (blocking && error.mayHaveApplied && now() - askedAt > WARN_AFTER_MS) {
-                    this.#attempts.resetBackoff();
-                    this.#warnAt = undefined;
-                }
-                await this.#attempts.failed(error, this.#signal);
-                this.#warn(error);
-                // A full server still answers on the connections that are open.
-                if (error.failure === "full") blocking = false;
+            if (this.#turn?.mayAsk() === false) {
+                if (!(await this.#waitForTurn(this.#turn))) return undefined;
+                // The previous call has just taken the name or given up, so an exclusive call would find it held.
+                blocking = this.#request.sharing.length === 0 && this.#claimSlot().isGranted();
+            }
+            const waited = blocking ? await this.#waitAtStore() : undefined;
+            if (waited) return waited;
+
+            const answer = await acquireSender.send(() => this.#command(0), this.#attempts, this.task);
+            if ((answer.reply as unknown[])[0] !== "held" || this.#waitLeftMs === 0) return answer;
+            this.#turn?.refused();
+            if (this.#turn?.mayAsk()) {
+                const slot = this.#claimSlot();
+                if (!slot.isGranted()) await waitSlots.pause(slot, this.#waitLeftMs);
+                blocking = slot.isGranted();
             }
         }
     }
 
-    #attempt(blocking: boolean): Promise<Answer> {
+    /** Returns false if the wait ends first. */
+    async #waitForTurn(turn: Turn): Promise<boolean> {
+        while (!turn.mayAsk() && this.#waitLeftMs > 0) await this.task.sleep(this.#waitLeftMs);
+        return this.#waitLeftMs > 0;
+    }
+
+    /** Waits in the store's queue. Returns nothing if the call must ask without blocking instead. */
+    async #waitAtStore(): Promise<Answer | undefined> {
         const { cluster, settings } = this.#session;
-        const waitMs = this.#waitLeftMs;
-        const blockMs = waitMs > ASK_AGAIN_MS ? ASK_AGAIN_MS : waitMs + settings.requestTimeoutMs;
-        const timeoutMs = blocking ? blockMs : this.#attempts.timeoutMs(settings.requestTimeoutMs);
-        const command = () => this.#command(blocking ? this.#waitLeftMs : 0);
-        return cluster.call(blocking ? "wait" : "request", { command, timeoutMs, signal: this.#signal });
+        const command = () => this.#command(this.#waitLeftMs);
+        while (this.#waitLeftMs > 0) {
+            const askedAt = now();
+            const waitMs = this.#waitLeftMs;
+            const timeoutMs = waitMs > ASK_AGAIN_MS ? ASK_AGAIN_MS : waitMs + settings.requestTimeoutMs;
+            try {
+                return await cluster.call("wait", { command, timeoutMs, signal: this.task, blocks: true });
+            } catch (error) {
+                if (!(error instanceof CallError)) throw error;
+                if (error.mayHaveApplied && now() - askedAt > WARN_AFTER_MS) {
+                    this.#attempts.resetBackoff();
+                    this.#warnAt = undefined;
+                }
+                await this.#attempts.failed(error, this.task);
+                // A full server still answers on the connections that are open.
+                if (error.failure === "full") break;
+            }
+        }
+        return undefined;
+    }
+
+    /** Asks as a call that does not wait. Identical calls whose waits end in the meantime share the answer. */
+    async #askLast(): Promise<Result> {
+        this.#leaveQueues(false);
+        const { lastAnswers } = this.#session;
+        const key = JSON.stringify([this.#request.names, this.#request.sharing]);
+        const inFlight = lastAnswers.get(key);
+        if (inFlight) {
+            const answer = await this.task.waitFor(inFlight);
+            if (answer instanceof CallError) throw this.#attempts.giveUp(answer);
+            return answer ?? this.#obtain();
+        }
+        const obtaining = this.#obtain().finally(() => lastAnswers.delete(key));
+        const answer = obtaining.then(
+            (result) => (Array.isArray(result) ? this.#exclusiveHolder(result[0] as Hold) : result),
+            () => this.#attempts.finalFailure,
+        );
+        lastAnswers.set(key, answer);
+        return obtaining;
+    }
+
+    /** This call as the holder that is in the way of an identical one. */
+    #exclusiveHolder({ fencingToken, ttlMs }: Hold): Holder | undefined {
+        if (this.#request.sharing.length > 0) return undefined;
+        const { owner } = this.#session.settings;
+        return { owner, token: fencingToken, remainingMs: ttlMs, heldForMs: 0, waiters: 0 };
+    }
+
+    #claimSlot(): Slot {
+        return (this.#slot ??= this.#session.waitSlots.claim(this.task));
+    }
+
+    #leaveQueues(wasGranted: boolean): void {
+        if (this.#slot) this.#session.waitSlots.giveUp(this.#slot);
+        this.#turn?.leave(wasGranted);
+        this.#slot = this.#turn = undefined;
     }
 
     #command(waitMs: number): Command {
+        this.#wasSent = true;
         const { names, ttlMs, sharing, metadata } = this.#request;
         const { owner } = this.#session.settings;
         const options = [
@@ -128,14 +206,6 @@ export class Acquire {
         return holds;
     }
 
-    #heldError([, token, remaining, owner, heldForMs, waiters]: Held): LeaseHeldError {
-        const { waitMs } = this.#request;
-        const state =
-            waitMs > 0 ? `still held by ${owner} after a wait of ${Math.round(waitMs)} ms` : `held by ${owner}`;
-        const remainingMs = remaining < 0 ? Infinity : remaining;
-        return new LeaseHeldError(`cannot ${this.#what}: ${state}`, { owner, token, remainingMs, heldForMs, waiters });
-    }
-
     #endedError([, , reason]: Ended): LeaseLostError {
         const explanation = `the store ended the request before its reply arrived (${reason})`;
         return new LeaseLostError(this.#request.names[0] as string, reason, explanation);
@@ -145,6 +215,7 @@ export class Acquire {
     #cancel(): void {
         for (const name of this.#request.names) this.#session.inBackground(this.#session.cancel(name, this.#requestId));
         this.#requestId = randomUUID();
+        this.#wasSent = false;
         this.#attempts.mayHaveApplied = false;
     }
 
@@ -156,4 +227,14 @@ export class Acquire {
         const message = `cannot ${this.#what} yet, retrying until the wait ends: ${error.message}`;
         this.#session.settings.warn(new FenceError(message));
     }
+}
+
+function holderOf([, token, remaining, owner, heldForMs, waiters]: Held): Holder {
+    return { owner, token, remainingMs: remaining < 0 ? Infinity : remaining, heldForMs, waiters };
+}
+
+export function heldError({ names, waitMs }: LeaseRequest, holder: Holder): LeaseHeldError {
+    const { owner } = holder;
+    const state = waitMs > 0 ? `still held by ${owner} after a wait of ${Math.round(waitMs)} ms` : `held by ${owner}`;
+    return new LeaseHeldError(`cannot acquire ${describe(names)}: ${state}`, holder);
 }

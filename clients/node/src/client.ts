@@ -1,10 +1,12 @@
-import { Acquire } from "./acquire.js";
-import { ClientClosedError, describe, LeaseHeldError } from "./errors.js";
+import { Acquire, heldError } from "./acquire.js";
+import { AwaitMarker } from "./await-marker.js";
+import { ClientClosedError, describe, type Holder } from "./errors.js";
 import type { Hold } from "./hold.js";
-import { type Handle, type Lease, type MultiLease, OneName, SeveralNames } from "./lease.js";
-import { type ClientOptions, type LeaseOptions, leaseRequest } from "./options.js";
+import { type AfterLoss, type Handle, type Lease, type MultiLease, OneName, SeveralNames } from "./lease.js";
+import { type ClientOptions, type LeaseOptions, type LeaseRequest, leaseRequest } from "./options.js";
 import { Session } from "./session.js";
 import { settingsOf } from "./settings.js";
+import type { Task } from "./task.js";
 
 type Names = string | readonly string[];
 /** A `Lease` for one name, and a `MultiLease` for an array of names. */
@@ -16,8 +18,9 @@ export class FenceClient implements AsyncDisposable {
     /** The id under which the store lists this client's leases. */
     readonly owner: string;
     readonly #session: Session;
-    /** For each acquire in progress, the function that aborts it at `close`. */
-    readonly #acquiring = new Set<() => void>();
+    /** The acquires in progress, which `close` aborts. */
+    readonly #acquiring = new Map<Task, LeaseRequest>();
+    readonly #work = new AwaitMarker();
     #closing: Promise<void> | undefined;
 
     private constructor(session: Session) {
@@ -26,7 +29,7 @@ export class FenceClient implements AsyncDisposable {
     }
 
     /**
-     * Connects to the store, and rejects if no node answers.
+     * Connects to the store, and rejects if no node answers within `operationTimeoutMs`.
      *
      * @param servers All nodes, as `HOST:PORT` or `redis[s]://[USER:PASSWORD@]HOST:PORT[/DB]`, in an array or separated
      * by commas.
@@ -35,6 +38,11 @@ export class FenceClient implements AsyncDisposable {
         const session = new Session(settingsOf(servers, options));
         await session.cluster.connect();
         return new FenceClient(session);
+    }
+
+    /** Like `connect`, but the client connects at its first call, so the store need not be running yet. */
+    static create(servers: string | readonly string[], options: ClientOptions = {}): FenceClient {
+        return new FenceClient(new Session(settingsOf(servers, options)));
     }
 
     /**
@@ -48,8 +56,17 @@ export class FenceClient implements AsyncDisposable {
     async withLease<N extends Names, T>(name: N, second?: LeaseOptions | Work<N, T>, third?: Work<N, T>): Promise<T> {
         const [options = {}, work] = third === undefined ? [{}, second] : [second as LeaseOptions | undefined, third];
         if (typeof work !== "function") throw new TypeError("withLease needs a function as its last argument");
-        const lease = await this.#acquire(name, options);
-        return lease.run(() => work(lease));
+        return await this.#run(name, options, work, "reject");
+    }
+
+    /** @internal Like `withLease`, but returns the result even after a loss: a fenced commit decides for itself. */
+    runScoped<N extends Names, T>(name: N, options: LeaseOptions, work: Work<N, T>): Promise<T> {
+        return this.#run(name, options, work, "return");
+    }
+
+    /** @internal Reports to `onWarning`. */
+    warn(warning: Error): void {
+        this.#session.settings.warn(warning);
     }
 
     /**
@@ -57,59 +74,73 @@ export class FenceClient implements AsyncDisposable {
      *
      * Rejects with a `LeaseHeldError` if another holder still has it after `waitMs`.
      */
-    acquire<N extends Names>(name: N, options: LeaseOptions = {}): Promise<LeaseOf<N>> {
-        return this.#acquire(name, options);
+    async acquire<N extends Names>(name: N, options: LeaseOptions = {}): Promise<LeaseOf<N>> {
+        const request = leaseRequest(name, options);
+        const result = await this.#acquire(request, options.signal);
+        if (!Array.isArray(result)) throw heldError(request, result);
+        return this.#leaseOf(name, result);
     }
 
     /** Like `acquire`, but returns `null` if another holder has the lease. */
     async tryAcquire<N extends Names>(name: N, options: LeaseOptions = {}): Promise<LeaseOf<N> | null> {
-        try {
-            return await this.acquire(name, options);
-        } catch (error) {
-            if (error instanceof LeaseHeldError) return null;
-            throw error;
-        }
+        const result = await this.#acquire(leaseRequest(name, options), options.signal);
+        return Array.isArray(result) ? this.#leaseOf(name, result) : null;
     }
 
     /**
-     * Cancels the acquires in progress, aborts the signals of the leases still held, releases them, and closes the
-     * connections. It does not wait for work that is still running.
+     * Cancels the acquires in progress, aborts the signals of all leases, releases those from `acquire` and
+     * `tryAcquire`, and closes the connections.
+     *
+     * Work in `withLease` keeps a valid lease, and `close` waits for it for up to `closeTimeoutMs`. After that, the
+     * lease is lost and left to expire. If the work itself awaits `close`, that wait continues in the background.
      */
-    close(): Promise<void> {
+    async close(): Promise<void> {
         if (!this.#closing) {
-            for (const abort of this.#acquiring) abort();
+            for (const [task, request] of this.#acquiring) task.abort(closedError(request));
             // Assigned first, because the signals' listeners may call the client.
             this.#closing = Promise.resolve().then(() => this.#session.close());
         }
-        return this.#closing;
+        const { scopes, operations } = this.#session;
+        const isInsideWork = scopes.items.size > 0 && (await this.#work.awaitsCaller());
+        await (isInsideWork ? operations.finished() : this.#closing);
     }
 
     [Symbol.asyncDispose](): Promise<void> {
         return this.close();
     }
 
-    async #acquire<N extends Names>(name: N, options: LeaseOptions): Promise<Handle & LeaseOf<N>> {
+    async #run<N extends Names, T>(name: N, options: LeaseOptions, work: Work<N, T>, afterLoss: AfterLoss): Promise<T> {
         const request = leaseRequest(name, options);
-        const closedError = () =>
-            new ClientClosedError(`cannot acquire ${describe(request.names)}: the client is closed`);
-        const { signal } = options;
-        if (this.#closing) throw closedError();
-        signal?.throwIfAborted();
+        const result = await this.#acquire(request, options.signal);
+        if (!Array.isArray(result)) throw heldError(request, result);
+        // No work has started, so `close` releases this lease.
+        if (this.#closing) throw closedError(request);
+        const lease = this.#leaseOf(name, result);
+        return await lease.run(() => this.#work.run(() => work(lease)), afterLoss);
+    }
 
-        const controller = new AbortController();
-        const onAbort = () => controller.abort(signal?.reason);
-        const onClose = () => controller.abort(closedError());
-        signal?.addEventListener("abort", onAbort);
-        this.#acquiring.add(onClose);
+    async #acquire(request: LeaseRequest, signal: AbortSignal | undefined): Promise<Hold[] | Holder> {
+        if (this.#closing) throw closedError(request);
+        signal?.throwIfAborted();
+        const acquire = new Acquire(this.#session, request);
+        const stopFollowing = signal && acquire.task.follow(signal);
+        this.#acquiring.set(acquire.task, request);
         try {
-            const session = this.#session;
-            const holds = await session.track(new Acquire(session, request, controller.signal).run());
-            const lease =
-                typeof name === "string" ? new OneName(session, holds[0] as Hold) : new SeveralNames(session, holds);
-            return lease as Handle as Handle & LeaseOf<N>;
+            return await acquire.run();
         } finally {
-            signal?.removeEventListener("abort", onAbort);
-            this.#acquiring.delete(onClose);
+            stopFollowing?.();
+            this.#acquiring.delete(acquire.task);
         }
     }
+
+    #leaseOf<N extends Names>(name: N, holds: Hold[]): Handle & LeaseOf<N> {
+        const session = this.#session;
+        const lease =
+            typeof name === "string" ? new OneName(session, holds[0] as Hold) : new SeveralNames(session, holds);
+        return lease as Handle as Handle & LeaseOf<N>;
+    }
+}
+
+function closedError({ names }: LeaseRequest): ClientClosedError {
+    return new ClientClosedError(`cannot acquire ${describe(names)}: the client is closed`);
 }

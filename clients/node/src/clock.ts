@@ -3,6 +3,7 @@ import { performance } from "node:perf_hooks";
 import { clearImmediate, clearTimeout, setImmediate, setTimeout } from "node:timers";
 
 const UPTIME_RESOLUTION_MS = 10;
+const RUNNING_STEP_MS = 100;
 
 const uptimeAtStart = os.uptime() * 1000 - performance.now();
 let wallOffset = Date.now() - performance.now();
@@ -37,4 +38,18 @@ export function startTimeout(ms: number, expired: () => void): () => void {
         clearTimeout(timer);
         clearImmediate(immediate);
     };
+}
+
+/**
+ * Like `startTimeout`, but a blocked event loop or a paused process counts as one short step. Opening a connection
+ * takes several turns of the loop, and makes no progress in that time.
+ */
+export function startRunningTimeout(ms: number, expired: () => void): () => void {
+    let stop: () => void;
+    const step = (leftMs: number): void => {
+        const next = leftMs > RUNNING_STEP_MS ? () => step(leftMs - RUNNING_STEP_MS) : expired;
+        stop = startTimeout(Math.min(leftMs, RUNNING_STEP_MS), next);
+    };
+    step(ms);
+    return () => stop();
 }

@@ -1,4 +1,4 @@
-import { CallError, Connection } from "./connection.js";
+import { CallError, Connection, WrongServerError } from "./connection.js";
 import { FenceError } from "./errors.js";
 import type { Endpoint, Settings } from "./settings.js";
 import { type Identity, type SurveyAnswer, verdictOf } from "./survey.js";
@@ -38,7 +38,7 @@ export class ClusterGuard {
         const message = `cannot use ${endpoint.address}: it ${found}, but this client ${expected}`;
         if (this.#warned.get(endpoint) !== message) this.#settings.warn(new FenceError(message));
         this.#warned.set(endpoint, message);
-        throw new CallError(message, "unreachable");
+        throw new WrongServerError(message);
     }
 
     /** Asks all endpoints except `known`, which has just answered with `node`, and applies the verdict. */
@@ -90,5 +90,5 @@ function disagreement(answers: Answers): CallError {
         typeof answer === "object" ? [`${address} is in ${answer.id}`] : [],
     );
     const problem = `the servers belong to different clusters (${members.join(", ")})`;
-    return new CallError(`${problem}; correct the server list or pin a cluster id`, "unreachable");
+    return new WrongServerError(`${problem}; correct the server list or pin a cluster id`);
 }

@@ -3,7 +3,7 @@ import { clearInterval, setInterval } from "node:timers";
 import { now } from "./clock.js";
 import { ClusterGuard } from "./cluster-guard.js";
 import { type Answer, type Call, CallError } from "./connection.js";
-import { RequestRefusedError, StoreUnavailableError } from "./errors.js";
+import { firstContact } from "./first-contact.js";
 import { newLeader } from "./leader-search.js";
 import type { Settings } from "./settings.js";
 import { type Lane, StoreNode } from "./store-node.js";
@@ -40,37 +40,30 @@ export class Cluster {
             this.#term = 0;
             for (const node of this.#nodes) node.leaveCluster(oldId);
         });
+        const onSilence = (since: number): void => {
+            for (const node of this.#nodes) node.testConnections(since);
+        };
         this.#nodes = settings.endpoints.map(
-            (endpoint) => new StoreNode(endpoint, settings, (identity) => guard.admit(endpoint, identity)),
+            (endpoint) => new StoreNode(endpoint, settings, (identity) => guard.admit(endpoint, identity), onSilence),
         );
         this.#current = this.#nodes[0] as StoreNode;
     }
 
     /** Resolves as soon as one node answers. */
     async connect(): Promise<void> {
-        const ping = async (node: StoreNode) => {
-            await node.call("request", { command: () => ["PING"], timeoutMs: this.#settings.requestTimeoutMs });
-            return node;
-        };
         try {
-            this.#current = await Promise.any(this.#nodes.map(ping));
-        } catch (cause) {
+            this.#current = await firstContact(this.#nodes, this.#settings);
+        } catch (error) {
             this.close();
-            const errors = (cause as AggregateError).errors as CallError[];
-            const causes = new Set(errors.map((error) => error.message));
-            const message = `cannot connect to lease-store: ${[...causes].join("; ")}`;
-            const code = errors.find((error) => error.failure === "refused")?.code;
-            throw code ? new RequestRefusedError(message, code) : new StoreUnavailableError(message);
+            throw error;
         }
-        if (this.#nodes.length > 1) {
-            this.#probeTimer = setInterval(() => void this.#probe(), PROBE_WHILE_WAITING_EVERY_MS);
-            void this.#probe();
-        }
+        this.#startProbing();
     }
 
     /** Makes one attempt at the current node, and moves on if that node cannot serve. */
     async call(lane: Lane, call: Call): Promise<Answer> {
         if (this.#closed) throw new CallError("the client is closed", "refused");
+        if (!this.#probeTimer) this.#startProbing();
         const node = this.#current;
         try {
             return await node.call(lane, call);
@@ -120,9 +113,15 @@ export class Cluster {
         this.#current = others.find((other) => now() - other.unreachableAt > AVOID_MS) ?? others[0] ?? node;
     }
 
+    #startProbing(): void {
+        this.#probeTimer = setInterval(() => void this.#probe(), PROBE_WHILE_WAITING_EVERY_MS).unref();
+        void this.#probe();
+    }
+
     /** Prefers the leader, which saves a hop, and takes waits away from nodes that cannot grant them. */
     async #probe(): Promise<void> {
-        if (this.#probing || (now() < this.#probeAt && !this.#nodes.some((node) => node.hasWaits))) return;
+        const isDue = this.#nodes.length > 1 && now() >= this.#probeAt;
+        if (this.#probing || !(isDue || this.#nodes.some((node) => node.hasWaits))) return;
         this.#probing = true;
         const termBefore = this.#term;
         const views = (await Promise.all(this.#nodes.map((node) => this.#view(node)))).flat();

@@ -1,22 +1,34 @@
-import { isIP } from "node:net";
-import type { ConnectionOptions } from "node:tls";
+import type { Socket } from "node:net";
+import { TLSSocket } from "node:tls";
 
 import { Redis } from "ioredis";
 
-import { now, startTimeout } from "./clock.js";
+import { now, startRunningTimeout, startTimeout } from "./clock.js";
+import { DialConnector, type Dialer } from "./dialer.js";
 import type { Endpoint, Settings } from "./settings.js";
 import { type Identity, identityOf } from "./survey.js";
+import { WriteBatches } from "./write-batches.js";
 
 export type Command = readonly [name: string, ...args: (string | number)[]];
 
 /** Rejects if a node with this identity must not be used. */
 export type Admit = (node: Identity | undefined) => Promise<void>;
 
+/** The part of an `AbortSignal` that a call uses. */
+export interface CallSignal {
+    readonly reason: unknown;
+    throwIfAborted(): void;
+    addEventListener(type: "abort", listener: () => void): void;
+    removeEventListener(type: "abort", listener: () => void): void;
+}
+
 export interface Call {
     /** Builds the command at the moment it is sent. */
     readonly command: () => Command;
     readonly timeoutMs: number;
-    readonly signal?: AbortSignal | undefined;
+    readonly signal?: CallSignal | undefined;
+    /** Whether the store may hold back the reply, so that a timeout says nothing about the node. */
+    readonly blocks?: boolean;
     /** Whether the connection takes no more calls if this one is aborted in flight. */
     readonly retiresOnAbort?: boolean;
 }
@@ -43,6 +55,9 @@ const FAILURE_OF_CODE: Partial<Record<string, Failure>> = {
     LIMIT: "busy",
 };
 const FULL = "ERR max number of clients reached";
+const NOT_RESP = /^(Protocol error|Unknown RESP type)/;
+/** TCP keepalive stops a NAT from forgetting an idle or blocked connection, and closes one that it has forgotten. */
+const KEEP_ALIVE_MS = 5000;
 
 /** The failure of one attempt at one node. */
 export class CallError extends Error {
@@ -57,11 +72,27 @@ export class CallError extends Error {
     }
 }
 
+/** The node has the wrong certificate, protocol or cluster id. Only another node can help. */
+export class WrongServerError extends CallError {
+    constructor(message: string) {
+        super(message, "unreachable");
+    }
+}
+
 /** One connection to one node. It never reconnects, retries or queues a command. */
 export class Connection {
     /** The node's cluster, once it has reported one. */
     identity: Identity | undefined;
+    /** When the last successful reply arrived. */
+    heardAt = -Infinity;
+    /** Whether the connection may have been dropped silently. The next reply clears it. */
+    isSuspect = false;
+    /** Called when a request that was sent at `since` is the first on this connection to time out. */
+    onSilence: ((since: number) => void) | undefined;
     readonly #address: string;
+    readonly #dialer: Dialer;
+    #socket: Socket | undefined;
+    #batches: WriteBatches | undefined;
     readonly #redis: Redis;
     readonly #opened: Promise<void>;
     /** For each call in progress, the function that fails it. */
@@ -71,12 +102,15 @@ export class Connection {
     #socketError: Error | undefined;
     readonly #stopOpenTimeout: () => void;
 
-    constructor({ host, port, address }: Endpoint, settings: Settings, admit: Admit) {
+    constructor({ dialer, address }: Endpoint, settings: Settings, admit: Admit) {
         this.#address = address;
+        this.#dialer = dialer;
+        const connector = { Connector: DialConnector, dial: () => (this.#socket = dialer.dial(settings.tls)) };
         this.#redis = new Redis({
-            host,
-            port,
-            tls: settings.tls && ({ servername: isIP(host) ? undefined : host, ...settings.tls } as ConnectionOptions),
+            ...connector,
+            // This only makes the driver wait for the handshake.
+            tls: settings.tls && {},
+            keepAlive: KEEP_ALIVE_MS,
             protocol: 2,
             lazyConnect: true,
             retryStrategy: null,
@@ -86,14 +120,16 @@ export class Connection {
             disableClientInfo: true,
             maintNotifications: "disabled",
             connectTimeout: 0,
-            disconnectTimeout: 0,
         });
         this.#redis.on("error", (error: Error) => (this.#socketError ??= error));
         this.#redis.on("end", () => (this.#state = "retired"));
         const { requestTimeoutMs } = settings;
-        this.#stopOpenTimeout = startTimeout(requestTimeoutMs, () => this.close(timedOut(requestTimeoutMs)));
+        this.#stopOpenTimeout = startRunningTimeout(requestTimeoutMs, () => {
+            this.#leaveAddress();
+            this.close(timedOut(requestTimeoutMs));
+        });
         this.#opened = this.#open(settings, admit).finally(this.#stopOpenTimeout);
-        this.#opened.catch(() => this.#retire());
+        this.#opened.catch(() => this.retire());
     }
 
     get isOpen(): boolean {
@@ -105,46 +141,61 @@ export class Connection {
     }
 
     /** Sends one command. Rejects with a `CallError`, or with the reason of the call's signal. */
-    call({ command, timeoutMs, signal, retiresOnAbort }: Call): Promise<Answer> {
+    call({ command, timeoutMs, signal, blocks, retiresOnAbort }: Call): Promise<Answer> {
         return new Promise((resolve, reject) => {
             signal?.throwIfAborted();
             let sentAt: number | undefined;
+            let stopTimeout: (() => void) | undefined;
             const finish = () => {
-                stopTimeout();
+                stopTimeout?.();
                 signal?.removeEventListener("abort", abort);
                 this.#calls.delete(fail);
-                if (this.isRetired) this.#retire();
+                if (this.isRetired) this.retire();
             };
             const fail = (cause: unknown) => {
+                if (!this.#calls.has(fail)) return;
                 const error = this.#callError(cause, sentAt !== undefined);
                 // A new connection authenticates again, perhaps with a newer password.
                 if (error.code === "NOAUTH") this.#state = "retired";
+                const isEndOfWait = blocks && sentAt !== undefined && error.code === undefined;
+                if (error.failure !== "busy" && error.failure !== "refused" && !isEndOfWait) this.#leaveAddress();
                 reject(error);
                 finish();
             };
             const abort = () => {
                 // Replies come in order, so the abandoned request would delay the next one.
                 if (sentAt !== undefined && retiresOnAbort) this.#state = "retired";
-                reject(signal?.reason as Error);
+                const reason = signal?.reason as Error;
+                reject(reason);
                 finish();
             };
             const send = () => {
                 if (!this.#calls.has(fail)) return;
+                stopTimeout ??= startTimeout(timeoutMs, expire);
                 const [name, ...args] = command();
                 const at = (sentAt = now());
                 this.#redis.call(name, args).then((reply) => {
+                    this.heardAt = now();
+                    this.isSuspect = false;
                     resolve({ reply, sentAt: at });
                     finish();
                 }, fail);
             };
-            const stopTimeout = startTimeout(timeoutMs, () => {
-                if (sentAt !== undefined) this.#state = "retired";
+            const expire = () => {
+                if (sentAt !== undefined && this.isOpen) {
+                    this.#state = "retired";
+                    this.onSilence?.(sentAt);
+                }
                 fail(new CallError(`${this.#address}: ${timedOut(timeoutMs)}`, "unreachable", sentAt !== undefined));
-            });
+            };
             this.#calls.add(fail);
             signal?.addEventListener("abort", abort);
-            if (this.isOpen) send();
-            else this.#opened.then(send).catch(fail);
+            if (this.isOpen) {
+                this.#write(send);
+            } else {
+                stopTimeout = startRunningTimeout(timeoutMs, expire);
+                this.#opened.then(() => this.#write(send), fail);
+            }
         });
     }
 
@@ -152,14 +203,26 @@ export class Connection {
     close(reason = "the connection was closed"): void {
         this.#socketError ??= new Error(reason);
         for (const fail of this.#calls) fail(this.#socketError);
-        this.#retire();
+        this.retire();
     }
 
-    #retire(): void {
+    retire(): void {
         this.#state = "retired";
         if (this.#calls.size > 0) return;
         this.#stopOpenTimeout();
         if (this.#redis.status !== "end") this.#redis.disconnect();
+    }
+
+    #write(send: () => void): void {
+        this.#batches ??= new WriteBatches(this.#socket as Socket);
+        this.#batches.add(send);
+    }
+
+    /** Makes the next call use another of the host's addresses, if it has one. */
+    #leaveAddress(): void {
+        if (!this.#socket || !this.#dialer.hasSeveralAddresses) return;
+        this.#dialer.failed(this.#socket);
+        this.#state = "retired";
     }
 
     async #open({ username, password, database }: Settings, admit: Admit): Promise<void> {
@@ -182,15 +245,18 @@ export class Connection {
         await admit(this.identity);
         if (this.isRetired) throw new Error("the connection was closed");
         this.#state = "open";
+        this.heardAt = now();
     }
 
     /** Only the driver's message is kept, because its errors carry the command, which may be `AUTH`. */
     #callError(error: unknown, sent: boolean): CallError {
         if (error instanceof CallError) return error;
         const isReply = isErrorReply(error);
-        const text = messageOf(isReply ? error : (this.#socketError ?? error));
+        const cause = isReply ? error : (this.#socketError ?? error);
+        const text = messageOf(cause);
         if (!sent && text.includes(FULL)) return new CallError(`${this.#address}: ${FULL}`, "full");
         const message = `${this.#address}: ${text}`;
+        if (!sent && !isReply && isWrongServer(cause, this.#socket)) return new WrongServerError(message);
         if (!isReply) return new CallError(message, sent ? "unserved" : "unreachable", sent);
         const [code = ""] = text.split(" ", 1);
         return new CallError(message, FAILURE_OF_CODE[code] ?? "refused", sent && code === "UNKNOWN", code);
@@ -199,6 +265,13 @@ export class Connection {
 
 function isErrorReply(error: unknown): boolean {
     return error instanceof Error && error.name === "ReplyError";
+}
+
+function isWrongServer(error: unknown, socket: Socket | undefined): boolean {
+    if (!(error instanceof Error)) return false;
+    const { code, message } = error as NodeJS.ErrnoException;
+    const isUntrusted = socket instanceof TLSSocket && Boolean(socket.authorizationError);
+    return isUntrusted || String(code).startsWith("ERR_SSL_") || NOT_RESP.test(message);
 }
 
 function timedOut(ms: number): string {
@@ -213,5 +286,5 @@ function messageOf(error: unknown): string {
     if (error.message.startsWith('Unknown RESP type 72 "H"')) {
         return "the server answered with HTTP; use the client port of lease-store, not its admin port";
     }
-    return /^(Protocol error|Unknown RESP type)/.test(error.message) ? "this is not a client port of lease-store" : error.message;
+    return NOT_RESP.test(error.message) ? "this is not a client port of lease-store" : error.message;
 }

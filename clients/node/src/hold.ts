@@ -20,6 +20,8 @@ export class Hold {
     /** Set once, when the lease is lost or released. */
     end: LeaseLostError | "released" | undefined;
     onLost: ((error: LeaseLostError) => void) | undefined;
+    /** Whether scoped work runs under the lease, so that only the end of that work may release it. */
+    isScoped = false;
     /** When a renewal is due, and from when it may join another lease's. `Infinity` while one is in flight. */
     renewAt = Infinity;
     joinAt = Infinity;
@@ -27,6 +29,7 @@ export class Hold {
     failures = 0;
     #lastFailure: Error | undefined;
     #deadline = -Infinity;
+    readonly #keepUntil: number;
     readonly #holdUntil: number;
 
     constructor(
@@ -38,7 +41,9 @@ export class Hold {
         grant: Confirmation,
     ) {
         this.ttlMs = request.ttlMs;
-        this.#holdUntil = now() + request.maxHoldMs;
+        const grantedAt = now();
+        this.#keepUntil = grantedAt + request.minHoldMs;
+        this.#holdUntil = grantedAt + request.maxHoldMs;
         this.confirm(grant);
     }
 
@@ -46,10 +51,29 @@ export class Hold {
         return Math.min(this.#deadline, this.#holdUntil);
     }
 
+    /** What remains of the minimum hold. It is not positive once that is over. */
+    get minHoldLeftMs(): number {
+        return Math.ceil(this.#keepUntil - now());
+    }
+
+    /** Whether the store would keep the lease beyond the maximum hold. The next renewal is then the last. */
+    get coversMaxHold(): boolean {
+        return this.#holdUntil <= this.#deadline;
+    }
+
+    /** The TTL of the last renewal, with which the store ends the lease just after this client reports the loss. */
+    get finalTtlMs(): number {
+        return Math.ceil(Math.max(this.#holdUntil - now(), 0) / (1 - CLOCK_RATE_ERROR) + this.#marginMs);
+    }
+
+    get #marginMs(): number {
+        return Math.min(Math.max(this.ttlMs / 50, 10), 500);
+    }
+
     /** Compares the deadline with the clock, because a timer may be late. The first call after it reports the loss. */
     isHeld(at = now()): boolean {
         if (this.end === undefined && !(at < this.validUntil)) {
-            if (this.#holdUntil <= this.#deadline) {
+            if (this.coversMaxHold) {
                 this.lose("max-hold", "it was held for maxHoldMs");
             } else {
                 const cause = this.#lastFailure?.message ?? "the store was slow, or this process was paused or blocked";
@@ -62,12 +86,11 @@ export class Hold {
     /** The store counts from some moment after the request was sent, so a deadline counted from the send comes first. */
     confirm({ sentAt, waitedMs, remainingMs }: Confirmation): void {
         const remaining = remainingMs < 0 ? this.ttlMs : remainingMs;
-        const margin = Math.min(Math.max(this.ttlMs / 50, 10), 500);
         const start = sentAt + waitedMs * (1 - CLOCK_RATE_ERROR);
-        this.#deadline = start + remaining * (1 - CLOCK_RATE_ERROR) - margin;
-        const needsRenewal = this.#deadline < this.#holdUntil;
-        this.renewAt = needsRenewal ? start + remaining / 3 : Infinity;
-        this.joinAt = needsRenewal ? start + remaining / 6 : Infinity;
+        this.#deadline = start + remaining * (1 - CLOCK_RATE_ERROR) - this.#marginMs;
+        const period = Math.min(remaining, this.#holdUntil - start);
+        this.renewAt = start + period / 3;
+        this.joinAt = start + period / 6;
         this.failures = 0;
         this.#lastFailure = undefined;
     }

@@ -1,7 +1,7 @@
 import { now } from "./clock.js";
 import { describe, LeaseLostError } from "./errors.js";
 import type { Hold } from "./hold.js";
-import type { Session } from "./session.js";
+import type { Scope, Session } from "./session.js";
 
 /** A lease's name and fencing token. Send both with every write, so that the resource can refuse a late one. */
 export interface Fence {
@@ -12,7 +12,7 @@ export interface Fence {
 
 /** What `Lease` and `MultiLease` have in common. The client renews the lease until it is released or lost. */
 export interface LeaseHandle extends AsyncDisposable {
-    /** Aborts with a `LeaseLostError` when the lease is lost. A successful release does not abort it. */
+    /** Aborts with a `LeaseLostError` when the lease is lost or the client begins to close, but not at a release. */
     readonly signal: AbortSignal;
     /** Whether the lease is still held. It can end right after this check; only fencing stops a late write. */
     readonly isValid: boolean;
@@ -41,11 +41,16 @@ export interface MultiLease extends LeaseHandle {
     tokenOf(name: string): number;
 }
 
+/** @internal What a scoped call does with the result of work whose lease was lost. */
+export type AfterLoss = "reject" | "return";
+
 /** @internal */
 export abstract class Handle implements LeaseHandle {
     readonly #session: Session;
     readonly #holds: readonly Hold[];
     #loss: LeaseLostError | undefined;
+    /** The signal's reason. While the client closes, it is set without a loss. */
+    #abortReason: LeaseLostError | undefined;
     #controller: AbortController | undefined;
     #releasing: Promise<void> | undefined;
 
@@ -62,7 +67,7 @@ export abstract class Handle implements LeaseHandle {
         if (!this.#controller) {
             this.#controller = new AbortController();
             beforeEachRead(this.#controller.signal, () => this.isValid);
-            if (this.#loss) this.#controller.abort(this.#loss);
+            if (this.#abortReason) this.#controller.abort(this.#abortReason);
         }
         return this.#controller.signal;
     }
@@ -96,7 +101,10 @@ export abstract class Handle implements LeaseHandle {
     }
 
     /** Runs `work` and then releases the lease. See `FenceClient.withLease`. */
-    async run<T>(work: () => T | Promise<T>): Promise<T> {
+    async run<T>(work: () => T | Promise<T>, afterLoss: AfterLoss): Promise<T> {
+        const scope: Scope = { holds: this.#holds, askToStop: () => this.#askToStop() };
+        this.#session.scopes.add(scope);
+        for (const hold of this.#holds) hold.isScoped = true;
         let result: T;
         let finishedInTime: boolean;
         try {
@@ -105,11 +113,16 @@ export abstract class Handle implements LeaseHandle {
             finishedInTime = this.isValid;
         } catch (error) {
             // Node.js's own functions wrap the signal's reason in an AbortError.
-            const isAbort = this.#loss && (error as Error | undefined)?.cause === this.#loss;
+            const isAbort = this.#abortReason && (error as Error | undefined)?.cause === this.#abortReason;
             throw isAbort && (error as Error).name === "AbortError" ? (error as Error).cause : error;
         } finally {
-            await this[Symbol.asyncDispose]();
+            // `close` removes the scopes that it has stopped waiting for.
+            if (this.#session.scopes.items.has(scope)) {
+                this.#session.scopes.delete(scope);
+                await this[Symbol.asyncDispose]();
+            }
         }
+        if (afterLoss === "return") return result;
         // A lease that expired during a slow release had still covered the work. A forced one may not have.
         if (this.#loss && !(finishedInTime && this.#loss.reason === "expired")) throw this.#loss;
         return result;
@@ -138,7 +151,17 @@ export abstract class Handle implements LeaseHandle {
 
     #lost(error: LeaseLostError): void {
         this.#loss ??= error;
-        this.#controller?.abort(this.#loss);
+        this.#abort(error);
+    }
+
+    #askToStop(): void {
+        const { name, end } = this.#holds[0] as Hold;
+        if (end === undefined) this.#abort(new LeaseLostError(name, "closed", "the client was closed"));
+    }
+
+    #abort(reason: LeaseLostError): void {
+        this.#abortReason ??= reason;
+        this.#controller?.abort(this.#abortReason);
     }
 }
 

@@ -24,7 +24,9 @@ export interface ClientOptions {
     requestTimeoutMs?: number | undefined;
     /** How long an operation is retried, apart from waiting for a lease. The default is 5,000. */
     operationTimeoutMs?: number | undefined;
-    /** Each waiting acquire needs a connection. Those beyond this number poll until one is free. The default is 64. */
+    /** How long `close` waits for work in `withLease`, whose lease is then left to expire. The default is 10,000. */
+    closeTimeoutMs?: number | undefined;
+    /** Each name that calls wait for needs a connection. Waits beyond this number poll. The default is 256. */
     maxWaitConnections?: number | undefined;
     /** Receives background failures, such as a failed renewal. The default is `process.emitWarning`. */
     onWarning?: ((warning: Error) => void) | undefined;
@@ -33,7 +35,7 @@ export interface ClientOptions {
 export interface LeaseOptions {
     /** How long the lease outlives a holder that has stopped. It is renewed after each third. The default is 10,000. */
     ttlMs?: number | undefined;
-    /** How long to wait for the lease, in order of arrival and through outages. May be `Infinity`. The default is 0. */
+    /** How long to wait for the lease, even through outages. May be `Infinity`. The default is 0. */
     waitMs?: number | undefined;
     /** Cancels the acquire, which then rejects with the signal's reason. It has no effect after the grant. */
     signal?: AbortSignal | undefined;
@@ -43,7 +45,9 @@ export interface LeaseOptions {
     limit?: number | undefined;
     /** The number of the semaphore's permits to take. The default is 1. */
     permits?: number | undefined;
-    /** Gives the lease up after this time, even if the work has not finished. */
+    /** After an earlier release, the store keeps the name until this time after the grant. It may exceed the TTL. */
+    minHoldMs?: number | undefined;
+    /** The lease is lost this long after the grant, even during the work, and then expires at the store. */
     maxHoldMs?: number | undefined;
     /** Text that `fence` and the dashboard show with the lease, up to 4,096 bytes. */
     metadata?: string | undefined;
@@ -61,6 +65,7 @@ export interface LeaseRequest {
     readonly names: readonly string[];
     readonly ttlMs: number;
     readonly waitMs: number;
+    readonly minHoldMs: number;
     readonly maxHoldMs: number;
     /** The options of `LEASE.LOCK` that select a shared lease or a semaphore. */
     readonly sharing: readonly (string | number)[];
@@ -74,11 +79,14 @@ const PERMITS_MAX = 1e9;
 const TIMEOUT_MS_MAX = 3_600_000;
 /** The shortest TTL of which half remains after the safety margin. */
 const TTL_MS_MIN = 21;
+/** A TTL exceeds the maximum hold by at most this, so that even a frozen holder frees the name at about that time. */
+const TTL_BEYOND_MAX_HOLD_MS = 1000;
 
-/** Throws for a bad value. `what` begins the message. */
-type Rule = (value: unknown, what: string) => void;
+/** @internal Throws for a bad value. `what` begins the message. */
+export type Rule = (value: unknown, what: string) => void;
 
-function type(...types: string[]): Rule {
+/** @internal */
+export function type(...types: string[]): Rule {
     return (value, what) => {
         const actual = value === null ? "null" : typeof value;
         if (!types.includes(actual))
@@ -86,7 +94,8 @@ function type(...types: string[]): Rule {
     };
 }
 
-function range(min: number, max: number, kind: "number" | "whole number" = "whole number"): Rule {
+/** @internal */
+export function range(min: number, max: number, kind: "number" | "whole number" = "whole number"): Rule {
     return (value, what) => {
         type("number")(value, what);
         const number = value as number;
@@ -97,7 +106,8 @@ function range(min: number, max: number, kind: "number" | "whole number" = "whol
     };
 }
 
-function text(minBytes: number, maxBytes: number): Rule {
+/** @internal */
+export function text(minBytes: number, maxBytes: number): Rule {
     return (value, what) => {
         type("string")(value, what);
         const bytes = Buffer.byteLength(value as string);
@@ -125,11 +135,13 @@ const CLIENT_RULES: Record<keyof ClientOptions, Rule> = {
     owner: text(1, NAME_BYTES_MAX),
     requestTimeoutMs: range(1, TIMEOUT_MS_MAX),
     operationTimeoutMs: range(1, TIMEOUT_MS_MAX),
+    closeTimeoutMs: range(0, TIMEOUT_MS_MAX),
     maxWaitConnections: range(1, Infinity),
     onWarning: type("function"),
 };
 
-const LEASE_RULES: Record<keyof LeaseOptions, Rule> = {
+/** @internal */
+export const LEASE_RULES: Record<keyof LeaseOptions, Rule> = {
     ttlMs: range(TTL_MS_MIN, Number.MAX_SAFE_INTEGER),
     waitMs: range(0, Infinity, "number"),
     signal: (value, what) => {
@@ -140,6 +152,7 @@ const LEASE_RULES: Record<keyof LeaseOptions, Rule> = {
     shared: type("boolean"),
     limit: range(1, PERMITS_MAX),
     permits: range(1, PERMITS_MAX),
+    minHoldMs: range(0, Number.MAX_SAFE_INTEGER, "number"),
     maxHoldMs: range(1, Infinity, "number"),
     metadata: text(0, METADATA_BYTES_MAX),
 };
@@ -151,7 +164,8 @@ const STORE_RULES: Record<keyof StoreOptions, Rule> = {
     },
 };
 
-function checkOptions(options: unknown, rules: Record<string, Rule>, failure: string): void {
+/** @internal */
+export function checkOptions(options: unknown, rules: Record<string, Rule>, failure: string): void {
     type("object")(options, `${failure}: the options`);
     // A signal or a promise has no keys of its own, and would select every default.
     const kind = Object.prototype.toString.call(options).slice("[object ".length, -1);
@@ -177,14 +191,16 @@ export function checkStoreOptions(options: StoreOptions): void {
 
 /** @internal */
 export function leaseRequest(nameOrNames: string | readonly string[], options: LeaseOptions): LeaseRequest {
-    const names = [nameOrNames].flat();
+    const names = typeof nameOrNames === "string" ? [nameOrNames] : [nameOrNames].flat();
     range(1, NAMES_MAX)(names.length, "cannot acquire leases: the number of names");
     for (const name of names) text(1, NAME_BYTES_MAX)(name, "cannot acquire a lease: its name");
     const failure = `cannot acquire ${describe(names)}`;
     if (new Set(names).size < names.length) throw new RangeError(`${failure}: a name is listed twice`);
     checkOptions(options, LEASE_RULES, failure);
 
-    const { ttlMs = 10_000, waitMs = 0, maxHoldMs = Infinity, shared, limit, permits, metadata } = options;
+    const { waitMs = 0, minHoldMs = 0, maxHoldMs = Infinity, shared, limit, permits, metadata } = options;
+    if (minHoldMs > maxHoldMs) throw new RangeError(`${failure}: minHoldMs must not exceed maxHoldMs`);
+    const ttlMs = Math.min(options.ttlMs ?? 10_000, Math.ceil(maxHoldMs) + TTL_BEYOND_MAX_HOLD_MS);
     let sharing: LeaseRequest["sharing"] = shared ? ["SHARED"] : [];
     if (limit !== undefined) {
         if (shared) throw new TypeError(`${failure}: shared and limit cannot be combined`);
@@ -193,5 +209,5 @@ export function leaseRequest(nameOrNames: string | readonly string[], options: L
     } else if (permits !== undefined) {
         throw new TypeError(`${failure}: permits requires limit`);
     }
-    return { names, ttlMs, waitMs, maxHoldMs, sharing, metadata };
+    return { names, ttlMs, waitMs, minHoldMs, maxHoldMs, sharing, metadata };
 }

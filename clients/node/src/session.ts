@@ -1,35 +1,72 @@
+import type { LastAnswer } from "./acquire.js";
 import { Attempts } from "./attempts.js";
+import { now, startTimeout } from "./clock.js";
 import { Cluster } from "./cluster.js";
 import type { Command } from "./connection.js";
-import { describe } from "./errors.js";
+import { describe, FenceError } from "./errors.js";
 import type { Hold } from "./hold.js";
+import type { NameQueue } from "./name-queues.js";
+import { Pending } from "./pending.js";
+import { Sender } from "./sender.js";
 import type { Settings } from "./settings.js";
+import { Task } from "./task.js";
 import { WaitSlots } from "./wait-slots.js";
 import { Watchdog } from "./watchdog.js";
+
+/** Work that is running under a lease. */
+export interface Scope {
+    readonly holds: readonly Hold[];
+    /** Aborts the lease's signal, but leaves the lease valid. */
+    readonly askToStop: () => void;
+}
 
 /** What a client shares with its acquires and leases. */
 export class Session {
     readonly cluster: Cluster;
+    readonly acquireSender: Sender;
     readonly waitSlots: WaitSlots;
+    readonly nameQueues = new Map<string, NameQueue>();
+    /** The requests in flight of calls whose wait ended in a name's queue, by their names and mode. */
+    readonly lastAnswers = new Map<string, Promise<LastAnswer>>();
     readonly watchdog = new Watchdog(this);
-    readonly #unfinished = new Set<Promise<unknown>>();
+    readonly operations = new Pending<Task>();
+    readonly scopes = new Pending<Scope>();
+    /** Releases and cancels have their own slots, so that they do not queue behind acquires. */
+    readonly #releaseSender: Sender;
 
     constructor(readonly settings: Settings) {
         this.cluster = new Cluster(settings);
-        this.waitSlots = new WaitSlots(settings.maxWaitConnections);
+        this.acquireSender = new Sender(this.cluster, settings.requestTimeoutMs);
+        this.#releaseSender = new Sender(this.cluster, settings.requestTimeoutMs);
+        this.waitSlots = new WaitSlots(settings);
     }
 
-    /** Releases by token, so that no retry can end a later grant. Returns the store's reason for the lease's end. */
-    async release({ name, holderToken }: Hold): Promise<string> {
-        const reply = await this.track(this.#send(`release ${describe([name])}`, ["LEASE.RELEASE", name, holderToken]));
-        const [outcome, reason] = reply as ["released"] | ["lost", string];
-        return reason ?? outcome;
+    /**
+     * Releases by token, so that no retry can end a later grant. Returns the store's reason for the lease's end.
+     * Within the minimum hold, it makes the lease expire at the end of that time instead.
+     */
+    async release(hold: Hold): Promise<string> {
+        const { name, holderToken } = hold;
+        const lost = await this.#send("release", name, () => {
+            const keepMs = hold.minHoldLeftMs;
+            return keepMs > 0 ? ["LEASE.RENEW", name, holderToken, keepMs] : ["LEASE.RELEASE", name, holderToken];
+        });
+        return lost ?? "released";
+    }
+
+    /** Makes the lease expire just after its maximum hold. A late copy of this request can only lengthen it. */
+    async expireAtMaxHold(hold: Hold): Promise<void> {
+        const { name, holderToken } = hold;
+        const lost = await this.#send("set the maximum hold of", name, () =>
+            hold.end === "released" ? ["PING"] : ["LEASE.RENEW", name, holderToken, hold.finalTtlMs],
+        );
+        if (lost !== undefined && hold.isHeld()) hold.lose(lost);
     }
 
     /** Ends a request's wait or its lease, and makes the store refuse copies that arrive later. */
     cancel(name: string, requestId: string): Promise<unknown> {
         const command: Command = ["LEASE.CANCEL", name, this.settings.owner, "REQ", requestId];
-        return this.track(this.#send(`cancel the acquire of ${describe([name])}`, command));
+        return this.#send("cancel the acquire of", name, () => command);
     }
 
     /** Reports a failure as a warning. The lease then expires with its TTL. */
@@ -37,34 +74,53 @@ export class Session {
         cleanup.catch(this.settings.warn);
     }
 
-    /** Makes `close` wait for the operation. */
-    track<T>(operation: Promise<T>): Promise<T> {
-        const forget = () => this.#unfinished.delete(operation);
-        this.#unfinished.add(operation);
-        operation.then(forget, forget);
-        return operation;
-    }
-
     async close(): Promise<void> {
         for (const hold of this.watchdog.holds) {
+            if (hold.isScoped) continue;
             hold.lose("closed", "the client was closed");
             this.inBackground(this.release(hold));
         }
+        for (const scope of this.scopes.items) scope.askToStop();
+        const stopTimeout = startTimeout(this.settings.closeTimeoutMs, () => this.#abandonScopes());
+        await this.scopes.finished();
+        stopTimeout();
         this.watchdog.stop();
-        while (this.#unfinished.size > 0) await Promise.allSettled(this.#unfinished);
+        await this.operations.finished();
         this.cluster.close();
     }
 
-    /** Repeats a command that is safe to repeat, within the operation timeout. */
-    async #send(what: string, command: Command): Promise<unknown> {
-        const attempts = new Attempts(what, this.settings.operationTimeoutMs);
-        for (;;) {
-            const timeoutMs = attempts.timeoutMs(this.settings.requestTimeoutMs);
-            try {
-                return (await this.cluster.call("request", { command: () => command, timeoutMs })).reply;
-            } catch (error) {
-                await attempts.failed(error);
-            }
+    #abandonScopes(): void {
+        const [first] = this.scopes.items;
+        if (!first) return;
+        const others = this.scopes.items.size > 1 ? ` and ${this.scopes.items.size - 1} more` : "";
+        const names = first.holds.map((hold) => hold.name);
+        const problem = `the work under ${describe(names)}${others} did not end within closeTimeoutMs`;
+        this.settings.warn(new FenceError(`${problem}; its leases are left to expire`));
+        for (const scope of this.scopes.items) {
+            for (const hold of scope.holds) this.#abandon(hold);
+            this.scopes.delete(scope);
+        }
+    }
+
+    #abandon(hold: Hold): void {
+        if (hold.isHeld() && now() + hold.minHoldLeftMs > hold.validUntil) {
+            const { name, holderToken, ttlMs } = hold;
+            const command = (): Command => ["LEASE.RENEW", name, holderToken, Math.max(hold.minHoldLeftMs, ttlMs)];
+            this.inBackground(this.#send("set the minimum hold of", name, command));
+        }
+        hold.lose("closed", "the client was closed before the work ended");
+    }
+
+    /** Repeats a command that is safe to repeat, within the operation timeout. Returns the reason of a `lost` reply. */
+    async #send(action: string, name: string, command: () => Command): Promise<string | undefined> {
+        const attempts = new Attempts(() => `${action} ${describe([name])}`, this.settings.operationTimeoutMs);
+        const task = new Task();
+        this.operations.add(task);
+        try {
+            const { reply } = await this.#releaseSender.send(command, attempts, task);
+            return Array.isArray(reply) && reply[0] === "lost" ? (reply[1] as string) : undefined;
+        } finally {
+            this.operations.delete(task);
         }
     }
 }

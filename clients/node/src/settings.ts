@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
 import { unescape } from "node:querystring";
 
+import { Dialer } from "./dialer.js";
 import { checkClientOptions, type ClientOptions, type TlsOptions } from "./options.js";
 
 const DEFAULT_PORT = 7420;
@@ -9,8 +10,7 @@ const DEFAULT_PORT = 7420;
 const DEFAULT_URL_PORT = 6379;
 
 export interface Endpoint {
-    readonly host: string;
-    readonly port: number;
+    readonly dialer: Dialer;
     /** `host:port`, for messages. */
     readonly address: string;
 }
@@ -26,6 +26,7 @@ export interface Settings {
     readonly owner: string;
     readonly requestTimeoutMs: number;
     readonly operationTimeoutMs: number;
+    readonly closeTimeoutMs: number;
     readonly maxWaitConnections: number;
     readonly warn: (warning: Error) => void;
 }
@@ -71,7 +72,8 @@ export function settingsOf(servers: string | readonly string[], options: ClientO
         owner: options.owner ?? `${hostname()}:${process.pid}:${randomBytes(8).toString("hex")}`,
         requestTimeoutMs,
         operationTimeoutMs: options.operationTimeoutMs ?? 5000,
-        maxWaitConnections: options.maxWaitConnections ?? 64,
+        closeTimeoutMs: options.closeTimeoutMs ?? 10_000,
+        maxWaitConnections: options.maxWaitConnections ?? 256,
         // In a task of its own, so that a callback that throws cannot interrupt a renewal.
         warn: (warning) => process.nextTick(onWarning, warning),
     };
@@ -89,7 +91,7 @@ function parseEndpoints(list: string, defaultPort: number): Endpoint[] {
         if (host === undefined) throw invalid(`entry ${index + 1} is not a host with an optional port`);
         const port = Number(digits ?? defaultPort);
         if (port < 1 || port > 65535) throw invalid("a port must be from 1 to 65535");
-        return { host, port, address: `${name ?? `[${host}]`}:${port}` };
+        return { dialer: new Dialer(host, port), address: `${name ?? `[${host}]`}:${port}` };
     });
 }
 

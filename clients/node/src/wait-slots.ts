@@ -1,58 +1,29 @@
-import { startTimeout } from "./clock.js";
+import { FenceError } from "./errors.js";
+import type { Settings } from "./settings.js";
+import { type Slot, Slots } from "./slots.js";
 
-/** A claim to one of the connections for waiting. */
-export class WaitSlot {
-    isGranted = false;
-    #wake: (() => void) | undefined;
+const POLL_EVERY_MS_MIN = 500;
+const POLLS_PER_SECOND_MAX = 200;
 
-    grant(): void {
-        this.isGranted = true;
-        this.#wake?.();
+/** Limits the number of acquires that block a connection. The others poll until they get one. */
+export class WaitSlots extends Slots {
+    readonly #settings: Settings;
+    #hasWarned = false;
+
+    constructor(settings: Settings) {
+        super(settings.maxWaitConnections);
+        this.#settings = settings;
     }
 
-    /** Resolves when the slot is granted, the time is over or the signal aborts. The claim keeps its place. */
-    async wait(ms: number, signal: AbortSignal): Promise<void> {
-        if (this.isGranted || signal.aborted) return;
-        await new Promise<void>((resolve) => {
-            const wake = () => {
-                stopTimeout();
-                signal.removeEventListener("abort", wake);
-                resolve();
-            };
-            const stopTimeout = startTimeout(ms, wake);
-            signal.addEventListener("abort", wake);
-            this.#wake = wake;
-        });
-    }
-}
-
-/** Limits the number of acquires that block a connection, and admits the others in order of arrival. */
-export class WaitSlots {
-    #free: number;
-    readonly #queue = new Set<WaitSlot>();
-
-    constructor(count: number) {
-        this.#free = count;
-    }
-
-    claim(): WaitSlot {
-        const slot = new WaitSlot();
-        this.#queue.add(slot);
-        this.#admit();
-        return slot;
-    }
-
-    giveUp(slot: WaitSlot): void {
-        if (!this.#queue.delete(slot)) this.#free++;
-        this.#admit();
-    }
-
-    #admit(): void {
-        for (const slot of this.#queue) {
-            if (this.#free === 0) return;
-            this.#free--;
-            this.#queue.delete(slot);
-            slot.grant();
+    /** Sleeps until the slot is granted, the next poll is due or the wait ends. */
+    pause(slot: Slot, waitLeftMs: number): Promise<void> {
+        if (!this.#hasWarned) {
+            this.#hasWarned = true;
+            const problem = `calls are waiting for more than ${this.#settings.maxWaitConnections} names`;
+            const effect = "the excess waits poll, and other clients can overtake them";
+            this.#settings.warn(new FenceError(`${problem}: ${effect}; raise maxWaitConnections`));
         }
+        const pollEveryMs = Math.max(POLL_EVERY_MS_MIN, (1000 * this.queue.size) / POLLS_PER_SECOND_MAX);
+        return slot.task.sleep(Math.min(pollEveryMs, waitLeftMs));
     }
 }

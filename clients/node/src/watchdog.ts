@@ -50,13 +50,17 @@ export class Watchdog {
         }
         const due = [...this.holds].filter((hold) => hold.joinAt <= at);
         if (due.some((hold) => hold.renewAt <= at)) {
-            while (due.length > 0) void this.#renew(due.splice(0, BATCH_MAX));
+            for (const hold of due) {
+                hold.renewAt = hold.joinAt = Infinity;
+                if (hold.coversMaxHold) this.#session.inBackground(this.#session.expireAtMaxHold(hold));
+            }
+            const renewed = due.filter((hold) => !hold.coversMaxHold);
+            while (renewed.length > 0) void this.#renew(renewed.splice(0, BATCH_MAX));
         }
         for (const hold of this.holds) this.#wakeFor(hold);
     }
 
     async #renew(batch: Hold[]): Promise<void> {
-        for (const hold of batch) hold.renewAt = hold.joinAt = Infinity;
         const { cluster, settings } = this.#session;
         // Short enough that another attempt fits before the earliest deadline.
         const timeoutMs = Math.min(settings.requestTimeoutMs, ...batch.map((hold) => hold.ttlMs / 4));
@@ -81,7 +85,7 @@ export class Watchdog {
             hold.lose(value);
         } else if (hold.isHeld()) {
             hold.confirm({ sentAt, waitedMs: 0, remainingMs: value });
-        } else if (hold.end !== "released") {
+        } else if (hold.end !== "released" && !hold.isScoped) {
             // A late reply does not revive the lease, and its successor should not have to wait for another TTL.
             this.#session.inBackground(this.#session.release(hold));
         }

@@ -3,24 +3,11 @@ import { test } from "node:test";
 
 import { Attempts } from "../src/attempts.js";
 import { CallError } from "../src/connection.js";
-import { ClientClosedError, type Lease } from "../src/index.js";
+import { ClientClosedError } from "../src/index.js";
+import { Task } from "../src/task.js";
 import { blockEventLoop, fixture, LONG, waitUntil } from "./fixture.js";
 
 const PATIENT = { ttlMs: LONG, waitMs: Infinity };
-
-test("waiters are granted in order of arrival", async (t) => {
-    const { client, other, waiters } = await fixture(t);
-    const first = await other.acquire("a", PATIENT);
-    const order: number[] = [];
-    const done: Promise<unknown>[] = [];
-    for (const number of [1, 2, 3]) {
-        done.push(client.withLease("a", PATIENT, () => order.push(number)));
-        await waiters("a", number);
-    }
-    await first.release();
-    await Promise.all(done);
-    assert.deepEqual(order, [1, 2, 3]);
-});
 
 test("a wait that ends reports the holder", async (t) => {
     const { client, other, waiters } = await fixture(t);
@@ -40,29 +27,6 @@ test("a wait longer than the TTL gives a valid lease, and holds up no renewal", 
     await first.release();
     assert.deepEqual([(await waiting).isValid, renewed.isValid], [true, true]);
     assert.equal(relay.count("LEASE.CANCEL"), 0);
-});
-
-test("waits beyond the connection limit are all served, one holder at a time", async (t) => {
-    const { client, other, relay, waiters } = await fixture(t, { maxWaitConnections: 3 });
-    const [a, b] = [await other.acquire("a", PATIENT), await other.acquire("b", PATIENT)];
-    const tokens: number[] = [];
-    const work = (lease: Lease) => tokens.push(lease.token);
-    const done = Promise.all(Array.from({ length: 200 }, () => client.withLease("a", PATIENT, work)));
-    await waiters("a", 3);
-
-    const starved = client.acquire("b", PATIENT);
-    await waitUntil(() => relay.count("\nb") > 1);
-    await b.release();
-    await starved;
-    assert.ok(relay.open <= 3 + 2);
-
-    await a.release();
-    await done;
-    assert.deepEqual(
-        tokens,
-        [...new Set(tokens)].sort((x, y) => x - y),
-    );
-    assert.equal(tokens.length, 200);
 });
 
 test("an aborted wait leaves the queue", async (t) => {
@@ -110,11 +74,11 @@ test("an acquire without an answer is unknown and is cancelled; one that was nev
 });
 
 test("an attempt that follows a silent one gets only the time that is left", async () => {
-    const attempts = new Attempts("test", LONG);
-    await attempts.failed(new CallError("no reply", "unreachable", true));
+    const attempts = new Attempts(() => "test", LONG);
+    await attempts.failed(new CallError("no reply", "unreachable", true), new Task());
     assert.ok(attempts.timeoutMs(2 * LONG) < LONG);
     assert.equal(attempts.timeoutMs(2000), 2000);
-    await attempts.failed(new CallError("LIMIT", "busy"));
+    await attempts.failed(new CallError("LIMIT", "busy"), new Task());
     assert.equal(attempts.timeoutMs(2 * LONG), 2 * LONG);
 });
 

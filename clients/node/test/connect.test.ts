@@ -11,7 +11,8 @@ import { settingsOf } from "../src/settings.js";
 import { LONG, Relay, temporaryDirectory, waitUntil } from "./fixture.js";
 
 const run = promisify(execFile);
-const PATIENT = { requestTimeoutMs: 60_000 };
+/** With these timeouts, a test hangs if `connect` retries an error that is permanent. */
+const PATIENT = { requestTimeoutMs: 60_000, operationTimeoutMs: LONG };
 const INDEX = JSON.stringify(join(__dirname, "../src/index.js"));
 
 function hasStopped(adminUrl: string): Promise<void> {
@@ -69,7 +70,7 @@ test("connect skips nodes that are down or silent, and otherwise names each with
     t.after(() => [down, silent].forEach((relay) => relay.close()));
     down.goDown();
     silent.holdReplies();
-    await assert.rejects(FenceClient.connect(addresses, { requestTimeoutMs: 300 }), {
+    await assert.rejects(FenceClient.connect(addresses, { requestTimeoutMs: 300, operationTimeoutMs: 500 }), {
         name: "StoreUnavailableError",
         message: new RegExp(`^cannot connect to lease-store: ${addresses.join(": .+; ")}: no reply within 300 ms$`),
     });

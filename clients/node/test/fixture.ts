@@ -45,6 +45,7 @@ export class Relay {
     onReply: ((reply: string) => void) | undefined;
     #held: (() => void)[] | undefined;
     readonly #sockets = new Set<Socket>();
+    readonly #dropped = new WeakSet<Socket>();
     readonly #server;
 
     constructor(target: string) {
@@ -55,6 +56,7 @@ export class Relay {
             const server = connect({ host: "127.0.0.1", port: Number(target.split(":")[1]), noDelay: true });
             client.on("data", (data) => (this.requests += data.toString())).pipe(server);
             server.on("data", (data) => {
+                if (this.#dropped.has(client)) return;
                 if (this.#held) this.#held.push(() => client.write(data));
                 else client.write(data);
                 this.onReply?.(data.toString());
@@ -71,9 +73,9 @@ export class Relay {
         return this.#sockets.size;
     }
 
-    async listen(): Promise<string> {
-        await once(this.#server.listen(0, "127.0.0.1"), "listening");
-        return `127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+    async listen(host = "127.0.0.1", port = 0): Promise<string> {
+        await once(this.#server.listen(port, host), "listening");
+        return `${host}:${(this.#server.address() as AddressInfo).port}`;
     }
 
     count(command: string): number {
@@ -92,6 +94,14 @@ export class Relay {
 
     breakConnections(): void {
         for (const socket of this.#sockets) socket.destroy();
+    }
+
+    /** Discards all further data of the open connections, as a NAT that has forgotten them does. */
+    dropSilently(): void {
+        for (const socket of this.#sockets) {
+            this.#dropped.add(socket);
+            socket.unpipe().resume();
+        }
     }
 
     goDown(): void {

@@ -165,6 +165,30 @@ test("maxHoldMs ends a lease that is still being renewed", async (t) => {
     await isFree("a");
 });
 
+test("the name expires at the maximum hold, and is not released under the work", async (t) => {
+    const { client, relay, redis, isFree } = await fixture(t);
+    const work = client.withLease("a", { ttlMs: LONG, maxHoldMs: 3000 }, async (lease) => {
+        assert.ok((await redis.pttl("a")) <= 4000, "the holder might freeze now");
+        await isFree("a");
+        assert.equal(lease.isValid, false);
+        assert.deepEqual([relay.count("LEASE.RENEW"), relay.count("LEASE.RELEASE")], [1, 0]);
+    });
+    await assert.rejects(work, { reason: "max-hold" });
+});
+
+test("the minimum hold outlasts the release, the TTL and the client", async (t) => {
+    const { client, redis, stored } = await fixture(t);
+    assert.equal(await client.withLease(["a", "b"], { minHoldMs: LONG }, () => "done"), "done");
+    await client.acquire("c", { minHoldMs: LONG });
+    await client.withLease("over", { ttlMs: LONG, minHoldMs: 10 }, () => sleep(20));
+    assert.equal(await stored("over"), null);
+    await client.close();
+    for (const name of ["a", "b", "c"]) {
+        const remainingMs = await redis.pttl(name);
+        assert.ok(remainingMs > LONG / 2 && remainingMs <= LONG, `${name}: ${remainingMs}`);
+    }
+});
+
 test("several names are granted together, lost together and released together", async (t) => {
     const { client, other, redis, stored } = await fixture(t);
     const lease = await client.acquire(["b", "a"], { ttlMs: 4000 });
@@ -227,6 +251,8 @@ test("bad arguments name the lease and the cause, and nothing is sent", async (t
         ["a", { ttlMs: Infinity }, /ttlMs/],
         ["a", { waitMs: NaN }, /waitMs must be a number of at least 0, not NaN/],
         ["a", { signal: new AbortController() }, /signal must be an AbortSignal/],
+        ["a", { minHoldMs: Infinity }, /minHoldMs must be a number/],
+        ["a", { minHoldMs: 2, maxHoldMs: 1 }, /minHoldMs must not exceed maxHoldMs/],
         ["a", { shared: true, limit: 2 }, /cannot be combined/],
         ["a", { permits: 2 }, /permits requires limit/],
         ["a", { limit: 2, permits: 3 }, /permits must be a whole number from 1 to 2, not 3/],

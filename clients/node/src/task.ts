@@ -1,0 +1,79 @@
+import { startTimeout } from "./clock.js";
+import type { CallSignal } from "./connection.js";
+
+/** A longer timer would fire at once. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
+/** A signal gets one listener for all of its tasks, because adding a listener takes linear time. */
+const tasksOfSignal = new WeakMap<AbortSignal, Set<Task>>();
+
+/**
+ * Lets one operation sleep, and lets others wake or abort it. An operation waits for one thing at a time, so a task has
+ * only one listener, and costs much less than an `AbortController`.
+ */
+export class Task implements CallSignal {
+    reason: unknown;
+    isAborted = false;
+    #onAbort: (() => void) | undefined;
+    #onWake: (() => void) | undefined;
+
+    /** Resolves after `ms` or at `wake`, and rejects at `abort`. Callers must check their condition again. */
+    async sleep(ms: number): Promise<void> {
+        this.throwIfAborted();
+        const stopTimeout = ms === Infinity ? undefined : startTimeout(Math.min(ms, TIMER_MS_MAX), () => this.wake());
+        await new Promise<void>((resolve) => (this.#onWake = resolve));
+        stopTimeout?.();
+        this.throwIfAborted();
+    }
+
+    /** Settles as `promise` does, or rejects at `abort`. */
+    async waitFor<T>(promise: Promise<T>): Promise<T> {
+        this.throwIfAborted();
+        await Promise.race([promise, new Promise<void>((resolve) => (this.#onAbort = resolve))]);
+        this.throwIfAborted();
+        return promise;
+    }
+
+    wake(): void {
+        this.#onWake?.();
+        this.#onWake = undefined;
+    }
+
+    abort(reason: unknown): void {
+        if (this.isAborted) return;
+        this.isAborted = true;
+        this.reason = reason;
+        this.#onAbort?.();
+        this.wake();
+    }
+
+    /** Aborts this task when `signal` aborts, until the returned function is called. */
+    follow(signal: AbortSignal): () => void {
+        const tasks = tasksOfSignal.get(signal) ?? new Set();
+        if (tasks.size === 0) {
+            tasksOfSignal.set(signal, tasks);
+            signal.addEventListener("abort", abortTasks);
+        }
+        tasks.add(this);
+        return () => {
+            tasks.delete(this);
+            if (tasks.size === 0) signal.removeEventListener("abort", abortTasks);
+        };
+    }
+
+    throwIfAborted(): void {
+        if (this.isAborted) throw this.reason;
+    }
+
+    addEventListener(_type: "abort", listener: () => void): void {
+        this.#onAbort = listener;
+    }
+
+    removeEventListener(_type: "abort", listener: () => void): void {
+        if (this.#onAbort === listener) this.#onAbort = undefined;
+    }
+}
+
+function abortTasks(this: AbortSignal): void {
+    for (const task of tasksOfSignal.get(this) ?? []) task.abort(this.reason);
+}
