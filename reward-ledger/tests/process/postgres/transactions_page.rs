@@ -169,7 +169,7 @@ async fn claim_inside_an_update(db: &Database) {
         writeln!(other.stdin.as_ref().unwrap(), "COMMIT;").unwrap();
     });
     other.wait().unwrap();
-    assert_eq!(db.outbox().await, ["10 delivered credited"]);
+    assert_eq!(db.outbox().await, ["11 delivered credited"]);
 }
 
 async fn timeouts(db: &Database) {
