@@ -1,131 +1,115 @@
 package leasestore.spring;
 
 import java.lang.reflect.Method;
-import java.util.HashMap;
 import java.util.Map;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Supplier;
 import leasestore.client.FenceClient;
 import leasestore.client.Lease;
+import leasestore.client.LeaseException;
+import leasestore.client.LeaseHeldException;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.support.AopUtils;
+import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.core.env.Environment;
-import org.springframework.transaction.support.TransactionSynchronization;
-import org.springframework.transaction.support.TransactionSynchronizationManager;
-import org.springframework.util.ClassUtils;
 
 /** Implements {@link WithLease}. */
-final class LeaseInterceptor implements MethodInterceptor {
-    private static final boolean HAS_TRANSACTIONS =
-        ClassUtils.isPresent("org.springframework.transaction.support.TransactionSynchronization", LeaseInterceptor.class.getClassLoader());
-
-    /** A lease, and the number of calls, transactions and unfinished results that need it. */
-    private record Held(Lease lease, AtomicInteger users) {
-        void leave() {
-            if (users.decrementAndGet() == 0) {
-                lease.close();
-            }
-        }
-    }
-
-    /** A class of its own, which is not loaded in an application without spring-tx. */
-    private static final class Transactions {
-        static boolean runAfterCurrent(Runnable action) {
-            if (!TransactionSynchronizationManager.isSynchronizationActive()) {
-                return false;
-            }
-            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                @Override
-                public void afterCompletion(int status) {
-                    action.run();
-                }
-            });
-            return true;
-        }
-
-        static void checkBeforeCommit(Lease lease) {
-            if (TransactionSynchronizationManager.isSynchronizationActive() && TransactionSynchronizationManager.isActualTransactionActive()) {
-                TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                    @Override
-                    public void beforeCommit(boolean readOnly) {
-                        lease.check();
-                    }
-                });
-            }
-        }
-    }
-
+final class LeaseInterceptor implements MethodInterceptor, SmartInitializingSingleton {
     private final Supplier<FenceClient> client;
+    private final ObjectProvider<LeaseMeters> meterBeans;
     private final Environment environment;
     private final Map<Method, LeaseMethod> methods = new ConcurrentHashMap<>();
-    private final ThreadLocal<Map<String, Held>> heldByThread = ThreadLocal.withInitial(HashMap::new);
+    private volatile LeaseMeters meters = LeaseMeters.NONE;
 
-    LeaseInterceptor(Supplier<FenceClient> client, Environment environment) {
+    LeaseInterceptor(Supplier<FenceClient> client, ObjectProvider<LeaseMeters> meterBeans, Environment environment) {
         this.client = client;
+        this.meterBeans = meterBeans;
         this.environment = environment;
+    }
+
+    /** An interceptor is created too early to depend on ordinary beans. */
+    @Override
+    public void afterSingletonsInstantiated() {
+        meters = meterBeans.getIfAvailable(() -> LeaseMeters.NONE);
+    }
+
+    LeaseMethod parse(Method method) {
+        return methods.computeIfAbsent(method, key -> new LeaseMethod(key, environment));
     }
 
     @Override
     public Object invoke(MethodInvocation call) throws Throwable {
-        Method target = AopUtils.getMostSpecificMethod(call.getMethod(), AopUtils.getTargetClass(call.getThis()));
-        LeaseMethod method = methods.computeIfAbsent(target, key -> new LeaseMethod(key, environment));
-        String name = method.name(call.getArguments());
-        Map<String, Held> names = heldByThread.get();
-        Held reused = names.get(name);
+        LeaseMethod method = parse(AopUtils.getMostSpecificMethod(call.getMethod(), AopUtils.getTargetClass(call.getThis())));
+        var key = new HeldLease.Key(client.get(), method.name(call.getArguments()));
+        Map<HeldLease.Key, HeldLease> leases = HeldLease.BY_THREAD.get();
+        HeldLease reused = leases.get(key);
         if (reused != null) {
             reused.lease.check();
-            return proceed(call, reused);
+            return proceed(call, method, reused);
         }
-        var held = new Held(method.request(client.get(), name).acquire(), new AtomicInteger(1));
-        names.put(name, held);
+        if (Libraries.JPA) {
+            PersistenceContexts.warnIfOpen(method);
+        }
+        HeldLease held = acquire(method, key);
+        if (held == null) {
+            return Results.skipped(call.getMethod().getReturnType());
+        }
+        leases.put(key, held);
         Runnable end = () -> {
-            names.remove(name);
+            leases.remove(key);
             held.leave();
         };
         try {
-            return proceed(call, held);
+            return proceed(call, method, held);
         } finally {
-            if (!HAS_TRANSACTIONS || !Transactions.runAfterCurrent(end)) {
+            if (!Libraries.TRANSACTIONS || !Transactions.runAfterCurrent(end)) {
                 end.run();
             }
         }
     }
 
-    /** The advice inside the method's transaction. It makes the commit fail if the lease is lost by then. */
+    /** The advice inside the method's transaction. It checks that commit even if {@link CommitCheck} cannot reach the manager. */
     static Object guardCommit(MethodInvocation call) throws Throwable {
-        if (HAS_TRANSACTIONS) {
-            Transactions.checkBeforeCommit(Leases.current());
+        if (Libraries.TRANSACTIONS) {
+            Transactions.checkBeforeCommit();
         }
         return call.proceed();
     }
 
-    private static Object proceed(MethodInvocation call, Held held) throws Throwable {
-        Lease outer = Leases.CURRENT.get();
-        Leases.CURRENT.set(held.lease);
+    /** Returns null if the call is to be skipped. */
+    private HeldLease acquire(LeaseMethod method, HeldLease.Key key) {
+        long start = System.nanoTime();
+        Lease lease;
         try {
-            Object result = call.proceed();
-            return result instanceof CompletionStage<?> work ? holdDuring(work, call.getMethod().getReturnType(), held) : result;
-        } finally {
-            Leases.CURRENT.set(outer);
+            lease = method.request(key.client(), key.name()).acquire();
+        } catch (LeaseHeldException held) {
+            meters.acquireEnded(method, method.skipIfHeld ? "skipped" : "held", start);
+            if (method.skipIfHeld) {
+                return null;
+            }
+            throw held;
+        } catch (LeaseException error) {
+            meters.acquireEnded(method, "error", start);
+            throw error;
+        }
+        try {
+            meters.acquireEnded(method, "granted", start);
+            return new HeldLease(lease, meters.holdStarted(method, lease));
+        } catch (RuntimeException error) {
+            lease.close();
+            throw error;
         }
     }
 
-    /** The caller gets a copy, which completes after the release. Its cancellation or timeout leaves the lease to the work. */
-    private static Object holdDuring(CompletionStage<?> work, Class<?> returnType, Held held) {
-        var copy = new CompletableFuture<Object>();
-        held.users.incrementAndGet();
-        work.whenComplete((value, error) -> {
-            held.leave();
-            if (error == null) {
-                copy.complete(value);
-            } else {
-                copy.completeExceptionally(error);
-            }
-        });
-        return returnType != Object.class && returnType.isInstance(copy) ? copy : work;
+    private static Object proceed(MethodInvocation call, LeaseMethod method, HeldLease held) throws Throwable {
+        Lease outer = Leases.CURRENT.get();
+        Leases.CURRENT.set(held.lease);
+        try {
+            return Results.holdDuring(call.proceed(), call.getMethod().getReturnType(), method, held);
+        } finally {
+            Leases.CURRENT.set(outer);
+        }
     }
 }

@@ -2,74 +2,95 @@ package leasestore.spring;
 
 import java.lang.reflect.Method;
 import java.time.Duration;
-import java.util.List;
-import java.util.concurrent.CompletionStage;
-import java.util.regex.Pattern;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import leasestore.client.FenceClient;
 import leasestore.client.LeaseRequest;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 import org.springframework.boot.convert.DurationStyle;
-import org.springframework.context.expression.MethodBasedEvaluationContext;
-import org.springframework.core.DefaultParameterNameDiscoverer;
-import org.springframework.core.ParameterNameDiscoverer;
-import org.springframework.core.ReactiveAdapterRegistry;
 import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.core.env.Environment;
-import org.springframework.expression.Expression;
-import org.springframework.expression.ParserContext;
-import org.springframework.expression.common.CompositeStringExpression;
-import org.springframework.expression.common.LiteralExpression;
-import org.springframework.expression.spel.standard.SpelExpressionParser;
+import org.springframework.util.ClassUtils;
 
-/** The parsed {@link WithLease} annotation of one method. Only the annotation's own text is ever parsed as an expression. */
+/** The parsed and validated {@link WithLease} annotation of one method. */
 final class LeaseMethod {
-    private static final ParameterNameDiscoverer PARAMETER_NAMES = new DefaultParameterNameDiscoverer();
-    private static final Pattern BARE_VARIABLE = Pattern.compile("#\\p{Alpha}");
+    private static final Logger LOG = LoggerFactory.getLogger(WithLease.class);
+    /** The client's limit, repeated here so that validation needs no client. */
+    private static final Duration MIN_TTL = Duration.ofMillis(21);
 
-    private final Method method;
-    private final List<Expression> nameParts;
+    final boolean skipIfHeld;
+    private final String label;
+    private final NameTemplate name;
     private final Duration ttl;
     private final Duration wait;
+    private final Duration minHold;
+    private final Duration maxHold;
+    private final Set<String> warnings = ConcurrentHashMap.newKeySet();
 
     LeaseMethod(Method method, Environment environment) {
-        this.method = method;
+        label = ClassUtils.getQualifiedMethodName(method);
         WithLease annotation = AnnotatedElementUtils.findMergedAnnotation(method, WithLease.class);
+        skipIfHeld = annotation.skipIfHeld();
         try {
-            String name = environment.resolveRequiredPlaceholders(annotation.name());
-            Expression template = new SpelExpressionParser().parseExpression(name, ParserContext.TEMPLATE_EXPRESSION);
-            nameParts = template instanceof CompositeStringExpression parts ? List.of(parts.getExpressions()) : List.of(template);
-            ttl = annotation.ttl().isEmpty() ? null : DurationStyle.detectAndParse(environment.resolveRequiredPlaceholders(annotation.ttl()));
-            wait = DurationStyle.detectAndParse(environment.resolveRequiredPlaceholders(annotation.waitUpTo()));
+            Results.checkSignature(method, this);
+            name = new NameTemplate(environment.resolveRequiredPlaceholders(annotation.name()), method);
+            ttl = duration("ttl", annotation.ttl(), MIN_TTL, environment);
+            wait = duration("waitUpTo", annotation.waitUpTo(), Duration.ZERO, environment);
+            minHold = duration("minHold", annotation.minHold(), Duration.ZERO, environment);
+            maxHold = duration("maxHold", annotation.maxHold(), MIN_TTL, environment);
         } catch (RuntimeException error) {
             throw invalid(error.getMessage(), error);
         }
-        if (nameParts.stream().anyMatch(part -> part instanceof LiteralExpression && BARE_VARIABLE.matcher(part.getExpressionString()).find())) {
-            throw invalid("write a parameter as #{#name}", null);
+        if (minHold != null && maxHold != null && minHold.compareTo(maxHold) > 0) {
+            throw invalid("minHold is longer than maxHold", null);
         }
-        Class<?> result = method.getReturnType();
-        if (!CompletionStage.class.isAssignableFrom(result) && ReactiveAdapterRegistry.getSharedInstance().getAdapter(result) != null) {
-            throw invalid("a reactive result would run after the lease was released", null);
+        if (minHold != null && LeaseAdvisor.isRetried(method)) {
+            warn("minHold also follows a failed try, so an earlier retry finds the lease held. Retry inside the method instead");
         }
     }
 
     String name(Object[] arguments) {
-        var context = new MethodBasedEvaluationContext(null, method, arguments, PARAMETER_NAMES);
-        var name = new StringBuilder();
-        for (Expression part : nameParts) {
-            String text = part.getValue(context, String.class);
-            if (text == null) {
-                throw invalid(part.getExpressionString() + " is null (parameter names need javac's -parameters option)", null);
-            }
-            name.append(text);
+        try {
+            return name.evaluate(arguments);
+        } catch (IllegalArgumentException error) {
+            throw invalid(error.getMessage(), error);
         }
-        return name.toString();
     }
 
     LeaseRequest request(FenceClient client, String name) {
-        LeaseRequest request = client.lease(name).waitUpTo(wait);
-        return ttl == null ? request : request.ttl(ttl);
+        LeaseRequest request = client.lease(name).scoped();
+        request = ttl == null ? request : request.ttl(ttl);
+        request = wait == null ? request : request.waitUpTo(wait);
+        request = minHold == null ? request : request.minHold(minHold);
+        return maxHold == null ? request : request.maxHold(maxHold);
     }
 
-    private IllegalArgumentException invalid(String problem, Exception cause) {
-        return new IllegalArgumentException("@WithLease on " + method.getDeclaringClass().getName() + "." + method.getName() + ": " + problem, cause);
+    /** Logs each problem once. */
+    void warn(String problem) {
+        if (warnings.add(problem)) {
+            LOG.warn("@WithLease on {}: {}", label, problem);
+        }
+    }
+
+    IllegalArgumentException invalid(String problem, Exception cause) {
+        return new IllegalArgumentException("@WithLease on " + label + ": " + problem, cause);
+    }
+
+    @Override
+    public String toString() {
+        return label;
+    }
+
+    private static Duration duration(String attribute, String text, Duration minimum, Environment environment) {
+        if (text.isEmpty()) {
+            return null;
+        }
+        String resolved = environment.resolveRequiredPlaceholders(text);
+        Duration duration = DurationStyle.detectAndParse(resolved);
+        if (duration.compareTo(minimum) < 0) {
+            throw new IllegalArgumentException(attribute + " must be at least " + minimum.toMillis() + " ms, not " + resolved);
+        }
+        return duration;
     }
 }

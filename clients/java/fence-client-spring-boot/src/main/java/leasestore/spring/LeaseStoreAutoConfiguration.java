@@ -1,10 +1,13 @@
 package leasestore.spring;
 
+import io.micrometer.core.instrument.MeterRegistry;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.Optional;
 import leasestore.client.FenceClient;
 import leasestore.client.FenceClientBuilder;
 import leasestore.client.LeaseException;
+import leasestore.client.LeaseListener;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.springframework.aop.Advisor;
 import org.springframework.aop.config.AopConfigUtils;
@@ -12,12 +15,14 @@ import org.springframework.aop.support.DefaultPointcutAdvisor;
 import org.springframework.aop.support.annotation.AnnotationMatchingPointcut;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanDefinition;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.beans.factory.support.BeanDefinitionRegistry;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.health.contributor.Health;
 import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.context.annotation.Bean;
@@ -25,9 +30,9 @@ import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
 import org.springframework.context.annotation.ImportBeanDefinitionRegistrar;
 import org.springframework.context.annotation.Role;
-import org.springframework.core.Ordered;
 import org.springframework.core.env.Environment;
 import org.springframework.core.type.AnnotationMetadata;
+import org.springframework.transaction.TransactionExecutionListener;
 import org.springframework.util.function.SingletonSupplier;
 
 /** Provides a {@link FenceClient}, {@link WithLease} and the health indicator {@code leaseStore}. It defines no Redis beans. */
@@ -41,28 +46,38 @@ public class LeaseStoreAutoConfiguration {
 
     @Bean
     @ConditionalOnMissingBean
-    FenceClient fenceClient(LeaseStoreProperties properties, Environment environment) {
+    FenceClient fenceClient(LeaseStoreProperties properties, Environment environment, ObjectProvider<LeaseListener> listeners) {
         FenceClientBuilder builder = FenceClient.builder(String.join(",", properties.addresses()));
         builder.user(properties.user()).password(properties.password());
         // A new component of the public record would break its constructor and record patterns.
         builder.clusterId(environment.getProperty("lease-store.cluster-id"));
+        Binder.get(environment).bind("lease-store.close-timeout", Duration.class).ifBound(builder::closeTimeout);
         Optional.ofNullable(properties.tlsCa()).filter(path -> !path.isEmpty()).map(Path::of).ifPresent(builder::tlsCa);
         Optional.ofNullable(properties.owner()).ifPresent(builder::owner);
         Optional.ofNullable(properties.defaultTtl()).ifPresent(builder::defaultTtl);
         Optional.ofNullable(properties.requestTimeout()).ifPresent(builder::requestTimeout);
         Optional.ofNullable(properties.operationTimeout()).ifPresent(builder::operationTimeout);
         Optional.ofNullable(properties.maxWaiters()).ifPresent(builder::maxWaiters);
+        listeners.orderedStream().forEach(builder::listener);
         return builder.build();
     }
 
     @Bean
     @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
-    static Advisor withLeaseAdvisor(ObjectProvider<FenceClient> client, Environment environment) {
-        var advisor = new DefaultPointcutAdvisor(
-            new AnnotationMatchingPointcut(null, WithLease.class, true), new LeaseInterceptor(SingletonSupplier.of(client::getObject), environment));
-        // Outside the transaction, also if the application has moved that from the lowest precedence.
-        advisor.setOrder(Ordered.HIGHEST_PRECEDENCE + 100);
-        return advisor;
+    static LeaseInterceptor withLeaseInterceptor(ObjectProvider<FenceClient> client, ObjectProvider<LeaseMeters> meters, Environment environment) {
+        return new LeaseInterceptor(SingletonSupplier.of(client::getObject), meters, environment);
+    }
+
+    @Bean
+    @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+    static Advisor withLeaseAdvisor(LeaseInterceptor interceptor, ConfigurableListableBeanFactory beans) {
+        return new LeaseAdvisor(interceptor, beans, false);
+    }
+
+    @Bean
+    @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+    static Advisor withLeaseInsideRetryAdvisor(LeaseInterceptor interceptor, ConfigurableListableBeanFactory beans) {
+        return new LeaseAdvisor(interceptor, beans, true);
     }
 
     /** Inside the transaction: both advisors have the lowest precedence by default, and this one is registered later. */
@@ -71,6 +86,37 @@ public class LeaseStoreAutoConfiguration {
     static Advisor withLeaseCommitAdvisor() {
         MethodInterceptor advice = LeaseInterceptor::guardCommit;
         return new DefaultPointcutAdvisor(new AnnotationMatchingPointcut(null, WithLease.class, true), advice);
+    }
+
+    @Bean
+    @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+    static StartupCheck withLeaseStartupCheck(ConfigurableListableBeanFactory beans, LeaseInterceptor interceptor) {
+        return new StartupCheck(beans, interceptor);
+    }
+
+    @Bean
+    @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+    static ShutdownOrder withLeaseShutdownOrder(ConfigurableListableBeanFactory beans) {
+        return new ShutdownOrder(beans);
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(TransactionExecutionListener.class)
+    static class Commits {
+        @Bean
+        @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+        static CommitCheck withLeaseCommitCheck(ConfigurableListableBeanFactory beans) {
+            return new CommitCheck(beans);
+        }
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(MeterRegistry.class)
+    static class Meters {
+        @Bean
+        MicrometerMeters leaseStoreMeters(ObjectProvider<MeterRegistry> registry) {
+            return new MicrometerMeters(registry);
+        }
     }
 
     /** Without this, the annotation would be ignored silently under {@code spring.aop.auto=false}. */

@@ -1,5 +1,8 @@
 package leasestore.spring;
 
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Supplier;
 import leasestore.client.Lease;
 
 /** Gives a {@link WithLease} method its lease. */
@@ -20,5 +23,24 @@ public final class Leases {
                 "no @WithLease method is running on this thread; the method must be called from another bean, and be neither private nor final");
         }
         return lease;
+    }
+
+    /** Returns the lease that {@link WithLease} holds under this name on this thread. It may have been lost. */
+    public static Optional<Lease> held(String name) {
+        return HeldLease.BY_THREAD.get().values().stream().map(held -> held.lease).filter(lease -> lease.name().equals(name)).findAny();
+    }
+
+    /**
+     * Runs {@code work}, whose transactions commit even if a lease that this thread already has is lost. Use it for a
+     * record that must survive the loss, such as a gateway's answer. A transaction that commits later is checked as usual.
+     */
+    public static <T> T withoutCommitCheck(Supplier<T> work) {
+        List<HeldLease> checked = HeldLease.BY_THREAD.get().values().stream().filter(held -> held.checksCommits).toList();
+        checked.forEach(held -> held.checksCommits = false);
+        try {
+            return work.get();
+        } finally {
+            checked.forEach(held -> held.checksCommits = true);
+        }
     }
 }

@@ -16,16 +16,16 @@ import java.lang.annotation.Target;
  * </pre>
  *
  * <p>The lease is acquired before the method's transaction begins, and released after it has ended. If the caller
- * already has a transaction, the lease is kept until that one ends. If the lease is lost before the commit, the
- * transaction rolls back with a {@link leasestore.client.LeaseLostException}. A process can pause after this check, so
- * writes still need the token.
+ * already has a transaction, the lease is kept until that one ends. Once the lease is lost, every transaction on
+ * this thread rolls back at its commit, with a {@link leasestore.client.LeaseLostException}. A process can pause after
+ * this check, so writes still need the token.
  *
- * <p>If the method returns a {@code CompletionStage}, the lease is kept until it completes. Any other {@code Future} does
- * not keep the lease. Reactive return types are refused.
+ * <p>If the method returns a {@code CompletionStage} or a {@code Future}, the lease is kept until it completes. Reactive,
+ * suspending, private, static and final methods are refused at startup.
  *
  * <p>A thread that holds a name through this annotation reuses that lease in further annotated calls. If the lease cannot
  * be acquired, the method does not run and the caller gets a {@link leasestore.client.LeaseException}. As with
- * {@code @Transactional}, the annotation has no effect on private or final methods, or on calls from within the bean.
+ * {@code @Transactional}, the annotation has no effect on calls from within the bean.
  */
 @Documented
 @Retention(RetentionPolicy.RUNTIME)
@@ -33,8 +33,8 @@ import java.lang.annotation.Target;
 public @interface WithLease {
     /**
      * The lease name. Each <code>#{...}</code> in it is a SpEL expression over the parameters, such as
-     * <code>#{#order.id}</code> or <code>#{#p0}</code>. Its value is inserted as text and must not be null. All attributes
-     * may contain <code>${...}</code> properties.
+     * <code>#{#order.id}</code> or <code>#{#p0}</code>. Its value is inserted as text and must be the same in every
+     * process. Null is an error. All string attributes may contain <code>${...}</code> properties.
      */
     String name();
 
@@ -43,4 +43,16 @@ public @interface WithLease {
 
     /** How long to wait for the lease. */
     String waitUpTo() default "0s";
+
+    /**
+     * Whether to skip the call, instead of throwing, if another holder keeps the lease for the whole wait. A skipped call
+     * returns null, an empty {@code Optional} or a future of null. An unavailable store still throws.
+     */
+    boolean skipIfHeld() default false;
+
+    /** How long after the grant the name stays taken, even if the method returns or throws earlier. The caller does not wait. */
+    String minHold() default "";
+
+    /** How long after the grant the lease is lost, even if the method is still running. The method is not interrupted. */
+    String maxHold() default "";
 }

@@ -10,8 +10,9 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
 import java.util.function.Supplier;
-import leasestore.client.FenceClient;
 import leasestore.client.Lease;
 import leasestore.client.LeaseHeldException;
 import leasestore.client.LeaseLostException;
@@ -49,7 +50,7 @@ class WithLeaseTest {
     static class Application {}
 
     /** Leaves the transaction advice at its default order. */
-    @EnableAutoConfiguration
+    @EnableAutoConfiguration(excludeName = "org.springframework.boot.autoconfigure.jdbc.DataSourceAutoConfiguration")
     @Import({Service.class, Transactions.class})
     static class DefaultApplication {}
 
@@ -70,12 +71,9 @@ class WithLeaseTest {
             return work;
         }
 
-        @WithLease(name = "lock:player-#player")
-        public void withoutBraces(long player) {}
-
         @WithLease(name = NAME)
-        public Mono<String> reactive() {
-            return Mono.empty();
+        public Future<String> submitted(Future<String> work) {
+            return work;
         }
     }
 
@@ -155,9 +153,9 @@ class WithLeaseTest {
 
     @Test
     void aLostLeaseRollsBackTheMethodsTransaction() {
-        try (var closing = run(DefaultApplication.class)) {
-            assertThrows(LeaseLostException.class, () -> closing.getBean(Service.class).inTransaction(42, () -> {
-                closing.getBean(FenceClient.class).close();
+        try (var defaults = run(DefaultApplication.class)) {
+            assertThrows(LeaseLostException.class, () -> defaults.getBean(Service.class).inTransaction(42, () -> {
+                Leases.current().release();
                 return null;
             }));
         }
@@ -225,9 +223,20 @@ class WithLeaseTest {
     }
 
     @Test
-    void anAnnotationThatWouldLockTheWrongThingIsRefused() {
+    void aPlainFutureKeepsTheLeaseToo() throws Exception {
+        var work = new FutureTask<>(WithLeaseTest::state);
+        Future<String> result = service.submitted(work);
+        work.run();
+        assertEquals("held", result.get());
+    }
+
+    @Test
+    void aLazyResultBehindAGeneralTypeGetsAWarning() {
+        Fixtures.assertContains("not under the lease", Fixtures.warnings(() -> service.plain(42, Mono::empty)));
+    }
+
+    @Test
+    void aNullInTheNameIsRefused() {
         assertTrue(assertThrows(IllegalArgumentException.class, () -> service.plain(null, () -> 1)).getMessage().contains("#p0 is null"));
-        assertTrue(assertThrows(IllegalArgumentException.class, () -> service.withoutBraces(42)).getMessage().contains("withoutBraces"));
-        assertTrue(assertThrows(IllegalArgumentException.class, service::reactive).getMessage().contains("reactive result"));
     }
 }
