@@ -8,6 +8,25 @@ It uses the client's default settings, executes one command at a time, and print
     release NAME                  ->  released | gone | error TEXT       `gone` if the lease was lost first
 
 It prints `lost NAME TEXT` whenever the client signals a loss, and exits with code 0 at the end of its input.
+
+Three commands run in the background. Each replies `started` once its calls have their place in the client,
+and later prints `ended ID OUTCOME`, where OUTCOME is ok, held, lost or `error TEXT`:
+
+    start ID NAMES MODE TTL_MS WAIT_MS
+        Runs scoped work under NAMES, which are separated by commas. MODE is exclusive, shared or a
+        semaphore's limit. The work prints `entered ID TOKEN`, and `check ID` then checks its lease.
+        It returns after `finish ID`, which replies `ok` and may be sent in advance.
+    burst ID NAME CALLS CALLERS TTL_MS WAIT_MS
+        Divides CALLS scoped calls with empty work among concurrent callers. A `#` in NAME stands for the
+        call's number. The outcome is the first failure, if there is one.
+    close ID
+        Closes the client. The Rust driver does not have this command.
+
+Environment variables change the settings:
+
+    DRIVER_TIMEOUT_MS         the operation timeout
+    DRIVER_CLOSE_TIMEOUT_MS   the close timeout
+    DRIVER_LAZY=1             prints `ready` without connecting
 """
 
 import contextlib
@@ -29,14 +48,20 @@ class Line:
 
 
 class Driver:
-    def __init__(self, command: list[str], ports: Iterable[Port], *arguments: str) -> None:
+    def __init__(
+        self, command: list[str], ports: Iterable[Port], *arguments: str, **environment: str
+    ) -> None:
         self.replies: queue.Queue[Line] = queue.Queue()
         self.losses: dict[str, Line] = {}
+        # The ids of scoped calls, in the order in which their work began.
+        self.entered: list[str] = []
+        self.outcomes: dict[str, Line] = {}
         self.process = subprocess.Popen(
             [*command, ",".join(map(str, ports)), *arguments],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
+            env=os.environ | environment,
             start_new_session=True,
         )
         in_background(self.read)
@@ -46,6 +71,11 @@ class Driver:
             line = Line(text.rstrip(), time.monotonic())
             if text.startswith("lost "):
                 self.losses[text.split()[1]] = line
+            elif text.startswith("entered "):
+                self.entered.append(text.split()[1])
+            elif text.startswith("ended "):
+                _, call, outcome = line.text.split(" ", 2)
+                self.outcomes[call] = Line(outcome, line.at)
             else:
                 self.replies.put(line)
         self.replies.put(Line("the driver exited", time.monotonic()))
@@ -70,6 +100,17 @@ class Driver:
         wait_until(f"the client reports the loss of {name}", lambda: name in self.losses)
         return self.losses[name]
 
+    def wait_for_entry(self, call: str) -> None:
+        wait_until(f"the work of {call} begins", lambda: call in self.entered or call in self.outcomes)
+        assert call in self.entered, f"{call} ended without its work: {self.outcomes[call].text}"
+
+    def outcome(self, call: str, *expected: str) -> Line:
+        """Waits for the end of a background command, whose outcome must be one of `expected`."""
+        wait_until(f"{call} ends", lambda: call in self.outcomes)
+        line = self.outcomes[call]
+        assert line.text.split()[0] in expected, f"{call}: expected {' or '.join(expected)}, got: {line.text}"
+        return line
+
     @contextlib.contextmanager
     def stopped(self) -> Iterator[None]:
         os.killpg(self.process.pid, signal.SIGSTOP)
@@ -90,9 +131,11 @@ class Driver:
 
 
 @contextlib.contextmanager
-def running(command: list[str], ports: Iterable[Port], *arguments: str) -> Iterator[Driver]:
+def running(
+    command: list[str], ports: Iterable[Port], *arguments: str, **environment: str
+) -> Iterator[Driver]:
     """Yields a driver that has connected, and kills it afterwards."""
-    driver = Driver(command, ports, *arguments)
+    driver = Driver(command, ports, *arguments, **environment)
     try:
         driver.reply("ready")
         yield driver

@@ -16,14 +16,17 @@ import traceback
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import Any, BinaryIO, TypeVar
+from typing import Any, TypeVar
 
 import cluster_ids
+import lifecycle
+import waiting
 from client_relay import ClientRelays
 from cluster import HOST, WAIT_S, Node, clean_up_on_sigterm, cluster, wait_for_leader, wait_until
 from driver import Driver, Line
 from failover import frozen, killed, partitioned
 from slow_election import slow_election
+from store import read_reply
 
 DEFAULT_TTL_MS = 10_000
 SHORT_TTL_MS = 2_000
@@ -31,20 +34,6 @@ SHORT_TTL_MS = 2_000
 LONG_MS = 10 * WAIT_S * 1000
 
 T = TypeVar("T")
-
-
-def read_reply(stream: BinaryIO) -> Any:
-    line = stream.readline().decode()
-    kind, text = line[:1], line[1:-2]
-    if kind in ("", "-"):
-        raise OSError(text or "the connection was closed")
-    if kind in "$*" and text == "-1":
-        return None
-    if kind == "$":
-        return stream.read(int(text) + 2)[:-2].decode()
-    if kind == "*":
-        return [read_reply(stream) for _ in range(int(text))]
-    return int(text) if kind == ":" else text
 
 
 def send(node: Node, request: bytes) -> Any:
@@ -270,8 +259,8 @@ def run(commands: dict[str, list[str]], within_s: float | None) -> list[str]:
     return missed
 
 
-def run_on_own_nodes(commands: dict[str, list[str]]) -> None:
-    for scenario in (*cluster_ids.SCENARIOS, slow_election):
+def run_on_own_nodes(commands: dict[str, list[str]], *scenarios: Callable[[list[str]], None]) -> None:
+    for scenario in scenarios:
         at_once({name: partial(scenario, command) for name, command in commands.items()})
         print(f"{scenario.__name__.replace('_', ' ')}: ok", flush=True)
 
@@ -291,7 +280,11 @@ def main() -> None:
     if not all(commands.values()):
         parser.error("each client must be given as NAME=COMMAND")
     clean_up_on_sigterm()
-    run_on_own_nodes(commands)
+    run_on_own_nodes(commands, *cluster_ids.SCENARIOS, slow_election)
+    run_on_own_nodes(commands, *waiting.SCENARIOS, *lifecycle.SCENARIOS)
+    # The Rust client has no `close`: its leases keep it running.
+    if closable := {name: command for name, command in commands.items() if name != "rust"}:
+        run_on_own_nodes(closable, *lifecycle.CLOSE_SCENARIOS)
     if missed := run(commands, arguments.within):
         sys.exit("\n".join(missed))
 
