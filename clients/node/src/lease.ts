@@ -125,6 +125,8 @@ export abstract class Handle implements LeaseHandle {
         if (afterLoss === "return") return result;
         // A lease that expired during a slow release had still covered the work. A forced one may not have.
         if (this.#loss && !(finishedInTime && this.#loss.reason === "expired")) throw this.#loss;
+        // Work that has read the signal may have returned early because of it.
+        if (this.#controller && this.#abortReason?.reason === "closed") throw this.#abortReason;
         return result;
     }
 

@@ -5,13 +5,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { FenceClient } from "../src/index.js";
 import { blockEventLoop, fixture, LONG, lossOf, waitUntil } from "./fixture.js";
 
-test("close aborts the signal, but renews the lease until the work has returned its result", async (t) => {
+test("close renews the lease until the work has returned its result", async (t) => {
     const { client, relay, stored } = await fixture(t, { closeTimeoutMs: LONG });
     let closing: Promise<unknown> | undefined;
     let isClosed = false;
     const result = await client.withLease("a", { ttlMs: 4000 }, async (lease) => {
         closing = client.close().then(() => (isClosed = true));
-        assert.equal((await lossOf(lease)).reason, "closed");
         await waitUntil(() => relay.count("LEASE.MRENEW") > 0);
         assert.deepEqual([lease.isValid, (await stored("a"))?.token, isClosed], [true, lease.token, false]);
         return "done";
@@ -25,6 +24,17 @@ test("work that stops at the signal rejects with its reason, and its lease is re
     const work = client.withLease("a", { ttlMs: LONG }, ({ signal }) => {
         void client.close();
         return sleep(LONG, undefined, { signal });
+    });
+    await assert.rejects(work, { name: "LeaseLostError", reason: "closed" });
+    assert.equal(await stored("a"), null);
+});
+
+test("work that returns at the signal is not taken for complete", async (t) => {
+    const { client, stored } = await fixture(t, { closeTimeoutMs: LONG });
+    const work = client.withLease("a", { ttlMs: LONG }, async (lease) => {
+        void client.close();
+        await lossOf(lease);
+        assert.deepEqual([lease.isValid, (await stored("a"))?.token], [true, lease.token]);
     });
     await assert.rejects(work, { name: "LeaseLostError", reason: "closed" });
     assert.equal(await stored("a"), null);
@@ -64,7 +74,7 @@ test("work can await close", async (t) => {
 test("close waits for the work when another client's work awaits it", async (t) => {
     const { client, other, stored } = await fixture(t, { closeTimeoutMs: LONG });
     let afterClose: Promise<unknown> | undefined;
-    await client.withLease("a", { ttlMs: LONG }, async (lease) => {
+    const work = client.withLease("a", { ttlMs: LONG }, async (lease) => {
         afterClose = other.withLease("b", { ttlMs: LONG }, async () => {
             await client.close();
             return stored("a");
@@ -72,6 +82,7 @@ test("close waits for the work when another client's work awaits it", async (t) 
         await lossOf(lease);
         await sleep(100);
     });
+    await assert.rejects(work, { reason: "closed" });
     assert.equal(await afterClose, null);
 });
 
