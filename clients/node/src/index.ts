@@ -12,6 +12,7 @@ export {
 } from "./errors.js";
 export type { Holder } from "./errors.js";
 export type { Fence, Lease, LeaseHandle, MultiLease } from "./lease.js";
+export * from "./ledger/index.js";
 export type { ClientOptions, LeaseOptions, StoreOptions, TlsOptions } from "./options.js";
 export { startStore } from "./start-store.js";
 export type { TestStore } from "./start-store.js";

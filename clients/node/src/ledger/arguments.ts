@@ -1,0 +1,75 @@
+// Refuses the arguments that would change on their way to PostgreSQL. The SQL functions check the rest.
+
+import type { Fence, MultiLease } from "../lease.js";
+import { checkOptions, range, type Rule, text, type } from "../options.js";
+
+const BIGINT_MAX = 2n ** 63n - 1n;
+
+export const flag = type("boolean");
+export const callback = type("function");
+
+export function sqlText(minBytes: number, maxBytes: number): Rule {
+    const checkText = text(minBytes, maxBytes);
+    return (value, what) => {
+        checkText(value, what);
+        if ((value as string).includes("\0")) throw new RangeError(`${what} contains a NUL character`);
+    };
+}
+
+export const anyText = sqlText(0, Infinity);
+
+export const id: Rule = (value, what) => {
+    type("string", "number", "bigint")(value, what);
+    if (typeof value === "string") anyText(value, what);
+    if (typeof value === "number" && !Number.isSafeInteger(value)) {
+        throw new RangeError(`${what} must be a safe integer, not ${value}; pass a large one as a string or a bigint`);
+    }
+};
+
+export const amount: Rule = (value, what) => {
+    id(value, what);
+    const digits = String(value);
+    if (!/^[1-9]\d*$/.test(digits) || BigInt(digits) > BIGINT_MAX) {
+        throw new RangeError(`${what} must be a positive 64-bit integer, not ${digits}`);
+    }
+};
+
+export const items: Rule = (value, what) => {
+    if (Object.prototype.toString.call(value) !== "[object Object]") {
+        throw new TypeError(`${what} must be a plain object, such as { gold: 500 }`);
+    }
+    for (const [item, count] of Object.entries(value as object)) {
+        anyText(item, `${what}: a name`);
+        amount(count, `${what}.${item}`);
+    }
+};
+
+/** Returns a check of an object's fields. It refuses unknown ones, because a misspelled `credited` would pay twice. */
+export function fields(
+    failure: string,
+    required: Record<string, Rule>,
+    optional: Record<string, Rule> = {},
+): (value: object) => void {
+    const rules = { ...required, ...optional };
+    return (value) => {
+        checkOptions(value, rules, failure);
+        for (const [key, rule] of Object.entries(required)) {
+            const field: unknown = Reflect.get(value, key);
+            if (field === undefined) throw new TypeError(`${failure}: ${key} is required`);
+            if (!Object.hasOwn(value, key)) rule(field, `${failure}: ${key}`);
+        }
+    };
+}
+
+export const checkPayment = fields("cannot pay", { order: id, currency: anyText, amount });
+
+export function fencesOf(lease: Fence | MultiLease): readonly Fence[] {
+    type("object")(lease, "the lease");
+    const fences = "fences" in lease ? lease.fences : [lease];
+    range(1, Infinity)(fences.length, "the number of the lease's names");
+    for (const { name, token } of fences) {
+        anyText(name, "the lease's name");
+        range(1, Number.MAX_SAFE_INTEGER)(token, "the lease's token");
+    }
+    return fences;
+}

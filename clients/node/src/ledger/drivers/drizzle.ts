@@ -1,0 +1,48 @@
+// Runs the transaction on Drizzle's underlying driver. On pg, Drizzle's own transaction() overlooks a COMMIT that rolled
+// back, replaces an error with that of its ROLLBACK, and leaks the connection if BEGIN fails.
+
+import type { Connection, Driver, Transact } from "./driver.js";
+
+interface Session {
+    client: unknown;
+    transaction(work: (tx: Drizzle) => Drizzle): Promise<Drizzle>;
+}
+
+export interface Drizzle {
+    readonly session: Session;
+    /** Only a transaction has it. */
+    readonly rollback?: unknown;
+}
+
+/** Has Drizzle build its transaction object on a client that sends nothing, and then attaches the real one. */
+async function transactionOn(session: Session, client: unknown): Promise<Drizzle> {
+    const detached = Object.create(session) as Session;
+    const silent = {
+        query: () => Promise.resolve({ rows: [] }),
+        begin: (work: (sql: unknown) => unknown): unknown => work(silent),
+    };
+    detached.client = silent;
+    const tx = await detached.transaction((created) => created);
+    if (tx.session.client !== silent) throw new TypeError("this version of Drizzle is not supported");
+    tx.session.client = client;
+    return tx;
+}
+
+function withDb(connection: Connection, db: Drizzle): Connection {
+    return {
+        db,
+        call: (statement, values) => connection.call(statement, values),
+        query: (text, values) => connection.query(text, values),
+        update: (text, values) => connection.update(text, values),
+        checkBeforeCommit: () => connection.checkBeforeCommit?.(),
+    };
+}
+
+export function drizzle(db: Drizzle, underlying: Driver): Driver {
+    const connection = underlying.connection && withDb(underlying.connection, db);
+    const begin = underlying.transact;
+    if (db.rollback || !begin) return { connection };
+    const transact: Transact = (work, plan) =>
+        begin(async (opened) => work(withDb(opened, await transactionOn(db.session, opened.db))), plan);
+    return { connection, transact };
+}

@@ -1,0 +1,51 @@
+import { FenceError } from "../errors.js";
+
+/** The base class of the ledger's errors. `cause` is the driver's error, if there was one. */
+export class LedgerError extends FenceError {
+    override readonly name: string = "LedgerError";
+}
+
+/** The database refused the token, or the session ended after the lease was lost. Retry only under a new lease. */
+export class StaleTokenError extends LedgerError {
+    override readonly name = "StaleTokenError";
+}
+
+export type Constraint = "attempt_id" | "reward_event_id" | "source_key" | "void";
+
+/** The call conflicts with an earlier claim, void or payment attempt. A retry fails too. */
+export class ConflictError extends LedgerError {
+    override readonly name: string = "ConflictError";
+
+    constructor(
+        message: string,
+        readonly constraint: Constraint,
+        options?: { cause?: unknown },
+    ) {
+        super(message, options);
+    }
+}
+
+/** The purchase was refunded before its claim arrived. Nothing is owed, so acknowledge the message. */
+export class ClaimVoidedError extends ConflictError {
+    override readonly name = "ClaimVoidedError";
+}
+
+/** Another transaction holds the fence and could not be ended. The message names the remedy. */
+export class TakeoverFailedError extends LedgerError {
+    override readonly name = "TakeoverFailedError";
+}
+
+/** The ledger's schema is missing, too old or not granted to this role. The message names the remedy. */
+export class SchemaError extends LedgerError {
+    override readonly name = "SchemaError";
+}
+
+/** The work returned, but one of its statements had failed or was still running. Nothing was committed. */
+export class RolledBackError extends LedgerError {
+    override readonly name = "RolledBackError";
+}
+
+/** The call needs a transaction, which was never begun or has ended. */
+export class NoTransactionError extends LedgerError {
+    override readonly name = "NoTransactionError";
+}

@@ -1,0 +1,153 @@
+// Translates the drivers' errors into the ledger's.
+
+import { describe, FenceError, OutcomeUnknownError } from "../errors.js";
+import type { Fence } from "../lease.js";
+import {
+    ClaimVoidedError,
+    ConflictError,
+    type Constraint,
+    NoTransactionError,
+    RolledBackError,
+    SchemaError,
+    StaleTokenError,
+    TakeoverFailedError,
+} from "./errors.js";
+
+/** The fields that any of the drivers may set. */
+interface DriverError {
+    readonly code?: unknown;
+    readonly message?: unknown;
+    readonly hint?: string;
+    readonly cause?: DriverError;
+    readonly meta?: DriverError & {
+        readonly driverAdapterError?: DriverError;
+    };
+    readonly originalCode?: string;
+    readonly originalMessage?: string;
+}
+
+interface ServerError {
+    readonly state: string;
+    readonly message: string;
+    readonly hint: string | undefined;
+}
+
+const CAUSES_MAX = 5;
+/** The server ended the session: by a takeover or a shutdown, or after one of its two transaction timeouts. */
+const TERMINATED = /^(57P01|25P03|25P04)$/;
+const CONNECTION_STATE = /^(08|57P)/;
+const CONNECTION_CODE = /^(ECONNRESET|EPIPE|CONNECTION_CLOSED|P1017)$/;
+/** These errors of pg and Prisma have no code. */
+const CONNECTION_MESSAGE = /Connection terminated|connection error and is not queryable|^ConnectionClosed$/;
+/** Prisma has rolled the transaction back after its own timeout. */
+const EXPIRED_MESSAGE = /cannot be executed on an expired transaction/;
+/** postgres.js and Prisma refuse a statement after the commit or rollback themselves. */
+const ENDED_MESSAGE =
+    /^UNSAFE_TRANSACTION: The transaction has ended|on a (committed transaction|transaction that was rolled back)/;
+
+/** The error and those that it wraps. */
+function causesOf(error: unknown): DriverError[] {
+    const causes: DriverError[] = [];
+    let next = error as DriverError | undefined;
+    while (next && causes.length < CAUSES_MAX) {
+        causes.push(next);
+        next = next.cause ?? next.meta?.driverAdapterError ?? next.meta;
+    }
+    return causes;
+}
+
+function serverErrorOf(error: unknown): ServerError | undefined {
+    // The innermost comes first, because Prisma's own codes look like SQLSTATEs.
+    for (const cause of causesOf(error).reverse()) {
+        const state = cause.originalCode ?? cause.code;
+        if (typeof state === "string" && /^(\d[\dA-Z]|FN|P0|XX)[\dA-Z]{3}$/.test(state)) {
+            return { state, message: String(cause.originalMessage ?? cause.message), hint: cause.hint };
+        }
+    }
+    return undefined;
+}
+
+/** Whether the transaction was ended from outside, and is known not to have committed. */
+function wasTerminated(error: unknown): boolean {
+    const isExpired = causesOf(error).some(({ message }) => EXPIRED_MESSAGE.test(String(message)));
+    return isExpired || TERMINATED.test(serverErrorOf(error)?.state ?? "");
+}
+
+export function isSessionEnd(error: unknown): boolean {
+    const isDisconnect = ({ code, message }: DriverError): boolean =>
+        CONNECTION_CODE.test(String(code)) || CONNECTION_MESSAGE.test(String(message));
+    const state = serverErrorOf(error)?.state ?? "";
+    return wasTerminated(error) || CONNECTION_STATE.test(state) || causesOf(error).some(isDisconnect);
+}
+
+/** Reads the message, because Prisma drops the constraint's name. */
+function conflict(message: string, cause: unknown): ConflictError {
+    if (/^the event \S+ was voided/.test(message)) return new ClaimVoidedError(message, "void", { cause });
+    let constraint: Constraint = "reward_event_id";
+    if (message.startsWith("the source key ")) constraint = "source_key";
+    else if (/^(the|no) (payment )?attempt /.test(message)) constraint = "attempt_id";
+    return new ConflictError(message, constraint, { cause });
+}
+
+/** For any statement, since an application may also call the SQL functions itself. */
+export function statementFailure(cause: unknown): unknown {
+    if (cause instanceof FenceError) return cause;
+    if (cause instanceof Error && ENDED_MESSAGE.test(cause.message)) {
+        return new NoTransactionError("the transaction has ended", { cause });
+    }
+    const error = serverErrorOf(cause);
+    switch (error?.state) {
+        case "FN001":
+            return new StaleTokenError(error.message, { cause });
+        case "FN003":
+            return conflict(error.message, cause);
+        case "FN007":
+            return new TakeoverFailedError(error.message, { cause });
+        default:
+            return cause;
+    }
+}
+
+/** For a call of one of the ledger's functions, where general SQLSTATEs have a known cause. */
+export function functionFailure(cause: unknown, schema: string): unknown {
+    const error = serverErrorOf(cause);
+    switch (error?.state) {
+        case "3F000":
+        case "42883": {
+            const remedy = "call ledger.installSchema(), run reward-ledger migrate, or correct the option schema";
+            return new SchemaError(`the ledger in schema ${schema} is missing or too old; ${remedy}`, { cause });
+        }
+        case "42501": {
+            const grants = `USAGE ON SCHEMA ${schema} and EXECUTE ON ALL FUNCTIONS IN SCHEMA ${schema}`;
+            return new SchemaError(`${error.message}; grant this role ${grants}`, { cause });
+        }
+        case "23514":
+            return new RangeError(error.hint ? `${error.message}. ${error.hint}` : error.message, { cause });
+        default:
+            return statementFailure(cause);
+    }
+}
+
+export function rolledBack(cause?: unknown): RolledBackError {
+    return new RolledBackError("the transaction was rolled back, because the work caught a statement's error", {
+        cause,
+    });
+}
+
+export function isAbortedTransaction(error: unknown): boolean {
+    return serverErrorOf(error)?.state === "25P02";
+}
+
+/** Only the server's own reply proves that a COMMIT failed. */
+export function commitFailure(cause: unknown): unknown {
+    const isRefusal = serverErrorOf(cause) !== undefined && !isSessionEnd(cause);
+    if (cause instanceof FenceError || isRefusal || wasTerminated(cause)) return cause;
+    return new OutcomeUnknownError("COMMIT got no reply, so the transaction may have been committed", { cause });
+}
+
+/** A takeover looks like any other end of a session. It is recognized by the loss of the lease. */
+export function failureAfterLoss(cause: unknown, fences: readonly Fence[]): unknown {
+    if (cause instanceof FenceError || !isSessionEnd(cause)) return cause;
+    const leases = describe(fences.map(({ name }) => name));
+    return new StaleTokenError(`the transaction was ended and rolled back after the loss of ${leases}`, { cause });
+}

@@ -1,0 +1,4 @@
+export * from "./errors.js";
+export { Ledger } from "./ledger.js";
+export type * from "./payment-types.js";
+export type * from "./types.js";

@@ -1,0 +1,139 @@
+// The life of one transaction: its start, the statements that may still run in it, and its end.
+
+import type { Fence, MultiLease } from "../lease.js";
+import { fencesOf } from "./arguments.js";
+import type { Connection, Parameter, Transact, TransactionPlan } from "./drivers/driver.js";
+import { NoTransactionError, RolledBackError } from "./errors.js";
+import {
+    commitFailure,
+    failureAfterLoss,
+    functionFailure,
+    isAbortedTransaction,
+    rolledBack,
+    statementFailure,
+} from "./failures.js";
+import type { FunctionName, Statements } from "./statements.js";
+
+export type Held = Fence | MultiLease;
+type Argument = string | number | bigint | boolean | undefined;
+
+const TAKEOVER_WAIT = "5 seconds";
+const NO_TRANSACTION = "no transaction is open; pass the driver's transaction object, or a connection after its BEGIN";
+
+async function transactionIdOf(connection: Connection): Promise<unknown> {
+    const [row = {}] = await connection.query("SELECT txid_current()::text", []);
+    return Object.values(row)[0];
+}
+
+export class Scope {
+    readonly fences: readonly Fence[];
+    readonly #statements: Statements;
+    readonly #lease: Held | undefined;
+    /** Set while the transaction is usable. */
+    #connection: Connection | undefined;
+    /** Set in a caller's own transaction, which can end at any time. */
+    #transactionId: unknown;
+    #running = 0;
+    #firstFailure: unknown;
+
+    constructor(statements: Statements, lease?: Held) {
+        this.#statements = statements;
+        this.#lease = lease;
+        this.fences = lease ? fencesOf(lease) : [];
+    }
+
+    get connection(): Connection {
+        if (!this.#connection) throw new NoTransactionError("the transaction has ended");
+        return this.#connection;
+    }
+
+    /** Runs `work` in a new transaction. */
+    async run<T>(transact: Transact, plan: TransactionPlan, work: () => T | Promise<T>): Promise<T> {
+        const progress: { work?: Promise<T>; isCommitting?: true } = {};
+        try {
+            await transact(async (connection) => {
+                progress.work = this.#runUntilCommit(connection, work);
+                await progress.work;
+                progress.isCommitting = true;
+            }, plan);
+            return await (progress.work as Promise<T>);
+        } catch (error) {
+            const failure = this.#translate(progress.isCommitting ? this.#commitFailure(error) : error);
+            // postgres.js rejects as soon as the connection closes, but the lease must outlast the work.
+            await progress.work?.catch(() => undefined);
+            throw failure;
+        }
+    }
+
+    /** Uses a transaction that the caller has begun. */
+    async join(connection: Connection | undefined): Promise<void> {
+        if (!connection) throw new NoTransactionError(NO_TRANSACTION);
+        this.#connection = connection;
+        this.#transactionId = await this.send(transactionIdOf);
+    }
+
+    async takeOver(allowStale = false): Promise<void> {
+        for (const { name, token } of this.fences)
+            await this.call("take_over", [name, token, TAKEOVER_WAIT, allowStale]);
+    }
+
+    /** Calls a ledger function. Its columns are returned by position, because a driver may rename them. */
+    call<Columns extends Parameter[]>(name: FunctionName, values: Argument[]): Promise<Columns[]> {
+        const parameters = values.map((value) => value?.toString() ?? null);
+        return this.send(
+            async (connection) => {
+                const rows = await connection.call(this.#statements.get(name), parameters);
+                return rows.map((row) => Object.values(row) as Columns);
+            },
+            (error) => functionFailure(error, this.#statements.quotedSchema),
+        );
+    }
+
+    async send<T>(statement: (connection: Connection) => Promise<T>, translate = statementFailure): Promise<T> {
+        const { connection } = this;
+        this.#running++;
+        try {
+            // Outside a transaction, each statement has another id.
+            if (this.#transactionId && this.#transactionId !== (await transactionIdOf(connection))) {
+                throw new NoTransactionError(NO_TRANSACTION);
+            }
+            return await statement(connection);
+        } catch (error) {
+            this.#firstFailure ??= error;
+            throw this.#translate(translate(error));
+        } finally {
+            this.#running--;
+        }
+    }
+
+    async #runUntilCommit<T>(connection: Connection, work: () => T | Promise<T>): Promise<T> {
+        let result: T;
+        this.#connection = connection;
+        try {
+            result = await work();
+        } finally {
+            this.#connection = undefined;
+        }
+        // A claim would otherwise commit without the wallet update that follows it.
+        if (this.#running > 0) {
+            throw new RolledBackError("the transaction was rolled back, because the work did not await a statement");
+        }
+        try {
+            await connection.checkBeforeCommit?.();
+        } catch (error) {
+            throw isAbortedTransaction(error) ? rolledBack(this.#firstFailure) : error;
+        }
+        return result;
+    }
+
+    /** postgres.js throws a caught error again instead of committing. */
+    #commitFailure(error: unknown): unknown {
+        const wasCaught = error === this.#firstFailure || error instanceof RolledBackError;
+        return wasCaught ? rolledBack(this.#firstFailure) : commitFailure(error);
+    }
+
+    #translate(error: unknown): unknown {
+        const isLost = this.#lease && "isValid" in this.#lease && !this.#lease.isValid;
+        return statementFailure(isLost ? failureAfterLoss(error, this.fences) : error);
+    }
+}

@@ -1,0 +1,140 @@
+// The typed calls of a transaction. The order of arguments and columns is that of statements.ts.
+
+import { range, type } from "../options.js";
+import { anyText, checkPayment, fields, flag, id, items } from "./arguments.js";
+import type { Scope } from "./scope.js";
+import type {
+    Claim,
+    ClaimResult,
+    EventVoid,
+    FencedTransaction,
+    LedgerEntry,
+    PaymentReport,
+    PaymentRequest,
+    PaymentStart,
+    PaymentStatus,
+    ReportResult,
+    SourceVoid,
+    UnresolvedPayment,
+} from "./types.js";
+
+type EntryRow = [string, string, string, string, string];
+type ClaimRow = [ClaimResult["outcome"], string, string];
+type StartRow = [PaymentStart["outcome"], string, PaymentStatus, string | null, string, string | null];
+type ReportRow = [ReportResult["outcome"], PaymentStatus, string, string];
+type UnresolvedRow = [string, string, string | null, string, string, UnresolvedPayment["status"], string];
+
+const checkClaim = fields(
+    "cannot claim",
+    { player: id, event: anyText, items },
+    { credited: flag, sourceKey: anyText, sourceOnce: flag, allowRandomLook: flag },
+);
+const checkEventVoid = fields("cannot void", { player: id, event: anyText, reason: anyText }, { credited: flag });
+const checkSourceVoid = fields("cannot void", { sourceKey: anyText, reason: anyText }, { credited: flag });
+const checkReport = fields("cannot report", { attemptId: anyText, result: anyText }, { note: type("string") });
+
+function entryOf([id, player, event, item, amount]: EntryRow): LedgerEntry {
+    return { id, player, event, item, amount: BigInt(amount) };
+}
+
+function checkStatement(text: string, values: readonly unknown[]): void {
+    type("string")(text, "the statement");
+    if (!Array.isArray(values)) throw new TypeError("the statement's values must be an array");
+}
+
+export class Transaction<Db> implements FencedTransaction<Db> {
+    readonly #scope: Scope;
+
+    constructor(scope: Scope) {
+        this.#scope = scope;
+    }
+
+    get db(): Db {
+        return this.#scope.connection.db as Db;
+    }
+
+    async query<Row>(text: string, values: readonly unknown[] = []): Promise<Row[]> {
+        checkStatement(text, values);
+        return (await this.#scope.send((connection) => connection.query(text, [...values]))) as Row[];
+    }
+
+    async update(text: string, values: readonly unknown[] = []): Promise<number> {
+        checkStatement(text, values);
+        return this.#scope.send((connection) => connection.update(text, [...values]));
+    }
+
+    async claim(claim: Claim): Promise<ClaimResult> {
+        checkClaim(claim);
+        const amounts = Object.entries(claim.items).map(([item, amount]) => [item, String(amount)]);
+        const [row] = await this.#scope.call("claim_items", [
+            ...this.#fence(),
+            claim.player,
+            claim.event,
+            JSON.stringify(Object.fromEntries(amounts)),
+            claim.credited ?? false,
+            undefined, // The ledger generates the attempt id.
+            claim.sourceKey,
+            claim.sourceOnce ?? false,
+            claim.allowRandomLook ?? false,
+        ]);
+        const [outcome, claimId, reversed] = row as ClaimRow;
+        return { applied: outcome === "applied", outcome, claimId, reversed: reversed === "true" };
+    }
+
+    async voidEvent(request: EventVoid): Promise<LedgerEntry[]> {
+        checkEventVoid(request);
+        const { player, event, reason, credited = false } = request;
+        return (await this.#scope.call<EntryRow>("void", [player, event, reason, credited])).map(entryOf);
+    }
+
+    async voidSource(request: SourceVoid): Promise<LedgerEntry[]> {
+        checkSourceVoid(request);
+        const { sourceKey, reason, credited = false } = request;
+        return (await this.#scope.call<EntryRow>("void_source", [sourceKey, reason, credited])).map(entryOf);
+    }
+
+    async takeDeliveries(maxRows = 100): Promise<LedgerEntry[]> {
+        range(1, 1000)(maxRows, "cannot take deliveries: maxRows");
+        return (await this.#scope.call<EntryRow>("take_deliveries", [maxRows])).map(entryOf);
+    }
+
+    /** With `existingId`, it returns that attempt even if it has failed. */
+    async startPayment(request: PaymentRequest, existingId?: string): Promise<PaymentStart> {
+        checkPayment(request);
+        const { order, currency, amount } = request;
+        const [row] = await this.#scope.call("payment_start", [...this.#fence(), order, currency, amount, existingId]);
+        const [outcome, attemptId, status, note, contradicted, staleApproval] = row as StartRow;
+        if (outcome === "too_many") return { outcome };
+        return { outcome, attemptId, status, note, contradicted: contradicted === "true", staleApproval };
+    }
+
+    async reportPayment(report: PaymentReport): Promise<ReportResult> {
+        checkReport(report);
+        // A gateway's message must not keep its result from being recorded.
+        const note = report.note?.replace(/\0|\p{Surrogate}/gu, " ") ?? "";
+        const [row] = await this.#scope.call("payment_report", [
+            ...this.#fence(),
+            report.attemptId,
+            report.result,
+            note,
+        ]);
+        const [outcome, status, changed, contradicted] = row as ReportRow;
+        return { outcome, status, changed: changed === "true", contradicted: contradicted === "true" };
+    }
+
+    async unresolvedPayments(olderThanMs: number): Promise<UnresolvedPayment[]> {
+        range(0, Number.MAX_SAFE_INTEGER)(olderThanMs, "cannot list payments: olderThanMs");
+        const rows = await this.#scope.call<UnresolvedRow>("unresolved_payments", [`${olderThanMs / 1000} seconds`]);
+        return rows.map(([attemptId, order, leaseName, currency, amount, status, startedAtMs]) => {
+            const startedAt = new Date(Number(startedAtMs));
+            return { attemptId, order, leaseName, currency, amount: BigInt(amount), status, startedAt };
+        });
+    }
+
+    /** Under several names, the ledger records the first. */
+    #fence(): [string, number] {
+        const [fence] = this.#scope.fences;
+        if (!fence) throw new TypeError("claims and payments need a lease; use ledger.transaction or ledger.fence");
+        return [fence.name, fence.token];
+    }
+}

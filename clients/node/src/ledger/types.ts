@@ -1,0 +1,164 @@
+import type { LeaseOptions } from "../options.js";
+
+type Method = (...args: never[]) => unknown;
+
+/** A pool, client or transaction of pg, postgres.js, Drizzle or Prisma. */
+export type Database = { query: Method } | { unsafe: Method } | { transaction: Method } | { $queryRawUnsafe: Method };
+
+/** The driver's own transaction object for the database `D`. */
+export type TransactionOf<D> = D extends { $queryRawUnsafe: Method }
+    ? Omit<D, "$connect" | "$disconnect" | "$on" | "$use" | "$extends">
+    : D extends { transaction(work: (tx: infer Drizzle) => never): unknown }
+      ? Drizzle
+      : D extends { begin(mode: string, work: (sql: infer PostgresJs) => never): unknown }
+        ? PostgresJs
+        : D extends {
+                totalCount: number;
+                connect(callback: (error: never, client: infer Pg, done: never) => void): void;
+            }
+          ? NonNullable<Pg>
+          : D;
+
+/** A number must be a safe integer. */
+export type Id = string | number | bigint;
+/** A positive 64-bit integer. A number must be a safe integer. */
+export type Amount = string | number | bigint;
+
+export interface LedgerOptions extends Pick<LeaseOptions, "ttlMs"> {
+    /** How long a call waits for its lease. The default is 30,000. */
+    waitMs?: number | undefined;
+    /** The ledger's schema, without quotes. The default is `ledger`. */
+    schema?: string | undefined;
+    /** Set it to `false` behind a pooler that does not support named prepared statements. */
+    prepare?: boolean | undefined;
+}
+
+export interface Claim {
+    player: Id;
+    /** Names the reward, and is the same in every retry. */
+    event: string;
+    /** Such as `{ gold: 500 }`. Up to 32 items are granted together. */
+    items: Readonly<Record<string, Amount>>;
+    /** This transaction applies the grant, so the outbox does not deliver it. */
+    credited?: boolean | undefined;
+    /** The id that the purchase's refund will carry. */
+    sourceKey?: string | undefined;
+    /** The source key pays for this event only. */
+    sourceOnce?: boolean | undefined;
+    /** Accepts an event id that looks random, such as one with a Stripe id. */
+    allowRandomLook?: boolean | undefined;
+}
+
+export interface ClaimResult {
+    /** Whether this call granted the event. Make your own changes only then. */
+    readonly applied: boolean;
+    readonly outcome: "applied" | "replayed";
+    readonly claimId: string;
+    /** Whether an item of a replayed grant has been reversed. */
+    readonly reversed: boolean;
+}
+
+interface Void {
+    reason: string;
+    /** This transaction applies the returned entries, so the outbox does not deliver them. */
+    credited?: boolean | undefined;
+}
+
+export interface EventVoid extends Void {
+    player: Id;
+    event: string;
+}
+
+export interface SourceVoid extends Void {
+    sourceKey: string;
+}
+
+/** A grant or reversal of one item. */
+export interface LedgerEntry {
+    readonly id: string;
+    /** Spelled as in the claim. */
+    readonly player: string;
+    readonly event: string;
+    readonly item: string;
+    /** Negative for a reversal. */
+    readonly amount: bigint;
+}
+
+export interface PaymentRequest {
+    order: Id;
+    currency: string;
+    /** In the currency's smallest unit. */
+    amount: Amount;
+}
+
+/** An attempt to charge an order. */
+export interface Payment {
+    /** The gateway's idempotency key. */
+    readonly attemptId: string;
+    readonly order: string;
+    readonly currency: string;
+    readonly amount: bigint;
+}
+
+/** `failed` means that the gateway declined, and will never charge this attempt. */
+export type GatewayResult = "approved" | "failed" | "unknown";
+export type PaymentStatus = "ready" | GatewayResult;
+
+export interface PaymentAttempt {
+    readonly outcome: "started" | "existing" | "blocked" | "contradicted";
+    readonly attemptId: string;
+    readonly status: PaymentStatus;
+    readonly note: string | null;
+    readonly contradicted: boolean;
+    /** The note of a stale worker's approval, which proves the charge. It can be empty. */
+    readonly staleApproval: string | null;
+}
+
+export type PaymentStart = PaymentAttempt | { readonly outcome: "too_many" };
+
+export interface PaymentReport {
+    attemptId: string;
+    result: GatewayResult;
+    note?: string | undefined;
+}
+
+export interface ReportResult {
+    readonly outcome: "recorded" | "stale" | "final";
+    readonly status: PaymentStatus;
+    /** Whether this call changed the status. */
+    readonly changed: boolean;
+    readonly contradicted: boolean;
+}
+
+export interface UnresolvedPayment extends Payment {
+    /** `null` if the name is not valid text. */
+    readonly leaseName: string | null;
+    readonly status: "ready" | "unknown";
+    readonly startedAt: Date;
+}
+
+/** The calls that need no lease. They fail once the transaction has ended. */
+export interface LedgerTransaction<Db = unknown> {
+    /** The driver's own transaction object. Do not commit it, release it or keep it. */
+    readonly db: Db;
+    /** Runs a statement with the parameters `$1`, `$2` and so on, and returns its rows. */
+    query<Row = Record<string, unknown>>(text: string, values?: readonly unknown[]): Promise<Row[]>;
+    /** Like `query`, but returns the number of rows that the statement changed. */
+    update(text: string, values?: readonly unknown[]): Promise<number>;
+    /** Voids an event before or after its grant, and returns the reversals that this call made. */
+    voidEvent(request: EventVoid): Promise<LedgerEntry[]>;
+    /** Like `voidEvent`, for every grant with the source key. */
+    voidSource(request: SourceVoid): Promise<LedgerEntry[]>;
+    /** Marks up to `maxRows` due deliveries as credited, 100 by default. Apply them all in this transaction. */
+    takeDeliveries(maxRows?: number): Promise<LedgerEntry[]>;
+}
+
+/** A transaction whose fencing token the database has accepted. */
+export interface FencedTransaction<Db = unknown> extends LedgerTransaction<Db> {
+    /** Grants an event to a player once. Rejects with a `ClaimVoidedError` if its refund arrived first. */
+    claim(claim: Claim): Promise<ClaimResult>;
+    /** Adopts the order's active attempt, or starts one. Commit before you charge. `ledger.payments` does both. */
+    startPayment(request: PaymentRequest): Promise<PaymentStart>;
+    /** Records the gateway's result. Commit after every outcome. */
+    reportPayment(report: PaymentReport): Promise<ReportResult>;
+}

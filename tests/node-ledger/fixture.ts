@@ -1,0 +1,67 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { after, type TestContext } from "node:test";
+
+import { FenceClient, type Lease, Ledger, type LedgerTransaction } from "fence-client";
+import pg from "pg";
+
+const { DATABASE_URL, LEASE_SERVERS } = process.env;
+assert(DATABASE_URL && LEASE_SERVERS, "start these tests with examples/workers/run");
+
+export const url = DATABASE_URL;
+export const servers = LEASE_SERVERS;
+export const client = await FenceClient.connect(servers);
+export const pool = new pg.Pool({ connectionString: url });
+export const ledger = new Ledger(client, pool);
+after(async () => {
+    await client.close();
+    await pool.end();
+});
+await ledger.installSchema();
+await pool.query("CREATE TABLE IF NOT EXISTS credit (id serial PRIMARY KEY, subject text NOT NULL)");
+
+let ids = 0;
+
+/** A new id for a player, an order or a lease. */
+export function newId(): string {
+    return `id-${process.pid}-${++ids}`;
+}
+
+/** The application's write. It is not idempotent, so a repetition shows. */
+export function credit(tx: LedgerTransaction, subject: string): Promise<number> {
+    return tx.update("INSERT INTO credit (subject) VALUES ($1)", [subject]);
+}
+
+export async function creditsOf(subject: string): Promise<number> {
+    return (await pool.query("SELECT FROM credit WHERE subject = $1", [subject])).rows.length;
+}
+
+/** Ends the lease, and has its next holder take over. */
+export async function supersede(lease: Lease): Promise<void> {
+    await lease.release();
+    await ledger.transaction(lease.name, () => undefined);
+}
+
+/** Like `supersede`, with a blocked event loop. As after a pause, the driver has not yet seen its session end. */
+export async function supersedeUnnoticed(lease: Lease): Promise<void> {
+    await lease.release();
+    execFileSync("psql", [url, "-c", `SELECT ledger.ledger_take_over('${lease.name}', ${lease.token + 1})`]);
+}
+
+/** Returns the URL of a relay to the database, which closes a connection at each reply that `drops` selects. */
+export async function relay(t: TestContext, drops: (reply: Buffer) => boolean): Promise<string> {
+    const server = createServer({ noDelay: true }, (front) => {
+        const back = connect({ host: "127.0.0.1", port: Number(new URL(url).port), noDelay: true });
+        front.pipe(back);
+        back.on("data", (reply) => (drops(reply) ? back.destroy() : front.write(reply)));
+        back.on("error", () => undefined).on("close", () => front.destroy());
+        front.on("error", () => undefined).on("close", () => back.destroy());
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    t.after(() => server.close());
+    const relayed = new URL(url);
+    relayed.port = String((server.address() as AddressInfo).port);
+    return relayed.href;
+}
