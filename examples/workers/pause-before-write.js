@@ -5,6 +5,6 @@ const { Client } = require("pg");
 
 const query = Client.prototype.query;
 Client.prototype.query = function (...args) {
-  if (args[0] === process.env.PAUSE_BEFORE) process.kill(process.pid, "SIGSTOP");
+  if (String(args[0]).startsWith(process.env.PAUSE_BEFORE)) process.kill(process.pid, "SIGSTOP");
   return query.apply(this, args);
 };

@@ -18,64 +18,31 @@
 "use strict";
 
 const { setTimeout: sleep } = require("node:timers/promises");
-const { FenceClient, LeaseHeldError, LeaseLostError } = require("fence-client");
-const { Client, DatabaseError } = require("pg");
+const { FenceClient, LeaseLostError, Ledger, StaleTokenError } = require("fence-client");
+const { Pool } = require("pg");
 
-const STALE_TOKEN = "FN001";
-// A named statement is prepared once per connection.
-const TAKE_OVER = { name: "take-over", text: "SELECT ledger.ledger_take_over($1, $2)" };
-const CLAIM = { name: "claim", text: "SELECT outcome FROM ledger.ledger_claim_items($1, $2, $3, $4, $5, credited => true)" };
 const CREDIT = `INSERT INTO wallet VALUES ($1, 'gold', $2)
   ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + excluded.balance`;
 
-/** @typedef {{player: string, event: string, amount: string}} Reward */
-
 /**
- * The token is checked in the transaction that writes, so no pause between the two matters.
- * @param {Client} db
- * @param {import("fence-client").Fence} fence
- * @param {Reward} reward
- * @returns {Promise<string>}
- */
-async function pay(db, fence, { player, event, amount }) {
-  await db.query("BEGIN");
-  try {
-    await db.query({ ...TAKE_OVER, values: [fence.name, fence.token] });
-    const { rows } = await db.query({ ...CLAIM, values: [fence.name, fence.token, player, event, { gold: amount }] });
-    if (rows[0].outcome === "applied") await db.query(CREDIT, [player, amount]);
-    await db.query("COMMIT");
-    return rows[0].outcome;
-  } catch (error) {
-    // After a connection error, which a takeover also causes, the reward may have been paid. Running the worker again is safe.
-    if (!(error instanceof DatabaseError)) throw error;
-    await db.query("ROLLBACK").catch(() => {});
-    if (error.code === STALE_TOKEN) return "stale";
-    throw error;
-  }
-}
-
-/**
- * @param {FenceClient} client
- * @param {Client} db
- * @param {Reward} reward
- * @param {number} ttlMs
+ * @param {Ledger} ledger
+ * @param {import("fence-client").Lease} lease
+ * @param {{player: string, event: string, amount: string}} reward
  * @param {number} workMs
  * @returns {Promise<string>}
  */
-async function work(client, db, reward, ttlMs, workMs) {
-  /** @type {string | undefined} */
-  let outcome;
+async function work(ledger, lease, { player, event, amount }, workMs) {
   try {
-    return await client.withLease(`lock:reward:player-${reward.player}`, { ttlMs }, async (lease) => {
-      // Pass the signal to everything that takes time.
-      await sleep(workMs, undefined, { signal: lease.signal });
-      outcome = await pay(db, lease, reward);
+    // Slow work runs before the transaction, and stops when the lease is lost.
+    await sleep(workMs, undefined, { signal: lease.signal });
+    return await ledger.transaction(lease, async (tx) => {
+      const { applied, outcome } = await tx.claim({ player, event, items: { gold: amount }, credited: true });
+      if (applied) await tx.query(CREDIT, [player, amount]);
       return outcome;
     });
   } catch (error) {
-    if (error instanceof LeaseHeldError) return "held";
-    // The database's answer stands, even if the lease was lost meanwhile.
-    if (error instanceof LeaseLostError) return outcome ?? "lost";
+    if (error instanceof StaleTokenError) return "stale";
+    if (error instanceof Error && error.cause instanceof LeaseLostError) return "lost";
     throw error;
   }
 }
@@ -88,14 +55,14 @@ async function main() {
     throw new Error("usage: LEASE_SERVERS=HOST:PORT,.. node worker.js PLAYER EVENT AMOUNT TTL_MS WORK_MS");
   }
   const client = await FenceClient.connect(servers, { password });
-  const db = new Client();
-  // The next query reports a lost connection. Without a listener, the process would end with its lease still held.
-  db.on("error", () => {});
+  const pool = new Pool();
   try {
-    await db.connect();
-    return await work(client, db, { player, event, amount }, Number(ttlMs), Number(workMs));
+    const lease = await client.tryAcquire(`lock:reward:player-${player}`, { ttlMs: Number(ttlMs) });
+    if (!lease) return "held";
+    return await work(new Ledger(client, pool), lease, { player, event, amount }, Number(workMs));
   } finally {
-    await Promise.all([client.close(), db.end()]);
+    // Closing the client releases the lease.
+    await Promise.all([client.close(), pool.end()]);
   }
 }
 
