@@ -1,8 +1,8 @@
-// The documented transaction, on the ledger's SQL functions.
+// The documented transaction, on the typed ledger and as one SQL statement.
 
 import { readFileSync } from "node:fs";
 
-import type { Fence } from "fence-client";
+import type { Fence, FencedTransaction } from "fence-client";
 import type pg from "pg";
 
 import { CREDIT_WALLET, GOLD, type Reward } from "./reward.js";
@@ -10,7 +10,6 @@ import { CREDIT_WALLET, GOLD, type Reward } from "./reward.js";
 const SCHEMA = new URL("../../../../reward-ledger/sql/schema.sql", import.meta.url);
 
 export const TAKE_OVER = "SELECT ledger.ledger_take_over($1, $2)";
-export const CLAIM = "SELECT outcome FROM ledger.ledger_claim_items($1, $2, $3, $4, $5, credited => $6)";
 const WHOLE_JOB = `
     INSERT INTO wallet
     SELECT $3, $7 FROM ledger.ledger_claim_items($1, ledger.ledger_take_over($1, $2), $3::bigint, $4, $5, credited => $6)
@@ -26,18 +25,14 @@ export function ledgerSchema(): string {
         GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ledger TO worker`;
 }
 
-/** Runs the statements between BEGIN and COMMIT, and returns the claim's outcome. */
+/** Claims and credits the reward, and returns the claim's outcome. */
 export async function payWithLedger(
-    db: pg.ClientBase,
-    { name, token }: Fence,
+    tx: FencedTransaction,
     { player, event }: Reward,
     { credited }: { credited: boolean },
-): Promise<string | undefined> {
-    await db.query({ name: "take-over", text: TAKE_OVER, values: [name, token] });
-    const values = [name, token, player, event, { gold: GOLD }, credited];
-    const { rows } = await db.query<{ outcome: string }>({ name: "claim", text: CLAIM, values });
-    const outcome = rows[0]?.outcome;
-    if (outcome === "applied") await db.query(CREDIT_WALLET, [player, GOLD]);
+): Promise<string> {
+    const { applied, outcome } = await tx.claim({ player, event, items: { gold: GOLD }, credited });
+    if (applied) await tx.query(CREDIT_WALLET, [player, GOLD]);
     return outcome;
 }
 

@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 
+import { Ledger } from "fence-client";
+
 import { treeCpuUs } from "./cpu.js";
 import { createDatabase, type Database, transaction } from "./database.js";
 import { HAND_WRITTEN_SCHEMA, payByHand, withRedisLock } from "./hand-written.js";
@@ -26,11 +28,11 @@ type Sample = Record<"rate" | "node" | "postgres" | "locks", number>;
 
 async function ledgerSystem(setup: Setup, style: { credited: boolean; oneStatement: boolean }): Promise<System> {
     const database = await createDatabase(setup.postgres, ledgerSchema());
+    const ledger = new Ledger(setup.leases, database.pool);
     const pay: System["pay"] = (reward) =>
-        setup.leases.withLease(reward.resource, async (lease) => {
-            if (style.oneStatement) await payInOneStatement(database.pool, lease, reward, style);
-            else await transaction(database.pool, (db) => payWithLedger(db, lease, reward, style));
-        });
+        style.oneStatement
+            ? setup.leases.withLease(reward.resource, (lease) => payInOneStatement(database.pool, lease, reward, style))
+            : ledger.transaction(reward.resource, (tx) => payWithLedger(tx, reward, style));
     return { ...database, lockPids: setup.leasePids, pay, rewards: 0 };
 }
 

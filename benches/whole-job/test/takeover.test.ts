@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test, type TestContext } from "node:test";
 
-import { type Fence, FenceClient, startStore } from "fence-client";
+import { type Fence, FenceClient, Ledger, startStore } from "fence-client";
 
-import { createDatabase, type Database, POOL_SIZE, transaction } from "../src/database.js";
+import { createDatabase, POOL_SIZE } from "../src/database.js";
 import { ledgerSchema, payWithLedger } from "../src/ledger.js";
 import { GOLD, type Reward, rewardNumber } from "../src/reward.js";
 import { startPgBouncer } from "../src/servers/pgbouncer.js";
@@ -27,20 +27,20 @@ const TOTALS = `
         (SELECT count(*)::int FROM ledger.reward_ledger) AS entries,
         (SELECT count(*)::int FROM ledger.reward_outbox) AS deliveries`;
 
-function pay({ pool }: Database, lease: Fence, reward: Reward): Promise<string | undefined> {
-    return transaction(pool, (db) => payWithLedger(db, lease, reward, { credited: false }));
+function pay(ledger: Ledger, lease: Fence | string, reward: Reward): Promise<string> {
+    return ledger.transaction(lease, (tx) => payWithLedger(tx, reward, { credited: false }));
 }
 
 /** Fills the pool with attempts at the paused worker's reward. Returns the time from the grant to the payment. */
-async function takeOver(leases: FenceClient, database: Database): Promise<number> {
+async function takeOver(leases: FenceClient, ledger: Ledger): Promise<number> {
     const [contested, unrelated] = [rewardNumber(0), rewardNumber(1)];
     await using lease = await leases.acquire(contested.resource, { waitMs: TIMEOUT_MS });
     const grantedAt = performance.now();
     const paidAfterMs: number[] = [];
     const attempts = Array.from({ length: POOL_SIZE }, async () => {
-        if ((await pay(database, lease, contested)) === "applied") paidAfterMs.push(performance.now() - grantedAt);
+        if ((await pay(ledger, lease, contested)) === "applied") paidAfterMs.push(performance.now() - grantedAt);
     });
-    const behindFullPool = leases.withLease(unrelated.resource, (other) => pay(database, other, unrelated));
+    const behindFullPool = pay(ledger, unrelated.resource, unrelated);
     await Promise.all([...attempts, behindFullPool]);
     assert.equal(paidAfterMs.length, 1);
     return Math.max(...paidAfterMs);
@@ -56,15 +56,16 @@ async function scenario(t: TestContext, postgres: SqlServer, port: number, point
 
     // Another player is paid during the pause, which leaves the paused transaction open.
     const unrelated = rewardNumber(2);
-    await leases.withLease(unrelated.resource, (lease) => pay(database, lease, unrelated));
+    const ledger = new Ledger(leases, database.pool);
+    await pay(ledger, unrelated.resource, unrelated);
     assert.deepEqual(await query(database.adminUrl, OPEN_WRITERS), [
         { state: STATES[point], wait_event: "ClientRead" },
     ]);
 
-    const elapsedMs = await takeOver(leases, database);
+    const elapsedMs = await takeOver(leases, ledger);
     t.diagnostic(`the successor committed ${elapsedMs.toFixed(0)} ms after getting its lease`);
 
-    assert.match(await worker.resume(), /^failed: .*(connection|ECONNRESET|EPIPE)/i);
+    assert.match(await worker.resume(), /^failed: StaleTokenError/);
     // Three players have one reward each, and the worker's bonus has left no trace.
     assert.deepEqual(await query(database.adminUrl, TOTALS), [
         { wallets: [GOLD, GOLD, GOLD], claims: 3, entries: 3, deliveries: 3 },

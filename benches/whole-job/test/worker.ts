@@ -5,13 +5,13 @@
 
 import assert from "node:assert/strict";
 
-import { type Fence, FenceClient } from "fence-client";
+import { type Fence, FenceClient, Ledger } from "fence-client";
 import pg from "pg";
 import postgres from "postgres";
 
-import { openPool, transaction } from "../src/database.js";
-import { CLAIM, payWithLedger, TAKE_OVER } from "../src/ledger.js";
-import { CREDIT_WALLET, GOLD, rewardNumber } from "../src/reward.js";
+import { openPool } from "../src/database.js";
+import { payWithLedger } from "../src/ledger.js";
+import { rewardNumber } from "../src/reward.js";
 
 const reward = rewardNumber(0);
 const events = ["season-34:bonus", reward.event];
@@ -21,14 +21,14 @@ function pause(): void {
 }
 
 async function pauseBeforeCommit(url: string, lease: Fence): Promise<void> {
-    await transaction(openPool(url), async (db) => {
-        for (const event of events) await payWithLedger(db, lease, { ...reward, event }, { credited: false });
+    await new Ledger(client, openPool(url)).transaction(lease, async (tx) => {
+        for (const event of events) await payWithLedger(tx, { ...reward, event }, { credited: false });
         pause();
     });
 }
 
 /** postgres.js serializes parameters after the server has described the statement, and before it is executed. */
-async function pauseMidStatement(url: string, { name, token }: Fence): Promise<void> {
+async function pauseMidStatement(url: string, lease: Fence): Promise<void> {
     const serialize = (value: number): string => {
         pause();
         return String(value);
@@ -36,13 +36,9 @@ async function pauseMidStatement(url: string, { name, token }: Fence): Promise<v
     const sql = postgres(url, {
         types: { pausing: { to: pg.types.builtins.INT2, from: [], serialize, parse: Number } },
     });
-    await sql.begin(async (db) => {
-        await db.unsafe(TAKE_OVER, [name, token]);
-        for (const event of events) {
-            await db.unsafe(CLAIM, [name, token, reward.player, event, sql.json({ gold: GOLD }), false]);
-            await db.unsafe(CREDIT_WALLET, [reward.player, GOLD]);
-        }
-        await db.unsafe("SELECT gold FROM wallet WHERE player = $1 LIMIT $2::smallint", [reward.player, 1]);
+    await new Ledger(client, sql).transaction(lease, async (tx) => {
+        for (const event of events) await payWithLedger(tx, { ...reward, event }, { credited: false });
+        await tx.query("SELECT gold FROM wallet WHERE player = $1 LIMIT $2::smallint", [reward.player, 1]);
     });
 }
 
