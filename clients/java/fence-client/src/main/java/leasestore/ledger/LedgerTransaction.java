@@ -1,0 +1,210 @@
+package leasestore.ledger;
+
+import java.nio.charset.StandardCharsets;
+import java.sql.Connection;
+import java.sql.PreparedStatement;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Locale;
+import java.util.Objects;
+import java.util.UUID;
+import leasestore.client.Lease;
+
+/** The ledger's operations in one open transaction. It is not thread-safe. After a database error, the transaction can only roll back. */
+public final class LedgerTransaction {
+    /** Converts a row of a query. */
+    @FunctionalInterface
+    public interface RowMapper<T> {
+        /** Reads the current row. */
+        T map(ResultSet row) throws SQLException;
+    }
+
+    private final Connection connection;
+    private final Schema schema;
+    private final Lease lease;
+    private volatile boolean ended;
+
+    LedgerTransaction(Connection connection, Schema schema, Lease lease) {
+        this.connection = Objects.requireNonNull(connection, "connection");
+        this.schema = schema;
+        this.lease = lease;
+    }
+
+    /**
+     * Grants an event to a player once.
+     *
+     * @throws ClaimVoidedException if it was voided before it was granted
+     * @throws ConflictException if the event or source key was used for something else
+     */
+    public ClaimResult claim(Claim claim) {
+        return call(
+            "ledger_claim_items(?, ?, ?::text, ?, jsonb_object(?::text[]), credited => ?, source_key => ?, source_once => ?, allow_random_look => ?)",
+            row -> new ClaimResult(constant(ClaimResult.Outcome.class, row, "outcome"), row.getLong("claim_id"), row.getBoolean("reversed")),
+            lease().name(), lease().token(), claim.player, claim.event, claim.itemPairs(),
+            claim.credited, claim.sourceKey, claim.sourceOnce, claim.allowRandomLook).get(0);
+    }
+
+    /**
+     * Voids an event, before or after its grant, and returns the items that this call reversed.
+     *
+     * @param credited true if this transaction applies the returned entries; otherwise the outbox delivers them
+     */
+    public List<LedgerEntry> voidEvent(String player, String event, String reason, boolean credited) {
+        return call("ledger_void(?::text, ?, ?, ?)", LedgerTransaction::entry, player, event, reason, credited);
+    }
+
+    /** Like {@link #voidEvent(String, String, String, boolean)}. */
+    public List<LedgerEntry> voidEvent(long player, String event, String reason, boolean credited) {
+        return voidEvent(Long.toString(player), event, reason, credited);
+    }
+
+    /** Like {@link #voidEvent(String, String, String, boolean)}. */
+    public List<LedgerEntry> voidEvent(UUID player, String event, String reason, boolean credited) {
+        return voidEvent(player.toString(), event, reason, credited);
+    }
+
+    /** Like {@link #voidEvent(String, String, String, boolean)}, for every grant with the source key. */
+    public List<LedgerEntry> voidSource(String sourceKey, String reason, boolean credited) {
+        return call("ledger_void_source(?, ?, ?)", LedgerTransaction::entry, sourceKey, reason, credited);
+    }
+
+    /** Takes up to 1,000 due entries from the outbox. This transaction must apply all of them. */
+    public List<LedgerEntry> takeDeliveries(int maxRows) {
+        return call("ledger_take_deliveries(?)", LedgerTransaction::entry, maxRows);
+    }
+
+    /** Adopts the order's active attempt, or starts one. Commit before the charge. {@link Payments} does all the steps. */
+    public PaymentStart startPayment(String order, String currency, long amount) {
+        return startPayment(new Payment(order, currency, amount, null));
+    }
+
+    /** Like {@link #startPayment(String, String, long)}, for the attempt with the given id. */
+    public PaymentStart startPayment(Payment payment) {
+        return call("ledger_payment_start(?, ?, ?::text, ?, ?, ?)",
+            row -> new PaymentStart(constant(PaymentStart.Outcome.class, row, "outcome"), row.getString("attempt_id"),
+                constant(PaymentStatus.class, row, "status"), row.getString("note"), row.getBoolean("contradicted"), row.getString("stale_approval")),
+            lease().name(), lease().token(), payment.order(), payment.currency(), payment.amount(), payment.attemptId()).get(0);
+    }
+
+    /** Records the gateway's result. Commit after every outcome. */
+    public PaymentReport reportPayment(String attemptId, GatewayResult result) {
+        return call("ledger_payment_report(?, ?, ?::text, ?, ?)",
+            row -> new PaymentReport(constant(PaymentReport.Outcome.class, row, "outcome"), constant(PaymentStatus.class, row, "status"),
+                row.getBoolean("changed"), row.getBoolean("contradicted")),
+            lease().name(), lease().token(), attemptId, result.status().name().toLowerCase(Locale.ROOT), result.note()).get(0);
+    }
+
+    /** Runs a query with {@code ?} placeholders, and returns its rows. */
+    public <T> List<T> query(String sql, RowMapper<T> mapper, Object... parameters) {
+        try {
+            return rows(sql, mapper, parameters);
+        } catch (SQLException error) {
+            throw SqlErrors.translate(error, lease);
+        }
+    }
+
+    /** Runs a statement with {@code ?} placeholders, and returns the number of rows that it changed. */
+    public int update(String sql, Object... parameters) {
+        try (var statement = connection().prepareStatement(sql)) {
+            bind(statement, parameters);
+            return statement.executeUpdate();
+        } catch (SQLException error) {
+            throw SqlErrors.translate(error, lease);
+        }
+    }
+
+    /** Returns the transaction's connection. Do not commit, roll back or close it. */
+    public Connection connection() {
+        if (ended) {
+            throw new NoTransactionException("this ledger transaction has ended");
+        }
+        try {
+            if (connection.getAutoCommit()) {
+                throw new NoTransactionException("the connection is not in a transaction; call setAutoCommit(false) first");
+            }
+        } catch (SQLException error) {
+            throw SqlErrors.translate(error, lease);
+        }
+        return connection;
+    }
+
+    /**
+     * Returns the lease that fences this transaction.
+     *
+     * @throws IllegalStateException if there is none
+     */
+    public Lease lease() {
+        if (lease == null) {
+            throw new IllegalStateException("this transaction has no lease; use Ledger.transaction or Ledger.fence");
+        }
+        return lease;
+    }
+
+    List<UnresolvedPayment> unresolvedPayments(Duration olderThan) {
+        return call("ledger_unresolved_payments(? * interval '1 millisecond')",
+            row -> new UnresolvedPayment(
+                new Payment(row.getString("order_id"), row.getString("currency"), row.getLong("amount"), row.getString("attempt_id")),
+                row.getString("resource"), constant(PaymentStatus.class, row, "status"), Instant.ofEpochMilli(row.getLong("started_at_ms"))),
+            olderThan.toMillis());
+    }
+
+    /** Checks that a transaction is open, and fences each name of the lease, in a fixed order to avoid deadlocks. */
+    LedgerTransaction takeOver(boolean allowStale) {
+        connection();
+        if (lease != null) {
+            for (String name : lease.names().stream().sorted().toList()) {
+                call("ledger_take_over(?, ?, allow_stale => ?)", row -> null, name, lease.token(name), allowStale);
+            }
+        }
+        return this;
+    }
+
+    void end() {
+        ended = true;
+    }
+
+    private <T> List<T> call(String function, RowMapper<T> mapper, Object... arguments) {
+        // The driver turns half a surrogate pair into '?', which would make two ids the same.
+        String text = Arrays.deepToString(arguments);
+        if (!StandardCharsets.UTF_8.newEncoder().canEncode(text)) {
+            throw new IllegalArgumentException("an argument is not valid Unicode: " + text);
+        }
+        try {
+            return rows("SELECT * FROM " + schema.quoted() + "." + function, mapper, arguments);
+        } catch (SQLException error) {
+            throw schema.translate(error, lease);
+        }
+    }
+
+    private <T> List<T> rows(String sql, RowMapper<T> mapper, Object[] parameters) throws SQLException {
+        try (var statement = connection().prepareStatement(sql)) {
+            bind(statement, parameters);
+            var rows = new ArrayList<T>();
+            ResultSet row = statement.executeQuery();
+            while (row.next()) {
+                rows.add(mapper.map(row));
+            }
+            return rows;
+        }
+    }
+
+    private static void bind(PreparedStatement statement, Object[] parameters) throws SQLException {
+        for (int i = 0; i < parameters.length; i++) {
+            statement.setObject(i + 1, parameters[i]);
+        }
+    }
+
+    private static LedgerEntry entry(ResultSet row) throws SQLException {
+        return new LedgerEntry(row.getLong("id"), row.getString("player_id"), row.getString("event_id"), row.getString("item"), row.getLong("amount"));
+    }
+
+    private static <C extends Enum<C>> C constant(Class<C> type, ResultSet row, String column) throws SQLException {
+        String name = row.getString(column);
+        return name == null ? null : Enum.valueOf(type, name.toUpperCase(Locale.ROOT));
+    }
+}

@@ -1,0 +1,25 @@
+package leasestore.ledger;
+
+import java.util.Locale;
+import java.util.regex.Pattern;
+
+/** Gives all spellings of an order id one lease. */
+final class OrderIds {
+    private static final Pattern VALID = Pattern.compile("[ -~]{1,128}");
+    private static final Pattern TRAILING_UUID = Pattern.compile("\\p{XDigit}{8}(-\\p{XDigit}{4}){3}-\\p{XDigit}{12}$");
+    private static final Pattern LEADING_WORD = Pattern.compile("^[A-Za-z]+(?=[^A-Za-z0-9])");
+
+    private OrderIds() {}
+
+    /** The same as the SQL function reward_order_key. */
+    static String canonical(String order) {
+        if (order == null || order.isBlank() || !VALID.matcher(order).matches()) {
+            throw new IllegalArgumentException("the order id must be 1 to 128 printable ASCII characters, not " + order);
+        }
+        return lower(LEADING_WORD, lower(TRAILING_UUID, order.replaceAll(" +", " ").strip()));
+    }
+
+    private static String lower(Pattern part, String id) {
+        return part.matcher(id).replaceFirst(match -> match.group().toLowerCase(Locale.ROOT));
+    }
+}

@@ -1,0 +1,11 @@
+package leasestore.ledger;
+
+/**
+ * The row of {@code ledger_payment_report}.
+ *
+ * @param changed whether this call changed the status
+ */
+public record PaymentReport(Outcome outcome, PaymentStatus status, boolean changed, boolean contradicted) {
+    /** Whether the attempt has the reported status, the token is stale, or the attempt has another final status. */
+    public enum Outcome { RECORDED, STALE, FINAL }
+}

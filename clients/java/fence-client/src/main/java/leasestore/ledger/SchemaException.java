@@ -1,0 +1,10 @@
+package leasestore.ledger;
+
+/** The ledger's schema is missing or too old, or the role may not use it. The message names the remedy. */
+public final class SchemaException extends LedgerException {
+    private static final long serialVersionUID = 1;
+
+    SchemaException(String message, Throwable cause) {
+        super(message, cause);
+    }
+}

@@ -1,0 +1,72 @@
+package leasestore.ledger;
+
+import java.sql.SQLException;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+import leasestore.client.Lease;
+
+/** Classifies the driver's errors, however a framework has wrapped them. */
+final class SqlErrors {
+    /** A chain of causes can be circular. */
+    private static final int MAX_CAUSES = 32;
+    /** A connection error, a terminated session, or a transaction timeout. */
+    private static final Pattern SESSION_ENDED = Pattern.compile("08...|57P0[12]|25P0[34]");
+
+    private SqlErrors() {}
+
+    static Stream<SQLException> causes(Throwable error) {
+        return Stream.iterate(error, Objects::nonNull, Throwable::getCause)
+            .limit(MAX_CAUSES)
+            .filter(SQLException.class::isInstance)
+            .map(SQLException.class::cast);
+    }
+
+    static boolean sessionEnded(Throwable error) {
+        // A pool that has discarded the connection reports that without a SQLSTATE.
+        return causes(error).anyMatch(cause -> cause.getSQLState() == null
+            ? String.valueOf(cause.getMessage()).contains("closed")
+            : SESSION_ENDED.matcher(cause.getSQLState()).matches());
+    }
+
+    /** Translates the error of any statement. The lease may be null. */
+    static LedgerException translate(SQLException error, Lease lease) {
+        return recognize(error, lease).orElseGet(() -> new LedgerException(error.getMessage(), error));
+    }
+
+    /** Returns the ledger's exception for an error, if it has one. The lease may be null. */
+    static Optional<LedgerException> recognize(Throwable error, Lease lease) {
+        if (lease != null && !lease.isValid() && sessionEnded(error)) {
+            return Optional.of(new StaleTokenException(lease + " is lost, and its transaction was ended and rolled back", error));
+        }
+        return causes(error).findFirst().map(cause -> switch (String.valueOf(cause.getSQLState())) {
+            case "FN001" -> new StaleTokenException(message(cause), error);
+            case "FN003" -> conflict(cause);
+            case "FN007" -> new TakeoverFailedException(message(cause), error);
+            case "25P02" -> new RolledBackException(
+                "a statement failed and its exception was caught, so PostgreSQL rolls the transaction back; catch it outside the transaction", error);
+            default -> null;
+        });
+    }
+
+    /** The server's message without the call stack of the ledger's functions. */
+    static String message(SQLException error) {
+        return serverField(error, "getMessage").orElse(error.getMessage());
+    }
+
+    private static ConflictException conflict(SQLException error) {
+        String constraint = serverField(error, "getConstraint").orElse(null);
+        return "void".equals(constraint) ? new ClaimVoidedException(message(error), error) : new ConflictException(message(error), constraint, error);
+    }
+
+    /** JDBC has no interface for these fields, and the driver may be in another class loader. */
+    private static Optional<String> serverField(SQLException error, String getter) {
+        try {
+            Object fields = error.getClass().getMethod("getServerErrorMessage").invoke(error);
+            return fields == null ? Optional.empty() : Optional.ofNullable((String) fields.getClass().getMethod(getter).invoke(fields));
+        } catch (ReflectiveOperationException otherDriver) {
+            return Optional.empty();
+        }
+    }
+}

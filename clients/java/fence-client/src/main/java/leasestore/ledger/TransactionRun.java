@@ -1,0 +1,137 @@
+package leasestore.ledger;
+
+import java.sql.Connection;
+import java.sql.SQLException;
+import leasestore.client.Lease;
+import leasestore.client.UnknownOutcomeException;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/** Takes one transaction to its end, and decides what a failure means. */
+final class TransactionRun {
+    private static final Logger LOG = LoggerFactory.getLogger(TransactionRun.class);
+
+    private final Transactions transactions;
+    private final Schema schema;
+    /** Null in a transaction without a lease. */
+    private final Lease lease;
+    /** PostgreSQL's id of the transaction. It is null until the commit may have been sent. */
+    private Long committingId;
+    private Exception closeFailure;
+
+    TransactionRun(Transactions transactions, Schema schema, Lease lease) {
+        this.transactions = transactions;
+        this.schema = schema;
+        this.lease = lease;
+    }
+
+    /** Runs the work in a new transaction. With allowStale, the work must check the token itself. */
+    <T, E extends Exception> T inNew(boolean allowStale, LedgerWork<T, E> work) throws E {
+        try {
+            Transactions.Owned transaction = transactions.begin();
+            try {
+                return runAndCommit(transaction, allowStale, work);
+            } finally {
+                close(transaction);
+            }
+        } catch (SQLException error) {
+            throw translate(SqlErrors.translate(error, lease));
+        } catch (RuntimeException error) {
+            throw translate(error);
+        }
+    }
+
+    /** Runs the work in the caller's transaction. */
+    <T, E extends Exception> T inJoined(Transactions.Joined transaction, LedgerWork<T, E> work) throws E {
+        LedgerTransaction tx = attach(transaction);
+        boolean returned = false;
+        try {
+            T result = work.run(tx);
+            returned = true;
+            return result;
+        } catch (SQLException error) {
+            throw SqlErrors.translate(error, lease);
+        } catch (RuntimeException error) {
+            throw translate(error);
+        } finally {
+            tx.end();
+            if (!returned) {
+                transaction.setRollbackOnly();
+            }
+        }
+    }
+
+    /** Fences the caller's transaction, and watches its end. */
+    LedgerTransaction attach(Transactions.Joined transaction) {
+        Connection connection = transaction.connection();
+        var tx = new LedgerTransaction(connection, schema, lease);
+        transaction.beforeCommit(() -> prepareCommit(connection));
+        transaction.afterCompletion(tx::end);
+        transaction.translateFailure(this::translate);
+        return tx.takeOver(false);
+    }
+
+    private <T, E extends Exception> T runAndCommit(Transactions.Owned transaction, boolean allowStale, LedgerWork<T, E> work) throws E, SQLException {
+        Connection connection = transaction.connection();
+        var tx = new LedgerTransaction(connection, schema, lease);
+        T result;
+        try {
+            tx.update("SET TRANSACTION ISOLATION LEVEL READ COMMITTED");
+            result = work.run(tx.takeOver(allowStale));
+        } finally {
+            tx.end();
+        }
+        if (transaction.isRollbackOnly()) {
+            throw new RolledBackException("the transaction was marked as rollback-only; catch exceptions outside the transaction", null);
+        }
+        transaction.flush();
+        prepareCommit(connection);
+        transaction.commit(allowStale);
+        return result;
+    }
+
+    /** The driver reports success when PostgreSQL turns a COMMIT into a rollback. In such a transaction, this query fails. */
+    private void prepareCommit(Connection connection) {
+        committingId = new LedgerTransaction(connection, schema, lease).query("SELECT txid_current()", row -> row.getLong(1)).get(0);
+    }
+
+    private RuntimeException translate(RuntimeException error) {
+        if (error instanceof UnknownOutcomeException) {
+            return error;
+        }
+        if (committingId != null && SqlErrors.sessionEnded(error) && !wasRolledBack()) {
+            return new UnknownOutcomeException("the reply to COMMIT was lost, so the transaction may have been committed", error);
+        }
+        // A framework can hide the end of the session: Hibernate's find then returns null. The failed rollback reveals it.
+        if (committingId == null && !(error instanceof StaleTokenException)
+            && SqlErrors.recognize(closeFailure, lease).orElse(null) instanceof StaleTokenException stale) {
+            stale.addSuppressed(error);
+            return stale;
+        }
+        if (error instanceof LedgerException) {
+            return error;
+        }
+        return SqlErrors.recognize(error, lease).map(RuntimeException.class::cast).orElse(error);
+    }
+
+    /** "committed" is not taken as proof: after a failover, the id can belong to another transaction. */
+    private boolean wasRolledBack() {
+        try (Transactions.Owned transaction = transactions.begin()) {
+            var tx = new LedgerTransaction(transaction.connection(), schema, null);
+            return tx.query("SELECT txid_status(?) = 'aborted'", row -> row.getBoolean(1), committingId).get(0);
+        } catch (SQLException | RuntimeException error) {
+            LOG.debug("cannot read the status of transaction {}", committingId, error);
+            return false;
+        }
+    }
+
+    /** A failure here must hide neither a committed result nor the work's exception. */
+    private void close(Transactions.Owned transaction) {
+        try {
+            transaction.close();
+        } catch (SQLException | RuntimeException error) {
+            LOG.debug("cannot close the transaction", error);
+            closeFailure = error;
+        }
+    }
+}
