@@ -1,0 +1,194 @@
+package leasestore.spring.ledger;
+
+import java.sql.Connection;
+import java.util.Optional;
+import java.util.function.UnaryOperator;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+import leasestore.client.Lease;
+import leasestore.ledger.Ledger;
+import leasestore.ledger.Transactions;
+import leasestore.spring.Leases;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.orm.jpa.JpaTransactionManager;
+import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.support.DefaultTransactionDefinition;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ClassUtils;
+
+/**
+ * Runs a {@link Ledger} in the transactions of a Spring transaction manager, so that JdbcClient and JPA take part in them.
+ * With several managers, define the bean yourself: {@code Ledger.create(client, new SpringTransactions(manager))}.
+ */
+public final class SpringTransactions implements Transactions {
+    private static final boolean HAS_JPA = Stream.of("org.springframework.orm.jpa.JpaTransactionManager", "jakarta.persistence.EntityManager")
+        .allMatch(name -> ClassUtils.isPresent(name, SpringTransactions.class.getClassLoader()));
+
+    private final PlatformTransactionManager manager;
+    private final DataSource database;
+    /** Null without JPA. */
+    private final OpenInView view;
+
+    /** Takes the JDBC or JPA transaction manager of the ledger's database. */
+    public SpringTransactions(PlatformTransactionManager manager) {
+        this.manager = manager;
+        if (manager instanceof DataSourceTransactionManager jdbc) {
+            database = jdbc.getDataSource();
+            view = null;
+        } else if (HAS_JPA && manager instanceof JpaTransactionManager jpa && jpa.getDataSource() != null) {
+            database = jpa.getDataSource();
+            view = new OpenInView(jpa.getEntityManagerFactory());
+        } else {
+            throw new IllegalArgumentException("the ledger needs a JDBC or JPA transaction manager with a data source, not " + manager
+                + "; define a bean with Ledger.create(client, new SpringTransactions(manager))");
+        }
+    }
+
+    @Override
+    public Owned begin() {
+        Runnable resume = view == null ? () -> {} : view.suspend();
+        try {
+            return new OwnedTransaction(transaction(TransactionDefinition.PROPAGATION_REQUIRES_NEW), resume);
+        } catch (RuntimeException | Error error) {
+            resume.run();
+            throw error;
+        }
+    }
+
+    @Override
+    public boolean isActive() {
+        // In a @TransactionalEventListener, the finished transaction is still bound to the thread, but synchronization is off.
+        if (!TransactionSynchronizationManager.isActualTransactionActive() || !TransactionSynchronizationManager.isSynchronizationActive()) {
+            return false;
+        }
+        try {
+            transaction(TransactionDefinition.PROPAGATION_MANDATORY);
+            return true;
+        } catch (IllegalTransactionStateException ofAnotherManager) {
+            return false;
+        }
+    }
+
+    @Override
+    public Joined join() {
+        return new JoinedTransaction();
+    }
+
+    @Override
+    public Optional<Lease> heldLease(String name) {
+        return Leases.held(name);
+    }
+
+    @Override
+    public void beforeWait() {
+        if (view != null) {
+            view.release();
+        }
+    }
+
+    private TransactionStatus transaction(int propagation) {
+        var definition = new DefaultTransactionDefinition(propagation);
+        // Under validateExistingTransaction, only a read-only definition may join a read-only transaction.
+        definition.setReadOnly(propagation == TransactionDefinition.PROPAGATION_MANDATORY);
+        return manager.getTransaction(definition);
+    }
+
+    private Connection boundConnection() {
+        if (!TransactionSynchronizationManager.hasResource(database)) {
+            throw new IllegalStateException("the JPA provider does not expose the connection of its transaction; set the manager's JpaDialect");
+        }
+        return DataSourceUtils.getConnection(database);
+    }
+
+    private final class OwnedTransaction implements Owned {
+        private final TransactionStatus status;
+        private final Runnable afterClose;
+
+        OwnedTransaction(TransactionStatus status, Runnable afterClose) {
+            this.status = status;
+            this.afterClose = afterClose;
+        }
+
+        @Override
+        public Connection connection() {
+            return boundConnection();
+        }
+
+        @Override
+        public void flush() {
+            status.flush();
+        }
+
+        @Override
+        public boolean isRollbackOnly() {
+            return status.isRollbackOnly();
+        }
+
+        @Override
+        public void commit(boolean despiteLoss) {
+            if (despiteLoss) {
+                Leases.withoutCommitCheck(() -> {
+                    manager.commit(status);
+                    return null;
+                });
+            } else {
+                manager.commit(status);
+            }
+        }
+
+        @Override
+        public void close() {
+            try {
+                if (!status.isCompleted()) {
+                    manager.rollback(status);
+                }
+            } finally {
+                afterClose.run();
+            }
+        }
+    }
+
+    private final class JoinedTransaction implements Joined {
+        @Override
+        public Connection connection() {
+            return boundConnection();
+        }
+
+        @Override
+        public void setRollbackOnly() {
+            TransactionStatus status = transaction(TransactionDefinition.PROPAGATION_MANDATORY);
+            status.setRollbackOnly();
+            manager.rollback(status);
+        }
+
+        @Override
+        public void beforeCommit(Runnable check) {
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void beforeCommit(boolean readOnly) {
+                    check.run();
+                }
+            });
+        }
+
+        @Override
+        public void afterCompletion(Runnable action) {
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCompletion(int status) {
+                    action.run();
+                }
+            });
+        }
+
+        @Override
+        public void translateFailure(UnaryOperator<RuntimeException> translator) {
+            FailureTranslation.use(translator);
+        }
+    }
+}

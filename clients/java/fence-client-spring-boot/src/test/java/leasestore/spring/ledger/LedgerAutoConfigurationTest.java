@@ -1,0 +1,43 @@
+package leasestore.spring.ledger;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import javax.sql.DataSource;
+import leasestore.client.FenceClient;
+import leasestore.junit.LeaseStoreExtension;
+import leasestore.ledger.Ledger;
+import org.junit.jupiter.api.extension.RegisterExtension;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
+import org.springframework.context.annotation.AnnotationConfigApplicationContext;
+import org.springframework.context.annotation.Configuration;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.transaction.PlatformTransactionManager;
+
+class LedgerAutoConfigurationTest {
+    @Configuration(proxyBeanMethods = false)
+    @ImportAutoConfiguration(LedgerAutoConfiguration.class)
+    static class Application {}
+
+    @RegisterExtension
+    static final LeaseStoreExtension STORE = new LeaseStoreExtension();
+
+    /** The data sources have no URL, so any connection at startup would fail. */
+    @ParameterizedTest
+    @ValueSource(ints = {0, 1, 2})
+    void anApplicationStartsWithAnyNumberOfDatabases(int databases) {
+        try (var context = new AnnotationConfigApplicationContext()) {
+            context.registerBean(FenceClient.class, () -> FenceClient.builder(STORE.address()).build());
+            for (int i = 0; i < databases; i++) {
+                DataSource database = new DriverManagerDataSource();
+                context.registerBean("database" + i, DataSource.class, () -> database);
+                context.registerBean("manager" + i, PlatformTransactionManager.class, () -> new DataSourceTransactionManager(database));
+            }
+            context.register(Application.class);
+            context.refresh();
+            assertEquals(databases == 1 ? 1 : 0, context.getBeansOfType(Ledger.class).size());
+        }
+    }
+}

@@ -1,0 +1,238 @@
+package leasestore.spring.ledger;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.zaxxer.hikari.HikariDataSource;
+import java.io.IOException;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
+import leasestore.client.Lease;
+import leasestore.junit.LeaseStoreExtension;
+import leasestore.ledger.Claim;
+import leasestore.ledger.GatewayResult;
+import leasestore.ledger.Ledger;
+import leasestore.ledger.LedgerTransaction;
+import leasestore.ledger.NoTransactionException;
+import leasestore.ledger.Payment;
+import leasestore.ledger.PaymentGateway;
+import leasestore.ledger.Payments;
+import leasestore.ledger.RolledBackException;
+import leasestore.ledger.StaleTokenException;
+import leasestore.spring.Leases;
+import leasestore.spring.WithLease;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestInstance;
+import org.junit.jupiter.api.extension.RegisterExtension;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Import;
+import org.springframework.jdbc.core.simple.JdbcClient;
+import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** What holds under both transaction managers. Each subclass writes to the wallet in its own way. */
+@TestInstance(TestInstance.Lifecycle.PER_CLASS)
+abstract class SpringLedgerContract {
+    static class Annotated {
+        @WithLease(name = "wallet")
+        @Transactional
+        public void inTransaction(Runnable work) {
+            work.run();
+        }
+
+        @WithLease(name = "lock:order-#{#order}")
+        public void underOrderLease(String order, Runnable work) {
+            work.run();
+        }
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @EnableAutoConfiguration
+    @Import(Annotated.class)
+    static class Application {}
+
+    @RegisterExtension
+    static final LeaseStoreExtension STORE = new LeaseStoreExtension();
+
+    private final String schema = "test_" + UUID.randomUUID().toString().replace("-", "");
+    ConfigurableApplicationContext context;
+    Ledger ledger;
+    private JdbcClient jdbc;
+    private Annotated annotated;
+
+    /** The auto-configurations to leave out. */
+    abstract String excluded();
+
+    abstract long addGold();
+
+    @BeforeAll
+    void start() {
+        context = new SpringApplicationBuilder(Application.class).properties(
+            "lease-store.addresses=" + STORE.address(), "lease-store.ledger.schema=" + schema,
+            "spring.datasource.url=" + System.getenv("JDBC_URL"), "spring.datasource.hikari.schema=" + schema,
+            "spring.datasource.hikari.maximum-pool-size=2", "spring.autoconfigure.exclude=" + excluded()).run();
+        ledger = context.getBean(Ledger.class);
+        jdbc = context.getBean(JdbcClient.class);
+        annotated = context.getBean(Annotated.class);
+        ledger.installSchema();
+        jdbc.sql("CREATE TABLE wallet AS SELECT 1::bigint AS player, 0::bigint AS gold").update();
+    }
+
+    @BeforeEach
+    void emptyTheWallet() {
+        jdbc.sql("UPDATE wallet SET gold = 0").update();
+    }
+
+    @AfterEach
+    void noConnectionIsHeld() {
+        assertEquals(0, context.getBean(HikariDataSource.class).getHikariPoolMXBean().getActiveConnections());
+    }
+
+    @AfterAll
+    void stop() {
+        jdbc.sql("DROP SCHEMA " + schema + " CASCADE").update();
+        context.close();
+    }
+
+    @Test
+    void aWriteCommitsAndRollsBackWithItsClaim() {
+        assertThrows(IOException.class, () -> ledger.transaction("wallet", tx -> {
+            grant(tx, "quest-1");
+            throw new IOException();
+        }));
+        assertEquals(0, gold());
+        ledger.transaction("wallet", tx -> grant(tx, "quest-1"));
+        ledger.transaction("wallet", tx -> grant(tx, "quest-1"));
+        assertEquals(1, gold());
+    }
+
+    @Test
+    void anAnnotatedMethodSharesItsLeaseAndTransaction() {
+        Runnable grants = () -> {
+            grant(ledger.fence(Leases.current()), "quest-2");
+            ledger.transaction("wallet", tx -> grant(tx, "quest-3"));
+        };
+        assertThrows(ArithmeticException.class, () -> annotated.inTransaction(() -> {
+            grants.run();
+            throw new ArithmeticException();
+        }));
+        assertEquals(0, gold());
+        annotated.inTransaction(grants);
+        assertEquals(2, gold());
+        assertThrows(NoTransactionException.class, () -> annotated.underOrderLease("1", grants));
+    }
+
+    @Test
+    void aJoinedCallKeepsItsLeaseUntilTheCommit() {
+        Lease lease = context.getBean(TransactionTemplate.class).execute(status -> {
+            Lease first = ledger.transaction("wallet", LedgerTransaction::lease);
+            assertSame(first, ledger.transaction("wallet", LedgerTransaction::lease));
+            assertTrue(first.isValid());
+            return first;
+        });
+        assertFalse(lease.isValid());
+    }
+
+    @Test
+    void aSwallowedFailureIsNotASuccess() {
+        assertThrows(RolledBackException.class, () -> annotated.inTransaction(() -> {
+            LedgerTransaction tx = ledger.fence(Leases.current());
+            assertThrows(IllegalArgumentException.class, () -> grant(tx, ""));
+        }));
+        assertThrows(RolledBackException.class, () -> ledger.transaction("wallet", outer ->
+            assertThrows(IOException.class, () -> ledger.transaction("wallet", inner -> {
+                addGold();
+                throw new IOException();
+            }))));
+        assertEquals(0, gold());
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"before the write", "after the write", "at the commit"})
+    void aTakeoverGivesAStaleToken(String when) {
+        assertThrows(StaleTokenException.class, () -> ledger.transaction("wallet", tx -> writeAndLose(tx.lease(), when)));
+        assertThrows(StaleTokenException.class, () -> annotated.inTransaction(() -> writeAndLose(ledger.fence(Leases.current()).lease(), when)));
+        assertEquals(0, gold());
+    }
+
+    @Test
+    void aPaymentIsRefusedInATransactionButNotAfterIt() {
+        Payments payments = payments(() -> {});
+        annotated.inTransaction(() -> {
+            assertThrows(IllegalStateException.class, () -> payments.pay(2, "EUR", 5));
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCompletion(int status) {
+                    payments.pay(2, "EUR", 5);
+                }
+            });
+        });
+        assertEquals(1, gold());
+    }
+
+    @Test
+    void aChargeIsReportedUnderALostAnnotatedLease() {
+        annotated.underOrderLease("3", () -> payments(() -> Leases.current().close()).pay(3, "EUR", 5));
+        assertEquals(1, gold());
+    }
+
+    long gold() {
+        return jdbc.sql("SELECT gold FROM wallet").query(Long.class).single();
+    }
+
+    Payments payments(Runnable duringCharge) {
+        var gateway = new PaymentGateway() {
+            @Override
+            public GatewayResult charge(Payment payment) {
+                duringCharge.run();
+                return GatewayResult.approved("");
+            }
+
+            @Override
+            public Optional<GatewayResult> status(Payment payment) {
+                return Optional.empty();
+            }
+        };
+        return ledger.payments(gateway, (tx, payment) -> addGold());
+    }
+
+    /** Lets a successor end this thread's transaction. */
+    long writeAndLose(Lease lease, String when) {
+        Consumer<String> reach = point -> {
+            if (point.equals(when)) {
+                lease.close();
+                CompletableFuture.runAsync(() -> ledger.transaction(lease.name(), tx -> null)).join();
+            }
+        };
+        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void beforeCompletion() {
+                reach.accept("at the commit");
+            }
+        });
+        reach.accept("before the write");
+        long gold = addGold();
+        reach.accept("after the write");
+        return gold;
+    }
+
+    private long grant(LedgerTransaction tx, String event) {
+        return tx.claim(Claim.of(1, event).item("gold", 1).credited()).applied() ? addGold() : 0;
+    }
+}
