@@ -32,6 +32,7 @@
       <id>examples</id>
       <modules>
         <module>../../examples/java/rewards</module>
+        <module>../../examples/java/payments</module>
         <module>../../examples/java/from-redis</module>
         <module>../../examples/workers/java</module>
       </modules>

@@ -45,31 +45,31 @@ class TakeoverTest {
 
     @Test
     void aWorkerPausedAfterTheChargeIsRefused() throws Exception {
-        Process first = worker("order-1", "attempt-1");
+        Process first = worker("order-1");
         HttpExchange charge = request("POST /charges");
-        assertEquals("attempt-1", charge.getRequestHeaders().getFirst("Idempotency-Key"), "the idempotency key");
+        String attempt = charge.getRequestHeaders().getFirst("Idempotency-Key");
 
-        Process second = worker("order-1", "attempt-1");
+        Process second = worker("order-1");
         signal("STOP", first);
-        reply(request("GET /charges/attempt-1"), 200);
+        reply(request("GET /charges/" + attempt), 200);
         assertEquals("approved", outcome(second), "the second worker");
 
         // Were the late report accepted, this reply would mark the payment as contradicted.
         reply(charge, 422);
         signal("CONT", first);
         assertEquals("stale", outcome(first), "the first worker, paused past its TTL");
-        assertEquals("conflict", outcome(worker("order-1", "attempt-2")), "another attempt for the paid order");
-        assertEquals("attempt-1 approved f", payments("order-1"), "the order's payments");
+        assertEquals("4900", query("SELECT amount FROM paid_order WHERE id = 'order-1'"), "the worker's own row");
+        assertEquals(attempt + " approved f", payments("order-1"), "the order's payments");
         assertEquals(0, requests.size(), "further gateway requests");
     }
 
     @Test
     void aWorkerThatLostItsLeaseDoesNotCharge() throws Exception {
-        query("SELECT ledger.ledger_payment_start('lock:payment:order-2', 1, 'order-2', 'EUR-cent', 4900, 'attempt-3')");
-        Process worker = worker("order-2", "attempt-3");
+        query("SELECT ledger.ledger_payment_start('lock:order-order-2', 1, 'order-2', 'EUR-cent', 4900, 'attempt-3')");
+        Process worker = worker("order-2");
         HttpExchange status = request("GET /charges/attempt-3");
         try (var store = new Socket("127.0.0.1", Integer.parseInt(STORE.address().split(":")[1]))) {
-            store.getOutputStream().write("LEASE.FORCE lock:payment:order-2\r\n".getBytes(StandardCharsets.UTF_8));
+            store.getOutputStream().write("LEASE.FORCE lock:order-order-2\r\n".getBytes(StandardCharsets.UTF_8));
             assertTrue(worker.errorReader().lines().anyMatch(line -> line.contains("is lost")));
         }
         reply(status, 404);
@@ -79,17 +79,18 @@ class TakeoverTest {
 
     @Test
     void aStaleApprovalIsCommitted() throws Exception {
-        Process worker = worker("order-3", "attempt-4");
+        Process worker = worker("order-3");
         HttpExchange charge = request("POST /charges");
-        query("SELECT ledger.ledger_payment_report('lock:payment:order-3', " + Long.MAX_VALUE + ", 'attempt-4', 'failed')");
+        String attempt = charge.getRequestHeaders().getFirst("Idempotency-Key");
+        query("SELECT ledger.ledger_payment_report('lock:order-order-3', " + Long.MAX_VALUE + ", '" + attempt + "', 'failed')");
         reply(charge, 200);
         assertEquals("stale", outcome(worker), "a worker whose successor has reported");
-        assertEquals("attempt-4 failed t", payments("order-3"), "the order's payments");
+        assertEquals(attempt + " failed t", payments("order-3"), "the order's payments");
     }
 
-    private Process worker(String order, String attempt) throws IOException {
+    private Process worker(String order) throws IOException {
         var builder = new ProcessBuilder(Path.of(System.getProperty("java.home"), "bin", "java").toString(), "-XX:TieredStopAtLevel=1",
-            "-XX:+UseSerialGC", "-cp", System.getProperty("java.class.path"), "PaymentWorker", order, attempt, "4900");
+            "-XX:+UseSerialGC", "-cp", System.getProperty("java.class.path"), "PaymentWorker", order, "4900");
         builder.environment().put("DATABASE_URL", System.getenv("JDBC_URL"));
         builder.environment().put("LEASE_STORE_ADDRESSES", STORE.address());
         builder.environment().put("GATEWAY_URL", "http://127.0.0.1:" + gateway.getAddress().getPort() + "/charges");

@@ -1,39 +1,58 @@
 package com.example.rewards;
 
-import java.sql.SQLException;
-import java.time.Duration;
+import java.util.List;
+import java.util.Map;
 import javax.sql.DataSource;
 import leasestore.client.FenceClient;
-import leasestore.client.Lease;
+import leasestore.ledger.Claim;
+import leasestore.ledger.ClaimVoidedException;
+import leasestore.ledger.Ledger;
+import leasestore.ledger.LedgerEntry;
+import leasestore.ledger.LedgerTransaction;
 
-/** The claim of {@link Rewards}, without Spring. */
-public record PlainRewards(FenceClient client, DataSource database) {
-    public String grant(long player, String event) throws SQLException {
-        try (Lease lease = client.lease("lock:player-" + player).waitUpTo(Duration.ofSeconds(10)).acquire();
-             var connection = database.getConnection();
-             var takeOver = connection.prepareStatement("SELECT ledger.ledger_take_over(?, ?)");
-             var claim = connection.prepareStatement(
-                 "SELECT outcome FROM ledger.ledger_claim_items(?, ?, ?, ?, ?::jsonb, credited => true)")) {
-            takeOver.setString(1, lease.name());
-            takeOver.setLong(2, lease.token());
-            claim.setString(1, lease.name());
-            claim.setLong(2, lease.token());
-            claim.setLong(3, player);
-            claim.setString(4, event);
-            claim.setString(5, "{\"gold\": 500}");
-            connection.setAutoCommit(false);
-            try {
-                takeOver.execute();
-                var row = claim.executeQuery();
-                row.next();
-                String outcome = row.getString("outcome");
-                // If it is "applied", credit the wallet here.
-                connection.commit();
-                return outcome;
-            } catch (Exception error) {
-                connection.rollback();
-                throw error;
+/** Rewards, purchases and refunds without Spring. */
+public final class PlainRewards {
+    private final Ledger ledger;
+
+    public PlainRewards(FenceClient client, DataSource database) {
+        ledger = Ledger.create(client, database);
+    }
+
+    public boolean grant(long player, String event) {
+        return ledger.transaction("lock:player-" + player, tx -> {
+            boolean applied = tx.claim(Claim.of(player, event).item("gold", 500).credited()).applied();
+            if (applied) {
+                credit(tx, player, "gold", 500);
             }
+            return applied;
+        });
+    }
+
+    private static void credit(LedgerTransaction tx, long player, String item, long amount) {
+        tx.update("INSERT INTO wallet VALUES (?, ?, ?) ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + excluded.balance",
+            player, item, amount);
+    }
+
+    public boolean purchase(long player, String purchase, Map<String, Long> items) {
+        Claim claim = Claim.of(player, "purchase:" + purchase).items(items).credited().sourceKey(purchase).sourceOnce().allowRandomLook();
+        try {
+            return ledger.transaction("lock:player-" + player, tx -> {
+                boolean applied = tx.claim(claim).applied();
+                if (applied) {
+                    items.forEach((item, amount) -> credit(tx, player, item, amount));
+                }
+                return applied;
+            });
+        } catch (ClaimVoidedException refundedFirst) {
+            return false;
         }
+    }
+
+    public List<LedgerEntry> refund(String purchase) {
+        return ledger.withoutLease(tx -> {
+            List<LedgerEntry> reversed = tx.voidSource(purchase, "refunded by the store", true);
+            reversed.forEach(entry -> credit(tx, Long.parseLong(entry.player()), entry.item(), entry.amount()));
+            return reversed;
+        });
     }
 }

@@ -16,7 +16,7 @@ class ManualTest {
     private static final Pattern BLOCK = Pattern.compile("```(?:java|xml|properties)\n(.*?)```", Pattern.DOTALL);
 
     @ParameterizedTest
-    @CsvSource({"java.md, rewards ../workers/java", "from-redis.md, from-redis"})
+    @CsvSource({"java.md, rewards payments", "spring.md, rewards ../../clients/java/fence-client-spring-boot", "from-redis.md, from-redis"})
     void everyBlockIsPartOfTheExample(String page, String examples) throws IOException {
         var sources = new StringBuilder();
         for (String example : examples.split(" ")) {

@@ -1,16 +1,21 @@
 package com.example.rewards;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import java.sql.SQLException;
+import java.util.Map;
 import javax.sql.DataSource;
 import leasestore.client.FenceClient;
 import leasestore.client.Lease;
 import leasestore.client.LeaseLostException;
 import leasestore.junit.LeaseStoreExtension;
+import leasestore.ledger.Ledger;
+import leasestore.ledger.StaleTokenException;
 import leasestore.spring.Leases;
 import leasestore.spring.WithLease;
+import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -19,13 +24,12 @@ import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.boot.health.contributor.Status;
 import org.springframework.boot.test.context.SpringBootTest;
 import org.springframework.context.annotation.Import;
-import org.springframework.jdbc.UncategorizedSQLException;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.test.context.DynamicPropertyRegistry;
 import org.springframework.test.context.DynamicPropertySource;
 import org.springframework.transaction.annotation.Transactional;
 
-/** Needs an empty ledger in the schema ledger, and the wallet table, at JDBC_URL. */
+/** Needs an empty wallet table at JDBC_URL. */
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
 @SpringBootTest
 @Import(RewardsTest.Unfenced.class)
@@ -47,22 +51,26 @@ class RewardsTest {
         properties.add("lease-store.addresses", STORE::address);
     }
 
+    @BeforeAll
+    static void installTheLedger(@Autowired Ledger ledger) {
+        ledger.installSchema();
+    }
+
     @Test
     @Transactional // rolls back, so that the test can run again
     void aRewardIsPaidOnce(@Autowired Rewards rewards, @Autowired JdbcClient jdbc) {
-        assertEquals("applied", rewards.grant(42, "s34:player-42:rank-3"));
-        assertEquals("replayed", rewards.grant(42, "s34:player-42:rank-3"));
+        assertTrue(rewards.grant(42, "s34:player-42:rank-3"));
+        assertFalse(rewards.grant(42, "s34:player-42:rank-3"));
         assertEquals(500, jdbc.sql("SELECT balance FROM wallet WHERE player = 42").query(Long.class).single());
     }
 
     @Test
-    void aLateWriteIsRefused(@Autowired Rewards rewards, @Autowired JdbcClient jdbc) {
+    void aLateWriteIsRefused(@Autowired Rewards rewards, @Autowired Ledger ledger, @Autowired JdbcClient jdbc) {
         Lease ended = STORE.client().lease("lock:player-43").acquire();
         ended.release();
         rewards.grant(43, "s34:player-43:rank-3");
         assertEquals("credited", jdbc.sql("SELECT note FROM ledger.reward_outbox WHERE player_id = 43").query(String.class).single());
-        var late = jdbc.sql("SELECT ledger.ledger_take_over(?, ?)").params(ended.name(), ended.token()).query(String.class);
-        assertEquals("FN001", assertThrows(UncategorizedSQLException.class, late::single).getSQLException().getSQLState());
+        assertThrows(StaleTokenException.class, () -> ledger.transaction(ended, tx -> null));
     }
 
     @Test
@@ -72,13 +80,24 @@ class RewardsTest {
     }
 
     @Test
-    void plainJavaPaysOnceToo(@Autowired DataSource database) throws SQLException {
+    void plainJavaPaysOnceToo(@Autowired DataSource database) {
         String addresses = STORE.address();
         try (FenceClient client = FenceClient.connect(addresses)) {
             var rewards = new PlainRewards(client, database);
-            assertEquals("applied", rewards.grant(44, "s34:player-44:rank-3"));
-            assertEquals("replayed", rewards.grant(44, "s34:player-44:rank-3"));
+            assertTrue(rewards.grant(44, "s34:player-44:rank-3"));
+            assertFalse(rewards.grant(44, "s34:player-44:rank-3"));
         }
+    }
+
+    @Test
+    void aRefundCancelsItsPurchaseInEitherOrder(@Autowired DataSource database, @Autowired JdbcClient jdbc) {
+        var rewards = new PlainRewards(STORE.client(), database);
+        var items = Map.of("gems", 5L, "gold", 200L);
+        assertTrue(rewards.purchase(45, "pi_1", items));
+        assertEquals(2, rewards.refund("pi_1").size());
+        assertEquals(0, rewards.refund("pi_2").size());
+        assertFalse(rewards.purchase(45, "pi_2", items));
+        assertEquals(0, jdbc.sql("SELECT sum(balance) FROM wallet WHERE player = 45").query(Long.class).single());
     }
 
     @Test
