@@ -11,8 +11,9 @@ import sys
 import time
 import uuid
 from collections.abc import Callable
+from pathlib import Path
 
-from cluster import clean_up_on_sigterm
+from cluster import clean_up_on_sigterm, wait_until
 from cluster_ids import LONG_MS
 from driver import Driver, running
 from store import Store, single_store
@@ -43,6 +44,16 @@ def free_names(_store: Store, driver: Driver, calls: int, callers: int) -> float
     return calls / (driver.outcome(name, "ok").at - began)
 
 
+def is_idle(driver: Driver) -> bool:
+    def cpu_ticks() -> list[str]:
+        fields = Path(f"/proc/{driver.process.pid}/stat").read_text().rpartition(")")[2].split()
+        return fields[11:13]
+
+    before = cpu_ticks()
+    time.sleep(0.2)
+    return cpu_ticks() == before
+
+
 def compare(client: str, command: list[str], workload: Workload, calls: int) -> float:
     """Prints one row, and returns its ratio."""
     many_callers = min(calls, CALLERS_MAX.get(client, calls))
@@ -51,6 +62,8 @@ def compare(client: str, command: list[str], workload: Workload, calls: int) -> 
     with single_store() as store, running(command, store.ports) as driver:
 
         def rate(calls: int, callers: int) -> float:
+            # Thousands of Java threads take seconds to exit, which would slow down the next run.
+            wait_until("the driver is idle", lambda: is_idle(driver))
             first_token = store.last_token()
             grants_per_s = workload(store, driver, calls, callers)
             grants = store.last_token() - first_token
