@@ -15,6 +15,8 @@ final class Threads {
     static Thread daemon(Runnable task) {
         var thread = new Thread(null, task, "fence-client", 0, false);
         thread.setDaemon(true);
+        // A shared thread must not keep the loader of whichever request started it. Tomcat reports that as a leak.
+        thread.setContextClassLoader(Threads.class.getClassLoader());
         return thread;
     }
 }
