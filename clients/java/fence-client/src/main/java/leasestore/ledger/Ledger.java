@@ -84,7 +84,7 @@ public final class Ledger {
     /** Like {@link #transaction(String, LedgerWork)}, and fences all names. Claims are recorded under the first. */
     public <T, E extends Exception> T transaction(List<String> names, LedgerWork<T, E> work) throws E {
         if (transactions.isActive()) {
-            Transactions.Joined open = transactions.join();
+            Transactions.Joined open = joinCurrent(names);
             ThreadLeases.Use use = take(names);
             open.afterCompletion(use::close);
             return under(use.lease()).inJoined(open, work);
@@ -116,7 +116,7 @@ public final class Ledger {
 
     /** Like {@link #fence(Connection, Lease)}, for this thread's Spring transaction. */
     public LedgerTransaction fence(Lease lease) {
-        return under(Objects.requireNonNull(lease, "lease")).attach(current());
+        return under(Objects.requireNonNull(lease, "lease")).attach(joinCurrent(lease.names()));
     }
 
     /** Joins the caller's transaction without a lease, for voids and deliveries. */
@@ -148,14 +148,20 @@ public final class Ledger {
     }
 
     private <T, E extends Exception> T run(Lease lease, LedgerWork<T, E> work) throws E {
-        return transactions.isActive() ? under(lease).inJoined(transactions.join(), work) : under(lease).inNew(false, work);
+        List<String> names = lease == null ? List.of() : lease.names();
+        return transactions.isActive() ? under(lease).inJoined(joinCurrent(names), work) : under(lease).inNew(false, work);
     }
 
-    private Transactions.Joined current() {
+    private Transactions.Joined joinCurrent(List<String> names) {
         if (!transactions.isActive()) {
             throw new NoTransactionException("a fence needs an open transaction; make the method @Transactional, or use Ledger.transaction");
         }
-        return transactions.join();
+        Transactions.Joined open = transactions.join();
+        // For a name that the thread holds, this was checked when it was acquired.
+        if (!names.stream().allMatch(leases::holds)) {
+            open.warnOfCachedReads();
+        }
+        return open;
     }
 
     private static Duration notNegative(String what, Duration duration) {

@@ -28,6 +28,11 @@ final class ThreadLeases {
         this.transactions = Objects.requireNonNull(transactions, "transactions");
     }
 
+    /** Returns whether the ledger or the framework holds this name for this thread. */
+    boolean holds(String name) {
+        return held.get().containsKey(name) || transactions.heldLease(name).isPresent();
+    }
+
     /** A null TTL is the client's default. */
     Use take(List<String> names, Duration ttl, Duration wait) {
         LeaseRequest request = client.leases(names).waitUpTo(wait).scoped();

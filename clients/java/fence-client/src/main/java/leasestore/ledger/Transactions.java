@@ -34,6 +34,9 @@ public interface Transactions {
         /** Returns its connection. */
         Connection connection();
 
+        /** Warns if the framework has cached rows, which may be older than the lease. */
+        default void warnOfCachedReads() {}
+
         /** Prevents its commit. */
         void setRollbackOnly();
 

@@ -2,16 +2,21 @@ package leasestore.spring.ledger;
 
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.hibernate.engine.spi.SessionImplementor;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
 
 /** Keeps the EntityManager that open-in-view binds to a request, with its stale entities and its connection, out of the ledger's calls. */
 final class OpenInView {
+    private static final Logger LOG = LoggerFactory.getLogger(OpenInView.class);
     private static final boolean HAS_HIBERNATE = ClassUtils.isPresent("org.hibernate.Session", OpenInView.class.getClassLoader());
 
     private final EntityManagerFactory factory;
+    private final AtomicBoolean warned = new AtomicBoolean();
 
     OpenInView(EntityManagerFactory factory) {
         this.factory = factory;
@@ -44,6 +49,22 @@ final class OpenInView {
         }
         TransactionSynchronizationManager.unbindResource(factory);
         return () -> TransactionSynchronizationManager.bindResource(factory, holder);
+    }
+
+    /** In the caller's transaction, the entities cannot be detached: that would drop the caller's changes. */
+    void warnOfEntities() {
+        if (TransactionSynchronizationManager.getResource(factory) instanceof EntityManagerHolder holder
+            && mayHaveEntities(holder.getEntityManager()) && !warned.getAndSet(true)) {
+            LOG.warn("the ledger joined a transaction that already has JPA entities. Those that were read before the lease are stale, so updates"
+                + " to them can be lost. Let the ledger begin the transaction, or read them after the fence, with spring.jpa.open-in-view=false");
+        }
+    }
+
+    private static boolean mayHaveEntities(EntityManager entities) {
+        if (HAS_HIBERNATE && entities.getDelegate() instanceof SessionImplementor session) {
+            return session.getStatistics().getEntityCount() > 0;
+        }
+        return true;
     }
 
     private EntityManagerHolder idleHolder() {

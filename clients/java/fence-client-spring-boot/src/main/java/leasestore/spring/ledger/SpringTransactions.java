@@ -28,6 +28,9 @@ import org.springframework.util.ClassUtils;
 public final class SpringTransactions implements Transactions {
     private static final boolean HAS_JPA = Stream.of("org.springframework.orm.jpa.JpaTransactionManager", "jakarta.persistence.EntityManager")
         .allMatch(name -> ClassUtils.isPresent(name, SpringTransactions.class.getClassLoader()));
+    /** Since Spring 6.1. */
+    private static final boolean HAS_LISTENERS =
+        ClassUtils.isPresent("org.springframework.transaction.TransactionExecutionListener", SpringTransactions.class.getClassLoader());
 
     private final PlatformTransactionManager manager;
     private final DataSource database;
@@ -47,6 +50,9 @@ public final class SpringTransactions implements Transactions {
             throw new IllegalArgumentException("the ledger needs a JDBC or JPA transaction manager with a data source, not " + manager
                 + "; define a bean with Ledger.create(client, new SpringTransactions(manager))");
         }
+        if (HAS_LISTENERS) {
+            FinishedTransactions.watch(manager, database);
+        }
     }
 
     @Override
@@ -64,6 +70,9 @@ public final class SpringTransactions implements Transactions {
     public boolean isActive() {
         // In a @TransactionalEventListener, the finished transaction is still bound to the thread, but synchronization is off.
         if (!TransactionSynchronizationManager.isActualTransactionActive() || !TransactionSynchronizationManager.isSynchronizationActive()) {
+            return false;
+        }
+        if (HAS_LISTENERS && FinishedTransactions.includeCurrent(database)) {
             return false;
         }
         try {
@@ -157,6 +166,13 @@ public final class SpringTransactions implements Transactions {
         @Override
         public Connection connection() {
             return boundConnection();
+        }
+
+        @Override
+        public void warnOfCachedReads() {
+            if (view != null) {
+                view.warnOfEntities();
+            }
         }
 
         @Override

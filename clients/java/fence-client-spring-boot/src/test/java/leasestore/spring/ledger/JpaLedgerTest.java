@@ -8,12 +8,18 @@ import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
+import leasestore.client.Lease;
+import leasestore.ledger.Ledger;
 import leasestore.ledger.StaleTokenException;
+import leasestore.spring.Fixtures;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.SharedEntityManagerCreator;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
 
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
 class JpaLedgerTest extends SpringLedgerContract {
@@ -61,6 +67,26 @@ class JpaLedgerTest extends SpringLedgerContract {
             var error = assertThrows(IllegalStateException.class, () -> ledger.transaction("wallet", tx -> null));
             assertTrue(error.getMessage().contains("open-in-view"));
         });
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"name", "lease", "fence"})
+    void joiningATransactionWithOlderEntitiesGetsOneWarning(String kind) {
+        TransactionTemplate template = context.getBean(TransactionTemplate.class);
+        Ledger fresh = Ledger.create(STORE.client(), new SpringTransactions(template.getTransactionManager())).schema(schema);
+        try (Lease lease = STORE.client().lease("own").acquire()) {
+            Runnable call = () -> template.execute(status -> switch (kind) {
+                case "name" -> fresh.transaction("wallet", tx -> null);
+                case "lease" -> fresh.transaction(lease, tx -> null);
+                default -> fresh.fence(lease);
+            });
+            inView(() -> {
+                assertEquals("", Fixtures.warnings(call));
+                wallet();
+                Fixtures.assertContains("open-in-view", Fixtures.warnings(call));
+                assertEquals("", Fixtures.warnings(call));
+            });
+        }
     }
 
     private Wallet wallet() {

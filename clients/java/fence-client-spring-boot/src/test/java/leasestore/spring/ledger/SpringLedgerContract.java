@@ -1,5 +1,6 @@
 package leasestore.spring.ledger;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
@@ -11,6 +12,7 @@ import java.io.IOException;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.FutureTask;
 import java.util.function.Consumer;
 import leasestore.client.Lease;
 import leasestore.junit.LeaseStoreExtension;
@@ -70,7 +72,7 @@ abstract class SpringLedgerContract {
     @RegisterExtension
     static final LeaseStoreExtension STORE = new LeaseStoreExtension();
 
-    private final String schema = "test_" + UUID.randomUUID().toString().replace("-", "");
+    final String schema = "test_" + UUID.randomUUID().toString().replace("-", "");
     ConfigurableApplicationContext context;
     Ledger ledger;
     private JdbcClient jdbc;
@@ -184,6 +186,39 @@ abstract class SpringLedgerContract {
             });
         });
         assertEquals(1, gold());
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"after-commit", "after-completion"})
+    void aCallbackDoesNotJoinTheFinishedTransaction(String phase) {
+        var calls = new FutureTask<>(() -> {
+            assertThrows(IOException.class, () -> ledger.transaction("wallet", tx -> {
+                grant(tx, phase + "-failed");
+                throw new IOException();
+            }));
+            ledger.transaction("wallet", tx -> grant(tx, phase));
+            return payments(() -> {}).pay(phase, "EUR", 5);
+        });
+        TransactionTemplate template = context.getBean(TransactionTemplate.class);
+        template.executeWithoutResult(first -> TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void afterCommit() {
+                if (phase.equals("after-commit")) {
+                    calls.run();
+                }
+            }
+
+            /** As in a transactional event listener that calls a transactional method. */
+            @Override
+            public void afterCompletion(int status) {
+                if (phase.equals("after-completion")) {
+                    template.executeWithoutResult(second -> calls.run());
+                }
+            }
+        }));
+        assertTrue(ledger.transaction("wallet", tx -> tx.claim(Claim.of(1, phase + "-failed").item("gold", 1).credited())).applied());
+        assertTrue(assertDoesNotThrow(() -> calls.get()).recorded());
+        assertEquals(2, gold());
     }
 
     @Test
