@@ -26,6 +26,7 @@ import {
     servers,
     supersede,
     supersedeUnnoticed,
+    terminatingRelay,
     url,
 } from "./fixture.js";
 
@@ -166,8 +167,7 @@ for (const [name, connect] of Object.entries(DRIVERS)) {
                     if (next === "a claim") await tx.claim(quest(id));
                     if (next === "its own write") await driver.insert(tx.db, id);
                 });
-                const hidesReply = name === "postgres.js 3" && next === "COMMIT" && kind === "an unnoticed";
-                await assert.rejects(call, hidesReply ? OutcomeUnknownError : StaleTokenError);
+                await assert.rejects(call, StaleTokenError);
                 assert.equal(await creditsOf(id), 0);
                 if (name !== "pg Client") assert.equal(await ledger.transaction(id, (tx) => credit(tx, id)), 1);
             });
@@ -182,6 +182,20 @@ for (const [name, connect] of Object.entries(DRIVERS)) {
             await assert.rejects(call, OutcomeUnknownError);
             assert.equal(await creditsOf(id), 1);
         });
+
+        for (const when of ["before", "after"] as const) {
+            test(`a session that ends just ${when} its commit is stale only if the rollback is certain`, async (t) => {
+                const { ledger, id } = await open(t, await terminatingRelay(t, when));
+                const call = ledger.transaction(id, async (tx, lease) => {
+                    await credit(tx, id);
+                    await lease.release();
+                });
+                // A single client cannot reconnect to ask, and postgres.js 3 hides the server's error.
+                const isCertain = when === "before" && name !== "pg Client" && name !== "postgres.js 3";
+                await assert.rejects(call, isCertain ? StaleTokenError : OutcomeUnknownError);
+                assert.equal(await creditsOf(id), when === "before" ? 0 : 1);
+            });
+        }
 
         test("a refused COMMIT keeps the driver's error", async (t) => {
             const { ledger, id } = await open(t);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { type AddressInfo, connect, createServer } from "node:net";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { after, type TestContext } from "node:test";
 
 import { FenceClient, type Lease, Ledger, type LedgerTransaction } from "fence-client";
@@ -51,11 +51,37 @@ export async function supersedeUnnoticed(lease: Lease): Promise<void> {
 }
 
 /** Returns the URL of a relay to the database, which closes a connection at each reply that `drops` selects. */
-export async function relay(t: TestContext, drops: (reply: Buffer) => boolean): Promise<string> {
-    const server = createServer({ noDelay: true }, (front) => {
-        const back = connect({ host: "127.0.0.1", port: Number(new URL(url).port), noDelay: true });
+export function relay(t: TestContext, drops: (reply: Buffer) => boolean): Promise<string> {
+    return startRelay(t, (front, back) => {
         front.pipe(back);
         back.on("data", (reply) => (drops(reply) ? back.destroy() : front.write(reply)));
+    });
+}
+
+/**
+ * Returns the URL of a relay that answers the first COMMIT as a terminated session does. PostgreSQL sends that error
+ * even after a commit, if the signal arrives during the flush and `log_min_duration_statement` logs the statement.
+ */
+export function terminatingRelay(t: TestContext, when: "before" | "after"): Promise<string> {
+    const fatal = Buffer.from("E\0\0\0\0SFATAL\0VFATAL\0C57P01\0Mterminating connection\0\0");
+    fatal.writeInt32BE(fatal.length - 1, 1);
+    let isDone = false;
+    return startRelay(t, (front, back) => {
+        const [watched, other] = when === "before" ? [front, back] : [back, front];
+        other.pipe(watched);
+        watched.on("data", (data) => {
+            const terminates = !isDone && /commit\0/i.test(data.toString());
+            isDone ||= terminates;
+            if (terminates) front.end(fatal);
+            else if (!front.writableEnded) other.write(data);
+        });
+    });
+}
+
+async function startRelay(t: TestContext, forward: (front: Socket, back: Socket) => void): Promise<string> {
+    const server = createServer({ noDelay: true }, (front) => {
+        const back = connect({ host: "127.0.0.1", port: Number(new URL(url).port), noDelay: true });
+        forward(front, back);
         back.on("error", () => undefined).on("close", () => front.destroy());
         front.on("error", () => undefined).on("close", () => back.destroy());
     });

@@ -67,17 +67,20 @@ function serverErrorOf(error: unknown): ServerError | undefined {
     return undefined;
 }
 
-/** Whether the transaction was ended from outside, and is known not to have committed. */
-function wasTerminated(error: unknown): boolean {
-    const isExpired = causesOf(error).some(({ message }) => EXPIRED_MESSAGE.test(String(message)));
-    return isExpired || TERMINATED.test(serverErrorOf(error)?.state ?? "");
+export function wasTerminated(error: unknown): boolean {
+    return TERMINATED.test(serverErrorOf(error)?.state ?? "");
+}
+
+function hasExpired(error: unknown): boolean {
+    return causesOf(error).some(({ message }) => EXPIRED_MESSAGE.test(String(message)));
 }
 
 export function isSessionEnd(error: unknown): boolean {
     const isDisconnect = ({ code, message }: DriverError): boolean =>
         CONNECTION_CODE.test(String(code)) || CONNECTION_MESSAGE.test(String(message));
     const state = serverErrorOf(error)?.state ?? "";
-    return wasTerminated(error) || CONNECTION_STATE.test(state) || causesOf(error).some(isDisconnect);
+    const wasEnded = wasTerminated(error) || hasExpired(error);
+    return wasEnded || CONNECTION_STATE.test(state) || causesOf(error).some(isDisconnect);
 }
 
 /** Reads the message, because Prisma drops the constraint's name. */
@@ -138,10 +141,10 @@ export function isAbortedTransaction(error: unknown): boolean {
     return serverErrorOf(error)?.state === "25P02";
 }
 
-/** Only the server's own reply proves that a COMMIT failed. */
+/** The server's refusal proves that a COMMIT failed. The end of its session does not. */
 export function commitFailure(cause: unknown): unknown {
     const isRefusal = serverErrorOf(cause) !== undefined && !isSessionEnd(cause);
-    if (cause instanceof FenceError || isRefusal || wasTerminated(cause)) return cause;
+    if (cause instanceof FenceError || isRefusal || hasExpired(cause)) return cause;
     return new OutcomeUnknownError("COMMIT got no reply, so the transaction may have been committed", { cause });
 }
 

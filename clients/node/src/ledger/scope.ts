@@ -11,6 +11,7 @@ import {
     isAbortedTransaction,
     rolledBack,
     statementFailure,
+    wasTerminated,
 } from "./failures.js";
 import type { FunctionName, Statements } from "./statements.js";
 
@@ -25,6 +26,22 @@ async function transactionIdOf(connection: Connection): Promise<unknown> {
     return Object.values(row)[0];
 }
 
+/** Asks on another connection. A terminated session can report its end just after it has committed. */
+async function isRolledBack(transact: Transact, transactionId: string | undefined): Promise<boolean> {
+    if (transactionId === undefined) return false;
+    let status: unknown;
+    const readStatus = async (connection: Connection): Promise<void> => {
+        const [row = {}] = await connection.query("SELECT txid_status($1::text::bigint)", [transactionId]);
+        [status] = Object.values(row);
+    };
+    // Prisma's pool can hand out the ended connection once more.
+    for (let attempt = 0; attempt < 2 && status === undefined; attempt++) {
+        await transact(readStatus, {}).catch(() => undefined);
+    }
+    // The session sends its error before it rolls back.
+    return status === "aborted" || status === "in progress";
+}
+
 export class Scope {
     readonly fences: readonly Fence[];
     readonly #statements: Statements;
@@ -33,6 +50,8 @@ export class Scope {
     #connection: Connection | undefined;
     /** Set in a caller's own transaction, which can end at any time. */
     #transactionId: unknown;
+    /** The id of a fenced transaction, as its takeover returned it. */
+    #fencedId: string | undefined;
     #running = 0;
     #firstFailure: unknown;
 
@@ -58,7 +77,7 @@ export class Scope {
             }, plan);
             return await (progress.work as Promise<T>);
         } catch (error) {
-            const failure = this.#translate(progress.isCommitting ? this.#commitFailure(error) : error);
+            const failure = this.#translate(progress.isCommitting ? await this.#commitFailure(error, transact) : error);
             // postgres.js rejects as soon as the connection closes, but the lease must outlast the work.
             await progress.work?.catch(() => undefined);
             throw failure;
@@ -73,8 +92,10 @@ export class Scope {
     }
 
     async takeOver(allowStale = false): Promise<void> {
-        for (const { name, token } of this.fences)
-            await this.call("take_over", [name, token, TAKEOVER_WAIT, allowStale]);
+        for (const { name, token } of this.fences) {
+            const [row] = await this.call<[string]>("take_over", [name, token, TAKEOVER_WAIT, allowStale]);
+            this.#fencedId = row?.[0];
+        }
     }
 
     /** Calls a ledger function. Its columns are returned by position, because a driver may rename them. */
@@ -120,20 +141,25 @@ export class Scope {
         }
         try {
             await connection.checkBeforeCommit?.();
+            // A takeover is likely now. If COMMIT discovered it, the outcome could be unknown.
+            if (this.#isLeaseLost()) await connection.query("SELECT 1", []);
         } catch (error) {
             throw isAbortedTransaction(error) ? rolledBack(this.#firstFailure) : error;
         }
         return result;
     }
 
-    /** postgres.js throws a caught error again instead of committing. */
-    #commitFailure(error: unknown): unknown {
-        const wasCaught = error === this.#firstFailure || error instanceof RolledBackError;
-        return wasCaught ? rolledBack(this.#firstFailure) : commitFailure(error);
+    async #commitFailure(error: unknown, transact: Transact): Promise<unknown> {
+        // postgres.js throws a caught error again instead of committing.
+        if (error === this.#firstFailure || error instanceof RolledBackError) return rolledBack(this.#firstFailure);
+        return wasTerminated(error) && (await isRolledBack(transact, this.#fencedId)) ? error : commitFailure(error);
+    }
+
+    #isLeaseLost(): boolean {
+        return this.#lease !== undefined && "isValid" in this.#lease && !this.#lease.isValid;
     }
 
     #translate(error: unknown): unknown {
-        const isLost = this.#lease && "isValid" in this.#lease && !this.#lease.isValid;
-        return statementFailure(isLost ? failureAfterLoss(error, this.fences) : error);
+        return statementFailure(this.#isLeaseLost() ? failureAfterLoss(error, this.fences) : error);
     }
 }

@@ -6,7 +6,7 @@ const ENTRY = "id player_id event_id item amount";
 
 /** For each function, the types of its arguments and the columns to read. */
 const FUNCTIONS = {
-    take_over: ["text bigint interval boolean", "highest"],
+    take_over: ["text bigint interval boolean", "txid_current()"],
     claim_items: ["text bigint text text jsonb boolean text text boolean boolean", "outcome claim_id reversed"],
     void: ["text text text boolean", ENTRY],
     void_source: ["text text boolean", ENTRY],
