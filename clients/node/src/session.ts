@@ -1,6 +1,6 @@
 import type { LastAnswer } from "./acquire.js";
 import { Attempts } from "./attempts.js";
-import { now, startTimeout } from "./clock.js";
+import { nextTurn, now, startTimeout } from "./clock.js";
 import { Cluster } from "./cluster.js";
 import type { Command } from "./connection.js";
 import { describe, FenceError } from "./errors.js";
@@ -87,6 +87,8 @@ export class Session {
         this.watchdog.stop();
         await this.operations.finished();
         this.cluster.close();
+        // The process may exit next, so the last results must reach their callers first.
+        await nextTurn();
     }
 
     #abandonScopes(): void {

@@ -4,8 +4,13 @@ import type { CallSignal } from "./connection.js";
 /** A longer timer would fire at once. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
+interface Followers {
+    readonly tasks: Set<Task>;
+    readonly abortTasks: () => void;
+}
+
 /** A signal gets one listener for all of its tasks, because adding a listener takes linear time. */
-const tasksOfSignal = new WeakMap<AbortSignal, Set<Task>>();
+const followersOfSignal = new WeakMap<AbortSignal, Followers>();
 
 /**
  * Lets one operation sleep, and lets others wake or abort it. An operation waits for one thing at a time, so a task has
@@ -49,11 +54,8 @@ export class Task implements CallSignal {
 
     /** Aborts this task when `signal` aborts, until the returned function is called. */
     follow(signal: AbortSignal): () => void {
-        const tasks = tasksOfSignal.get(signal) ?? new Set();
-        if (tasks.size === 0) {
-            tasksOfSignal.set(signal, tasks);
-            signal.addEventListener("abort", abortTasks);
-        }
+        const { tasks, abortTasks } = followersOfSignal.get(signal) ?? addFollowers(signal);
+        if (tasks.size === 0) signal.addEventListener("abort", abortTasks);
         tasks.add(this);
         return () => {
             tasks.delete(this);
@@ -74,6 +76,10 @@ export class Task implements CallSignal {
     }
 }
 
-function abortTasks(this: AbortSignal): void {
-    for (const task of tasksOfSignal.get(this) ?? []) task.abort(this.reason);
+function addFollowers(signal: AbortSignal): Followers {
+    const tasks = new Set<Task>();
+    // A polyfill may not pass its signal to the listener as `this`.
+    const followers = { tasks, abortTasks: () => tasks.forEach((task) => task.abort(signal.reason)) };
+    followersOfSignal.set(signal, followers);
+    return followers;
 }

@@ -1,6 +1,6 @@
 import type { Socket } from "node:net";
-import { nextTick } from "node:process";
-import { setImmediate } from "node:timers";
+
+import { nextTick, nextTurn } from "./clock.js";
 
 /** The replies to a batch are handled in one turn of the event loop, and long turns delay renewals. */
 export const WRITE_BATCH_MAX = 64;
@@ -23,7 +23,7 @@ export class WriteBatches {
 
     readonly #flush = (): void => {
         const batch = this.#writes.splice(0, WRITE_BATCH_MAX);
-        if (this.#writes.length > 0) setImmediate(this.#flush);
+        if (this.#writes.length > 0) void nextTurn().then(this.#flush);
         this.#socket.cork();
         for (const write of batch) write();
         this.#socket.uncork();

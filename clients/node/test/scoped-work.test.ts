@@ -19,6 +19,19 @@ test("close renews the lease until the work has returned its result", async (t) 
     assert.deepEqual([result, await stored("a")], ["done", null]);
 });
 
+test("the work's caller has its result when close returns", async (t) => {
+    const { client } = await fixture(t, { closeTimeoutMs: LONG });
+    const events: string[] = [];
+    let closing: Promise<unknown> | undefined;
+    await client.withLease("a", { ttlMs: LONG }, async () => {
+        closing = client.close().then(() => events.push("exit"));
+        await sleep(10);
+    });
+    events.push("acknowledge");
+    await closing;
+    assert.deepEqual(events, ["acknowledge", "exit"]);
+});
+
 test("work that stops at the signal rejects with its reason, and its lease is released", async (t) => {
     const { client, stored } = await fixture(t, { closeTimeoutMs: LONG });
     const work = client.withLease("a", { ttlMs: LONG }, ({ signal }) => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { getEventListeners } from "node:events";
+import { EventEmitter, getEventListeners } from "node:events";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -113,6 +113,31 @@ test("one signal aborts many queued calls with one listener and one cancel", asy
     await last;
     await client.close();
     assert.equal(relay.count("LEASE.CANCEL"), 1);
+});
+
+test("a polyfill's signal aborts a wait", async (t) => {
+    const { client, other, waiters } = await fixture(t);
+    const first = await other.acquire("a", PATIENT);
+    const emitter = new EventEmitter();
+    const signal = {
+        reason: new Error("stopped"),
+        throwIfAborted: () => undefined,
+        addEventListener: emitter.on.bind(emitter),
+        removeEventListener: emitter.off.bind(emitter),
+    } as unknown as AbortSignal;
+    const aborted = errorOf(client.acquire("a", { ...PATIENT, signal }));
+    await waiters("a", 1);
+    emitter.emit("abort");
+    const [error] = await Promise.all([aborted, first.release()]);
+    assert.equal(error, signal.reason);
+});
+
+test("a request is sent while fake timers have replaced process.nextTick", async (t) => {
+    const { client } = await fixture(t);
+    const fake = t.mock.method(process, "nextTick", () => undefined);
+    const acquiring = client.acquire("a", { ttlMs: LONG, signal: AbortSignal.timeout(60_000) });
+    fake.mock.restore();
+    assert.ok((await acquiring).isValid);
 });
 
 test("waits for more names than there are connections poll, with one warning", async (t) => {
