@@ -22,7 +22,7 @@ for (const method of ["_write", "_writev"]) {
   Socket.prototype[method] = function (data, ...rest) {
     const text = Array.isArray(data) ? data.map(({ chunk }) => chunk).join("") : String(data);
     // Renewals depend on timing, and would shift the steps' numbers.
-    if (!this.remotePort || text.includes("LEASE.RENEW")) return write.call(this, data, ...rest);
+    if (!this.remotePort || text.includes("LEASE.MRENEW")) return write.call(this, data, ...rest);
     const request = text.replace(/[^\w.]+/g, " ").slice(0, 60);
     step(`before ${request}`);
     write.call(this, data, ...rest);
