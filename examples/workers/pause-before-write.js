@@ -5,6 +5,10 @@ const { Client } = require("pg");
 
 const query = Client.prototype.query;
 Client.prototype.query = function (...args) {
-  if (String(args[0]).startsWith(process.env.PAUSE_BEFORE)) process.kill(process.pid, "SIGSTOP");
+  if (String(args[0]).startsWith(process.env.PAUSE_BEFORE)) {
+    // Only once: after a failed commit, the ledger reads its status in another transaction.
+    Client.prototype.query = query;
+    process.kill(process.pid, "SIGSTOP");
+  }
   return query.apply(this, args);
 };
