@@ -76,6 +76,16 @@ test("a statement that the work did not await is not committed", async () => {
     assert.equal(await creditsOf(id), 0);
 });
 
+test("a claim that finished without being awaited is not committed", async () => {
+    const claim = { player: newId(), event: "quest-1", items: { gold: 1 }, credited: true };
+    const forgetful = ledger.transaction(claim.player, async (tx) => {
+        void tx.claim(claim);
+        await tx.query("SELECT 1");
+    });
+    await assert.rejects(forgetful, RolledBackError);
+    assert.equal((await ledger.transaction(claim.player, (tx) => tx.claim(claim))).outcome, "applied");
+});
+
 test("missing privileges are reported with their remedy", async (t) => {
     const id = newId();
     const db = await connection(t);

@@ -15,7 +15,8 @@ export interface Finding {
 function findingOf(reply: unknown, method: keyof Gateway): Finding {
     const { result, note } = (typeof reply === "string" ? { result: reply } : (reply ?? {})) as Record<string, unknown>;
     if (result !== "approved" && result !== "failed" && result !== "unknown") {
-        throw new TypeError(`${method} must return "approved", "failed" or "unknown", not ${String(result)}`);
+        const hint = method === "status" ? "; return null if the gateway never received the attempt" : "";
+        throw new TypeError(`${method} must return "approved", "failed" or "unknown", not ${String(result)}${hint}`);
     }
     return { result, note: typeof note === "string" ? note : "" };
 }

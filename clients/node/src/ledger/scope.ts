@@ -14,6 +14,7 @@ import {
     wasTerminated,
 } from "./failures.js";
 import type { FunctionName, Statements } from "./statements.js";
+import { WatchedPromise } from "./watched-promise.js";
 
 export type Held = Fence | MultiLease;
 type Argument = string | number | bigint | boolean | undefined;
@@ -53,6 +54,7 @@ export class Scope {
     /** The id of a fenced transaction, as its takeover returned it. */
     #fencedId: string | undefined;
     #running = 0;
+    readonly #results: WatchedPromise<unknown>[] = [];
     #firstFailure: unknown;
 
     constructor(statements: Statements, lease?: Held) {
@@ -110,6 +112,13 @@ export class Scope {
         );
     }
 
+    /** Runs a call whose result the work must apply. Unless the work awaits it, the transaction rolls back. */
+    requireAwait<T>(call: () => Promise<T>): Promise<T> {
+        const result = new WatchedPromise<T>((resolve) => resolve(call()));
+        this.#results.push(result);
+        return result;
+    }
+
     async send<T>(statement: (connection: Connection) => Promise<T>, translate = statementFailure): Promise<T> {
         const { connection } = this;
         this.#running++;
@@ -136,7 +145,7 @@ export class Scope {
             this.#connection = undefined;
         }
         // A claim would otherwise commit without the wallet update that follows it.
-        if (this.#running > 0) {
+        if (this.#running > 0 || this.#results.some((result) => !result.wasAwaited)) {
             throw new RolledBackError("the transaction was rolled back, because the work did not await a statement");
         }
         try {

@@ -63,39 +63,47 @@ export class Transaction<Db> implements FencedTransaction<Db> {
         return this.#scope.send((connection) => connection.update(text, [...values]));
     }
 
-    async claim(claim: Claim): Promise<ClaimResult> {
-        checkClaim(claim);
-        const amounts = Object.entries(claim.items).map(([item, amount]) => [item, String(amount)]);
-        const [row] = await this.#scope.call("claim_items", [
-            ...this.#fence(),
-            claim.player,
-            claim.event,
-            JSON.stringify(Object.fromEntries(amounts)),
-            claim.credited ?? false,
-            undefined, // The ledger generates the attempt id.
-            claim.sourceKey,
-            claim.sourceOnce ?? false,
-            claim.allowRandomLook ?? false,
-        ]);
-        const [outcome, claimId, reversed] = row as ClaimRow;
-        return { applied: outcome === "applied", outcome, claimId, reversed: reversed === "true" };
+    claim(claim: Claim): Promise<ClaimResult> {
+        return this.#scope.requireAwait(async () => {
+            checkClaim(claim);
+            const amounts = Object.entries(claim.items).map(([item, amount]) => [item, String(amount)]);
+            const [row] = await this.#scope.call("claim_items", [
+                ...this.#fence(),
+                claim.player,
+                claim.event,
+                JSON.stringify(Object.fromEntries(amounts)),
+                claim.credited ?? false,
+                undefined, // The ledger generates the attempt id.
+                claim.sourceKey,
+                claim.sourceOnce ?? false,
+                claim.allowRandomLook ?? false,
+            ]);
+            const [outcome, claimId, reversed] = row as ClaimRow;
+            return { applied: outcome === "applied", outcome, claimId, reversed: reversed === "true" };
+        });
     }
 
-    async voidEvent(request: EventVoid): Promise<LedgerEntry[]> {
-        checkEventVoid(request);
-        const { player, event, reason, credited = false } = request;
-        return (await this.#scope.call<EntryRow>("void", [player, event, reason, credited])).map(entryOf);
+    voidEvent(request: EventVoid): Promise<LedgerEntry[]> {
+        return this.#scope.requireAwait(async () => {
+            checkEventVoid(request);
+            const { player, event, reason, credited = false } = request;
+            return (await this.#scope.call<EntryRow>("void", [player, event, reason, credited])).map(entryOf);
+        });
     }
 
-    async voidSource(request: SourceVoid): Promise<LedgerEntry[]> {
-        checkSourceVoid(request);
-        const { sourceKey, reason, credited = false } = request;
-        return (await this.#scope.call<EntryRow>("void_source", [sourceKey, reason, credited])).map(entryOf);
+    voidSource(request: SourceVoid): Promise<LedgerEntry[]> {
+        return this.#scope.requireAwait(async () => {
+            checkSourceVoid(request);
+            const { sourceKey, reason, credited = false } = request;
+            return (await this.#scope.call<EntryRow>("void_source", [sourceKey, reason, credited])).map(entryOf);
+        });
     }
 
-    async takeDeliveries(maxRows = 100): Promise<LedgerEntry[]> {
-        range(1, 1000)(maxRows, "cannot take deliveries: maxRows");
-        return (await this.#scope.call<EntryRow>("take_deliveries", [maxRows])).map(entryOf);
+    takeDeliveries(maxRows = 100): Promise<LedgerEntry[]> {
+        return this.#scope.requireAwait(async () => {
+            range(1, 1000)(maxRows, "cannot take deliveries: maxRows");
+            return (await this.#scope.call<EntryRow>("take_deliveries", [maxRows])).map(entryOf);
+        });
     }
 
     /** With `existingId`, it returns that attempt even if it has failed. */
