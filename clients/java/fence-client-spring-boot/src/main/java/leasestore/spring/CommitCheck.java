@@ -17,10 +17,15 @@ import org.springframework.transaction.TransactionExecutionListener;
 final class CommitCheck implements BeanPostProcessor, SmartInitializingSingleton {
     private static final TransactionExecutionListener LISTENER = new TransactionExecutionListener() {
         @Override
+        public void beforeBegin(TransactionExecution transaction) {
+            HeldLease.transactionBegan(transaction);
+        }
+
+        @Override
         public void beforeCommit(TransactionExecution transaction) {
             // The release of a savepoint commits nothing.
             if (transaction.isNewTransaction()) {
-                HeldLease.checkCommit();
+                HeldLease.checkCommit(held -> held.covers(transaction));
             }
         }
     };

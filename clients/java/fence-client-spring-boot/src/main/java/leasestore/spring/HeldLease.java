@@ -1,8 +1,12 @@
 package leasestore.spring;
 
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.Set;
+import java.util.WeakHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Predicate;
 import leasestore.client.FenceClient;
 import leasestore.client.Lease;
 
@@ -16,6 +20,7 @@ final class HeldLease {
     final Lease lease;
     /** False during {@link Leases#withoutCommitCheck}. Only the acquiring thread uses it. */
     boolean checksCommits = true;
+    private final Set<Object> begunAfterRelease = Collections.newSetFromMap(new WeakHashMap<>());
     private final Runnable afterRelease;
     private final AtomicInteger users = new AtomicInteger(1);
 
@@ -24,12 +29,26 @@ final class HeldLease {
         this.afterRelease = afterRelease;
     }
 
-    static void checkCommit() {
+    static void transactionBegan(Object transaction) {
         for (HeldLease held : BY_THREAD.get().values()) {
-            if (held.checksCommits) {
+            if (held.lease.isReleased()) {
+                held.begunAfterRelease.add(transaction);
+            }
+        }
+    }
+
+    /** Throws if one of the selected leases of this thread has ended. */
+    static void checkCommit(Predicate<HeldLease> selected) {
+        for (HeldLease held : BY_THREAD.get().values()) {
+            if (held.checksCommits && selected.test(held)) {
                 held.lease.check();
             }
         }
+    }
+
+    /** A transaction that begins after an explicit release is not under the lease. */
+    boolean covers(Object transaction) {
+        return !begunAfterRelease.contains(transaction);
     }
 
     void join() {

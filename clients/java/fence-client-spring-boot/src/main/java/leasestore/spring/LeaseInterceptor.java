@@ -73,7 +73,7 @@ final class LeaseInterceptor implements MethodInterceptor, SmartInitializingSing
     /** The advice inside the method's transaction. It checks that commit even if {@link CommitCheck} cannot reach the manager. */
     static Object guardCommit(MethodInvocation call) throws Throwable {
         if (Libraries.TRANSACTIONS) {
-            Transactions.checkBeforeCommit();
+            Transactions.checkBeforeCommit(Leases.CURRENT.get());
         }
         return call.proceed();
     }

@@ -5,18 +5,16 @@ import java.lang.reflect.Type;
 import java.util.Arrays;
 import java.util.HashSet;
 import java.util.List;
-import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
-import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import org.springframework.core.ReactiveAdapterRegistry;
 import org.springframework.core.ResolvableType;
 import org.springframework.util.ClassUtils;
 
-/** Results whose work outlives the call: a future keeps the lease, a reactive type is refused, and a lazy one gets a warning. */
+/** Results whose work outlives the call: a CompletionStage keeps the lease, a reactive type is refused, and any other gets a warning. */
 final class Results {
     private static final Set<String> REACTIVE = Set.of(
         "java.util.concurrent.Flow$Publisher",
@@ -91,16 +89,12 @@ final class Results {
 
     /** The caller gets a copy of a future, which completes after the release. Its cancellation or timeout leaves the lease to the work. */
     static Object holdDuring(Object result, Class<?> returnType, LeaseMethod method, HeldLease held) {
-        Kind kind = result == null ? Kind.VALUE : KINDS.get(result.getClass());
-        if (kind == Kind.LAZY || kind == Kind.REACTIVE) {
-            method.warn(OUTLIVES);
-        }
-        CompletionStage<?> work;
-        if (result instanceof CompletionStage<?> stage) {
-            work = stage;
-        } else if (result instanceof Future<?> future && !future.isDone()) {
-            work = watch(future);
-        } else {
+        if (!(result instanceof CompletionStage<?> work)) {
+            boolean isFinished = result == null || KINDS.get(result.getClass()) == Kind.VALUE
+                || (result instanceof Future<?> future && future.isDone());
+            if (!isFinished) {
+                method.warn(OUTLIVES);
+            }
             return result;
         }
         var copy = new CompletableFuture<Object>();
@@ -114,23 +108,6 @@ final class Results {
             }
         });
         return acceptsFuture(returnType) ? copy : result;
-    }
-
-    /** A plain future has no callback, so a thread waits for it. */
-    private static CompletionStage<?> watch(Future<?> future) {
-        var outcome = new CompletableFuture<Object>();
-        var watcher = new Thread(() -> {
-            try {
-                outcome.complete(future.get());
-            } catch (ExecutionException error) {
-                outcome.completeExceptionally(Objects.requireNonNullElse(error.getCause(), error));
-            } catch (InterruptedException | RuntimeException error) {
-                outcome.completeExceptionally(error);
-            }
-        }, "with-lease-future");
-        watcher.setDaemon(true);
-        watcher.start();
-        return outcome;
     }
 
     private static boolean acceptsFuture(Class<?> returnType) {

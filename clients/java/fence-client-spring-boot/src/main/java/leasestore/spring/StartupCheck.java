@@ -18,6 +18,7 @@ import org.springframework.util.ClassUtils;
 /** Stops the application if an annotation can never work, and warns if only some calls would miss the lease. */
 final class StartupCheck implements SmartInitializingSingleton {
     private static final List<String> CALLBACKS = List.of("jakarta.annotation.PostConstruct", "jakarta.annotation.PreDestroy");
+    private static final String NO_EFFECT = ", so the annotation takes no lease";
 
     private final ConfigurableListableBeanFactory beans;
     private final LeaseInterceptor interceptor;
@@ -46,6 +47,7 @@ final class StartupCheck implements SmartInitializingSingleton {
         }
     }
 
+    /** Only warns, because an application is correct if the callers of such a method hold the lease. */
     private static void checkInterceptable(LeasedBean bean, Method method, LeaseMethod parsed) {
         boolean inInterface = ClassUtils.getAllInterfacesForClassAsSet(bean.type()).stream()
             .flatMap(type -> Arrays.stream(type.getMethods()))
@@ -54,15 +56,13 @@ final class StartupCheck implements SmartInitializingSingleton {
             return;
         }
         int obstacles = method.getModifiers() & (Modifier.PRIVATE | Modifier.STATIC | Modifier.FINAL);
-        if (obstacles != 0) {
-            throw parsed.invalid("a proxy cannot intercept a " + Modifier.toString(obstacles) + " method", null);
-        }
-        if (AopUtils.isJdkDynamicProxy(bean.instance())) {
-            throw parsed.invalid("the bean has an interface proxy, and no interface declares the method", null);
-        }
         boolean packagePrivate = (method.getModifiers() & (Modifier.PUBLIC | Modifier.PROTECTED)) == 0;
-        if (packagePrivate && !method.getDeclaringClass().getPackageName().equals(bean.type().getPackageName())) {
-            throw parsed.invalid("a proxy cannot intercept a package-private method that is inherited from another package", null);
+        if (obstacles != 0) {
+            parsed.warn("a proxy cannot intercept a " + Modifier.toString(obstacles) + " method" + NO_EFFECT);
+        } else if (AopUtils.isJdkDynamicProxy(bean.instance())) {
+            parsed.warn("the bean has an interface proxy, and no interface declares the method" + NO_EFFECT);
+        } else if (packagePrivate && !method.getDeclaringClass().getPackageName().equals(bean.type().getPackageName())) {
+            parsed.warn("a proxy cannot intercept a package-private method that is inherited from another package" + NO_EFFECT);
         }
     }
 

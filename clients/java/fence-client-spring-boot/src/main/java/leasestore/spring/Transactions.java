@@ -1,5 +1,6 @@
 package leasestore.spring;
 
+import leasestore.client.Lease;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -20,12 +21,12 @@ final class Transactions {
         return true;
     }
 
-    static void checkBeforeCommit() {
+    static void checkBeforeCommit(Lease lease) {
         if (TransactionSynchronizationManager.isSynchronizationActive() && TransactionSynchronizationManager.isActualTransactionActive()) {
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void beforeCommit(boolean readOnly) {
-                    HeldLease.checkCommit();
+                    HeldLease.checkCommit(held -> held.lease == lease);
                 }
             });
         }

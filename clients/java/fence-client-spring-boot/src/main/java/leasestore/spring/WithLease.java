@@ -20,12 +20,13 @@ import java.lang.annotation.Target;
  * this thread rolls back at its commit, with a {@link leasestore.client.LeaseLostException}. A process can pause after
  * this check, so writes still need the token.
  *
- * <p>If the method returns a {@code CompletionStage} or a {@code Future}, the lease is kept until it completes. Reactive,
- * suspending, private, static and final methods are refused at startup.
+ * <p>If the method returns a {@code CompletionStage}, the lease is kept until it completes. Any other {@code Future} does
+ * not keep the lease. Reactive and suspending methods are refused at startup.
  *
  * <p>A thread that holds a name through this annotation reuses that lease in further annotated calls. If the lease cannot
  * be acquired, the method does not run and the caller gets a {@link leasestore.client.LeaseException}. As with
- * {@code @Transactional}, the annotation has no effect on calls from within the bean.
+ * {@code @Transactional}, the annotation has no effect on private, static or final methods, or on calls from within
+ * the bean. Startup warns of them.
  */
 @Documented
 @Retention(RetentionPolicy.RUNTIME)

@@ -62,15 +62,6 @@ class StartupTest {
         }
 
         @WithLease(name = "a")
-        private void hidden() {}
-
-        @WithLease(name = "a")
-        public static void shared() {}
-
-        @WithLease(name = "a")
-        public final void closed() {}
-
-        @WithLease(name = "a")
         public Mono<String> mono() {
             return null;
         }
@@ -101,6 +92,15 @@ class StartupTest {
 
     static class Doubtful {
         Doubtful proxy;
+
+        @WithLease(name = "a")
+        private void hidden() {}
+
+        @WithLease(name = "a")
+        public static void shared() {}
+
+        @WithLease(name = "a")
+        public final void closed() {}
 
         @PostConstruct
         @WithLease(name = "a")
@@ -156,9 +156,6 @@ class StartupTest {
         Fixtures.assertContains("badWait: 'soon' is not a valid duration", message);
         Fixtures.assertContains("holds: minHold is longer", message);
         Fixtures.assertContains("primitive: skipIfHeld has no int", message);
-        Fixtures.assertContains("hidden: a proxy cannot intercept a private", message);
-        Fixtures.assertContains("shared: a proxy cannot intercept a static", message);
-        Fixtures.assertContains("closed: a proxy cannot intercept a final", message);
         Fixtures.assertContains("mono: a reactive result", message);
         Fixtures.assertContains("publisher: a reactive result", message);
         Fixtures.assertContains("suspending: a Kotlin suspend function", message);
@@ -169,7 +166,8 @@ class StartupTest {
         try (var context = Fixtures.application(STORE, BehindInterface.class).run()) {
             assertEquals("a", context.getBean(Supplier.class).get());
         }
-        Fixtures.assertContains("extra: the bean has an interface proxy", failure(Fixtures.application(STORE, BesideInterface.class)));
+        String log = Fixtures.warnings(() -> Fixtures.application(STORE, BesideInterface.class).run().close());
+        Fixtures.assertContains("extra: the bean has an interface proxy", log);
     }
 
     @Test
@@ -177,7 +175,8 @@ class StartupTest {
         var application = Fixtures.application(STORE, Doubtful.class)
             .initializers(context -> context.getBeanFactory().registerSingleton("mock", new BehindInterface()));
         String log = Fixtures.warnings(() -> application.run().close());
-        var expected = List.of("prepare: Spring calls init", "stream: work", "futures: work", "from otherName", "from reference", "mock has no proxy");
+        var expected = List.of("prepare: Spring calls init", "stream: work", "futures: work", "from otherName", "from reference", "mock has no proxy",
+            "hidden: a proxy cannot intercept a private", "shared: a proxy cannot intercept a static", "closed: a proxy cannot intercept a final");
         expected.forEach(warning -> Fixtures.assertContains(warning, log));
         assertEquals(expected.size(), log.lines().count(), log);
     }

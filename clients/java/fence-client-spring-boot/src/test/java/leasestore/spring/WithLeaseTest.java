@@ -223,11 +223,10 @@ class WithLeaseTest {
     }
 
     @Test
-    void aPlainFutureKeepsTheLeaseToo() throws Exception {
+    void aPlainFutureIsReturnedUnchangedWithAWarning() {
         var work = new FutureTask<>(WithLeaseTest::state);
-        Future<String> result = service.submitted(work);
-        work.run();
-        assertEquals("held", result.get());
+        Fixtures.assertContains("not under the lease", Fixtures.warnings(() -> assertSame(work, service.submitted(work))));
+        assertEquals("free", state());
     }
 
     @Test

@@ -70,6 +70,11 @@ public final class Lease implements AutoCloseable {
         return !remaining().isZero();
     }
 
+    /** Returns whether {@link #release()} or {@link #close()} has been called. */
+    public boolean isReleased() {
+        return released.get();
+    }
+
     /**
      * Checks {@link #isValid()}. Call it before a step that is expensive or cannot be fenced.
      *

@@ -75,6 +75,12 @@ class JpaTest {
             work.run();
         }
 
+        @WithLease(name = "lost", waitUpTo = "1m", maxHold = "100ms")
+        public void afterLoss(Runnable work) {
+            Fixtures.await(() -> !Leases.held("lost").orElseThrow().isValid());
+            work.run();
+        }
+
         @WithLease(name = "counter", waitUpTo = "1m")
         @Transactional
         public void transaction(Runnable work) {
@@ -170,7 +176,7 @@ class JpaTest {
 
     @ParameterizedTest
     @ValueSource(strings = {"other bean", "requires new", "template", "inner lease", "repository"})
-    void everyTransactionUnderAnEndedLeaseRollsBack(String kind) {
+    void everyTransactionUnderALostLeaseRollsBack(String kind) {
         Other other = context.getBean(Other.class);
         Runnable transaction = switch (kind) {
             case "other bean" -> () -> other.required(JpaTest::write);
@@ -179,19 +185,28 @@ class JpaTest {
             case "inner lease" -> () -> leased.transaction(JpaTest::write);
             default -> JpaTest::write;
         };
-        assertThrows(LeaseLostException.class, () -> leased.run("outer", () -> {
-            Leases.current().release();
-            transaction.run();
-        }));
+        assertThrows(LeaseLostException.class, () -> leased.afterLoss(transaction));
         assertEquals(0, total());
         leased.run("outer", transaction);
         assertEquals(1, total());
     }
 
     @Test
-    void aRecordOfTheLossCanStillCommit() {
+    void aReleaseRollsBackOnlyTheTransactionsThatBeganUnderTheLease() {
         leased.run("outer", () -> {
-            Leases.held("outer").orElseThrow().release();
+            assertThrows(LeaseLostException.class, () -> context.getBean(Other.class).required(() -> {
+                write();
+                Leases.current().release();
+            }));
+            assertEquals(0, total());
+            leased.transaction(JpaTest::write);
+        });
+        assertEquals(1, total());
+    }
+
+    @Test
+    void aRecordOfTheLossCanStillCommit() {
+        leased.afterLoss(() -> {
             Leases.withoutCommitCheck(() -> {
                 write();
                 return null;
