@@ -19,7 +19,7 @@ final class Node {
     private final ClusterGuard guard;
     private final Set<Connection> connections = new HashSet<>();
     private final Deque<Connection> idle = new ArrayDeque<>();
-    private Connection shared;
+    private volatile Connection shared;
     private Connection renewals;
     private boolean closed;
 
@@ -29,7 +29,13 @@ final class Node {
         this.guard = guard;
     }
 
-    synchronized Connection shared() throws CallFailure {
+    /** Usually takes no lock of this node, because renewals would queue for it behind every caller. */
+    Connection shared() throws CallFailure {
+        Connection connection = shared;
+        return connection != null && isUsable(connection) ? connection : replaceShared();
+    }
+
+    private synchronized Connection replaceShared() throws CallFailure {
         if (shared == null || !isUsable(shared)) {
             shared = open();
         }

@@ -25,7 +25,7 @@ final class Watchdog {
     private final Settings settings;
     private final Clock clock;
     private final Set<Hold> holds = ConcurrentHashMap.newKeySet();
-    private long wakeAt = Long.MAX_VALUE;
+    private volatile long wakeAt = Long.MAX_VALUE;
     private boolean closed;
 
     Watchdog(Cluster cluster, Cleanup cleanup, Settings settings) {
@@ -38,7 +38,10 @@ final class Watchdog {
 
     void add(Hold hold) {
         holds.add(hold);
-        wakeBy(hold.alarm());
+        // Most acquires skip the lock, so that a burst of them does not delay renewals.
+        if (hold.alarm() < wakeAt) {
+            wakeBy(hold.alarm());
+        }
     }
 
     void remove(Hold hold) {
