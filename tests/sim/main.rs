@@ -77,6 +77,11 @@ fn an_addition_that_is_lost_with_its_leader_is_not_called_done_and_can_be_made_a
 }
 
 #[test]
+fn a_deposed_leader_ends_no_lease_by_its_own_clock() {
+    expect_played(Scene::CutOffExpiry);
+}
+
+#[test]
 fn a_killed_leader_is_replaced_in_one_election_before_the_election_timeout() {
     expect_played(Scene::KilledLeader);
 }

@@ -17,6 +17,7 @@ mod branches;
 mod client;
 mod collections;
 mod coverage;
+mod deposed_leader;
 mod failover;
 mod faults;
 mod final_phase;

@@ -15,7 +15,7 @@ use super::client::{lease_name, millis, owner_id, ttl_of};
 use super::note::{now, wait_until};
 use super::sick_node::{self, Sickness};
 use super::stage::{NODES, SimStore, Stage, address};
-use super::{failover, late_writes, recovery};
+use super::{deposed_leader, failover, late_writes, recovery};
 use crate::random::Random;
 
 /// Long enough for an election that is split a few times.
@@ -44,6 +44,8 @@ pub enum Scene {
     CutOffReads,
     /// A leader that has just been cut off is asked to add a member, and is asked again when it leads once more.
     CutOffChange,
+    /// A leader returns from a partition in which a renewed lease expired by its own clock.
+    CutOffExpiry,
     /// The leader is killed, and both survivors are asked for a lease.
     KilledLeader,
     /// The connections of a live leader are reset, and one follower cannot reconnect.
@@ -68,6 +70,7 @@ pub(super) async fn act(scene: Scene, stage: &Stage) {
         Scene::NextLife => ghosts(stage, Some(Duration::from_millis(300)), Duration::from_secs(4)).await,
         Scene::CutOffReads => cut_off_reads(stage).await,
         Scene::CutOffChange => cut_off_change(stage).await,
+        Scene::CutOffExpiry => deposed_leader::expiry_at_the_old_leader(stage).await,
         Scene::KilledLeader => failover::killed_leader(stage).await,
         Scene::FalseAlarms => failover::false_alarms(stage).await,
         Scene::SlowDisks => late_writes::slow_disks(stage).await,
@@ -337,7 +340,7 @@ fn command(name: &str, owner: &str, ttl: Duration) -> AcquireCommand {
 }
 
 /// Every node that is up shows these holders.
-async fn all_see(stage: &Stage, held: &BTreeMap<String, u64>) {
+pub(super) async fn all_see(stage: &Stage, held: &BTreeMap<String, u64>) {
     for (node, store) in stage.stores() {
         for (name, token) in held {
             let (store, lease) = (store.clone(), lease_name(name));
