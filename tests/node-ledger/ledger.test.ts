@@ -100,6 +100,7 @@ test("missing privileges are reported with their remedy", async (t) => {
         await assert.rejects(write(), TakeoverFailedError);
     });
     await write();
+    await assert.rejects(new Ledger(client, db).installSchema(), { name: "SchemaError", message: /ledger's owner/ });
 });
 
 test("a claim takes three round trips on pg, and is prepared unless that is turned off", async (t) => {
@@ -114,6 +115,22 @@ test("a claim takes three round trips on pg, and is prepared unless that is turn
     }
 });
 
+test("an id that was built from a missing value is refused", async () => {
+    const player = newId();
+    const claim = { player, event: "annull:null-sector", items: { gold: 1 } };
+    const refusal = { name: "RangeError", message: /missing value/ };
+    await ledger.transaction(player, async (tx) => {
+        for (const id of ["undefined", "purchase:undefined", "order-null", "season:null:rank-3"]) {
+            await assert.rejects(tx.claim({ ...claim, event: id, allowRandomLook: true }), refusal);
+            await assert.rejects(tx.claim({ ...claim, sourceKey: id }), refusal);
+            await assert.rejects(tx.voidEvent({ player, event: id, reason: "refund" }), refusal);
+            await assert.rejects(tx.voidSource({ sourceKey: id, reason: "refund" }), refusal);
+            await assert.rejects(tx.startPayment({ order: id, currency: "EUR-cent", amount: 1 }), refusal);
+        }
+        assert.equal((await tx.claim(claim)).outcome, "applied");
+    });
+});
+
 test("invalid arguments are refused", async () => {
     const claim = { player: newId(), event: "quest-1", items: { gold: 1 } };
     const cases: [object, RegExp][] = [
@@ -122,6 +139,7 @@ test("invalid arguments are refused", async () => {
         [{ player: undefined }, /player is required/],
         [{ player: {} }, /player must be of type/],
         [{ event: "a\0" }, /NUL/],
+        [{ event: "purchase:0123456789abcdef" }, /pass allowRandomLook: true/],
         [{ items: { gold: 2 ** 53 } }, /gold must be a safe integer/],
         [{ items: { gold: 2n ** 63n } }, /positive 64-bit/],
         [{ items: { gold: 1, gems: undefined } }, /gems must be of type/],

@@ -1,9 +1,10 @@
-// Refuses the arguments that would change on their way to PostgreSQL. The SQL functions check the rest.
+// Refuses the arguments that JavaScript or a driver would silently change. The SQL functions check the rest.
 
 import type { Fence, MultiLease } from "../lease.js";
 import { checkOptions, range, type Rule, text, type } from "../options.js";
 
 const BIGINT_MAX = 2n ** 63n - 1n;
+const MISSING_VALUE = /(^|:|^[A-Za-z]+[-_])(undefined|null)(:|$)/;
 
 export const flag = type("boolean");
 export const callback = type("function");
@@ -25,6 +26,16 @@ export const id: Rule = (value, what) => {
         throw new RangeError(`${what} must be a safe integer, not ${value}; pass a large one as a string or a bigint`);
     }
 };
+
+/** Also refuses an id such as `purchase:undefined`, which would make each purchase a duplicate of the first. */
+export function complete(rule: Rule): Rule {
+    return (value, what) => {
+        rule(value, what);
+        if (typeof value === "string" && MISSING_VALUE.test(value)) {
+            throw new RangeError(`${what} ${JSON.stringify(value)} seems to be built from a missing value`);
+        }
+    };
+}
 
 export const amount: Rule = (value, what) => {
     id(value, what);
@@ -61,7 +72,7 @@ export function fields(
     };
 }
 
-export const checkPayment = fields("cannot pay", { order: id, currency: anyText, amount });
+export const checkPayment = fields("cannot pay", { order: complete(id), currency: anyText, amount });
 
 export function fencesOf(lease: Fence | MultiLease): readonly Fence[] {
     type("object")(lease, "the lease");

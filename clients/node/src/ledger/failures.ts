@@ -124,11 +124,20 @@ export function functionFailure(cause: unknown, schema: string): unknown {
             const grants = `USAGE ON SCHEMA ${schema} and EXECUTE ON ALL FUNCTIONS IN SCHEMA ${schema}`;
             return new SchemaError(`${error.message}; grant this role ${grants}`, { cause });
         }
-        case "23514":
-            return new RangeError(error.hint ? `${error.message}. ${error.hint}` : error.message, { cause });
+        case "23514": {
+            const message = error.message.replace("allow_random_look => true", "allowRandomLook: true");
+            return new RangeError(error.hint ? `${message}. ${error.hint}` : message, { cause });
+        }
         default:
             return statementFailure(cause);
     }
+}
+
+export function installFailure(cause: unknown): unknown {
+    const error = serverErrorOf(cause);
+    if (error?.state !== "42501") return cause;
+    const remedy = "install the schema as the ledger's owner, or as the database's owner for a new ledger";
+    return new SchemaError(`${error.message}; ${remedy}`, { cause });
 }
 
 export function rolledBack(cause?: unknown): RolledBackError {

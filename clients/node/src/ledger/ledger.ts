@@ -6,6 +6,7 @@ import type { Fence, Lease, MultiLease } from "../lease.js";
 import { LEASE_RULES, type LeaseOptions, type } from "../options.js";
 import { callback, fields, flag, sqlText } from "./arguments.js";
 import { driverOf } from "./drivers/index.js";
+import { installFailure } from "./failures.js";
 import type { PaymentOptions, Payments } from "./payment-types.js";
 import { PaymentFlow } from "./payments.js";
 import { Runner } from "./runner.js";
@@ -59,10 +60,14 @@ export class Ledger<D extends Database = Database> {
     /** Installs or upgrades the ledger's tables and functions. It is safe to repeat, also from several processes. */
     async installSchema(): Promise<void> {
         const installer = await readFile(join(__dirname, "schema.sql"), "utf8");
-        await this.#runner.unfenced(async (tx) => {
-            await tx.query(INSTALL_SETTINGS, [this.#schema]);
-            await tx.update(installer);
-        }, INSTALL_TIMEOUT_MS);
+        try {
+            await this.#runner.unfenced(async (tx) => {
+                await tx.query(INSTALL_SETTINGS, [this.#schema]);
+                await tx.update(installer);
+            }, INSTALL_TIMEOUT_MS);
+        } catch (error) {
+            throw installFailure(error);
+        }
     }
 
     /**

@@ -1,7 +1,7 @@
 // The typed calls of a transaction. The order of arguments and columns is that of statements.ts.
 
 import { range, type } from "../options.js";
-import { anyText, checkPayment, fields, flag, id, items } from "./arguments.js";
+import { anyText, checkPayment, complete, fields, flag, id, items } from "./arguments.js";
 import type { Scope } from "./scope.js";
 import type {
     Claim,
@@ -24,13 +24,14 @@ type StartRow = [PaymentStart["outcome"], string, PaymentStatus, string | null, 
 type ReportRow = [ReportResult["outcome"], PaymentStatus, string, string];
 type UnresolvedRow = [string, string, string | null, string, string, UnresolvedPayment["status"], string];
 
+const key = complete(anyText);
 const checkClaim = fields(
     "cannot claim",
-    { player: id, event: anyText, items },
-    { credited: flag, sourceKey: anyText, sourceOnce: flag, allowRandomLook: flag },
+    { player: id, event: key, items },
+    { credited: flag, sourceKey: key, sourceOnce: flag, allowRandomLook: flag },
 );
-const checkEventVoid = fields("cannot void", { player: id, event: anyText, reason: anyText }, { credited: flag });
-const checkSourceVoid = fields("cannot void", { sourceKey: anyText, reason: anyText }, { credited: flag });
+const checkEventVoid = fields("cannot void", { player: id, event: key, reason: anyText }, { credited: flag });
+const checkSourceVoid = fields("cannot void", { sourceKey: key, reason: anyText }, { credited: flag });
 const checkReport = fields("cannot report", { attemptId: anyText, result: anyText }, { note: type("string") });
 
 function entryOf([id, player, event, item, amount]: EntryRow): LedgerEntry {

@@ -62,9 +62,8 @@ public final class Ledger {
     /** Installs or upgrades the schema. It changes nothing in a ledger that is up to date. */
     public void installSchema() {
         withoutLease(tx -> {
-            try (var statement = tx.connection().createStatement()) {
-                return statement.execute(schema.installer());
-            }
+            schema.install(tx.connection());
+            return null;
         });
     }
 

@@ -13,6 +13,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Objects;
 import java.util.UUID;
+import java.util.regex.Pattern;
 import leasestore.client.Lease;
 
 /** The ledger's operations in one open transaction. It is not thread-safe. After a database error, the transaction can only roll back. */
@@ -23,6 +24,8 @@ public final class LedgerTransaction {
         /** Reads the current row. */
         T map(ResultSet row) throws SQLException;
     }
+
+    private static final Pattern MISSING_VALUE = Pattern.compile("(^|:|^[A-Za-z]+[-_])(undefined|null)(:|$)");
 
     private final Connection connection;
     private final Schema schema;
@@ -45,8 +48,8 @@ public final class LedgerTransaction {
         return call(
             "ledger_claim_items(?, ?, ?::text, ?, jsonb_object(?::text[]), credited => ?, source_key => ?, source_once => ?, allow_random_look => ?)",
             row -> new ClaimResult(constant(ClaimResult.Outcome.class, row, "outcome"), row.getLong("claim_id"), row.getBoolean("reversed")),
-            lease().name(), lease().token(), claim.player, claim.event, claim.itemPairs(),
-            claim.credited, claim.sourceKey, claim.sourceOnce, claim.allowRandomLook).get(0);
+            lease().name(), lease().token(), claim.player, complete(claim.event), claim.itemPairs(),
+            claim.credited, complete(claim.sourceKey), claim.sourceOnce, claim.allowRandomLook).get(0);
     }
 
     /**
@@ -55,7 +58,7 @@ public final class LedgerTransaction {
      * @param credited true if this transaction applies the returned entries; otherwise the outbox delivers them
      */
     public List<LedgerEntry> voidEvent(String player, String event, String reason, boolean credited) {
-        return call("ledger_void(?::text, ?, ?, ?)", LedgerTransaction::entry, player, event, reason, credited);
+        return call("ledger_void(?::text, ?, ?, ?)", LedgerTransaction::entry, player, complete(event), reason, credited);
     }
 
     /** Like {@link #voidEvent(String, String, String, boolean)}. */
@@ -70,7 +73,7 @@ public final class LedgerTransaction {
 
     /** Like {@link #voidEvent(String, String, String, boolean)}, for every grant with the source key. */
     public List<LedgerEntry> voidSource(String sourceKey, String reason, boolean credited) {
-        return call("ledger_void_source(?, ?, ?)", LedgerTransaction::entry, sourceKey, reason, credited);
+        return call("ledger_void_source(?, ?, ?)", LedgerTransaction::entry, complete(sourceKey), reason, credited);
     }
 
     /** Takes up to 1,000 due entries from the outbox. This transaction must apply all of them. */
@@ -88,7 +91,7 @@ public final class LedgerTransaction {
         return call("ledger_payment_start(?, ?, ?::text, ?, ?, ?)",
             row -> new PaymentStart(constant(PaymentStart.Outcome.class, row, "outcome"), row.getString("attempt_id"),
                 constant(PaymentStatus.class, row, "status"), row.getString("note"), row.getBoolean("contradicted"), row.getString("stale_approval")),
-            lease().name(), lease().token(), payment.order(), payment.currency(), payment.amount(), payment.attemptId()).get(0);
+            lease().name(), lease().token(), complete(payment.order()), payment.currency(), payment.amount(), payment.attemptId()).get(0);
     }
 
     /** Records the gateway's result. Commit after every outcome. */
@@ -191,6 +194,14 @@ public final class LedgerTransaction {
             }
             return rows;
         }
+    }
+
+    /** Refuses an id such as {@code purchase:null}, which would make each purchase a duplicate of the first. */
+    private static String complete(String id) {
+        if (id != null && MISSING_VALUE.matcher(id).find()) {
+            throw new IllegalArgumentException("the id \"" + id + "\" seems to be built from a missing value");
+        }
+        return id;
     }
 
     private static void bind(PreparedStatement statement, Object[] parameters) throws SQLException {

@@ -3,6 +3,7 @@ package leasestore.ledger;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.charset.StandardCharsets;
+import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Objects;
 import leasestore.client.Lease;
@@ -19,6 +20,18 @@ record Schema(String name) {
 
     String quoted() {
         return "\"" + name.replace("\"", "\"\"") + "\"";
+    }
+
+    void install(Connection connection) throws SQLException {
+        try (var statement = connection.createStatement()) {
+            statement.execute(installer());
+        } catch (SQLException error) {
+            if (!"42501".equals(error.getSQLState())) {
+                throw error;
+            }
+            throw new SchemaException(SqlErrors.message(error)
+                + "; install the schema as the ledger's owner, or as the database's owner for a new ledger", error);
+        }
     }
 
     String installer() {
@@ -38,7 +51,7 @@ record Schema(String name) {
                 + "run reward-ledger migrate, call Ledger.installSchema(), or with Spring Boot and Flyway set lease-store.ledger.flyway=true", error);
             case "42501" -> new SchemaException(message + "; as the ledger's owner, run: GRANT USAGE ON SCHEMA " + quoted()
                 + " TO <role>; GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA " + quoted() + " TO <role>;", error);
-            case "23514", "22021", "22P05" -> new IllegalArgumentException(message, error);
+            case "23514", "22021", "22P05" -> new IllegalArgumentException(message.replace("pass allow_random_look => true", "call allowRandomLook()"), error);
             default -> SqlErrors.translate(error, lease);
         };
     }

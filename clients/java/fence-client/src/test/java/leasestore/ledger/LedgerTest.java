@@ -64,11 +64,39 @@ class LedgerTest extends LedgerFixture {
         for (Claim invalid : List.of(empty, random, empty.item("gold", 0), empty.item("\0", 1), empty.item("\ud800", 1), empty.item("a", 1).sourceOnce())) {
             assertThrows(IllegalArgumentException.class, () -> claim(invalid));
         }
+        assertTrue(assertThrows(IllegalArgumentException.class, () -> claim(random)).getMessage().contains("call allowRandomLook()"));
         assertTrue(claim(random.allowRandomLook()).applied());
         assertThrows(IllegalArgumentException.class, () -> empty.item("gold", 1).item("gold", 2));
         assertThrows(IllegalArgumentException.class, () -> ledger.schema("s".repeat(64)));
         assertThrows(IllegalStateException.class, () -> ledger.withoutLease(tx -> tx.claim(random)));
         assertThrows(IllegalStateException.class, () -> ledger.transaction("nested", tx -> ledger.transaction("nested", inner -> null)));
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"undefined", "purchase:null", "order-null", "season:null:rank-3"})
+    void anIdThatWasBuiltFromAMissingValueIsRefused(String id) {
+        UUID player = UUID.randomUUID();
+        Claim valid = Claim.of(player, "annull:null-sector").item("gold", 1).credited();
+        ClaimResult result = ledger.transaction("missing value", tx -> {
+            assertThrows(IllegalArgumentException.class, () -> tx.claim(Claim.of(player, id).item("gold", 1).allowRandomLook()));
+            assertThrows(IllegalArgumentException.class, () -> tx.claim(valid.sourceKey(id)));
+            assertThrows(IllegalArgumentException.class, () -> tx.voidEvent(player, id, "refund", true));
+            assertThrows(IllegalArgumentException.class, () -> tx.voidSource(id, "refund", true));
+            assertThrows(IllegalArgumentException.class, () -> tx.startPayment(id, "EUR-cent", 1));
+            return tx.claim(valid);
+        });
+        assertTrue(result.applied());
+    }
+
+    @Test
+    void anInstallationByAnotherRoleNamesTheRemedy() {
+        try (var workers = new HikariDataSource()) {
+            workers.setJdbcUrl(pool.getJdbcUrl());
+            workers.setMaximumPoolSize(1);
+            workers.setConnectionInitSql("SET ROLE pg_monitor");
+            var error = assertThrows(SchemaException.class, Ledger.create(client, workers).schema(schema.name())::installSchema);
+            assertTrue(error.getMessage().contains("ledger's owner"));
+        }
     }
 
     @ParameterizedTest
