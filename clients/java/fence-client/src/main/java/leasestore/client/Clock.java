@@ -4,6 +4,7 @@ import java.io.FileInputStream;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.LongSupplier;
 
 /**
@@ -24,8 +25,8 @@ final class Clock {
     private final LongSupplier uptime;
     private final long monotonicStart;
     private final long uptimeStart;
+    private final AtomicLong suspended = new AtomicLong();
     private volatile long wallOffset;
-    private volatile long suspended;
 
     Clock(LongSupplier monotonic, LongSupplier wall, LongSupplier uptime) {
         this.monotonic = monotonic;
@@ -51,16 +52,15 @@ final class Clock {
         return Long.toString((time - 1) / MILLISECOND + 1);
     }
 
+    /** Takes no lock, because the watchdog would queue for it behind every caller. */
     long now() {
         long offset = wall.getAsLong() - monotonic.getAsLong();
         if (Math.abs(offset - wallOffset) > DRIFT_TOLERANCE) {
-            synchronized (this) {
-                long up = uptime.getAsLong() - uptimeStart;
-                suspended = Math.max(suspended, up - (monotonic.getAsLong() - monotonicStart));
-                wallOffset = offset;
-            }
+            long up = uptime.getAsLong() - uptimeStart;
+            suspended.accumulateAndGet(up - (monotonic.getAsLong() - monotonicStart), Math::max);
+            wallOffset = offset;
         }
-        return monotonic.getAsLong() - monotonicStart + suspended;
+        return monotonic.getAsLong() - monotonicStart + suspended.get();
     }
 
     /** Returns 0 if the uptime cannot be read. */

@@ -3,6 +3,8 @@ package leasestore.client;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -30,5 +32,30 @@ class TimeTest {
         wall.addAndGet(-900 * MS);
         List.of(monotonic, uptime).forEach(time -> time.addAndGet(MS));
         assertEquals(501 * MS, clock.now());
+    }
+
+    @Test
+    void aThreadThatStallsInTheClockHoldsUpNoOther() throws Exception {
+        var suspended = new AtomicLong();
+        var stalled = new CompletableFuture<Void>();
+        var resumed = new CompletableFuture<Void>();
+        var clock = new Clock(() -> 0, suspended::get, () -> {
+            long uptime = suspended.get();
+            if (uptime == 500 * MS) {
+                stalled.complete(null);
+                resumed.join();
+            }
+            return uptime;
+        });
+        suspended.set(500 * MS);
+        var slow = CompletableFuture.supplyAsync(clock::now, Threads.POOL);
+        stalled.join();
+        suspended.set(900 * MS);
+        try {
+            assertEquals(900 * MS, CompletableFuture.supplyAsync(clock::now, Threads.POOL).get(30, TimeUnit.SECONDS));
+        } finally {
+            resumed.complete(null);
+        }
+        assertEquals(900 * MS, slow.join());
     }
 }
