@@ -27,7 +27,6 @@ from driver import Driver, Line
 from failover import frozen, killed, partitioned
 from slow_election import slow_election
 from store import read_reply
-from timing import CHECKS_TIMES
 
 DEFAULT_TTL_MS = 10_000
 SHORT_TTL_MS = 2_000
@@ -261,11 +260,8 @@ def run(commands: dict[str, list[str]], within_s: float | None) -> list[str]:
 
 
 def run_on_own_nodes(commands: dict[str, list[str]], *scenarios: Callable[[list[str]], None]) -> None:
-    # Time limits need an idle host, and one client's burst can occupy all of its cores.
-    groups = [[name] for name in commands] if CHECKS_TIMES else [list(commands)]
     for scenario in scenarios:
-        for group in groups:
-            at_once({name: partial(scenario, commands[name]) for name in group})
+        at_once({name: partial(scenario, command) for name, command in commands.items()})
         print(f"{scenario.__name__.replace('_', ' ')}: ok", flush=True)
 
 

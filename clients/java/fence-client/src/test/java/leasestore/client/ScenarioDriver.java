@@ -9,7 +9,6 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.LockSupport;
@@ -85,15 +84,14 @@ final class ScenarioDriver {
     }
 
     private void burst(String id, String pattern, int calls, int callers, String ttl, String wait) {
-        // A latch wakes its threads one after another. Thousands that wake at once pause the JVM, even without a client.
-        var gate = new CountDownLatch(1);
+        var gate = new CompletableFuture<Void>();
         var starting = new AtomicInteger(callers);
         var running = new AtomicInteger(callers);
         var next = new AtomicInteger();
         var result = new AtomicReference<>("ok");
-        var ended = new CountDownLatch(1);
+        var ended = new CompletableFuture<Void>();
         Runnable caller = () -> {
-            await(gate);
+            gate.join();
             starting.decrementAndGet();
             for (int call = next.getAndIncrement(); call < calls; call = next.getAndIncrement()) {
                 LeaseRequest request = request(pattern.replace("#", Integer.toString(call)), ttl, wait);
@@ -101,25 +99,17 @@ final class ScenarioDriver {
             }
             if (running.decrementAndGet() == 0) {
                 System.out.println("ended " + id + " " + result.get());
-                ended.countDown();
+                ended.complete(null);
             }
             // A thread's exit takes time in proportion to the number of threads, which is no cost of the client.
-            await(ended);
+            ended.join();
         };
         for (int i = 0; i < callers; i++) {
             startThread(caller);
         }
-        gate.countDown();
+        gate.complete(null);
         while (starting.get() > 0) {
             LockSupport.parkNanos(Clock.MILLISECOND);
-        }
-    }
-
-    private static void await(CountDownLatch latch) {
-        try {
-            latch.await();
-        } catch (InterruptedException error) {
-            throw new IllegalStateException(error);
         }
     }
 
