@@ -1,7 +1,7 @@
 // A reward worker: holds a lease while it works, then claims the reward and credits the wallet in one transaction.
 //
 // Setup:
-//   npm ci && npm install --no-save PATH/fence-client-0.3.0.tgz
+//   npm ci && npm install --no-save PATH/fence-client-0.4.0.tgz
 //   reward-ledger migrate --store postgres://USER@HOST/DATABASE --schema ledger
 //   psql -c 'CREATE TABLE wallet (player bigint, item text, balance bigint NOT NULL, PRIMARY KEY (player, item))'
 //
