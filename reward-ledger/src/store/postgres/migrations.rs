@@ -40,6 +40,9 @@ pub(super) const MIGRATIONS: &[Migration] = &[
     migration!(7, "claim functions", "0007_claim_functions.sql"),
     migration!(8, "subject locks", "0008_subject_locks.sql"),
     migration!(9, "functions", "0009_functions.sql"),
+    migration!(10, "settings", "0010_settings.sql"),
+    migration!(11, "wallet", "0011_wallet.sql"),
+    migration!(12, "functions", "0012_functions.sql"),
 ];
 
 /// Locks, applies and records the migrations. Other migration tools run the same statement.

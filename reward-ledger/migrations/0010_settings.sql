@@ -1,0 +1,1 @@
+-- The settings that all writers of a ledger share.

@@ -1,0 +1,50 @@
+-- Generated from sql/functions by scripts/ledger-sql. Do not edit.
+
+DO $$
+BEGIN
+    -- Existing functions keep their privileges.
+    PERFORM set_config('reward.existing_functions', ARRAY(
+        SELECT oid FROM pg_proc WHERE pronamespace = quote_ident(current_schema())::regnamespace)::text, true);
+END
+$$;
+
+DO $$
+DECLARE
+    existing   oid[] := current_setting('reward.existing_functions');
+    definition text;
+    routine    regprocedure;
+    grantee    text;
+BEGIN
+    -- Drivers that send typed parameters find their overload. Untyped parameters resolve to text.
+    FOR definition IN
+        SELECT DISTINCT replace(replace(replace(pg_get_functiondef(f),
+            'player text,', format('player %s,', id)), 'order_id text, currency', format('order_id %s, currency', id)),
+            'attempt text,', format('attempt %s,', attempt))
+        FROM reward_public_functions() f, unnest('{text,bigint,uuid}'::text[]) id, unnest('{text,uuid}'::text[]) attempt
+        WHERE pg_get_function_arguments(f) !~ '(player|order_id|attempt) (bigint|uuid)'
+    LOOP
+        EXECUTE definition;
+    END LOOP;
+
+    -- Plans are kept, and may have been made while the tables were empty, so every lookup is forced to use its index.
+    FOR routine IN SELECT reward_public_functions() LOOP
+        EXECUTE format('ALTER FUNCTION %s SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off '
+            'SET plan_cache_mode = force_generic_plan', routine);
+    END LOOP;
+
+    -- Default privileges must neither expose the public functions nor hide those that run as their caller.
+    FOR routine, grantee IN
+        SELECT DISTINCT p.oid, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM reward_public_functions() f JOIN pg_proc p ON p.oid = f, aclexplode(coalesce(proacl, acldefault('f', proowner))) acl
+        WHERE p.oid <> ALL (existing) AND acl.grantee <> proowner
+    LOOP
+        EXECUTE format('REVOKE ALL ON FUNCTION %s FROM %s', routine, grantee);
+    END LOOP;
+    FOR routine IN
+        SELECT oid FROM pg_proc
+        WHERE pronamespace = quote_ident(current_schema())::regnamespace AND oid <> ALL (existing) AND NOT prosecdef
+    LOOP
+        EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO PUBLIC', routine);
+    END LOOP;
+END
+$$;
