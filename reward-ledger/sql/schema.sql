@@ -1,15 +1,18 @@
 -- Installs or upgrades a reward ledger in PostgreSQL. Run it as the role that owns the ledger.
 --
 -- It is one statement, so it applies all pending migrations or none. It can be run again at any time.
--- It uses the schema in the setting reward.schema, or else the ledger on the search path, or else the current schema.
+-- It uses the schema in the setting reward.schema, or else the existing ledger, or else the current schema.
 --
 -- scripts/ledger-sql generates schema.sql from installer.sql.in and the migrations. Do not edit schema.sql.
 
 DO $installer$
 DECLARE
     named_schema   text := nullif(current_setting('reward.schema', true), '');
+    default_schema text := current_setting('reward.default_schema', true);
     -- Claims queue behind a migration that waits for a lock, so each wait is short.
     lock_wait      text := coalesce(nullif(current_setting('reward.migration_lock_timeout', true), ''), '250ms');
+    -- The server cancels an autovacuum only for a session that has waited for deadlock_timeout.
+    vacuum_wait    text := (SELECT setting::integer + 1000 FROM pg_settings WHERE name = 'deadlock_timeout');
     migration_lock bigint := x'7265776172640003'::bigint;
     -- Before migration 9, the writers of all ledgers in a database shared this lock.
     database_lock  bigint := x'7265776172640001'::bigint;
@@ -17,6 +20,81 @@ DECLARE
     lock_call      text := $$pg_advisory_xact_lock(x'7265776172640001'::bigint)$$;
     saved_path     text := current_setting('search_path');
     saved_timeout  text := current_setting('lock_timeout');
+    find_ledger    text := $query$
+-- Selects the ledger of a database. Every program uses this query, so that none creates a second ledger by accident.
+--
+-- The parameters are the schema that the user named, and the default schema of the program. Either can be null.
+-- It returns one row, and reads only the catalog, which also lists schemas that the role cannot use.
+WITH request AS (
+    SELECT named, preferred,
+        -- A search path names a schema if the connection set it, or if the session set it to just that schema.
+        -- Tools set it to public without being asked.
+        named IS NOT NULL OR (preferred IS NULL AND current_schema() IS DISTINCT FROM 'public' AND EXISTS (
+            SELECT FROM pg_catalog.pg_settings
+            WHERE name = 'search_path' AND (source = 'client' OR (source = 'session' AND strpos(setting, ',') = 0))
+        )) AS is_explicit
+    FROM (VALUES (nullif($1::text, ''), nullif($2::text, ''))) AS parameters (named, preferred)
+), ledgers AS (
+    SELECT nspname::text AS name, nspname = pg_get_userbyid(relowner) AS is_user_schema
+    FROM pg_catalog.pg_class JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
+    WHERE relname = 'reward_migration' AND relkind = 'r' AND relpersistence <> 't'
+), candidates AS (
+    SELECT name, place FROM request, unnest(
+        preferred || current_schemas(false)::text[] || CASE WHEN NOT is_explicit THEN ARRAY['public', 'ledger'] END
+    ) WITH ORDINALITY AS path (name, place)
+), choice AS (
+    SELECT coalesce(named, (SELECT name FROM candidates JOIN ledgers USING (name) ORDER BY place LIMIT 1),
+        preferred, current_schema()::text) AS schema
+    FROM request
+), result AS (
+    SELECT schema, EXISTS (SELECT FROM ledgers WHERE name = schema) AS installed,
+        ARRAY(SELECT name FROM ledgers WHERE name IS DISTINCT FROM schema ORDER BY name) AS others
+    FROM choice
+)
+SELECT schema, installed, others,
+    -- Whether the user must name a schema. A program with a default schema can add it beside ledgers that were named.
+    NOT installed AND NOT is_explicit AND EXISTS (SELECT FROM ledgers WHERE preferred IS NULL OR is_user_schema) AS ambiguous,
+    -- Naming an existing ledger is a choice, but a new name may be a typing error.
+    CASE WHEN cardinality(others) > 0 AND NOT (installed AND is_explicit) THEN
+        format('using schema %s, but the database has other ledgers (%s), and each can grant the same claim; '
+            'name the same schema in every program', schema, array_to_string(others, ', '))
+    END AS warning
+FROM request, result
+    $query$;
+    list_objects   text := $query$
+-- Lists a ledger's own tables, sequences, types and functions, each with the migration that introduced it.
+--
+-- The parameters are the schema, and the texts of all migrations in order. An application may share the schema and overload
+-- a name, so a function must also have the parameter names of a definition.
+WITH definitions AS MATERIALIZED (
+    SELECT version::integer, header[1] AS kind, header[2] AS name,
+        ARRAY(SELECT parameter[1]
+            FROM regexp_matches(split_part(statement, 'LANGUAGE ', 1), '[(,]\s*(?:[A-Z]+ )?"?([a-z]\w*)"? ', 'g') parameter
+            WHERE header[1] = 'FUNCTION') AS parameters
+    FROM unnest($2::text[]) WITH ORDINALITY AS migration (source, version),
+        unnest(string_to_array(E'\n' || source, E'\nCREATE ')) statement,
+        regexp_match(left(statement, 100), '^(?:OR REPLACE )?([A-Z]+) (?:IF NOT EXISTS )?(\w+)') header
+    UNION ALL
+    SELECT 0, 'TABLE', 'reward_migration', '{}'
+), objects (kind, name, parameters, namespace, owner, catalog, id) AS (
+    SELECT CASE relkind WHEN 'S' THEN 'SEQUENCE' WHEN 'v' THEN 'VIEW' ELSE 'TABLE' END, relname, '{}'::text[],
+        relnamespace, relowner, tableoid, oid
+    FROM pg_catalog.pg_class
+    UNION ALL
+    SELECT CASE typtype WHEN 'd' THEN 'DOMAIN' ELSE 'TYPE' END, typname, '{}', typnamespace, typowner, tableoid, oid
+    FROM pg_catalog.pg_type
+    UNION ALL
+    SELECT 'FUNCTION', proname, coalesce(proargnames, '{}'), pronamespace, proowner, tableoid, oid FROM pg_catalog.pg_proc
+), in_schema AS (
+    SELECT * FROM objects WHERE namespace = to_regnamespace(quote_ident($1::text))
+)
+SELECT kind, (pg_identify_object(catalog, id, 0)).identity, min(version) AS version, owner::regrole::text,
+    (SELECT owner::regrole::text FROM in_schema WHERE kind = 'TABLE' AND name = 'reward_claim') AS ledger_owner
+FROM in_schema JOIN definitions USING (kind, name, parameters)
+GROUP BY kind, catalog, id, in_schema.owner
+    $query$;
+    list_tables    text := format($$SELECT identity::regclass FROM (%s) o WHERE kind = 'TABLE'$$, list_objects);
+    list_misowned  text := format('SELECT * FROM (%s) o WHERE owner <> ledger_owner', list_objects);
     -- Each has a version, a name and its statements.
     migrations     text[] := ARRAY[
 ['1', 'claims', $migration$
@@ -2996,6 +3074,52 @@ $$;
 $migration$],
 ['10', 'settings', $migration$
 -- The settings that all writers of a ledger share.
+
+-- A setting without a row has its default.
+CREATE TABLE reward_setting (
+    name  text PRIMARY KEY,
+    value text NOT NULL
+);
+
+-- Privileges are not enough to protect the table, because a service's role is often granted all tables of the schema.
+CREATE FUNCTION reward_setting_guard() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+    PERFORM reward_lock_settings();
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER reward_setting_changed BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON reward_setting
+    FOR EACH STATEMENT EXECUTE FUNCTION reward_setting_guard();
+
+-- Services insert voids directly. An import or a restore may contain voids from before the type of player id was set.
+CREATE FUNCTION reward_void_guard() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+    PERFORM reward_check_player(NEW.player_id, NEW.player_text, value) FROM reward_setting
+    WHERE name = 'player_id_type' AND NOT EXISTS (SELECT FROM reward_import WHERE NOT is_finished);
+    RETURN NEW;
+END
+$$;
+CREATE TRIGGER reward_void_inserted BEFORE INSERT ON reward_void FOR EACH ROW
+    WHEN (NEW.player_text <> '' AND current_setting('reward.checks_voids', true) = 'on') EXECUTE FUNCTION reward_void_guard();
+
+-- Whoever may read or insert claims may read the settings.
+DO $$
+DECLARE
+    grantee text;
+BEGIN
+    FOR grantee IN
+        SELECT DISTINCT CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END
+        FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner))) acl
+        WHERE oid = 'reward_claim'::regclass AND acl.privilege_type IN ('SELECT', 'INSERT')
+    LOOP
+        EXECUTE format('GRANT SELECT ON reward_setting TO %s', grantee);
+    END LOOP;
+END
+$$;
 $migration$],
 ['11', 'wallet', $migration$
 -- Tables and types for the wallet function.
@@ -3008,6 +3132,440 @@ BEGIN
     -- Existing functions keep their privileges.
     PERFORM set_config('reward.existing_functions', ARRAY(
         SELECT oid FROM pg_proc WHERE pronamespace = quote_ident(current_schema())::regnamespace)::text, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_player_has_spellings(id text) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT reward_player_canonical(id) ~ '^([+-]?[0-9]+|[0-9a-f]{16,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$'
+$$;
+
+CREATE OR REPLACE FUNCTION reward_player_id_type() RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN coalesce((SELECT value FROM reward_setting WHERE name = 'player_id_type'), 'auto');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_player_of_type(id text, id_type text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+BEGIN
+    CASE id_type
+        WHEN 'auto' THEN
+            RETURN reward_player_parse(id);
+        WHEN 'integer' THEN
+            IF id ~ '^(0|-?[1-9][0-9]{0,19})$' THEN
+                RETURN CASE WHEN id::numeric BETWEEN -9223372036854775808 AND 18446744073709551615 THEN id END;
+            END IF;
+        WHEN 'uuid' THEN
+            IF id !~ '^[0-9]{33}' THEN
+                RETURN substring(reward_player_parse(id) FROM '^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$');
+            END IF;
+        WHEN 'text' THEN
+            IF (octet_length(id) <= 64 AND id ~ '^[+-]?[0-9]+$') OR reward_player_parse(id) IS NOT NULL THEN
+                RETURN id;
+            END IF;
+    END CASE;
+    RETURN NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_player(id text, id_type text, OUT canonical text, OUT key bigint)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    -- The usual spellings are canonical already.
+    IF id_type <> 'uuid' AND id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19 THEN
+        canonical := id;
+        key := id::bigint;
+        RETURN;
+    ELSIF id_type <> 'integer' AND id LIKE '________-____-____-____-____________' AND id ~ '^[0-9a-f]+(?:-[0-9a-f]+){4}$' THEN
+        canonical := id;
+    ELSE
+        canonical := reward_player_of_type(id, id_type);
+        key := CASE WHEN reward_bigint(canonical)::text = canonical THEN reward_bigint(canonical) END;
+    END IF;
+    IF canonical IS NULL THEN
+        RAISE 'invalid player id %', concat(quote_nullable(left(id, 80)), ': the player ids of this ledger have the type ' || nullif(id_type, 'auto'))
+            USING ERRCODE = '23514', CONSTRAINT = 'player_id', HINT = CASE id_type
+                WHEN 'integer' THEN 'Send a 64-bit integer without a plus sign or leading zeros.'
+                WHEN 'uuid' THEN 'Send all 32 hexadecimal digits of the UUID.'
+                WHEN 'text' THEN 'Send 1 to 64 ASCII letters, digits and - _ . : @ | + ='
+                ELSE 'Send an integer without leading zeros, a UUID, or 1 to 64 ASCII letters, digits and - _ . : @ | + =' END;
+    END IF;
+    key := coalesce(key, ('x' || left(encode(sha256(convert_to(canonical, 'UTF8')), 'hex'), 16))::bit(64)::bigint);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_player(id text, OUT canonical text, OUT key bigint)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text := pg_advisory_xact_lock_shared(reward_ledger_lock());
+    parsed pg_catalog.record := reward_player(id, reward_player_id_type());
+BEGIN
+    canonical := parsed.canonical;
+    key := parsed.key;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_player(player_id bigint, player_text text, id_type text) RETURNS void
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF (reward_player(coalesce(player_text, player_id::text), id_type)).key <> player_id THEN
+        RAISE 'this process did not read player id % as the type %; upgrade it, or retry if the type has just changed',
+            player_text, id_type USING ERRCODE = '23514', CONSTRAINT = 'player_id';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_lock_settings() RETURNS void
+LANGUAGE plpgsql SET lock_timeout = '2s' AS $$
+DECLARE
+    owner pg_catalog.regrole := (SELECT relowner FROM pg_catalog.pg_class WHERE oid = 'reward_setting'::regclass);
+BEGIN
+    IF NOT pg_has_role(owner, 'USAGE') THEN
+        RAISE 'only the owner of the ledger, role %, can change its settings', owner
+            USING ERRCODE = 'insufficient_privilege', CONSTRAINT = 'settings';
+    END IF;
+    PERFORM pg_advisory_xact_lock(reward_ledger_lock());
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_set_player_id_type(id_type text, OUT changed ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(changed), 0)).schema || ', pg_temp', true);
+    player text;
+BEGIN
+    IF (id_type IN ('auto', 'integer', 'uuid', 'text')) IS NOT true THEN
+        RAISE 'the type of player id must be auto, integer, uuid or text, not %', quote_nullable(left(id_type, 80))
+            USING ERRCODE = '23514';
+    END IF;
+    PERFORM reward_lock_settings(), reward_begin(true);
+    PERFORM reward_check_import();
+    changed := (id_type <> reward_player_id_type())::integer;
+    IF changed = 0 THEN
+        RETURN;
+    END IF;
+
+    -- The other types differ only in which ids they accept.
+    IF 'text' IN (id_type, reward_player_id_type()) THEN
+        SELECT id INTO player FROM (
+            SELECT coalesce(player_text, player_id::text) FROM reward_claim
+            UNION ALL
+            SELECT player_text FROM reward_void) stored (id)
+        WHERE reward_player_has_spellings(id) LIMIT 1;
+        IF FOUND THEN
+            RAISE 'the type of player id cannot change from % to %: the events of player % could be paid again under '
+                'another spelling of that id', reward_player_id_type(), id_type, player
+                USING ERRCODE = '55000', CONSTRAINT = 'settings';
+        END IF;
+    END IF;
+    -- The row stays for auto too, because a running service may still assume the previous type.
+    INSERT INTO reward_setting VALUES ('player_id_type', id_type) ON CONFLICT (name) DO UPDATE SET value = excluded.value;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_event_parse(event text, player text, allow_random_look boolean) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    is_text   boolean := reward_bigint(player)::text IS DISTINCT FROM player;
+    digits    pg_catalog.text := CASE WHEN split_part(event, ':', 2) LIKE 'player-%' THEN substr(split_part(event, ':', 2), 8) END;
+    respelled pg_catalog.text;
+    head      pg_catalog.text;
+    own       pg_catalog.text;
+    canonical pg_catalog.text;
+    named     pg_catalog.text;
+    masked    pg_catalog.text;
+    problem   pg_catalog.text;
+BEGIN
+    IF event IS NULL OR octet_length(event) > 256 OR event !~ '^[!-~]+$' THEN
+        RAISE 'the event id must be 1 to 256 visible ASCII characters' USING ERRCODE = '23514',
+            HINT = 'Claim an event whose id is in another script with POST /v1/claims.';
+    END IF;
+    respelled := CASE WHEN is_text THEN reward_event_respelled(event, player) ELSE event END;
+    IF is_text THEN
+        head := substring(respelled FROM '^:*[^:]+:+[^:].{6}');
+        IF starts_with(respelled, head || player || ':') THEN
+            own := reward_event_structured(head || '0' || substr(respelled, length(head || player) + 1));
+        END IF;
+    END IF;
+    IF own IS NOT NULL THEN
+        canonical := overlay(own PLACING player FROM strpos(own, ':') + 8 FOR 1);
+    ELSE
+        canonical := reward_event_structured(respelled);
+        named := reward_bigint(substr(split_part(canonical, ':', 2), 8))::text;
+        canonical := coalesce(canonical, respelled);
+        IF named IS NULL AND is_text THEN
+            named := substring(canonical FROM '^[^:]*:player-([0-9A-Fa-f-]+)(?::|$)');
+            named := CASE WHEN length(replace(named, '-', '')) >= 16 AND named <> player THEN reward_player_parse(named) END;
+        END IF;
+    END IF;
+    masked := CASE WHEN length(player) < 8 THEN event ELSE replace(respelled, player, ':') END;
+
+    IF named <> player THEN
+        problem := format('names player %s, but the claim is for player %s', named, player);
+    ELSIF reward_bigint(digits)::text <> digits AND digits <> player AND digits !~ '^[0-9]{16,}$' THEN
+        problem := 'must name its player without a plus sign or leading zeros';
+    ELSIF reward_bigint(digits) IS NOT NULL AND event ~ '^([^:]*:){3,}v[0-9]+$'
+        AND (event ~ ':v(0[0-9]*|1)$' OR substring(event FROM '[0-9]+$')::numeric > 4294967295) THEN
+        problem := 'must omit version 1, and write any other from v2 to v4294967295 without leading zeros';
+    ELSIF length(canonical) > 256 THEN
+        problem := 'is longer than 256 bytes with the player id in its usual spelling';
+    ELSIF allow_random_look IS NOT true AND masked ~ '[0-9A-Za-z]{12}' THEN
+        SELECT 'looks random, and a retry with a new id would be paid again; build it from what the reward is, '
+            'or pass allow_random_look => true' INTO problem
+        WHERE masked ~ '[0-9A-Fa-f]{8}(-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}' OR EXISTS (
+            SELECT FROM unnest(ARRAY['[0-9A-Fa-f]{16,}', '[0-9A-Za-z]{20,}']) pattern, regexp_matches(masked, pattern, 'g') run
+            WHERE run[1] ~ '[0-9]' AND run[1] ~ '[A-Za-z]');
+    END IF;
+    IF problem IS NOT NULL THEN
+        RAISE 'the event id % %', event, problem USING ERRCODE = '23514';
+    END IF;
+    RETURN canonical;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_decide(r reward_request, OUT d reward_decision)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    player   pg_catalog.text := coalesce(r.player_text, r.player_id::text);
+    granted  pg_catalog.record;
+    redeemed pg_catalog.record;
+    extras   pg_catalog.record;
+    bound    pg_catalog.record;
+    answer   pg_catalog.record;
+    holder   pg_catalog.text;
+    -- The fields in which the claim contradicts the extras of the grant.
+    contradicted smallint := 0;
+BEGIN
+    SELECT c.claim_id, coalesce(c.player_text, c.player_id::text) AS player, c.item, c.amount, c.receipt INTO granted
+    FROM reward_claim_of(r.player_id, r.event) c;
+    IF FOUND THEN
+        d.receipt := granted.receipt;
+        extras := reward_receipt_extras(granted.receipt);
+        contradicted := 32 * (r.source_key IS NOT NULL AND r.source_key IS DISTINCT FROM extras.source_key)::int
+            + 64 * (r.bundle IS DISTINCT FROM extras.bundle)::int;
+        SELECT v.reversal_id, v.at_ms, v.reason INTO d.reversal_id, d.at_ms, d.reason
+        FROM reward_reversal v WHERE v.claim_id = granted.claim_id;
+    ELSE
+        SELECT c.reward_event_id INTO d.earlier FROM reward_claim_first(r.player_id, r.event_key) c;
+        -- A void of pack#2 concerns another purchase, not the second item of the bundle pack.
+        SELECT v.player_text, v.reward_event_id, v.at_ms, v.reason INTO d.void_player, d.void_event, d.at_ms, d.reason
+        FROM reward_void v WHERE v.player_id = r.player_id AND v.event_key = r.event_key AND coalesce(r.bundle, 0) < 512;
+        IF NOT FOUND AND r.source_key IS NOT NULL THEN
+            SELECT player, r.event, v.at_ms, v.reason INTO d.void_player, d.void_event, d.at_ms, d.reason
+            FROM reward_void v WHERE v.player_id = 0 AND v.event_key = 'source_key ' || r.source_key;
+        END IF;
+    END IF;
+
+    -- Two players whose ids have the same hash cannot both use one event id.
+    holder := coalesce(granted.player, d.void_player, player);
+    IF holder <> player AND reward_player_canonical(holder) <> reward_player_canonical(player) THEN
+        d.outcome := 'conflict';
+        d.fields := 2;
+        RETURN;
+    END IF;
+
+    SELECT * INTO bound FROM claim_attempt a WHERE a.attempt_id = r.attempt;
+    d.binds := NOT FOUND;
+    IF FOUND THEN
+        SELECT * INTO answer FROM claim_answer w WHERE w.attempt_id = r.attempt AND w.fence_token = r.token
+            AND bound.player_id = r.player_id AND bound.reward_event_id = r.event;
+        IF (answer.outcome = 'accepted' OR answer.receipt_shown) AND d.receipt IS NULL THEN
+            RAISE 'attempt % refers to a missing claim', r.attempt USING ERRCODE = 'XX001';
+        END IF;
+        d.fields := (bound.resource IS DISTINCT FROM r.resource)::int + 2 * (bound.player_id <> r.player_id)::int
+            + 4 * (bound.reward_event_id <> r.event)::int + 8 * (bound.item <> r.item)::int
+            + 16 * (bound.amount <> r.amount)::int + CASE answer.outcome WHEN 'accepted' THEN contradicted ELSE 0 END;
+        IF d.fields <> 0 THEN
+            d.outcome := 'attempt';
+            d.bound_event := CASE bound.player_id WHEN r.player_id THEN bound.reward_event_id END;
+            RETURN;
+        ELSIF answer.outcome IS NOT NULL THEN
+            d.outcome := replace(answer.outcome, 'accepted', 'replayed');
+            d.fields := answer.fields;
+            d.seen := answer.seen;
+            d.receipt := CASE WHEN answer.receipt_shown IS NOT false THEN d.receipt END;
+            RETURN;
+        END IF;
+    END IF;
+
+    SELECT f.token INTO d.seen FROM resource_fence f WHERE f.resource = r.resource AND f.token > r.token;
+    IF d.seen IS NOT NULL THEN
+        d.outcome := 'stale';
+        d.answers := true;
+        RETURN;
+    END IF;
+
+    d.raises := true;
+    IF granted.claim_id IS NOT NULL THEN
+        d.fields := nullif(8 * (granted.item <> r.item)::int + 16 * (granted.amount <> r.amount)::int + contradicted, 0);
+        d.outcome := CASE WHEN d.fields IS NULL THEN 'replayed' ELSE 'conflict' END;
+        d.answers := true;
+        RETURN;
+    ELSIF d.earlier IS NOT NULL THEN
+        d.outcome := 'spelling';
+        RETURN;
+    ELSIF d.void_event IS NOT NULL THEN
+        d.outcome := 'voided';
+        RETURN;
+    END IF;
+
+    -- A source key pays one player. If this claim or the first grant has source_once, it also pays one event or bundle.
+    IF r.source_key IS NOT NULL THEN
+        SELECT coalesce(c.player_text, c.player_id::text) AS player, c.player_id, c.reward_event_id, c.receipt INTO redeemed
+        FROM reward_claim c WHERE c.redeemed_source = r.source_key;
+        d.redeems := NOT FOUND;
+        d.fields := CASE
+            WHEN d.redeems THEN NULL
+            WHEN redeemed.player_id <> r.player_id OR reward_player_canonical(redeemed.player) <> reward_player_canonical(player) THEN 2
+            WHEN (r.source_once OR (reward_receipt_extras(redeemed.receipt)).source_once) AND redeemed.reward_event_id
+                <> CASE WHEN r.bundle >= 512 THEN regexp_replace(r.event, '#[^#]*$', '') ELSE r.event END THEN 4 END;
+        IF d.fields IS NOT NULL THEN
+            d.outcome := 'source';
+            RETURN;
+        END IF;
+    END IF;
+    d.outcome := 'applied';
+    d.answers := true;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_many(requests reward_request[], round_ends integer[], forget_before_ms bigint, allow_fsync_off boolean)
+RETURNS TABLE (claim_id bigint, decision reward_decision)
+LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+#variable_conflict use_column
+DECLARE
+    round_start integer := 1;
+    round_end   integer;
+    created     pg_catalog.bytea[];
+BEGIN
+    PERFORM reward_begin(allow_fsync_off), reward_check_numbering();
+    PERFORM reward_check_player(r.player_id, r.player_text, s.value) FROM reward_setting s, unnest(requests) r WHERE s.name = 'player_id_type';
+    PERFORM reward_forget_refusals(forget_before_ms) FROM claim_answer WHERE outcome <> 'accepted' AND at_ms < forget_before_ms LIMIT 1;
+    IF cardinality(requests) = 1 THEN
+        RETURN QUERY SELECT * FROM reward_claim_record(requests[1], false);
+        RETURN;
+    END IF;
+
+    -- Locks the fences in order. A new one gets the token of the first round at once, which saves its update.
+    WITH inserted AS (
+        INSERT INTO resource_fence (resource, token)
+        SELECT r.resource, max(CASE WHEN r.ordinality <= round_ends[1] THEN r.token ELSE 0 END)
+        FROM unnest(requests) WITH ORDINALITY r WHERE r.resource IS NOT NULL GROUP BY r.resource ORDER BY r.resource
+        ON CONFLICT (resource) DO UPDATE SET token = 0 WHERE false
+        RETURNING resource
+    )
+    SELECT array_agg(resource) INTO created FROM inserted;
+
+    -- As reward_lock_subject, in order. Any row lock also makes the commit wait for a synchronous standby, which a replay must do.
+    INSERT INTO reward_subject_lock
+    SELECT reward_subject_hash(subject) FROM unnest(requests) r,
+        LATERAL (VALUES (1, r.source_key), (2, r.player_id::text)) AS s (turn, subject)
+    WHERE subject IS NOT NULL GROUP BY 1 ORDER BY min(turn), 1
+    ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
+
+    -- A known attempt is locked so that it is not forgotten meanwhile.
+    PERFORM (SELECT true FROM claim_attempt a WHERE a.attempt_id = r.attempt FOR KEY SHARE) FROM unnest(requests) r;
+
+    FOREACH round_end IN ARRAY round_ends LOOP
+        -- A statement of its own, so that it sees what was committed while the locks were awaited.
+        RETURN QUERY
+        WITH decided AS MATERIALIZED (
+            SELECT r.*, f.token AS highest, CASE
+                WHEN r.source_key IS NULL AND r.token >= coalesce(f.token, 0)
+                    AND (SELECT true FROM reward_claim_is_new(r.player_id, r.event, r.event_key, r.attempt))
+                THEN ('applied', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, true, true, true, NULL)::reward_decision
+                ELSE reward_claim_decide(r) END AS d
+            FROM unnest(requests[round_start:round_end]) r
+            LEFT JOIN LATERAL (SELECT token FROM resource_fence f WHERE f.resource = r.resource LIMIT 1) f ON true
+        ), numbered AS MATERIALIZED (
+            SELECT *, CASE (d).outcome WHEN 'applied' THEN nextval('reward_claim_number') END AS id FROM decided
+        ), fences AS (
+            -- Raises fences, and clears a new one that no claim was entitled to raise.
+            INSERT INTO resource_fence (resource, token)
+            SELECT resource, CASE WHEN bool_or((d).raises) THEN token ELSE 0 END FROM numbered
+            WHERE resource IS NOT NULL GROUP BY resource, token, highest
+            HAVING CASE WHEN bool_or((d).raises) THEN token > highest ELSE round_start = 1 AND resource = ANY (created) END
+            ON CONFLICT (resource) DO UPDATE SET token = excluded.token
+        ), outbox AS (
+            INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, epoch, tries, in_doubt, note)
+            SELECT id, player_id, event, id, part, 'pending', at_ms, 0, 0, false, '' FROM numbered WHERE id IS NOT NULL
+        ), ledger AS (
+            INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
+            SELECT id, player_id, event, item, amount, timestamptz 'epoch' + at_ms * interval '1 millisecond'
+            FROM numbered WHERE id IS NOT NULL
+        ), answers AS (
+            INSERT INTO claim_answer (attempt_id, fence_token, at_ms, outcome, seen, receipt_shown, fields)
+            SELECT attempt, token, at_ms, a.* FROM numbered, reward_answer(d) a
+        ), attempts AS (
+            INSERT INTO claim_attempt (attempt_id, resource, player_id, reward_event_id, item, amount)
+            SELECT attempt, resource, player_id, event, item, amount FROM numbered WHERE (d).answers AND (d).binds
+        ), claims AS (
+            INSERT INTO reward_claim (claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id,
+                recorded_at_ms, updated_at, receipt, event_key, player_text, redeemed_source)
+            SELECT id, player_id, event, resource, nullif(token, 0), item, amount, attempt, at_ms,
+                timestamptz 'epoch' + at_ms * interval '1 millisecond', overlay(receipt PLACING int8send(id) FROM 2),
+                event_key, player_text, CASE WHEN (d).redeems THEN source_key END
+            FROM numbered WHERE id IS NOT NULL
+        )
+        SELECT id, d FROM numbered;
+        round_start := round_end + 1;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_void_event(player text, event text, reason text, credited boolean) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    parsed    pg_catalog.record := reward_player(player);
+    canonical pg_catalog.text := reward_event_key(event, parsed.canonical, true);
+    granted   pg_catalog.record;
+    holder    pg_catalog.text;
+BEGIN
+    PERFORM reward_receipt_text('reason', reason, 1, 256), reward_begin(true), reward_check_numbering();
+    PERFORM reward_lock_subject(parsed.key::text);
+    SELECT c.*, (reward_receipt_extras(c.receipt)).bundle INTO granted
+    FROM (SELECT * FROM reward_claim_of(parsed.key, event) UNION ALL SELECT * FROM reward_claim_first(parsed.key, canonical)) c
+    ORDER BY c.reward_event_id <> event LIMIT 1;
+    holder := coalesce(granted.player_text, granted.player_id::text,
+        (SELECT player_text FROM reward_void WHERE player_id = parsed.key AND event_key = canonical));
+
+    IF reward_player_canonical(holder) <> reward_player_canonical(player) THEN
+        RAISE 'the event id % was already used with a different player_id', event
+            USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
+    ELSIF granted.bundle >= 512 THEN
+        RAISE 'the event id % belongs to one item of a bundle; void the bundle', event
+            USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
+    ELSIF granted.claim_id IS NOT NULL THEN
+        RETURN QUERY SELECT reward_reverse(granted.claim_id || ARRAY(
+            SELECT c.claim_id FROM generate_series(2, granted.bundle % 256) place,
+                reward_claim_of(parsed.key, granted.reward_event_id || '#' || place::text) c
+            WHERE (reward_receipt_extras(c.receipt)).bundle = 256 * place + granted.bundle % 256 ORDER BY place
+        ), reason, reward_now_ms(), credited);
+    ELSIF holder IS NULL THEN
+        INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
+        VALUES (parsed.key, canonical, player, event, reward_now_ms(), reason);
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_check_voids() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+    PERFORM reward_check_player(NEW.player_id, NEW.player_text, value) FROM reward_setting WHERE name = 'player_id_type';
+    PERFORM reward_lock_subject((reward_receipt_extras(NEW.receipt)).source_key), reward_lock_subject(NEW.player_id::text);
+    PERFORM FROM reward_receipt_extras(NEW.receipt) extras, LATERAL (
+        SELECT FROM reward_void v WHERE v.player_id = NEW.player_id AND coalesce(extras.bundle, 0) < 512
+            AND v.event_key = split_part(reward_claim_key(NEW.player_id, NEW.reward_event_id, NEW.event_key), ' ', 2)
+        UNION ALL
+        SELECT FROM reward_void v WHERE v.player_id = 0 AND v.event_key = 'source_key ' || extras.source_key LIMIT 1) voided;
+    IF FOUND THEN
+        RAISE 'event % of player % was voided', NEW.reward_event_id, NEW.player_id USING ERRCODE = '40001';
+    END IF;
+    RETURN NEW;
 END
 $$;
 
@@ -3054,10 +3612,16 @@ $$;
 $migration$]
     ];
     latest         integer := migrations[array_length(migrations, 1)][1];
+    sources        text[] := migrations[:][3:3];
     migration      text[];
-    ledgers        text[];
+    selected       record;
     target         text;
     installed      integer;
+    ledger_table   regclass;
+    has_rows       boolean;
+    misowned       record;
+    busy_tables    oid[];
+    -- Set only during the wait for it.
     writers_lock   bigint;
     transactions   text[];
     blockers       integer[];
@@ -3071,27 +3635,28 @@ BEGIN
     LOOP
         BEGIN
             migration := NULL;
+            writers_lock := NULL;
+            busy_tables := '{}';
             PERFORM set_config('lock_timeout', '0', true);
             PERFORM pg_advisory_xact_lock(migration_lock);
             PERFORM set_config('lock_timeout', lock_wait, true);
 
             -- Selects the schema.
-            ledgers := ARRAY(
-                SELECT nspname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
-                WHERE relname = 'reward_migration' AND relkind = 'r' AND relpersistence <> 't' ORDER BY 1);
-            target := coalesce(named_schema, (
-                SELECT name::text FROM unnest(current_schemas(false)) WITH ORDINALITY AS path (name, place)
-                WHERE name = ANY (ledgers) ORDER BY place LIMIT 1));
-            -- A path names its schema if the connection set it, or if the session set it to just that schema.
-            IF target IS NULL AND ledgers <> '{}' AND NOT EXISTS (
-                SELECT FROM pg_settings
-                WHERE name = 'search_path' AND (source = 'client' OR (source = 'session' AND setting NOT LIKE '%,%'))
-            ) THEN
+            EXECUTE find_ledger INTO selected USING named_schema, default_schema;
+            IF selected.ambiguous THEN
                 RAISE 'the database already has a ledger in schema %, and a second ledger would grant the same claims again; '
-                    'name the schema with the setting reward.schema, or with reward-ledger migrate --print --schema',
-                    array_to_string(ledgers, ', ') USING ERRCODE = '55000';
+                    'name the schema with the client''s option, the setting reward.schema, or reward-ledger migrate --print --schema',
+                    array_to_string(selected.others, ', ') USING ERRCODE = '55000';
             END IF;
-            target := coalesce(target, current_schema());
+            -- Above READ COMMITTED, the query misses a ledger that was created during the wait. A lookup by name finds it.
+            IF NOT selected.installed AND named_schema IS NULL AND EXISTS (
+                SELECT FROM unnest('{public,ledger}'::text[]) name
+                WHERE name <> ALL (selected.others) AND CASE WHEN has_schema_privilege(to_regnamespace(name), 'USAGE')
+                    THEN to_regclass(name || '.reward_migration') IS NOT NULL END
+            ) THEN
+                RAISE 'another session has just created the ledger; try again' USING ERRCODE = 'serialization_failure';
+            END IF;
+            target := selected.schema;
             IF target IS NULL THEN
                 RAISE 'the search path has no schema that this role can use; create one, or name it with the setting reward.schema'
                     USING ERRCODE = 'invalid_schema_name';
@@ -3102,7 +3667,7 @@ BEGIN
             END IF;
             PERFORM set_config('search_path', quote_ident(target), true);
 
-            IF target <> ALL (ledgers) THEN
+            IF NOT selected.installed THEN
                 CREATE TABLE reward_migration (
                     version    int         PRIMARY KEY,
                     name       text        NOT NULL,
@@ -3111,18 +3676,59 @@ BEGIN
             END IF;
             EXECUTE format('SELECT coalesce(max(version), 0) FROM %I.reward_migration', target) INTO installed;
 
-            -- Every writer takes its lock before any table, so none can deadlock with a migration that holds it.
+            -- A schema-only dump has the objects of its migrations, but not the rows that they wrote.
+            IF selected.installed AND installed = 0 THEN
+                FOR ledger_table IN EXECUTE list_tables USING target, sources LOOP
+                    EXECUTE format('SELECT EXISTS (SELECT FROM %s)', ledger_table) INTO has_rows;
+                    -- A restore creates the indexes after it has loaded the rows.
+                    IF has_rows OR NOT EXISTS (SELECT FROM pg_index WHERE indrelid = ledger_table) THEN
+                        RAISE 'the ledger in schema % is partly restored: reward_migration is empty, and % has %; '
+                            'restore the whole backup', target, ledger_table, CASE WHEN has_rows THEN 'rows' ELSE 'no index' END
+                            USING ERRCODE = '55000';
+                    END IF;
+                END LOOP;
+                EXECUTE format('SELECT max(version) FROM (%s) o', list_objects) INTO installed USING target, sources;
+                INSERT INTO reward_migration (version, name) SELECT n, migrations[n][2] FROM generate_series(1, installed) n;
+                IF installed >= 8 THEN
+                    INSERT INTO reward_origin (identity) VALUES (reward_identity());
+                    -- The default does not return the id of a subtransaction.
+                    UPDATE reward_origin SET written_by = xmin::text::bigint WHERE one;
+                END IF;
+                RAISE WARNING 'schema % had a ledger''s tables without any rows, and is now an empty ledger', target
+                    USING ERRCODE = '01FN0';
+            END IF;
+
             IF installed > 0 AND installed < latest THEN
                 -- An older snapshot would miss the claims that were committed during the wait.
                 IF current_setting('transaction_isolation') <> 'read committed' THEN
                     RAISE 'upgrade the ledger at the isolation level READ COMMITTED' USING ERRCODE = '25000';
                 END IF;
+                FOR misowned IN EXECUTE list_misowned USING target, sources LOOP
+                    CONTINUE WHEN misowned.version > installed OR pg_has_role(misowned.owner::regrole, 'USAGE');
+                    RAISE '% belongs to %, not to the ledger''s owner %; migrate once as a superuser or a member of both roles',
+                        misowned.identity, misowned.owner, misowned.ledger_owner USING ERRCODE = '55000';
+                END LOOP;
+
+                -- This lock mode displaces autovacuum, and delays neither readers nor writers.
+                PERFORM set_config('lock_timeout', vacuum_wait, true);
+                FOR ledger_table IN EXECUTE list_tables USING target, sources LOOP
+                    BEGIN
+                        EXECUTE format('LOCK %s IN SHARE UPDATE EXCLUSIVE MODE', ledger_table);
+                    EXCEPTION WHEN lock_not_available THEN
+                        -- The migrations may not need this table.
+                        busy_tables := busy_tables || ledger_table::oid;
+                    END;
+                END LOOP;
+                PERFORM set_config('lock_timeout', lock_wait, true);
+
+                -- Every writer takes its lock before any table, so none can deadlock with a migration that holds it.
                 IF installed < 9 THEN
                     writers_lock := database_lock;
                 ELSE
                     writers_lock := reward_ledger_lock();
                 END IF;
                 PERFORM pg_advisory_xact_lock(writers_lock);
+                writers_lock := NULL;
             END IF;
 
             FOREACH migration SLICE 1 IN ARRAY migrations LOOP
@@ -3130,6 +3736,18 @@ BEGIN
                 EXECUTE replace(migration[3], lock_call, 'NULL');
                 INSERT INTO reward_migration (version, name) VALUES (migration[1]::integer, migration[2]);
             END LOOP;
+            migration := NULL;
+
+            -- New objects belong to the role that migrates, and the public functions run with their owner's privileges.
+            BEGIN
+                FOR misowned IN EXECUTE list_misowned USING target, sources LOOP
+                    EXECUTE format('ALTER %s %s OWNER TO %s', misowned.kind, misowned.identity, misowned.ledger_owner);
+                END LOOP;
+            EXCEPTION WHEN insufficient_privilege THEN
+                -- The ledger works, so an application that runs this at startup must not fail.
+                RAISE WARNING 'could not give % to the ledger''s owner %: %; migrate once as a superuser',
+                    misowned.identity, misowned.ledger_owner, SQLERRM USING ERRCODE = '01FN0';
+            END;
             EXIT;
         EXCEPTION
             WHEN lock_not_available OR deadlock_detected THEN
@@ -3148,10 +3766,12 @@ BEGIN
         SELECT array_agg(DISTINCT virtualtransaction), array_agg(DISTINCT pid) INTO transactions, blockers FROM pg_locks
         WHERE granted AND pid IS DISTINCT FROM pg_backend_pid()
             AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-            AND CASE WHEN migration IS NULL
+            -- The next attempt displaces an autovacuum that has just started.
+            AND (mode <> 'ShareUpdateExclusiveLock' OR relation = ANY (busy_tables))
+            AND CASE WHEN writers_lock IS NOT NULL
                 THEN locktype = 'advisory' AND objsubid = 1 AND (classid::bigint << 32 | objid::bigint) = writers_lock
                 ELSE relation IN (
-                    SELECT oid FROM pg_class WHERE relnamespace = to_regnamespace(quote_ident(target))
+                    SELECT oid FROM pg_class WHERE relnamespace = to_regnamespace(quote_ident(target)) AND relkind <> 'i'
                         AND relname ~ '^(reward_|claim_|payment_attempt|resource_fence)') END;
         RAISE WARNING 'the migration of schema % is waiting for %', target,
             coalesce('the open transactions of these server processes: ' || array_to_string(blockers, ', '), 'a lock')
@@ -3195,6 +3815,9 @@ BEGIN
             coalesce(nullif(array_to_string(callers::regrole[], ', '), ''), 'none'), quote_ident(target) USING ERRCODE = '01FN0';
     END IF;
 
+    IF selected.warning IS NOT NULL THEN
+        RAISE WARNING '%', selected.warning USING ERRCODE = '01FN0';
+    END IF;
     PERFORM set_config('search_path', saved_path, true), set_config('lock_timeout', saved_timeout, true);
     RAISE NOTICE 'the ledger in schema % is at migration %', target, greatest(installed, latest);
 END

@@ -15,7 +15,7 @@ pub(super) struct MigrateArgs {
     /// Print the SQL that installs or upgrades a PostgreSQL ledger; needs no --store, and connects to nothing
     #[arg(long, conflicts_with = "check")]
     print: bool,
-    /// Change nothing, and exit with 4 if the PostgreSQL ledger is missing, out of date or open to every role
+    /// Change nothing, and exit with 4 if the PostgreSQL ledger is missing, out of date or in need of repair
     #[arg(long)]
     check: bool,
 }
@@ -36,10 +36,11 @@ pub(super) async fn migrate(args: MigrateArgs, common: &Common) -> Result<Ended,
             return common.end(Ended::Done, sql.trim_end(), json!({"sql": sql}));
         }
         if args.check {
-            let problems = PostgresStore::schema_problems(&config.read_only().build()?).await;
-            return report(common, &problems.map_err(OpenPostgresError::concise)?);
+            let checked = PostgresStore::check_schema(config.read_only().build()?).await;
+            let checked = checked.map_err(OpenPostgresError::concise)?;
+            return report(common, &checked.problems, &checked.warnings);
         }
-        PostgresStore::revoke_public_access(&config.build()?).await?;
+        PostgresStore::repair_schema(&config.build()?).await?;
     }
     if args.print || args.check {
         return Err(BadArguments("--print and --check apply only to a postgres:// store").into());
@@ -49,8 +50,11 @@ pub(super) async fn migrate(args: MigrateArgs, common: &Common) -> Result<Ended,
 }
 
 #[cfg(feature = "postgres")]
-fn report(common: &Common, problems: &[String]) -> Result<Ended, Failure> {
-    let json = json!({"up_to_date": problems.is_empty(), "problems": problems});
+fn report(common: &Common, problems: &[String], warnings: &[String]) -> Result<Ended, Failure> {
+    for warning in warnings {
+        super::output::say_progress(&format!("warning: {warning}"));
+    }
+    let json = json!({"up_to_date": problems.is_empty(), "problems": problems, "warnings": warnings});
     match problems.is_empty() {
         true => common.end(Ended::Done, UP_TO_DATE, json),
         false => common.end(Ended::Violated, &problems.join("\n"), json),

@@ -27,7 +27,7 @@ pub(super) struct StoreArgs {
         value_name = "STORE"
     )]
     store: StoreAddress,
-    /// PostgreSQL schema that holds the ledger [default: the role's search path]
+    /// PostgreSQL schema that holds the ledger [default: the ledger on the search path, or in public or ledger]
     #[arg(long, env = "REWARD_LEDGER_SCHEMA", value_name = "NAME")]
     pub(super) schema: Option<String>,
     /// Accept a PostgreSQL server with fsync=off; only for storage that is durable without fsync, such as Neon

@@ -31,6 +31,8 @@ const SCHEMA_BYTES_MAX: usize = 63;
 pub struct PostgresConfig {
     pub(super) servers: Servers,
     pub(super) pooler: Pooler,
+    /// The first migration that the ledger lacks. Only a store that reads leaves any pending.
+    pub(super) first_pending: Option<i32>,
     pub(super) options: PostgresConfigBuilder,
 }
 
@@ -40,7 +42,7 @@ pub struct PostgresConfig {
 #[expect(clippy::struct_excessive_bools, reason = "they are independent options")]
 pub struct PostgresConfigBuilder {
     url: String,
-    schema: Option<String>,
+    pub(super) schema: Option<String>,
     pub(super) allows_fsync_off: bool,
     /// If set, the ledger must exist and is opened with this access.
     existing: Option<Access>,
@@ -79,12 +81,6 @@ impl PostgresConfig {
 
     pub(super) fn schema(&self) -> Option<&str> {
         self.options.schema.as_deref()
-    }
-
-    /// Whether the user chose the schema, directly or with a `search_path` in the connection's `options`.
-    pub(super) fn names_schema(&self) -> bool {
-        let options = self.servers.driver.get_options();
-        self.schema().is_some() || options.is_some_and(|options| options.contains("search_path="))
     }
 
     pub(super) fn access(&self) -> Access {
@@ -130,7 +126,8 @@ impl fmt::Debug for PostgresConfigBuilder {
 impl PostgresConfigBuilder {
     /// Keeps the ledger in this schema, which is created if it is missing. The name is case-sensitive.
     ///
-    /// By default the role's search path is used, and a ledger is created only if the database has none.
+    /// By default, the store uses the ledger on the role's search path, or else the one in `public` or `ledger`. It creates a
+    /// ledger only if the database has none.
     pub fn schema(mut self, name: impl Into<String>) -> Self {
         self.schema = Some(name.into());
         self
@@ -229,6 +226,7 @@ impl PostgresConfigBuilder {
         Ok(PostgresConfig {
             servers: Servers::new(&info, self.access(), self.patience)?,
             pooler: Pooler::default(),
+            first_pending: None,
             options: self,
         })
     }

@@ -39,6 +39,7 @@ pub(super) struct Link {
     pub(super) patience: Duration,
     /// Sent with every `BEGIN`.
     settings: String,
+    first_pending: Option<i32>,
     pooler: Pooler,
     /// By their texts.
     prepared: Mutex<HashMap<String, Prepared>>,
@@ -52,25 +53,42 @@ enum Prepared {
     Unnamed(Vec<Type>),
 }
 
+fn settings(config: &PostgresConfig) -> String {
+    let wait_ms = config.options.patience.as_millis();
+    // A commit that was not replicated is reported only by a warning. A plan for the actual arrays always looks
+    // cheaper than the generic one, so the server would plan every execution again.
+    let mut settings = format!(
+        "SET LOCAL statement_timeout = {wait_ms}; SET LOCAL idle_in_transaction_session_timeout = {wait_ms}; \
+         SET LOCAL client_min_messages = warning; SET LOCAL plan_cache_mode = force_generic_plan"
+    );
+    if let Some(name) = config.schema() {
+        settings.push_str(&format!("; SET LOCAL search_path = {}", schema::quoted(name)));
+    }
+    settings
+}
+
 impl Link {
     pub(super) async fn open(config: &PostgresConfig) -> Result<Self, Trouble> {
-        let wait_ms = config.options.patience.as_millis();
-        // A commit that was not replicated is reported only by a warning. A plan for the actual arrays always looks
-        // cheaper than the generic one, so the server would plan every execution again.
-        let mut settings = format!(
-            "SET LOCAL statement_timeout = {wait_ms}; SET LOCAL idle_in_transaction_session_timeout = {wait_ms}; \
-             SET LOCAL client_min_messages = warning; SET LOCAL plan_cache_mode = force_generic_plan"
-        );
-        if let Some(name) = config.schema() {
-            settings.push_str(&format!("; SET LOCAL search_path = {}", schema::quoted(name)));
-        }
         Ok(Self {
             connection: Box::pin(config.servers.connect()).await?,
             patience: config.options.patience,
-            settings,
+            settings: settings(config),
+            first_pending: config.first_pending,
             pooler: config.pooler.clone(),
             prepared: Mutex::default(),
         })
+    }
+
+    /// Applies what opening the ledger has added to the configuration.
+    pub(super) fn configure(&mut self, config: &PostgresConfig) {
+        self.settings = settings(config);
+        self.first_pending = config.first_pending;
+    }
+
+    /// Commands that only read do not upgrade a ledger, so a read must check this before it uses an object that is newer than
+    /// [`OLDEST_READABLE`](super::migrations::OLDEST_READABLE).
+    pub(super) fn has_migration(&self, version: i32) -> bool {
+        self.first_pending.is_none_or(|pending| version < pending)
     }
 
     /// Starts a transaction with [`BEGIN`] or [`BEGIN_READING`], in which rows are found by their indexes.

@@ -2,10 +2,10 @@
 
 use super::config::check_schema_name;
 use super::link::{BEGIN_READING, Link};
-use super::migrations::{self, MIGRATIONS, Migration};
+use super::migrations::{self, LEDGER_OBJECTS, MIGRATIONS, Migration};
 use super::objects::{self, RELATIONS};
 use super::trouble::Trouble;
-use super::{OpenPostgresError, PostgresConfig, PostgresStore, grants, schema};
+use super::{OpenPostgresError, PostgresConfig, PostgresStore, grants, origin, schema};
 use crate::error::{Cause, InvalidConfig};
 
 /// Returns those of the relations `$2` and the functions `$3` that schema `$1` lacks.
@@ -15,6 +15,14 @@ const ABSENT: &str = "SELECT name FROM pg_namespace n, LATERAL ( \
        (SELECT unnest($3::text[]) EXCEPT SELECT proname::text FROM pg_proc WHERE pronamespace = n.oid) \
      ) AS absent (name) WHERE nspname = $1::text ORDER BY name";
 
+/// The result of `migrate --check`.
+#[derive(Debug, Default)]
+pub(crate) struct SchemaReport {
+    pub(crate) problems: Vec<String>,
+    /// What an operator should know, but may be unable to change.
+    pub(crate) warnings: Vec<String>,
+}
+
 impl PostgresStore {
     /// The SQL that installs or upgrades a ledger.
     pub(crate) fn schema_sql(schema: Option<&str>) -> Result<String, InvalidConfig> {
@@ -23,58 +31,89 @@ impl PostgresStore {
     }
 
     /// Lists what is wrong with the ledger's schema, without changing anything. An error means that the check failed.
-    pub(crate) async fn schema_problems(config: &PostgresConfig) -> Result<Vec<String>, OpenPostgresError> {
-        let mut problems = Vec::new();
-        match find_problems(config, &mut problems).await {
+    pub(crate) async fn check_schema(config: PostgresConfig) -> Result<SchemaReport, OpenPostgresError> {
+        let mut report = SchemaReport::default();
+        match inspect(config, &mut report).await {
             Ok(()) => {}
             Err(error @ OpenPostgresError::Connect { .. }) => return Err(error),
-            Err(refusal) => problems.push(lease_core::error_chain(&refusal)),
+            Err(refusal) => report.problems.push(lease_core::error_chain(&refusal)),
         }
-        Ok(problems)
+        Ok(report)
     }
 
-    /// Runs the installer if `PUBLIC` can call the ledger's public functions, which revokes that.
-    pub(crate) async fn revoke_public_access(config: &PostgresConfig) -> Result<(), Cause> {
-        if let Some(mut link) = connect_if_exposed(config)
+    /// Runs the installer if the ledger has a defect that opening it does not repair.
+    pub(crate) async fn repair_schema(config: &PostgresConfig) -> Result<(), Cause> {
+        let defective = connect_if_defective(config).await;
+        let Some((mut link, schema)) = defective.map_err(OpenPostgresError::concise)? else {
+            return Ok(());
+        };
+        let remaining = repair(&mut link, config, &schema)
             .await
-            .map_err(OpenPostgresError::concise)?
-        {
-            let result = migrations::run_installer(&mut link, config, MIGRATIONS).await;
-            result.map_err(Trouble::into_failure)?;
-            link.commit().await.map_err(Trouble::into_failure)?;
+            .map_err(Trouble::into_failure)?;
+        match remaining.is_empty() {
+            true => Ok(()),
+            false => Err(remaining.join("\n").into()),
         }
-        Ok(())
     }
 }
 
-/// Returns a connection in a read-only transaction, and the ledger's schema if there is a ledger.
-async fn begin_inspection(config: &PostgresConfig) -> Result<(Link, Option<String>), OpenPostgresError> {
+/// Returns a connection in a read-only transaction. Catalog queries need the planner's default settings.
+async fn begin_inspection(config: &PostgresConfig) -> Result<(Link, schema::Ledgers), OpenPostgresError> {
     let link = Link::open(config).await?;
     config.pooler.detect(&link, config).await?;
-    link.begin(BEGIN_READING).await?;
-    let schema = schema::locate(&link, config).await?.selected;
-    Ok((link, schema))
+    link.begin_with(BEGIN_READING, "SET LOCAL jit = off").await?;
+    let ledgers = schema::locate(&link, config).await?;
+    Ok((link, ledgers))
 }
 
-async fn connect_if_exposed(config: &PostgresConfig) -> Result<Option<Link>, OpenPostgresError> {
-    let (link, schema) = begin_inspection(config).await?;
-    let is_exposed = match schema {
-        Some(schema) => grants::exposure(&link, &schema).await?.is_some(),
-        None => false,
+async fn connect_if_defective(config: &PostgresConfig) -> Result<Option<(Link, String)>, OpenPostgresError> {
+    let (link, ledgers) = begin_inspection(config).await?;
+    let Some(schema) = ledgers.selected else {
+        link.roll_back().await?;
+        return Ok(None);
     };
+    let has_defects = !privilege_defects(&link, &schema).await?.is_empty();
+    // If the role cannot read the history, opening the ledger names the remedy.
+    let lacks_history = matches!(migrations::last_applied(&link, &schema).await, Ok(None));
     link.roll_back().await?;
-    Ok(is_exposed.then_some(link))
+    Ok((has_defects || lacks_history).then_some((link, schema)))
+}
+
+/// Returns the defects that this role could not repair.
+async fn repair(link: &mut Link, config: &PostgresConfig, schema: &str) -> Result<Vec<String>, Trouble> {
+    migrations::run_installer(link, config, MIGRATIONS).await?;
+    let remaining = privilege_defects(link, schema).await?;
+    link.commit().await?;
+    Ok(remaining)
+}
+
+/// Describes the objects that have the wrong owner, and the functions that every role can call.
+async fn privilege_defects(link: &Link, schema: &str) -> Result<Vec<String>, Trouble> {
+    let misowned = format!(
+        "SELECT format('%s owns %s of the ledger''s objects, such as %s, but the ledger''s owner is %s; \
+           run `reward-ledger migrate` as a superuser or a member of both roles', owner, count(*), min(identity), ledger_owner) \
+         FROM ({LEDGER_OBJECTS}) o WHERE owner <> ledger_owner GROUP BY owner, ledger_owner ORDER BY owner"
+    );
+    let sources = Vec::from_iter(MIGRATIONS.iter().map(|migration| migration.text));
+    let mut defects = link
+        .select(&misowned, &[&schema, &sources], |row| row.get::<String>())
+        .await?;
+    defects.extend(grants::exposure(link, schema).await?);
+    Ok(defects)
 }
 
 /// A problem that prevents further checks is returned as the error.
-async fn find_problems(config: &PostgresConfig, problems: &mut Vec<String>) -> Result<(), OpenPostgresError> {
-    let (link, schema) = begin_inspection(config).await?;
-    let schema = schema.ok_or(OpenPostgresError::NoLedger)?;
-    problems.extend(grants::exposure(&link, &schema).await?);
-    grants::check(&link, config, &schema).await?;
+async fn inspect(mut config: PostgresConfig, report: &mut SchemaReport) -> Result<(), OpenPostgresError> {
+    let SchemaReport { problems, warnings } = report;
+    let (mut link, ledgers) = begin_inspection(&config).await?;
+    let schema = ledgers.selected.ok_or(OpenPostgresError::NoLedger)?;
+    warnings.extend(ledgers.warning);
+    problems.extend(privilege_defects(&link, &schema).await?);
+    grants::check(&link, &config, &schema).await?;
+    schema::select(&mut link, &mut config, &schema).await?;
     link.roll_back().await?;
 
-    let pending = migrations::pending(&link, config, MIGRATIONS).await?;
+    let pending = migrations::pending(&link, &config, MIGRATIONS).await?;
     if !pending.is_empty() {
         problems.extend(pending.iter().map(|Migration { version, name, .. }| {
             format!("migration {version} ({name}) is pending; run `reward-ledger migrate` as the owner")
@@ -91,7 +130,10 @@ async fn find_problems(config: &PostgresConfig, problems: &mut Vec<String>) -> R
         })
         .await?;
     match absent.is_empty() {
-        true => super::sequence::check(&link).await?,
+        true => {
+            warnings.extend(origin::detection_warning(&link).await?.map(str::to_owned));
+            super::sequence::check(&link).await?;
+        }
         false => problems.push(format!(
             "schema {schema} lacks {}; restore from a backup",
             absent.join(", ")

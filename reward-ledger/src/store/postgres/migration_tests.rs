@@ -103,7 +103,7 @@ async fn a_killed_migration_leaves_nothing_and_can_be_run_again() {
     link.run("configure the session", keep_waiting).await.unwrap();
     let admin = connect(&url).await.unwrap();
     admin
-        .batch_execute("BEGIN; LOCK reward_claim IN SHARE MODE")
+        .batch_execute("BEGIN; LOCK reward_claim IN ROW EXCLUSIVE MODE")
         .await
         .unwrap();
     let (killed, ()) = tokio::join!(apply(&mut link, &config, MIGRATIONS), async {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use tokio_postgres::error::SqlState;
 
-use super::decode::column;
 use super::link::{BEGIN, BEGIN_READING, Link};
 use super::open_error::OpenPostgresError;
 use super::trouble::{Trouble, describe, sql_state};
@@ -49,14 +48,19 @@ pub(super) const MIGRATIONS: &[Migration] = &[
 const INSTALLER: &str = include_str!("../../../sql/installer.sql.in");
 /// The expression in [`INSTALLER`] that names the schema.
 const NAMED_SCHEMA: &str = "nullif(current_setting('reward.schema', true), '')";
-const LAST: &str = "SELECT coalesce(max(version), 0) FROM reward_migration";
+pub(super) const LEDGER_OBJECTS: &str = include_str!("../../../sql/ledger_objects.sql");
+/// The last migration of 0.2.0. A ledger that has it can be read without an upgrade.
+pub(super) const OLDEST_READABLE: i32 = 7;
 
 /// The statement that applies those of `migrations` that a ledger lacks.
 pub(super) fn installer(migrations: &[Migration], schema: Option<&str>) -> String {
     let rows = migrations.iter().map(|Migration { version, name, text }| {
         format!("['{version}', '{name}', $migration$\n{text}$migration$]")
     });
-    let statement = INSTALLER.replace("@MIGRATIONS@", &Vec::from_iter(rows).join(",\n"));
+    let statement = INSTALLER
+        .replace("@FIND_LEDGER@\n", schema::FIND_LEDGER)
+        .replace("@LEDGER_OBJECTS@\n", LEDGER_OBJECTS)
+        .replace("@MIGRATIONS@", &Vec::from_iter(rows).join(",\n"));
     match schema {
         Some(name) => statement.replacen(NAMED_SCHEMA, &schema::literal(name), 1),
         None => statement,
@@ -118,12 +122,12 @@ pub(super) async fn pending(
     migrations: &[Migration],
 ) -> Result<Vec<Migration>, OpenPostgresError> {
     link.begin(BEGIN_READING).await?;
-    let mut found = 0;
-    if schema::locate(link, config).await?.selected.is_some()
-        && let Some(row) = link.rows("read the migrations", LAST, &[]).await?.first()
-    {
-        found = column(row, 0)?;
-    }
+    let found = match schema::locate(link, config).await?.selected {
+        Some(schema) => last_applied(link, &schema)
+            .await?
+            .ok_or(OpenPostgresError::NoHistory { schema })?,
+        None => 0,
+    };
     link.roll_back().await?;
     let known = migrations.last().map_or(0, |migration| migration.version);
     if found > known {
@@ -131,6 +135,18 @@ pub(super) async fn pending(
     }
     let missing = migrations.iter().filter(|migration| migration.version > found);
     Ok(missing.copied().collect())
+}
+
+pub(super) async fn last_applied(link: &Link, schema: &str) -> Result<Option<i32>, Trouble> {
+    let query = format!(
+        "SELECT max(version) FROM {}.reward_migration",
+        schema::quoted(schema)
+    );
+    Ok(link
+        .select(&query, &[], |row| row.get::<Option<i32>>())
+        .await?
+        .pop()
+        .flatten())
 }
 
 impl Migration {

@@ -157,10 +157,10 @@ impl PostgresStore {
     ///
     /// # Cancel safety
     /// Safe: migrations run in one transaction.
-    pub async fn open_with(config: PostgresConfig) -> Result<Self, OpenPostgresError> {
-        let config = Arc::new(config);
+    pub async fn open_with(mut config: PostgresConfig) -> Result<Self, OpenPostgresError> {
         let mut link = link::Link::open(&config).await?;
-        let schema = Box::pin(preflight::run(&mut link, &config)).await?;
+        let schema = Box::pin(preflight::run(&mut link, &mut config)).await?;
+        let config = Arc::new(config);
         #[cfg(any(test, feature = "test-util"))]
         testing::disable_protections(&link, &config).await?;
 

@@ -77,6 +77,15 @@ pub enum OpenPostgresError {
     /// The command requires an existing ledger.
     #[error("there is no ledger in that database or schema; create one with migrate, serve, claim or import")]
     NoLedger,
+    /// The ledger's tables exist, but no migration is recorded. A restore may be about to load the rows.
+    #[error(
+        "the ledger in schema {schema} records no migration, as after pg_dump --schema-only; restore its data, \
+         or run `reward-ledger migrate` as the owner if it is meant to be empty"
+    )]
+    NoHistory {
+        /// The ledger's schema.
+        schema: String,
+    },
     /// The database's encoding cannot represent all of Unicode.
     #[error(
         "the database's encoding is {encoding}, which cannot store every identifier; create a database with ENCODING 'UTF8'"

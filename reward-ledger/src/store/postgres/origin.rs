@@ -32,6 +32,11 @@ const CONFIRM: &str = "UPDATE reward_origin SET confirmed_ms = $1, written_by = 
      SELECT one FROM reward_origin WHERE one AND doubt_upto IS NULL AND confirmed_ms + 1000 < $1 FOR UPDATE SKIP LOCKED)";
 /// A publisher may have confirmed the outbox after the restore.
 const FORGET: &str = "UPDATE reward_origin SET identity = 'null', confirmed_ms = 0 WHERE one";
+/// Returns a row if a primary withholds its timeline, which is the only sign of a recovery.
+const LACKS_TIMELINE: &str =
+    "SELECT WHERE NOT pg_is_in_recovery() AND reward_identity() -> 'timeline' IS NULL";
+/// The migration that added `reward_origin`.
+const MIGRATION: i32 = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Origin {
@@ -111,8 +116,21 @@ pub(super) async fn confirm(link: &Link, at: UnixMillis) -> Result<(), Trouble> 
     link.rows(ACTION, CONFIRM, &[&millis(at)]).await.map(drop)
 }
 
+/// A warning if this role cannot detect a recovery.
+pub(super) async fn detection_warning(link: &Link) -> Result<Option<&'static str>, Trouble> {
+    let is_off = !link.rows(ACTION, LACKS_TIMELINE, &[]).await?.is_empty();
+    Ok(is_off.then_some(
+        "restore detection is off for point-in-time recovery and failover, because the server refuses pg_control_system, \
+         pg_current_wal_lsn or pg_walfile_name to this role; after a recovery, follow docs/ledger/backups.md and run \
+         `reward-ledger outbox mark-restored`, or rows may be delivered twice",
+    ))
+}
+
 /// A warning for readers, while rows that are in doubt do not show it yet.
 pub(super) async fn warning(link: &Link) -> Result<Option<String>, Trouble> {
+    if !link.has_migration(MIGRATION) {
+        return Ok(None);
+    }
     let upto = match read(link).await? {
         Origin::Trusted => return Ok(None),
         Origin::Restored(upto) => upto,

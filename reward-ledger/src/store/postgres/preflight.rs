@@ -1,6 +1,7 @@
 //! The checks and migrations that run when a store opens.
 
 use super::link::{BEGIN_READING, Link};
+use super::migrations::{MIGRATIONS, OLDEST_READABLE};
 use super::{Access, OpenPostgresError, PostgresConfig, grants, migrations, schema};
 
 const SETTINGS: &str = "SELECT current_setting('fsync'), current_setting('synchronous_commit'), current_setting('server_encoding')";
@@ -9,7 +10,7 @@ const PUBLIC_CREATE: &str = "SELECT format('REVOKE CREATE ON SCHEMA %I FROM PUBL
      WHERE has_schema_privilege('public', $1::text, 'CREATE')";
 
 /// Leaves the database ready to serve, and returns the ledger's schema.
-pub(super) async fn run(link: &mut Link, config: &PostgresConfig) -> Result<String, OpenPostgresError> {
+pub(super) async fn run(link: &mut Link, config: &mut PostgresConfig) -> Result<String, OpenPostgresError> {
     config.pooler.detect(link, config).await?;
     link.begin(BEGIN_READING).await?;
     let ledgers = schema::locate(link, config).await?;
@@ -24,25 +25,47 @@ pub(super) async fn run(link: &mut Link, config: &PostgresConfig) -> Result<Stri
         }
         grants::check(link, config, schema).await?;
     }
-    // Naming an existing ledger is a choice. A new name may be a typing error.
-    if !ledgers.others.is_empty() && (ledgers.selected.is_none() || !config.names_schema()) {
-        tracing::warn!(
-            schema = ledgers.selected.as_deref().or(config.schema()), others = ?ledgers.others,
-            "the database has other ledgers, and each can grant the same claim; check --schema"
-        );
-    }
     link.roll_back().await?;
 
-    migrations::apply(link, config, migrations::MIGRATIONS).await?;
+    let pending = migrations::pending(link, config, MIGRATIONS).await?;
+    let first_pending = pending.first().map(|migration| migration.version);
+    let only_reads = config.access() == Access::ReadOnly;
+    if first_pending.is_some_and(|version| !only_reads || version <= OLDEST_READABLE) {
+        if only_reads {
+            tracing::warn!(
+                "upgrading the ledger, because a schema older than that of 0.2.0 cannot be read; \
+                 older versions will no longer start on it"
+            );
+        }
+        migrations::apply(link, config, MIGRATIONS).await?;
+    } else {
+        config.first_pending = first_pending;
+        // Otherwise the installer gives this warning.
+        if let Some(warning) = ledgers.warning {
+            tracing::warn!("{warning}");
+        }
+    }
 
+    // Another program may have created the ledger first, in its own default schema.
     link.begin(BEGIN_READING).await?;
     let schema = schema::locate(link, config)
         .await?
         .selected
         .ok_or(OpenPostgresError::NoLedger)?;
-    grants::check(link, config, &schema).await?;
+    schema::select(link, config, &schema).await?;
+    link.roll_back().await?;
+    check_ledger(link, config, &schema).await?;
+    Ok(schema)
+}
+
+async fn check_ledger(link: &Link, config: &PostgresConfig, schema: &str) -> Result<(), OpenPostgresError> {
+    link.begin(BEGIN_READING).await?;
+    grants::check(link, config, schema).await?;
     if config.access() == Access::ReadWrite {
         super::sequence::check(link).await?;
+        if let Some(warning) = super::origin::detection_warning(link).await? {
+            tracing::warn!("{warning}");
+        }
     }
     for remedy in link
         .select(PUBLIC_CREATE, &[&schema], |row| row.get::<String>())
@@ -58,7 +81,7 @@ pub(super) async fn run(link: &mut Link, config: &PostgresConfig) -> Result<Stri
         super::payments::fill_order_keys(link).await?;
         super::origin::detect_at_open(link).await?;
     }
-    Ok(schema)
+    Ok(())
 }
 
 async fn check_settings(

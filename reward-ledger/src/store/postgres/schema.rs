@@ -2,37 +2,63 @@
 
 use super::decode::column;
 use super::link::Link;
+use super::trouble::{Trouble, failed};
 use super::{OpenPostgresError, PostgresConfig};
 
-/// Reads the catalog, which also lists schemas that the role cannot use.
-const LEDGERS: &str = "SELECT nspname::text, pg_table_is_visible(c.oid) \
-     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
-     WHERE relname = 'reward_migration' AND relkind = 'r' AND relpersistence <> 't' ORDER BY 1";
+pub(super) const FIND_LEDGER: &str = include_str!("../../../sql/find_ledger.sql");
+const IS_ON_PATH: &str = "SELECT WHERE $1::text = ANY (current_schemas(false))";
 
 /// The ledgers of a database, by schema.
 pub(super) struct Ledgers {
     /// The one that the configuration selects.
     pub(super) selected: Option<String>,
+    #[cfg(feature = "server")]
     pub(super) others: Vec<String>,
+    /// Set if the selected ledger may be the wrong one.
+    pub(super) warning: Option<String>,
 }
 
-/// Fails if no schema was named and the only ledgers are outside the role's search path.
+/// Fails if no schema was named and the only ledgers are outside the role's search path and the default schemas.
 pub(super) async fn locate(link: &Link, config: &PostgresConfig) -> Result<Ledgers, OpenPostgresError> {
-    let (mut selected, mut others) = (None, Vec::new());
-    for row in link.rows("find the ledger's schema", LEDGERS, &[]).await? {
-        let (schema, is_visible): (String, bool) = (column(&row, 0)?, column(&row, 1)?);
-        match config.schema().map_or(is_visible, |named| named == schema) {
-            true => selected = Some(schema),
-            false => others.push(schema),
-        }
-    }
-    if selected.is_none() && !others.is_empty() && !config.names_schema() {
+    let action = "find the ledger's schema";
+    let mut rows = link
+        .rows(action, FIND_LEDGER, &[&config.schema(), &None::<&str>])
+        .await?;
+    let row = rows
+        .pop()
+        .ok_or_else(|| failed(action, "the server returned no row"))?;
+    let (schema, is_installed): (Option<String>, bool) = (column(&row, 0)?, column(&row, 1)?);
+    let (others, is_ambiguous): (Vec<String>, bool) = (column(&row, 2)?, column(&row, 3)?);
+    if is_ambiguous {
         return Err(match config.may_create() {
             true => OpenPostgresError::OtherLedger { schemas: others },
             false => OpenPostgresError::LedgerElsewhere { schemas: others },
         });
     }
-    Ok(Ledgers { selected, others })
+    Ok(Ledgers {
+        selected: schema.filter(|_| is_installed),
+        #[cfg(feature = "server")]
+        others,
+        warning: column(&row, 4)?,
+    })
+}
+
+/// Makes unqualified names refer to `schema` from the next transaction on. A search path that reaches it is kept, because an
+/// application's triggers may depend on the rest of that path.
+pub(super) async fn select(
+    link: &mut Link,
+    config: &mut PostgresConfig,
+    schema: &str,
+) -> Result<(), Trouble> {
+    if link
+        .rows("read the search path", IS_ON_PATH, &[&schema])
+        .await?
+        .is_empty()
+    {
+        config.options.schema = Some(schema.to_owned());
+    }
+    link.configure(config);
+    Ok(())
 }
 
 /// Quotes a string. A dollar sign is escaped, because it could end the installer's body or start a Flyway placeholder.

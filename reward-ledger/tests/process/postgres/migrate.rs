@@ -71,7 +71,7 @@ async fn printed_sql_creates_the_named_schema_and_leaves_the_session_unchanged()
     };
     let owner = server.uri("postgres", &empty_database(server).await);
     let settings = "SHOW search_path; SHOW lock_timeout";
-    for schema in ["ledger", r#"My"Ledger's\;"#, "$installer$", "원장"] {
+    for schema in ["game", r#"My"Ledger's\;"#, "$installer$", "원장"] {
         let printed = run(&owner, &format!("migrate --print --schema {schema}")).stdout;
         assert_eq!(
             sql(&owner, &(printed + settings)).await,

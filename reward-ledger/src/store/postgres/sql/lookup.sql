@@ -2,6 +2,8 @@
 -- The rows keep the order of the ids. LIMIT makes each join a lookup by key, also in a plan that was made for empty tables.
 SELECT c.receipt, granted.*, v.reversal_id, v.at_ms, v.reason, reversed.*, wanted.*
 FROM ({ids}) wanted (id)
+-- From migration 8 on, the column of reward_outbox_pruned hides this one.
+CROSS JOIN (SELECT false AS credited) before_migration_8
 LEFT JOIN LATERAL (
     SELECT * FROM reward_claim
     WHERE claim_id = coalesce((SELECT claim_id FROM reward_reversal WHERE reversal_id = wanted.id), wanted.id) LIMIT 1
