@@ -116,12 +116,12 @@ BEGIN
 
     -- A source key pays one player. If this claim or the first grant has source_once, it also pays one event or bundle.
     IF r.source_key IS NOT NULL THEN
-        SELECT coalesce(c.player_text, c.player_id::text) AS player, c.reward_event_id, c.receipt INTO redeemed
+        SELECT coalesce(c.player_text, c.player_id::text) AS player, c.player_id, c.reward_event_id, c.receipt INTO redeemed
         FROM reward_claim c WHERE c.redeemed_source = r.source_key;
         d.redeems := NOT FOUND;
         d.fields := CASE
             WHEN d.redeems THEN NULL
-            WHEN reward_player_canonical(redeemed.player) <> reward_player_canonical(player) THEN 2
+            WHEN redeemed.player_id <> r.player_id OR reward_player_canonical(redeemed.player) <> reward_player_canonical(player) THEN 2
             WHEN (r.source_once OR (reward_receipt_extras(redeemed.receipt)).source_once) AND redeemed.reward_event_id
                 <> CASE WHEN r.bundle >= 512 THEN regexp_replace(r.event, '#[^#]*$', '') ELSE r.event END THEN 4 END;
         IF d.fields IS NOT NULL THEN

@@ -101,6 +101,7 @@ DECLARE
     created     pg_catalog.bytea[];
 BEGIN
     PERFORM reward_begin(allow_fsync_off), reward_check_numbering();
+    PERFORM reward_check_player(r.player_id, r.player_text, s.value) FROM reward_setting s, unnest(requests) r WHERE s.name = 'player_id_type';
     PERFORM reward_forget_refusals(forget_before_ms) FROM claim_answer WHERE outcome <> 'accepted' AND at_ms < forget_before_ms LIMIT 1;
     IF cardinality(requests) = 1 THEN
         RETURN QUERY SELECT * FROM reward_claim_record(requests[1], false);

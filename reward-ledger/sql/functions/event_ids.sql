@@ -66,7 +66,7 @@ $$;
 CREATE OR REPLACE FUNCTION reward_event_parse(event text, player text, allow_random_look boolean) RETURNS text
 LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
-    is_text   boolean := reward_bigint(player) IS NULL;
+    is_text   boolean := reward_bigint(player)::text IS DISTINCT FROM player;
     digits    pg_catalog.text := CASE WHEN split_part(event, ':', 2) LIKE 'player-%' THEN substr(split_part(event, ':', 2), 8) END;
     respelled pg_catalog.text;
     head      pg_catalog.text;
@@ -95,14 +95,14 @@ BEGIN
         canonical := coalesce(canonical, respelled);
         IF named IS NULL AND is_text THEN
             named := substring(canonical FROM '^[^:]*:player-([0-9A-Fa-f-]+)(?::|$)');
-            named := CASE WHEN length(replace(named, '-', '')) >= 16 THEN reward_player_parse(named) END;
+            named := CASE WHEN length(replace(named, '-', '')) >= 16 AND named <> player THEN reward_player_parse(named) END;
         END IF;
     END IF;
     masked := CASE WHEN length(player) < 8 THEN event ELSE replace(respelled, player, ':') END;
 
     IF named <> player THEN
         problem := format('names player %s, but the claim is for player %s', named, player);
-    ELSIF reward_bigint(digits)::text <> digits AND digits !~ '^[0-9]{16,}$' THEN
+    ELSIF reward_bigint(digits)::text <> digits AND digits <> player AND digits !~ '^[0-9]{16,}$' THEN
         problem := 'must name its player without a plus sign or leading zeros';
     ELSIF reward_bigint(digits) IS NOT NULL AND event ~ '^([^:]*:){3,}v[0-9]+$'
         AND (event ~ ':v(0[0-9]*|1)$' OR substring(event FROM '[0-9]+$')::numeric > 4294967295) THEN

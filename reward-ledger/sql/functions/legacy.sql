@@ -30,6 +30,7 @@ CREATE OR REPLACE FUNCTION reward_claim_check_voids() RETURNS trigger
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
     PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+    PERFORM reward_check_player(NEW.player_id, NEW.player_text, value) FROM reward_setting WHERE name = 'player_id_type';
     PERFORM reward_lock_subject((reward_receipt_extras(NEW.receipt)).source_key), reward_lock_subject(NEW.player_id::text);
     PERFORM FROM reward_receipt_extras(NEW.receipt) extras, LATERAL (
         SELECT FROM reward_void v WHERE v.player_id = NEW.player_id AND coalesce(extras.bundle, 0) < 512

@@ -46,26 +46,91 @@ BEGIN
 END
 $$;
 
+-- Whether an id is a number, a UUID or hexadecimal, as PlayerId::has_spellings.
+CREATE OR REPLACE FUNCTION reward_player_has_spellings(id text) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT reward_player_canonical(id) ~ '^([+-]?[0-9]+|[0-9a-f]{16,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$'
+$$;
+
+-- A writer calls this in a statement after reward_begin, whose lock keeps the type from changing.
+CREATE OR REPLACE FUNCTION reward_player_id_type() RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN coalesce((SELECT value FROM reward_setting WHERE name = 'player_id_type'), 'auto');
+END
+$$;
+
+-- The canonical form of a valid player id of a type, or null. The rules are those of PlayerIdType::parse.
+CREATE OR REPLACE FUNCTION reward_player_of_type(id text, id_type text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+BEGIN
+    CASE id_type
+        WHEN 'auto' THEN
+            RETURN reward_player_parse(id);
+        WHEN 'integer' THEN
+            IF id ~ '^(0|-?[1-9][0-9]{0,19})$' THEN
+                RETURN CASE WHEN id::numeric BETWEEN -9223372036854775808 AND 18446744073709551615 THEN id END;
+            END IF;
+        WHEN 'uuid' THEN
+            IF id !~ '^[0-9]{33}' THEN
+                RETURN substring(reward_player_parse(id) FROM '^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$');
+            END IF;
+        WHEN 'text' THEN
+            IF (octet_length(id) <= 64 AND id ~ '^[+-]?[0-9]+$') OR reward_player_parse(id) IS NOT NULL THEN
+                RETURN id;
+            END IF;
+    END CASE;
+    RETURN NULL;
+END
+$$;
+
 -- Validates a player id. `key` is its player_id in the tables.
-CREATE OR REPLACE FUNCTION reward_player(id text, OUT canonical text, OUT key bigint)
+CREATE OR REPLACE FUNCTION reward_player(id text, id_type text, OUT canonical text, OUT key bigint)
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     -- The usual spellings are canonical already.
-    IF id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19 THEN
+    IF id_type <> 'uuid' AND id ~ '^[1-9][0-9]*$' AND octet_length(id) < 19 THEN
         canonical := id;
         key := id::bigint;
         RETURN;
-    ELSIF id LIKE '________-____-____-____-____________' AND id ~ '^[0-9a-f]+(?:-[0-9a-f]+){4}$' THEN
+    ELSIF id_type <> 'integer' AND id LIKE '________-____-____-____-____________' AND id ~ '^[0-9a-f]+(?:-[0-9a-f]+){4}$' THEN
         canonical := id;
     ELSE
-        canonical := reward_player_parse(id);
-        key := reward_bigint(canonical);
+        canonical := reward_player_of_type(id, id_type);
+        key := CASE WHEN reward_bigint(canonical)::text = canonical THEN reward_bigint(canonical) END;
     END IF;
     IF canonical IS NULL THEN
-        RAISE 'invalid player id %', quote_nullable(left(id, 80)) USING ERRCODE = '23514',
-            HINT = 'Send an integer without leading zeros, a UUID, or 1 to 64 ASCII letters, digits and - _ . : @ | + =';
+        RAISE 'invalid player id %', concat(quote_nullable(left(id, 80)), ': the player ids of this ledger have the type ' || nullif(id_type, 'auto'))
+            USING ERRCODE = '23514', CONSTRAINT = 'player_id', HINT = CASE id_type
+                WHEN 'integer' THEN 'Send a 64-bit integer without a plus sign or leading zeros.'
+                WHEN 'uuid' THEN 'Send all 32 hexadecimal digits of the UUID.'
+                WHEN 'text' THEN 'Send 1 to 64 ASCII letters, digits and - _ . : @ | + ='
+                ELSE 'Send an integer without leading zeros, a UUID, or 1 to 64 ASCII letters, digits and - _ . : @ | + =' END;
     END IF;
     key := coalesce(key, ('x' || left(encode(sha256(convert_to(canonical, 'UTF8')), 'hex'), 16))::bit(64)::bigint);
+END
+$$;
+
+-- Validates a player id against the ledger's type, which then cannot change until the commit.
+CREATE OR REPLACE FUNCTION reward_player(id text, OUT canonical text, OUT key bigint)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text := pg_advisory_xact_lock_shared(reward_ledger_lock());
+    parsed pg_catalog.record := reward_player(id, reward_player_id_type());
+BEGIN
+    canonical := parsed.canonical;
+    key := parsed.key;
+END
+$$;
+
+-- Validates a player whose key was computed by a process that may not know the ledger's type.
+CREATE OR REPLACE FUNCTION reward_check_player(player_id bigint, player_text text, id_type text) RETURNS void
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF (reward_player(coalesce(player_text, player_id::text), id_type)).key <> player_id THEN
+        RAISE 'this process did not read player id % as the type %; upgrade it, or retry if the type has just changed',
+            player_text, id_type USING ERRCODE = '23514', CONSTRAINT = 'player_id';
+    END IF;
 END
 $$;
 

@@ -47,7 +47,7 @@ BEGIN
     holder := coalesce(granted.player_text, granted.player_id::text,
         (SELECT player_text FROM reward_void WHERE player_id = parsed.key AND event_key = canonical));
 
-    IF reward_player_canonical(holder) <> parsed.canonical THEN
+    IF reward_player_canonical(holder) <> reward_player_canonical(player) THEN
         RAISE 'the event id % was already used with a different player_id', event
             USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
     ELSIF granted.bundle >= 512 THEN
