@@ -14,6 +14,7 @@ mod bulk;
 mod contradictions;
 mod environment;
 mod frameworks;
+mod later_releases;
 mod monitoring;
 mod operator_log;
 mod outage;
@@ -34,7 +35,6 @@ mod sheets;
 mod spellings;
 mod sql_files;
 mod targets;
-mod third_release;
 mod upgrade;
 
 use std::io::{Read as _, Write as _};

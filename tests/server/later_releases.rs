@@ -1,31 +1,57 @@
-//! Data written by release 0.2.0 (commit `564680c`), under state machine version 5, opens whole.
+//! Data written by releases 0.2.0 (`564680c`) and 0.3.0 (`6750c7f8`), under state machine version 5, opens whole.
 //!
-//! `tests/data/0.2.0/generate` wrote the same keys under the prefix `snapshot:` before the node's snapshot, and under
+//! `tests/data/generate` wrote the same keys under the prefix `snapshot:` before the node's snapshot, and under
 //! `log:` after it. It then took the backup and killed the node.
 
 use tests::{Client, Launch};
 
 use crate::released_data::{restore_backup, unpack_directory};
 
-const LAST_TOKEN: u64 = 128_428_640_301_127;
-/// Each prefix, with the token of its first `LEASE.LOCK`.
-const PREFIXES: [(&str, u64); 2] = [("snapshot", 128_428_640_301_065), ("log", 128_428_640_301_119)];
+struct Release {
+    version: &'static str,
+    /// Each prefix, with the token of its first `LEASE.LOCK`.
+    prefixes: [(&'static str, u64); 2],
+    last_token: u64,
+    cluster_id: Option<&'static str>,
+}
+
+const RELEASES: [Release; 2] = [
+    Release {
+        version: "0.2.0",
+        prefixes: [("snapshot", 128_428_640_301_065), ("log", 128_428_640_301_119)],
+        last_token: 128_428_640_301_127,
+        cluster_id: None,
+    },
+    Release {
+        version: "0.3.0",
+        prefixes: [("snapshot", 128_827_598_929_929), ("log", 128_827_598_929_981)],
+        last_token: 128_827_598_929_989,
+        cluster_id: Some("e42114a0d7714a0f"),
+    },
+];
 const HLEN_SCRIPT: &str = "da38961b580e0e5aa23e73cbb854fa0163d43c2a";
 
-fn assert_scripts_run_and_tokens_rise(client: &mut Client) {
+fn assert_scripts_run_and_tokens_rise(client: &mut Client, release: &Release) {
     assert_eq!(client.say("HSET new me 1"), ":1");
     assert_eq!(client.say(&format!("EVALSHA {HLEN_SCRIPT} 1 new")), ":1");
     let token: u64 = client.say("LEASE.TOKEN new me")[1..].parse().unwrap();
-    assert!(token > LAST_TOKEN, "{token}");
+    assert!(token > release.last_token, "{token}");
 }
 
 #[test]
-fn a_data_directory_of_the_third_release_opens_whole() {
+fn a_data_directory_opens_whole() {
+    RELEASES.iter().for_each(assert_opens_whole);
+}
+
+fn assert_opens_whole(release: &Release) {
     let directory = tempfile::tempdir().unwrap();
-    let node = Launch::in_directory(&unpack_directory("0.2.0", directory.path())).start();
+    let node = Launch::in_directory(&unpack_directory(release.version, directory.path())).start();
     let mut client = node.client();
     assert_eq!(client.say("DBSIZE"), ":23");
-    for (prefix, first) in PREFIXES {
+    if let Some(id) = release.cluster_id {
+        assert!(client.say("INFO cluster").contains(id));
+    }
+    for (prefix, first) in release.prefixes {
         let granted = |offset: u64| format!(r#"["granted", :{}, "#, first + offset);
         for (command, expected) in [
             ("HGETALL $:hash", r#"["alice", "2"]"#),
@@ -53,13 +79,15 @@ fn a_data_directory_of_the_third_release_opens_whole() {
             assert!(reply.contains(expected), "{prefix}, {command}: {reply}");
         }
     }
-    assert_scripts_run_and_tokens_rise(&mut client);
+    assert_scripts_run_and_tokens_rise(&mut client, release);
     node.stop();
 }
 
 #[test]
-fn a_backup_of_the_third_release_restores() {
-    let directory = tempfile::tempdir().unwrap();
-    let data = restore_backup("0.2.0", 27, directory.path());
-    assert_scripts_run_and_tokens_rise(&mut Launch::in_directory(&data).start().client());
+fn a_backup_restores() {
+    for release in &RELEASES {
+        let directory = tempfile::tempdir().unwrap();
+        let data = restore_backup(release.version, 27, directory.path());
+        assert_scripts_run_and_tokens_rise(&mut Launch::in_directory(&data).start().client(), release);
+    }
 }

@@ -1,6 +1,6 @@
-//! Ledgers, exports and a PostgreSQL kit written by release 0.2.0 (commit `564680c`) open whole.
+//! Ledgers, exports and a PostgreSQL kit written by releases 0.2.0 (`564680c`) and 0.3.0 (`6750c7f8`) open whole.
 //!
-//! The `generate` scripts beside the fixtures list their contents. `scripts/compat sql` opens the MariaDB kit's dump.
+//! The `generate` scripts in `tests/data` list their contents. `scripts/compat sql` opens the MariaDB kit's dump.
 
 use std::process::Command;
 
@@ -12,6 +12,9 @@ use crate::program::{Serving, run};
 use crate::spellings::{claim, is_refused_for, on_each_store, pay, post};
 use crate::{database, done};
 
+const RELEASES: [&str; 2] = ["0.2.0", "0.3.0"];
+/// The export of the ledger that also has the rows of `calls.sql`.
+const WITH_SQL_CALLS: &str = "0.3.0/postgres.jsonl";
 const KIT: [&str; 3] = [
     include_str!("../../sql/postgres.sql"),
     include_str!("../../sql/postgres_reward.sql"),
@@ -19,7 +22,7 @@ const KIT: [&str; 3] = [
 ];
 
 fn fixture(name: &str) -> String {
-    format!("{}/tests/data/0.2.0/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/tests/data/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 fn read(name: &str) -> String {
@@ -91,66 +94,123 @@ fn assert_payments_are_enforced(service: &Serving) {
     }
 }
 
-fn assert_rows_are_enforced(store: &str) {
-    done(&run(store, &["audit"]), "5 claims of 3 players, 2 reversals");
+fn assert_rows_are_enforced(store: &str, export: &str) {
+    let summary = match export {
+        WITH_SQL_CALLS => "10 claims of 4 players, 3 reversals, 7 deliveries open",
+        _ => "5 claims of 3 players, 2 reversals",
+    };
+    done(&run(store, &["audit"]), summary);
     let service = Serving::start(store);
     assert_claims_are_enforced(&service);
     assert_payments_are_enforced(&service);
 }
 
 #[test]
-fn a_sled_ledger_of_the_third_release_opens_whole() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut unpack = Command::new("tar");
-    unpack.arg("-xzf").arg(fixture("sled.tar.gz")).current_dir(&dir);
-    assert!(unpack.status().unwrap().success());
-    let store = format!("sled:{}", dir.path().display());
-    assert_same_export(&store, "sled.jsonl");
-    assert_rows_are_enforced(&store);
+fn a_sled_ledger_opens_whole() {
+    for release in RELEASES {
+        let dir = tempfile::tempdir().unwrap();
+        let mut unpack = Command::new("tar");
+        unpack.arg("-xzf").arg(fixture(&format!("{release}/sled.tar.gz")));
+        assert!(unpack.current_dir(&dir).status().unwrap().success());
+        let store = format!("sled:{}", dir.path().display());
+        let export = format!("{release}/sled.jsonl");
+        assert_same_export(&store, &export);
+        assert_rows_are_enforced(&store, &export);
+    }
+}
+
+/// Loads and upgrades a release's database, whose export must be the same before and after.
+async fn upgraded_database(release: &str) -> String {
+    let (store, export) = (database().await, format!("{release}/postgres.jsonl"));
+    execute(&store, &read(&format!("{release}/postgres.sql")))
+        .await
+        .unwrap();
+    assert_same_export(&store, &export);
+    assert_eq!(run(&store, &["migrate"]).code, Some(0));
+    assert_same_export(&store, &export);
+    store
 }
 
 #[tokio::test]
-async fn a_database_of_the_third_release_opens_whole() {
+async fn a_database_opens_whole() {
     if !installed_or_skip() {
         return;
     }
-    let store = database().await;
-    execute(&store, &read("postgres.sql")).await.unwrap();
-    assert_eq!(run(&store, &["migrate"]).code, Some(0));
-    assert_same_export(&store, "postgres.jsonl");
-    assert_rows_are_enforced(&store);
-    for (event, outcome) in [("last", "replayed"), ("next", "applied")] {
-        let claim =
-            format!("SELECT outcome FROM ledger_claim('lock:43', 7, 43, '{event}', 'gold', 500, '{event}')");
-        assert_eq!(execute(&store, &claim).await.unwrap(), [outcome]);
+    for release in RELEASES {
+        let store = upgraded_database(release).await;
+        assert_rows_are_enforced(&store, &format!("{release}/postgres.jsonl"));
+        for (event, outcome) in [("last", "replayed"), ("next", "applied")] {
+            let claim = format!(
+                "SELECT outcome FROM ledger_claim('lock:43', 7, 43, '{event}', 'gold', 500, '{event}')"
+            );
+            assert_eq!(execute(&store, &claim).await.unwrap(), [outcome]);
+        }
     }
 }
 
 #[tokio::test]
-async fn exports_of_the_third_release_import_into_each_store() {
-    for export in ["sled.jsonl", "postgres.jsonl"] {
+async fn what_the_sql_functions_wrote_is_not_paid_again() {
+    if !installed_or_skip() {
+        return;
+    }
+    let store = upgraded_database("0.3.0").await;
+    for (query, expected) in [
+        (
+            r#"outcome FROM ledger_claim_items('lock:44', 7, 44, 'credited', '{"gold": 500, "gems": 5}', true)"#,
+            "replayed",
+        ),
+        ("count(*) FROM ledger_void_source('receipt', 'refund', true)", "0"),
+        (
+            "event_id FROM ledger_take_deliveries() WHERE player_id = '44' OR id = 1",
+            "pending",
+        ),
+        (
+            "status FROM ledger_payment_start('lock:order', 7, 'order-4', 'EUR-cent', 1999)",
+            "approved",
+        ),
+        (
+            "attempt_id FROM ledger_payment_start('lock:order', 7, 'order-5', 'EUR-cent', 1999)",
+            "565b734f-7895-97d8-3a1a-2ce32cb1d1ad",
+        ),
+    ] {
+        let rows = execute(&store, &format!("SELECT {query}")).await.unwrap();
+        assert_eq!(rows, [expected], "{query}");
+    }
+}
+
+#[tokio::test]
+async fn exports_import_into_each_store() {
+    for export in [
+        "0.2.0/sled.jsonl",
+        "0.2.0/postgres.jsonl",
+        "0.3.0/sled.jsonl",
+        WITH_SQL_CALLS,
+    ] {
         on_each_store(|store| {
             done(
                 &run(store, &["import", "--from", &fixture(export)]),
                 "rows imported",
             );
             assert_eq!(rows(&run(store, &["export"]).stdout), rows(&read(export)));
-            assert_rows_are_enforced(store);
+            assert_rows_are_enforced(store, export);
         })
         .await;
     }
 }
 
+/// The kits have not changed since 0.2.0.
 #[tokio::test]
-async fn a_kit_of_the_third_release_keeps_its_rows_and_waiting_approvals() {
+async fn a_kit_keeps_its_rows_and_waiting_approvals() {
     if !installed_or_skip() {
         return;
     }
     let url = database().await;
-    execute(&url, &read("kits/postgres.sql")).await.unwrap();
+    execute(&url, &read("0.2.0/kits/postgres.sql")).await.unwrap();
     execute(&url, &KIT.concat()).await.unwrap();
     assert_eq!(
-        execute(&url, &read("kits/postgres-check.sql")).await.unwrap(),
-        Vec::from_iter(read("kits/postgres-check.out").lines())
+        execute(&url, &read("0.2.0/kits/postgres-check.sql"))
+            .await
+            .unwrap(),
+        Vec::from_iter(read("0.2.0/kits/postgres-check.out").lines())
     );
 }
