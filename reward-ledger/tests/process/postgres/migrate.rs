@@ -8,6 +8,7 @@ use crate::sql_files::read;
 
 /// A dump without privileges, as `pg_restore --no-acl` loads it.
 pub(super) const DUMP_0_2_0: &str = "tests/data/0.2.0/postgres.sql";
+pub(super) const DUMP_0_3_0: &str = "tests/data/0.3.0/postgres.sql";
 
 pub(super) fn sql_claim(player: u32) -> String {
     format!(
@@ -16,7 +17,7 @@ pub(super) fn sql_claim(player: u32) -> String {
 }
 
 #[track_caller]
-fn assert_problem(store: &str, problem: &str) {
+pub(super) fn assert_problem(store: &str, problem: &str) {
     let exit = run(store, "migrate --check");
     assert!(
         exit.code == Some(4) && exit.stdout.contains(problem),

@@ -6,7 +6,9 @@ use std::process::{Child, Command, Stdio};
 use reward_ledger::testing::server::execute;
 
 use super::migrate::{DUMP_0_2_0, sql_claim};
-use super::{command, empty_database, run, shared_server, sql, wait_for_value, wait_until};
+use super::{
+    command, configure, empty_database, own_server, run, shared_server, sql, wait_for_value, wait_until,
+};
 use crate::done;
 use crate::sql_files::read;
 
@@ -14,14 +16,14 @@ const SLEEPING: &str =
     "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
 
 /// An open transaction in `psql`. Dropping it rolls it back.
-struct Transaction {
+pub(super) struct Transaction {
     psql: Child,
     server_pid: String,
 }
 
 impl Transaction {
     /// Returns after `statement`, which must return one row.
-    fn begin(uri: &str, statement: &str) -> Self {
+    pub(super) fn begin(uri: &str, statement: &str) -> Self {
         let mut command = Command::new("psql");
         command.args(["-XqAt", "--set=ON_ERROR_STOP=1", uri]);
         let mut psql = command
@@ -42,7 +44,7 @@ impl Transaction {
         Self { psql, server_pid }
     }
 
-    fn send(&self, statements: &str) {
+    pub(super) fn send(&self, statements: &str) {
         writeln!(self.psql.stdin.as_ref().unwrap(), "{statements};").unwrap();
     }
 }
@@ -98,6 +100,11 @@ async fn claims_and_other_migrations_continue_while_an_upgrade_waits() {
         ("public", claim.as_str()),
         ("neighbor", &claim),
         ("public", reader),
+        // As a manual VACUUM, which the server does not cancel.
+        (
+            "public",
+            "LOCK reward_claim IN SHARE UPDATE EXCLUSIVE MODE; SELECT 1",
+        ),
     ] {
         let owner = server.uri("postgres", &empty_database(server).await);
         sql(&owner, &read(DUMP_0_2_0)).await;
@@ -169,4 +176,30 @@ async fn a_claim_that_waited_for_the_upgrade_succeeds() {
         upgrade.send("COMMIT");
     });
     assert_eq!(outcome, ["applied"]);
+}
+
+#[tokio::test]
+async fn an_upgrade_displaces_a_slow_autovacuum_without_blocking_claims() {
+    let Some(server) = own_server().await else { return };
+    let owner = server.uri("postgres", "postgres");
+    sql(&owner, &read(DUMP_0_2_0)).await;
+    // Migration 8 alters this table. Its vacuum would take minutes.
+    let bloat = "ALTER TABLE reward_outbox_pruned SET (fillfactor = 10, \
+           autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1); \
+         INSERT INTO reward_outbox_pruned SELECT n, n, 0 FROM generate_series(1, 30000) n; DELETE FROM reward_outbox_pruned";
+    sql(&owner, bloat).await;
+    configure(&server, "autovacuum_naptime", "1s").await;
+    let locks = "FROM pg_locks WHERE relation = 'reward_outbox_pruned'::regclass";
+    wait_for_value(&owner, &format!("SELECT count(*) {locks}"), "1").await;
+
+    let prolonged = format!("SET deadlock_timeout = '5min'; {}", read("sql/schema.sql"));
+    let (canceled, ()) = tokio::join!(execute(&owner, &prolonged), async {
+        wait_for_value(&owner, &format!("SELECT count(*) {locks} AND NOT granted"), "1").await;
+        let without_waiting = format!("SET lock_timeout = '10s'; {}", sql_claim(101));
+        assert_eq!(sql(&owner, &without_waiting).await, ["applied"]);
+        let cancel = format!("SELECT pg_cancel_backend(pid) {locks} AND NOT granted");
+        assert_eq!(sql(&owner, &cancel).await, ["t"]);
+    });
+    assert!(canceled.is_err());
+    migrate(&owner, "public").await;
 }

@@ -1,11 +1,14 @@
 //! PostgreSQL as it is deployed: restricted roles, poolers, standbys, TLS and libpq's settings.
 
 mod credited;
+mod default_schemas;
 mod health;
 mod migrate;
 mod migration_locks;
+mod older_schemas;
 mod other_ledgers;
 mod poolers;
+mod repairs;
 mod replication;
 mod restores;
 mod roles;

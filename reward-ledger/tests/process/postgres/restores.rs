@@ -44,7 +44,7 @@ async fn backlog(server: &PostgresServer) -> String {
 }
 
 /// Runs a script with the server's own programs, on a database, and returns its output.
-async fn shell(server: &PostgresServer, database: &str, dir: &Path, script: &str) -> String {
+pub(super) async fn shell(server: &PostgresServer, database: &str, dir: &Path, script: &str) -> String {
     let programs = sql(
         &server.url("postgres"),
         "SELECT setting FROM pg_config WHERE name = 'BINDIR'",
@@ -250,4 +250,27 @@ async fn the_command_marks_a_backlog_of_several_steps_without_any_sign_of_a_rest
     done(&run(&store, "outbox mark-restored"), "2005 undelivered rows");
     assert_eq!(sql(&store, &format!("{OPEN} AND in_doubt")).await, ["2005"]);
     assert_eq!(run("memory:", "outbox mark-restored").code, Some(2));
+}
+
+#[tokio::test]
+async fn a_role_that_cannot_detect_a_recovery_is_sent_to_the_runbook() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = server.restricted_database().await;
+    let (admin, store) = (server.uri("postgres", &name), server.uri(&name, &name));
+    sql(
+        &admin,
+        "REVOKE EXECUTE ON FUNCTION pg_current_wal_lsn FROM PUBLIC",
+    )
+    .await;
+    let warning = "restore detection is off";
+    done(&run(&store, "migrate --check --json"), warning);
+    assert!(
+        run(&store, "migrate --check")
+            .stderr
+            .contains("docs/ledger/backups.md")
+    );
+    Service::start(&store, "").wait_for_log(warning).await;
+    done(&run(&admin, "migrate --check --json"), r#""warnings":[]"#);
 }

@@ -1,0 +1,98 @@
+//! The choice of a ledger when no schema is named. `tests/schema/entry-points` covers the clients and Flyway.
+
+use reward_ledger::testing::server::execute;
+
+use super::migration_locks::Transaction;
+use super::{ADVISORY_LOCKS, claim, command, empty_database, run, shared_server, sql, wait_for_value};
+use crate::done;
+use crate::sql_files::read;
+
+const LEDGERS: &str = "SELECT schemaname FROM pg_tables WHERE tablename = 'reward_claim' ORDER BY 1";
+
+fn client_installer() -> String {
+    format!("SET reward.default_schema = ledger; {}", read("sql/schema.sql"))
+}
+
+#[tokio::test]
+async fn with_a_ledger_in_both_schemas_each_program_keeps_its_own() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let store = server.uri("postgres", &empty_database(server).await);
+    done(&run(&store, &claim(1)), "applied");
+    done(&run(&store, "migrate --schema ledger"), "up to date");
+    for (line, expected) in [(claim(1).as_str(), "replayed"), ("migrate --check", "up to date")] {
+        let exit = run(&store, line);
+        done(&exit, expected);
+        assert_eq!(
+            exit.stderr.matches("other ledgers (ledger)").count(),
+            1,
+            "{exit:#?}"
+        );
+    }
+    let query = read("sql/find_ledger.sql");
+    let as_client = format!("PREPARE find AS SELECT warning FROM ({query}) f; EXECUTE find (NULL, 'ledger')");
+    assert!(sql(&store, &as_client).await[0].starts_with("using schema ledger, "));
+}
+
+#[tokio::test]
+async fn a_search_path_names_a_new_ledger_unless_it_is_public() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let store = server.uri("postgres", &empty_database(server).await);
+    sql(&store, &(client_installer() + "CREATE SCHEMA staging")).await;
+    for path in ["public", "staging"] {
+        done(
+            &run(&store, &format!("PGOPTIONS=-csearch_path={path} migrate")),
+            "up to date",
+        );
+    }
+    assert_eq!(sql(&store, LEDGERS).await, ["ledger", "staging"]);
+}
+
+#[tokio::test]
+async fn a_client_adds_its_ledger_only_beside_those_that_were_named() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = empty_database(server).await;
+    let store = server.uri("postgres", &name);
+    sql(
+        &store,
+        &format!("CREATE ROLE {name} LOGIN; CREATE SCHEMA AUTHORIZATION {name}"),
+    )
+    .await;
+    done(&run(&server.uri(&name, &name), "migrate"), "up to date");
+    let refusal = format!("{:?}", execute(&store, &client_installer()).await);
+    assert!(refusal.contains("a second ledger"), "{refusal}");
+
+    sql(
+        &store,
+        &format!("ALTER SCHEMA {name} RENAME TO staging; {}", client_installer()),
+    )
+    .await;
+    assert_eq!(sql(&store, LEDGERS).await, ["ledger", "staging"]);
+}
+
+#[tokio::test]
+async fn simultaneous_first_starts_create_one_ledger() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let store = server.uri("postgres", &empty_database(server).await);
+    let client = Transaction::begin(&store, &(client_installer() + "SELECT 1"));
+    let mut command_line = command(&store, &claim(1)).spawn().unwrap();
+    let with_snapshot = format!(
+        "BEGIN ISOLATION LEVEL REPEATABLE READ; {} COMMIT",
+        read("sql/schema.sql")
+    );
+    let (refusal, ()) = tokio::join!(execute(&store, &with_snapshot), async {
+        wait_for_value(&store, &format!("{ADVISORY_LOCKS} AND NOT granted"), "2").await;
+        client.send("COMMIT");
+    });
+    assert!(command_line.wait().unwrap().success());
+    assert_eq!(sql(&store, LEDGERS).await, ["ledger"]);
+    assert!(format!("{refusal:?}").contains("try again"), "{refusal:?}");
+    done(&run(&store, &claim(1)), "replayed");
+}

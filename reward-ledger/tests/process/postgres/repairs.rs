@@ -1,0 +1,115 @@
+//! Ledgers that `migrate` repairs: those with several owners, and schema-only copies.
+
+use reward_ledger::testing::server::{PostgresServer, execute};
+
+use super::migrate::{DUMP_0_2_0, DUMP_0_3_0, assert_problem, sql_claim};
+use super::restores::shell;
+use super::{claim, empty_database, fails, run, shared_server, sql};
+use crate::done;
+use crate::sql_files::read;
+
+/// An application's objects, with names like the ledger's.
+const APPLICATION: &str = "CREATE TABLE reward_catalog (); \
+     CREATE FUNCTION ledger_claim(coupon text) RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 1'";
+const OF_SUPERUSER: &str = "SELECT name FROM ( \
+       SELECT oid::regprocedure::text, pronamespace, proowner FROM pg_proc \
+       UNION SELECT relname::text, relnamespace, relowner FROM pg_class \
+       UNION SELECT typname::text, typnamespace, typowner FROM pg_type WHERE typelem = 0 \
+     ) o (name, namespace, owner) WHERE namespace = 'public'::regnamespace AND owner = 'postgres'::regrole ORDER BY 1";
+
+/// Loads a dump as an ordinary role, beside the superuser's [`APPLICATION`]. Returns the URIs of both roles.
+async fn owned_ledger(server: &PostgresServer, dump: &str) -> (String, String) {
+    let name = empty_database(server).await;
+    let (owner, admin) = (server.uri(&name, &name), server.uri("postgres", &name));
+    let role = format!("CREATE ROLE {name} LOGIN; GRANT CREATE ON SCHEMA public TO {name}");
+    sql(&admin, &role).await;
+    sql(&owner, &read(dump)).await;
+    sql(&admin, APPLICATION).await;
+    (owner, admin)
+}
+
+async fn assert_one_owner(owner: &str) {
+    assert_eq!(
+        sql(owner, OF_SUPERUSER).await,
+        ["ledger_claim(text)", "reward_catalog"]
+    );
+    done(&run(owner, "migrate --check"), "up to date");
+}
+
+#[tokio::test]
+async fn an_upgrade_by_a_superuser_gives_new_objects_to_the_owner() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    for dump in ["tests/data/0.1.0/postgres.sql", DUMP_0_2_0] {
+        let (owner, admin) = owned_ledger(server, dump).await;
+        done(&run(&admin, &claim(101)), "applied");
+        assert_one_owner(&owner).await;
+        assert_eq!(sql(&owner, &sql_claim(102)).await, ["applied"]);
+    }
+}
+
+#[tokio::test]
+async fn objects_of_another_role_are_reported_until_a_superuser_migrates() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let (owner, admin) = owned_ledger(server, DUMP_0_3_0).await;
+    let damage = "ALTER FUNCTION ledger_take_deliveries OWNER TO postgres; ALTER DOMAIN ledger_number OWNER TO postgres";
+    for is_up_to_date in [false, true] {
+        sql(&admin, damage).await;
+        assert_problem(&owner, "postgres owns 2 of the ledger's objects");
+        fails(run(&owner, "migrate"), &["as a superuser"]);
+        let at_startup = execute(&owner, &read("sql/schema.sql")).await;
+        assert_eq!(at_startup.is_ok(), is_up_to_date, "{at_startup:?}");
+        done(&run(&admin, "migrate"), "up to date");
+        assert_one_owner(&owner).await;
+    }
+}
+
+/// Copies a ledger with these options of `pg_dump`, and returns the copy's URI.
+async fn copy(server: &PostgresServer, source: &str, options: &str) -> String {
+    let (original, copy) = (empty_database(server).await, empty_database(server).await);
+    sql(&server.url(&original), &read(source)).await;
+    let uri = server.uri("postgres", &copy);
+    let script =
+        format!(r#"pg_dump {options} "$REWARD_LEDGER_STORE" | psql -X1 -v ON_ERROR_STOP=1 -f - '{uri}'"#);
+    shell(server, &original, &std::env::temp_dir(), &script).await;
+    uri
+}
+
+#[tokio::test]
+async fn a_schema_only_copy_of_any_release_becomes_an_empty_ledger() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    for source in [
+        "sql/schema.sql",
+        DUMP_0_3_0,
+        DUMP_0_2_0,
+        "tests/data/migration-5/postgres.sql",
+        "tests/data/0.1.0/postgres.sql",
+    ] {
+        let store = copy(server, source, "--schema-only").await;
+        assert_problem(&store, "--schema-only");
+        fails(run(&store, &claim(1)), &["reward-ledger migrate"]);
+        done(&run(&store, "migrate"), "up to date");
+        done(&run(&store, "migrate --check"), "up to date");
+        assert_eq!(sql(&store, &sql_claim(1)).await, ["applied"]);
+        let audit = run(&store, "audit");
+        done(&audit, "no violation");
+        assert!(!audit.stderr.contains("restored"), "{source}: {audit:#?}");
+    }
+}
+
+#[tokio::test]
+async fn a_partly_restored_ledger_is_not_taken_for_an_empty_one() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    for options in ["--exclude-table-data=reward_migration", "--section=pre-data"] {
+        let store = copy(server, DUMP_0_3_0, options).await;
+        fails(run(&store, "migrate"), &["partly restored"]);
+        assert_eq!(sql(&store, "SELECT count(*) FROM reward_migration").await, ["0"]);
+    }
+}
