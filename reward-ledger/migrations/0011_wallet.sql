@@ -1,1 +1,8 @@
--- Tables and types for the wallet function.
+-- The argument of a wallet function: a row of reward_ledger. A reversal has a negative amount.
+CREATE TYPE ledger_entry AS (
+    id        bigint,
+    player_id text,
+    event_id  text,
+    item      text,
+    amount    bigint
+);

@@ -8,6 +8,11 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_is_uncommitted(writer xid) RETURNS boolean
+LANGUAGE sql AS $$
+    SELECT txid_status(txid_current() + (writer::text::bigint - txid_current())::bit(32)::integer) = 'in progress'
+$$;
+
 CREATE OR REPLACE FUNCTION reward_player_has_spellings(id text) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$
     SELECT reward_player_canonical(id) ~ '^([+-]?[0-9]+|[0-9a-f]{16,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$'
@@ -138,11 +143,115 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION reward_fold_event(event text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    joiners    pg_catalog.text := $re$\u200C\u200D\uFE00-\uFE0F\U000E0100-\U000E01EF$re$;
+    forbidden  pg_catalog.text := $re$\u0001-\u0020\u007F-\u00A0\u00AD\u034F\u061C\u115F\u1160\u1680\u17B4\u17B5\u180B-\u180F$re$
+        || $re$\u2000-\u200B\u200E\u200F\u2028-\u202F\u205F-\u206F\u2800\u3000\u3164\uFEFF\uFFA0\uFFF0-\uFFFB\uFFFD$re$
+        || $re$\U0001BCA0-\U0001BCA3\U0001D173-\U0001D17A\U000E0000-\U000E00FF\U000E01F0-\U000E0FFF$re$;
+    -- Their normal forms were defined after Unicode 13, so they depend on the server's version.
+    recent     pg_catalog.text := $re$\uA7F1-\uA7F4\U000105C0-\U000105FF\U00010780-\U000107BF\U00011380-\U000113FF$re$
+        || $re$\U00016100-\U0001613F\U00016D40-\U00016D7F\U0001CCD6-\U0001CCF9\U0001E030-\U0001E08F$re$;
+    lookalikes pg_catalog.text := '"'
+        || $json$\u2010\u2012\u2013\u2014\u2015\u2043\u2212\u02D7\u2018\u2019\u201A\u201B\u2032\u02BC\u201C\u201D\u201E$json$
+        || $json$\u201F\u2236\uA789\u2044\u2215\u0391\u0410\u0392\u0412\u0421\u0395\u0415\u0397\u041D\u0399\u0406\u0408$json$
+        || $json$\u039A\u041A\u039C\u041C\u039D\u039F\u041E\u03A1\u0420\u0405\u03A4\u0422\u03A7\u0425\u03A5\u0423\u0396$json$
+        || $json$\u03B1\u0430\u0441\u0501\u0435\u03B9\u0456\u0458\u03BF\u043E\u03C1\u0440\u0455\u0445\u0443$json$ || '"';
+BEGIN
+    IF getdatabaseencoding() <> 'UTF8' OR current_setting('server_version_num')::integer < 130000 THEN
+        RAISE 'the event id must have only visible ASCII characters; others need PostgreSQL 13 and the encoding UTF8, or the HTTP API'
+            USING ERRCODE = '23514';
+    ELSIF event ~ format('[%s]|(?:^|[ -~])[%s]', forbidden, joiners) THEN
+        RAISE 'the event id must not contain whitespace, control characters or invisible characters' USING ERRCODE = '23514';
+    ELSIF event ~ format('[%s]', recent) THEN
+        RAISE 'the event id has a character that PostgreSQL may not normalize; use the HTTP API' USING ERRCODE = '23514';
+    END IF;
+    event := "normalize"(regexp_replace(event, format('[%s]', joiners), '', 'g'), 'NFKD');
+    RETURN "normalize"(translate(event, lookalikes::jsonb #>> '{}',
+        $ascii$--------''''''"""":://AABBCEEHHIIJKKMMNOOPPSTTXXYYZaacdeiijooppsxy$ascii$), 'NFC');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_lower_case(folded text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF folded ~ '^[ -~]*$' THEN
+        RETURN lower(folded COLLATE "C");
+    END IF;
+    -- Every `step`-th code point from `low` to `high` moves by `shift`.
+    WITH run (low, high, step, shift) AS (VALUES
+        (198, 208, 1, 32), (216, 222, 1, 32), (272, 294, 2, 1), (305, 305, 1, -200),
+        (321, 321, 1, 1), (330, 358, 2, 1), (385, 385, 1, 210), (386, 388, 2, 1),
+        (390, 390, 1, 206), (391, 391, 1, 1), (393, 394, 1, 205), (395, 395, 1, 1),
+        (398, 398, 1, 79), (399, 399, 1, 202), (400, 400, 1, 203), (401, 401, 1, 1),
+        (403, 403, 1, 205), (404, 404, 1, 207), (406, 406, 1, 211), (407, 407, 1, 209),
+        (408, 408, 1, 1), (412, 412, 1, 211), (413, 413, 1, 213), (415, 415, 1, 214),
+        (418, 420, 2, 1), (422, 422, 1, 218), (423, 423, 1, 1), (425, 425, 1, 218),
+        (428, 428, 1, 1), (430, 430, 1, 218), (433, 434, 1, 217), (435, 437, 2, 1),
+        (439, 439, 1, 219), (440, 440, 1, 1), (444, 444, 1, 1), (484, 484, 1, 1),
+        (502, 502, 1, -97), (503, 503, 1, -56), (540, 540, 1, 1), (544, 544, 1, -130),
+        (546, 548, 2, 1), (570, 570, 1, 10795), (571, 571, 1, 1), (573, 573, 1, -163),
+        (574, 574, 1, 10792), (577, 577, 1, 1), (579, 579, 1, -195), (580, 580, 1, 69),
+        (581, 581, 1, 71), (582, 590, 2, 1), (837, 837, 1, -732), (880, 886, 2, 1),
+        (895, 895, 1, 116), (915, 928, 1, 32), (931, 937, 1, 32), (946, 946, 1, -848),
+        (949, 949, 1, -848), (950, 950, 1, -828), (951, 951, 1, -847), (954, 956, 2, -847),
+        (957, 957, 1, -847), (962, 962, 1, 1), (964, 964, 1, -848), (965, 965, 1, -844),
+        (967, 967, 1, -847), (975, 975, 1, 8), (984, 1006, 2, 1), (1015, 1015, 1, 1),
+        (1018, 1018, 1, 1), (1021, 1023, 1, -130), (1026, 1039, 1, 80), (1041, 1071, 1, 32),
+        (1074, 1074, 1, -976), (1082, 1084, 2, -975), (1085, 1085, 1, -981), (1090, 1090, 1, -974),
+        (1120, 1152, 2, 1), (1162, 1214, 2, 1), (1216, 1216, 1, 15), (1219, 1229, 2, 1),
+        (1236, 1278, 2, 1), (1280, 1280, 1, -1180), (1282, 1326, 2, 1), (1329, 1366, 1, 48),
+        (4256, 4293, 1, 7264), (4295, 4295, 1, 7264), (4301, 4301, 1, 7264), (5024, 5103, 1, 38864),
+        (5104, 5109, 1, 8), (7296, 7296, 1, -7198), (7297, 7297, 1, -6221), (7298, 7298, 1, -7187),
+        (7299, 7299, 1, -7200), (7300, 7300, 1, -7184), (7301, 7301, 1, -7185), (7302, 7302, 1, -6204),
+        (7303, 7303, 1, -6180), (7304, 7304, 1, 35267), (7305, 7305, 1, 1), (7312, 7354, 1, -3008),
+        (7357, 7359, 1, -3008), (7838, 7838, 1, -7615), (7930, 7934, 2, 1), (8498, 8498, 1, 28),
+        (8579, 8579, 1, 1), (11264, 11311, 1, 48), (11360, 11360, 1, 1), (11362, 11362, 1, -10743),
+        (11363, 11363, 1, -3814), (11364, 11364, 1, -10727), (11367, 11371, 2, 1), (11373, 11373, 1, -10780),
+        (11374, 11374, 1, -10749), (11375, 11375, 1, -10783), (11376, 11376, 1, -10782), (11378, 11378, 1, 1),
+        (11381, 11381, 1, 1), (11390, 11391, 1, -10815), (11392, 11490, 2, 1), (11499, 11501, 2, 1),
+        (11506, 11506, 1, 1), (42560, 42604, 2, 1), (42624, 42650, 2, 1), (42786, 42798, 2, 1),
+        (42802, 42862, 2, 1), (42873, 42875, 2, 1), (42877, 42877, 1, -35332), (42878, 42886, 2, 1),
+        (42891, 42891, 1, 1), (42893, 42893, 1, -42280), (42896, 42898, 2, 1), (42902, 42920, 2, 1),
+        (42922, 42922, 1, -42308), (42923, 42923, 1, -42319), (42924, 42924, 1, -42315), (42925, 42925, 1, -42305),
+        (42926, 42926, 1, -42308), (42928, 42928, 1, -42258), (42929, 42929, 1, -42282), (42930, 42930, 1, -42261),
+        (42931, 42931, 1, 928), (42932, 42946, 2, 1), (42948, 42948, 1, -48), (42949, 42949, 1, -42307),
+        (42950, 42950, 1, -35384), (42951, 42953, 2, 1), (42955, 42955, 1, -42343), (42956, 42970, 2, 1),
+        (42972, 42972, 1, -42561), (42997, 42997, 1, 1), (66560, 66599, 1, 40), (66736, 66771, 1, 40),
+        (66928, 66938, 1, 39), (66940, 66954, 1, 39), (66956, 66962, 1, 39), (66964, 66965, 1, 39),
+        (68736, 68786, 1, 64), (68944, 68965, 1, 32), (71840, 71871, 1, 32), (93760, 93791, 1, 32),
+        (93856, 93880, 1, 27), (125184, 125217, 1, 34)
+    )
+    SELECT string_agg(chr(point + CASE WHEN point < 128 THEN 0 ELSE
+        coalesce((SELECT shift FROM run WHERE point BETWEEN low AND high AND (point - low) % step = 0), 0) END), '' ORDER BY place)
+    INTO folded FROM unnest(string_to_array("normalize"(folded, 'NFD'), NULL)) WITH ORDINALITY AS c (letter, place), ascii(letter) point;
+    RETURN "normalize"(lower(folded COLLATE "C"), 'NFC');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_event_structured(event text) RETURNS text
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    part  pg_catalog.text := '(?:[a-z0-9_.-]|[^ -~])+';
+    parts pg_catalog.text[];
+BEGIN
+    IF event !~ ':[^:]{6}-[+-]?[0-9]+:' THEN
+        RETURN NULL;
+    END IF;
+    parts := regexp_match(btrim(regexp_replace(reward_lower_case(event), '::+', ':', 'g'), ':'),
+        format('^(%1$s):player-([+-]?[0-9]+):(%1$s(?::(?!v[0-9]+(?::|$))%1$s)?)(?::v([0-9]+))?$', part));
+    RETURN parts[1] || ':player-' || parts[2]::numeric::text || ':' || parts[3]
+        || CASE WHEN parts[4]::numeric > 1 THEN ':v' || parts[4]::numeric::text ELSE '' END;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION reward_event_parse(event text, player text, allow_random_look boolean) RETURNS text
 LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
     is_text   boolean := reward_bigint(player)::text IS DISTINCT FROM player;
     digits    pg_catalog.text := CASE WHEN split_part(event, ':', 2) LIKE 'player-%' THEN substr(split_part(event, ':', 2), 8) END;
+    folded    pg_catalog.text;
     respelled pg_catalog.text;
     head      pg_catalog.text;
     own       pg_catalog.text;
@@ -151,14 +260,14 @@ DECLARE
     masked    pg_catalog.text;
     problem   pg_catalog.text;
 BEGIN
-    IF event IS NULL OR octet_length(event) > 256 OR event !~ '^[!-~]+$' THEN
-        RAISE 'the event id must be 1 to 256 visible ASCII characters' USING ERRCODE = '23514',
-            HINT = 'Claim an event whose id is in another script with POST /v1/claims.';
+    IF event IS NULL OR octet_length(event) NOT BETWEEN 1 AND 256 THEN
+        RAISE 'the event id must be 1 to 256 bytes long' USING ERRCODE = '23514';
     END IF;
-    respelled := CASE WHEN is_text THEN reward_event_respelled(event, player) ELSE event END;
+    folded := CASE WHEN event ~ '^[!-~]+$' THEN event ELSE reward_fold_event(event) END;
+    respelled := CASE WHEN is_text THEN reward_event_respelled(folded, player) ELSE folded END;
     IF is_text THEN
         head := substring(respelled FROM '^:*[^:]+:+[^:].{6}');
-        IF starts_with(respelled, head || player || ':') THEN
+        IF right(head, 7) ~ '^[ -~]+$' AND starts_with(respelled, head || player || ':') THEN
             own := reward_event_structured(head || '0' || substr(respelled, length(head || player) + 1));
         END IF;
     END IF;
@@ -173,7 +282,7 @@ BEGIN
             named := CASE WHEN length(replace(named, '-', '')) >= 16 AND named <> player THEN reward_player_parse(named) END;
         END IF;
     END IF;
-    masked := CASE WHEN length(player) < 8 THEN event ELSE replace(respelled, player, ':') END;
+    masked := CASE WHEN length(player) < 8 THEN folded ELSE replace(respelled, player, ':') END;
 
     IF named <> player THEN
         problem := format('names player %s, but the claim is for player %s', named, player);
@@ -182,8 +291,8 @@ BEGIN
     ELSIF reward_bigint(digits) IS NOT NULL AND event ~ '^([^:]*:){3,}v[0-9]+$'
         AND (event ~ ':v(0[0-9]*|1)$' OR substring(event FROM '[0-9]+$')::numeric > 4294967295) THEN
         problem := 'must omit version 1, and write any other from v2 to v4294967295 without leading zeros';
-    ELSIF length(canonical) > 256 THEN
-        problem := 'is longer than 256 bytes with the player id in its usual spelling';
+    ELSIF octet_length(canonical) > 256 THEN
+        problem := 'is longer than 256 bytes in its canonical spelling';
     ELSIF allow_random_look IS NOT true AND masked ~ '[0-9A-Za-z]{12}' THEN
         SELECT 'looks random, and a retry with a new id would be paid again; build it from what the reward is, '
             'or pass allow_random_look => true' INTO problem
@@ -195,6 +304,216 @@ BEGIN
         RAISE 'the event id % %', event, problem USING ERRCODE = '23514';
     END IF;
     RETURN canonical;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_check_complete(what text, id text, may_be_random boolean, player text) RETURNS void
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF id ~ '^:|:$|(?:^|[^A-Za-z])undefined(?:[^A-Za-z]|$)|(?:^|[^A-Za-z0-9])(?:NaN|null|NULL|None|<nil>)(?::|$)'
+        OR (may_be_random IS NOT true AND replace(id, player, '0') ~ '[-_/#](?::|$)|(?:^|[^A-Za-z])(?:NaN|null)[^A-Za-z]+(?:[0-9]|$)') THEN
+        RAISE 'the % % seems to be built from a missing value', what, quote_literal(left(id, 256)) USING ERRCODE = '23514';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_receipt_metadata(receipt bytea, OUT metadata jsonb)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    place  integer := 41;
+    tag    integer := 0;
+    fields pg_catalog.bytea[];
+BEGIN
+    metadata := '{}';
+    LOOP
+        FOR field IN 1 .. CASE tag WHEN 0 THEN 4 WHEN 4 THEN 2 WHEN 5 THEN 0 ELSE 1 END LOOP
+            fields[field] := substr(receipt, place + 3, get_byte(receipt, place) * 256 + get_byte(receipt, place + 1));
+            place := place + 2 + length(fields[field]);
+        END LOOP;
+        IF tag = 4 THEN
+            metadata := metadata || jsonb_build_object(convert_from(fields[1], 'UTF8'), convert_from(fields[2], 'UTF8'));
+        END IF;
+        EXIT WHEN place >= length(receipt);
+        tag := get_byte(receipt, place);
+        place := place + 1;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_metadata_fields(metadata jsonb, OUT tagged bytea)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    entries integer;
+BEGIN
+    IF jsonb_typeof(metadata) <> 'object' OR metadata @? 'strict $.* ? (@.type() != "string")' THEN
+        RAISE 'metadata must be a JSON object whose values are strings' USING ERRCODE = '23514';
+    END IF;
+    SELECT count(*), coalesce(string_agg(
+        decode('04', 'hex') || reward_receipt_text('metadata key', key, 1, 1024) || reward_receipt_text('metadata value', value, 0, 1024),
+        '' ORDER BY convert_to(key, 'UTF8')), '')
+    INTO entries, tagged FROM jsonb_each_text(metadata);
+    -- Each entry has a tag and two lengths.
+    IF entries > 16 OR length(tagged) - 5 * entries > 1024 THEN
+        RAISE 'metadata must have at most 16 entries and 1024 bytes' USING ERRCODE = '23514';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_receipt_id(receipt bytea) RETURNS bigint
+LANGUAGE sql STABLE AS $$ SELECT ('x' || encode(substr(receipt, 2, 8), 'hex'))::bit(64)::bigint $$;
+
+CREATE OR REPLACE FUNCTION reward_receipt_with_attempt(r reward_request) RETURNS bytea
+LANGUAGE sql STABLE AS $$
+    SELECT overlay(r.receipt PLACING int2send(length(r.attempt)::smallint) || convert_to(r.attempt, 'UTF8')
+        FROM 48 + coalesce(length(r.resource), 0) + length(convert_to(r.event || r.item, 'UTF8')) FOR 2)
+$$;
+
+CREATE OR REPLACE FUNCTION reward_receipt_draft(r reward_request, resource text, metadata jsonb) RETURNS bytea
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    tagged pg_catalog.bytea := '';
+BEGIN
+    IF r.player_text IS NOT NULL THEN
+        tagged := decode('01', 'hex') || reward_receipt_text('player id', r.player_text, 1, 64);
+    END IF;
+    IF r.source_key IS NOT NULL THEN
+        tagged := tagged || decode('02', 'hex') || reward_receipt_text('source key', r.source_key, 1, 512);
+    END IF;
+    IF r.bundle IS NOT NULL THEN
+        tagged := tagged || decode('030002', 'hex') || int2send(r.bundle::smallint);
+    END IF;
+    IF metadata IS NOT NULL THEN
+        tagged := tagged || reward_metadata_fields(metadata);
+    END IF;
+    IF r.source_once THEN
+        tagged := tagged || decode('05', 'hex');
+    END IF;
+    RETURN decode(CASE tagged WHEN '' THEN '01' ELSE '02' END, 'hex')
+        || int8send(0) || int8send(r.at_ms) || int8send(r.player_id) || int8send(r.amount) || int8send(r.token)
+        || CASE r.token WHEN 0 THEN decode('0000', 'hex') ELSE reward_receipt_text('resource', resource, 1, 1024) END
+        || reward_receipt_text('event id', r.event COLLATE "default", 1, 256) || reward_receipt_text('item', r.item, 0, 128)
+        || CASE WHEN r.attempt IS NULL THEN decode('0000', 'hex')
+            ELSE reward_receipt_text('attempt id', r.attempt COLLATE "default", 1, 128) END
+        || tagged;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_fence_raise(resource bytea, token bigint) RETURNS bigint
+LANGUAGE plpgsql AS $$
+#variable_conflict use_column
+BEGIN
+    -- An upsert would leave its lock on the new row version. Locking that again after a savepoint creates a MultiXact.
+    UPDATE resource_fence SET token = $2 WHERE resource = $1 AND token < $2;
+    IF FOUND THEN
+        RETURN $2;
+    END IF;
+    INSERT INTO resource_fence AS f (resource, token) VALUES ($1, $2)
+    ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token;
+    IF FOUND THEN
+        RETURN $2;
+    END IF;
+    RETURN (SELECT f.token FROM resource_fence f WHERE f.resource = $1);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_lock_named_player(resource text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text;
+    place  integer := strpos(':' || resource, ':player-');
+    player bigint;
+BEGIN
+    IF place = 0 THEN
+        RETURN;
+    END IF;
+    BEGIN
+        player := (reward_player(substr(resource, place + 7), reward_player_id_type())).key;
+    EXCEPTION WHEN check_violation THEN
+        RETURN;
+    END;
+    unused := reward_lock_subject(player::text);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_fence_enter(resource text, token bigint) RETURNS bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused  pg_catalog.text := reward_check_token(resource, token, NULL);
+    name    pg_catalog.bytea := substr(reward_receipt_text('resource', resource, 1, 1024), 3);
+    highest bigint;
+BEGIN
+    unused := reward_begin(true);
+    unused := reward_check_import();
+    highest := reward_fence_raise(name, token);
+    IF highest = token THEN
+        unused := reward_lock_named_player(resource);
+    END IF;
+    RETURN highest;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_mark_hash(resource text) RETURNS bigint
+LANGUAGE sql STABLE AS $$
+    SELECT ('x' || encode(sha256(int8send(reward_ledger_lock()) || convert_to(resource, 'UTF8')), 'hex'))::bit(64)::bigint
+$$;
+
+CREATE OR REPLACE FUNCTION reward_takeovers() RETURNS integer
+LANGUAGE sql AS $$ SELECT coalesce(nullif(current_setting('reward.takeovers', true), '')::integer, 0) $$;
+
+CREATE OR REPLACE FUNCTION reward_end_earlier_holders(resource text, token bigint, hash bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    other pg_catalog.record;
+BEGIN
+    FOR other IN SELECT * FROM reward_marked_transactions(hash) ORDER BY lowest DESC LOOP
+        PERFORM reward_check_token(resource, token, other.lowest);
+        CONTINUE WHEN other.highest >= token;
+        BEGIN
+            -- Ending one session can let the next one finish, so its mark is read again.
+            PERFORM pg_terminate_backend(pid) FROM reward_marked_transactions(hash) WHERE pid = other.pid AND highest < token;
+        EXCEPTION WHEN insufficient_privilege THEN
+            RAISE 'process % holds the fence of % under the stale token %, and role % may not end it; '
+                'run all workers as one role that is not a superuser, or run: GRANT pg_signal_backend TO %;',
+                other.pid, resource, other.highest, current_user, quote_ident(current_user)
+                USING ERRCODE = 'FN007', DETAIL = SQLERRM;
+        END;
+        PERFORM set_config('reward.takeovers', (reward_takeovers() + 1)::text, true);
+        RAISE LOG 'token % took over % from token % in process %', token, quote_literal(resource), other.highest, other.pid;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_take_over(resource text, token bigint, wait interval DEFAULT '5 seconds',
+    allow_stale boolean DEFAULT false, OUT highest ledger_number)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '500ms' AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
+    began  timestamptz := clock_timestamp();
+    hash   bigint := reward_mark_hash(resource);
+    waited boolean := false;
+BEGIN
+    unused := pg_advisory_xact_lock_shared((hash >> 32)::integer, (token >> 32)::integer);
+    unused := pg_advisory_xact_lock_shared(hash::bit(32)::integer, token::bit(32)::integer);
+    LOOP
+        BEGIN
+            IF waited THEN
+                PERFORM reward_end_earlier_holders(resource, token, hash);
+            END IF;
+            highest := ledger_fence(resource, token);
+            RETURN;
+        EXCEPTION
+            WHEN SQLSTATE 'FN001' THEN
+                IF allow_stale THEN
+                    RETURN;
+                END IF;
+                RAISE;
+            WHEN lock_not_available THEN
+                EXIT WHEN waited AND (clock_timestamp() < began + wait) IS NOT true;
+                waited := true;
+        END;
+    END LOOP;
+    RAISE 'the fence of % is still locked: by a transaction with the same token, one that did not call ledger_take_over, '
+        'or a migration; retry, or end that transaction', resource USING ERRCODE = 'FN007';
 END
 $$;
 
@@ -304,88 +623,851 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION reward_claim_many(requests reward_request[], round_ends integer[], forget_before_ms bigint, allow_fsync_off boolean)
-RETURNS TABLE (claim_id bigint, decision reward_decision)
-LANGUAGE plpgsql
-SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
-#variable_conflict use_column
-DECLARE
-    round_start integer := 1;
-    round_end   integer;
-    created     pg_catalog.bytea[];
+CREATE OR REPLACE FUNCTION reward_derived_attempt(claim_id bigint, at_ms bigint) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$ SELECT 'sql.' || to_hex(at_ms) || '.' || claim_id::text $$;
+
+CREATE OR REPLACE FUNCTION reward_store_derived_attempt(attempt text) RETURNS void
+LANGUAGE plpgsql AS $$
 BEGIN
-    PERFORM reward_begin(allow_fsync_off), reward_check_numbering();
-    PERFORM reward_check_player(r.player_id, r.player_text, s.value) FROM reward_setting s, unnest(requests) r WHERE s.name = 'player_id_type';
-    PERFORM reward_forget_refusals(forget_before_ms) FROM claim_answer WHERE outcome <> 'accepted' AND at_ms < forget_before_ms LIMIT 1;
-    IF cardinality(requests) = 1 THEN
-        RETURN QUERY SELECT * FROM reward_claim_record(requests[1], false);
-        RETURN;
+    WITH claim AS (
+        SELECT * FROM reward_claim WHERE claim_id = reward_bigint(split_part(attempt, '.', 3)) AND attempt_id = attempt
+    ), stored AS (
+        INSERT INTO claim_attempt (attempt_id, resource, player_id, reward_event_id, item, amount)
+        SELECT attempt, resource, player_id, reward_event_id, item, amount FROM claim ON CONFLICT DO NOTHING RETURNING true
+    )
+    INSERT INTO claim_answer (attempt_id, fence_token, outcome, at_ms)
+    SELECT attempt, coalesce(fence_token, 0), 'accepted', recorded_at_ms FROM claim, stored;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_record_attempts(requests reward_request[], decisions reward_decision[]) RETURNS boolean
+LANGUAGE plpgsql AS $$
+DECLARE
+    unbound  requests%TYPE := '{}';
+    inserted integer;
+BEGIN
+    FOR place IN 1 .. cardinality(requests) LOOP
+        IF (decisions[place]).answers AND (decisions[place]).binds THEN
+            unbound := unbound || requests[place];
+        END IF;
+    END LOOP;
+    INSERT INTO claim_attempt (attempt_id, resource, player_id, reward_event_id, item, amount)
+    SELECT attempt, resource, player_id, event, item, amount FROM unnest(unbound) ON CONFLICT (attempt_id) DO NOTHING;
+    GET DIAGNOSTICS inserted = ROW_COUNT;
+    IF inserted < cardinality(unbound) THEN
+        RETURN false;
+    END IF;
+    INSERT INTO claim_answer (attempt_id, fence_token, at_ms, outcome, seen, receipt_shown, fields)
+    SELECT (r).attempt, (r).token, (r).at_ms, a.* FROM (SELECT unnest(requests) AS r, unnest(decisions) AS d) pairs, reward_answer(d) a;
+    RETURN true;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_outbox_move_heads() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    -- Because of the SET clause above, this lasts only until the function returns.
+    PERFORM set_config('search_path', format('%I, pg_temp', TG_TABLE_SCHEMA), true);
+
+    -- An older snapshot would miss a new claim, and take away the head that it needs.
+    IF TG_OP <> 'INSERT' AND current_setting('transaction_isolation') <> 'read committed' THEN
+        RAISE 'change reward_outbox at the isolation level READ COMMITTED';
     END IF;
 
-    -- Locks the fences in order. A new one gets the token of the first round at once, which saves its update.
-    WITH inserted AS (
-        INSERT INTO resource_fence (resource, token)
-        SELECT r.resource, max(CASE WHEN r.ordinality <= round_ends[1] THEN r.token ELSE 0 END)
-        FROM unnest(requests) WITH ORDINALITY r WHERE r.resource IS NOT NULL GROUP BY r.resource ORDER BY r.resource
-        ON CONFLICT (resource) DO UPDATE SET token = 0 WHERE false
-        RETURNING resource
-    )
-    SELECT array_agg(resource) INTO created FROM inserted;
+    -- With a wallet, nothing would deliver an open row, and its writer may or may not have credited it. A writer that
+    -- credits such rows before it commits says so in this setting.
+    IF TG_OP <> 'DELETE' AND current_setting('reward.credits_wallet', true) IS DISTINCT FROM 'on' THEN
+        PERFORM FROM changed WHERE due_ms IS NOT NULL AND (SELECT reward_wallet()) IS NOT NULL LIMIT 1;
+        IF FOUND THEN
+            RAISE 'this ledger credits the wallet function %, which this call would bypass; use grant, voidEvent or voidSource '
+                '(ledger_grant, ledger_void_event or ledger_void_source_key), pass credited => true if the caller applies the '
+                'entry itself, or upgrade reward-ledger to 0.4.0', reward_wallet() USING ERRCODE = '55000', CONSTRAINT = 'wallet';
+        END IF;
+    END IF;
 
-    -- As reward_lock_subject, in order. Any row lock also makes the commit wait for a synchronous standby, which a replay must do.
+    -- Moves each head back to the first changed row, if that lies before it, and locks it either way; in the order of players.
+    INSERT INTO reward_outbox_head AS head (player_id, part, claim_id, due_ms)
+    SELECT DISTINCT ON (player_id) player_id, part, claim_id, coalesce(due_ms, 0) FROM changed
+    WHERE due_ms IS NOT NULL OR TG_OP <> 'INSERT'
+    ORDER BY player_id, claim_id
+    ON CONFLICT (player_id) DO UPDATE SET part = excluded.part, claim_id = excluded.claim_id, due_ms = excluded.due_ms
+    WHERE excluded.claim_id < head.claim_id OR (excluded.claim_id = head.claim_id AND excluded.part <> head.part);
+    IF TG_OP = 'INSERT' THEN
+        RETURN NULL;
+    END IF;
+
+    -- Moves it on to the first open row. A statement of its own, so that it sees what was committed while it waited for the
+    -- locks. Whole keys are compared, so that no other index than reward_outbox_open gives the order.
+    WITH moved AS (
+        SELECT head.player_id, head.part, first.claim_id, first.due_ms
+        FROM reward_outbox_head head LEFT JOIN LATERAL (
+            SELECT o.claim_id, o.due_ms FROM reward_outbox o
+            WHERE o.part = head.part AND o.due_ms IS NOT NULL
+                AND (o.player_id, o.claim_id) >= (head.player_id, head.claim_id) AND o.player_id <= head.player_id
+            ORDER BY o.player_id, o.claim_id LIMIT 1
+        ) first ON true
+        WHERE head.player_id = ANY (ARRAY(SELECT player_id FROM changed))
+    ), emptied AS (
+        DELETE FROM reward_outbox_head WHERE player_id = ANY (ARRAY(SELECT player_id FROM moved WHERE claim_id IS NULL))
+    )
+    INSERT INTO reward_outbox_head (player_id, part, claim_id, due_ms)
+    SELECT * FROM moved WHERE claim_id IS NOT NULL
+    ON CONFLICT (player_id) DO UPDATE SET claim_id = excluded.claim_id, due_ms = excluded.due_ms;
+    RETURN NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_outbox_hold(id bigint, problem text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    UPDATE reward_outbox SET state = 'dead', note = reward_note(problem) WHERE claim_id = id AND reward_is_uncommitted(xmin);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_outbox_close(id bigint) RETURNS boolean
+LANGUAGE plpgsql AS $$
+DECLARE
+    next        pg_catalog.record;
+    grant_state pg_catalog.text;
+    problem     pg_catalog.text;
+BEGIN
+    SELECT * INTO STRICT next FROM reward_outbox WHERE claim_id = id AND due_ms IS NOT NULL;
+    grant_state := CASE WHEN next.about <> id THEN reward_outbox_state(next.about) END;
+    problem := CASE
+        -- A retry with a reason clears first_sent_ms.
+        WHEN next.state = 'leased' OR (next.in_doubt AND next.first_sent_ms IS NOT NULL)
+            THEN 'held: it may have been applied already; retry it with a reason, or discard it'
+        WHEN grant_state <> 'delivered' AND (grant_state <> 'discarded' OR next.resend_reason IS NULL)
+            THEN reward_undelivered_grant_note() END;
+    UPDATE reward_outbox
+    SET state = CASE WHEN problem IS NULL THEN 'delivered' ELSE 'dead' END, note = coalesce(problem, 'credited'),
+        in_doubt = problem IS NOT NULL AND (in_doubt OR state = 'leased'), first_sent_ms = coalesce(first_sent_ms, since_ms),
+        ended_ms = reward_now_ms(), due_ms = NULL, owner = NULL, since_ms = NULL
+    WHERE claim_id = id;
+    RETURN problem IS NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_undelivered_grant_note() RETURNS text
+LANGUAGE sql IMMUTABLE AS $$ SELECT 'held: the grant was not delivered; resolve the grant, then retry or discard this reversal' $$;
+
+CREATE OR REPLACE FUNCTION reward_outbox_take(max_rows integer) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    now_ms bigint := reward_now_ms();
+    turn   integer := 0;
+    busy   bigint[] := '{}';
+    next   pg_catalog.record;
+BEGIN
+    IF max_rows IS NULL OR max_rows NOT BETWEEN 1 AND 1000 THEN
+        RAISE 'max_rows must be 1 to 1000, not %', max_rows USING ERRCODE = '23514';
+    END IF;
+    -- The caller is about to lock the wallets of many players, and must not keep them while it waits for a paused worker.
+    IF current_setting('lock_timeout') = '0' THEN
+        SET LOCAL lock_timeout = '250ms';
+    END IF;
+    PERFORM reward_begin(true), reward_check_import();
+    WHILE turn < max_rows LOOP
+        -- Each turn starts at another partition.
+        SELECT h.* INTO next FROM generate_series(now_ms + turn, now_ms + turn + 15) p, LATERAL (
+            SELECT claim_id, player_id FROM reward_outbox_head
+            WHERE part = (p % 16)::smallint AND due_ms <= now_ms AND player_id <> ALL (busy)
+            ORDER BY due_ms LIMIT 1 FOR UPDATE SKIP LOCKED) h LIMIT 1;
+        EXIT WHEN NOT FOUND;
+        IF NOT reward_try_lock_subject(next.player_id::text) THEN
+            busy := busy || next.player_id;
+            CONTINUE;
+        END IF;
+        turn := turn + 1;
+        IF reward_outbox_close(next.claim_id) THEN
+            RETURN NEXT next.claim_id;
+        END IF;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_wallet() RETURNS text
+LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN (SELECT value FROM reward_setting WHERE name = 'wallet');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_delivery(wallet text) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$ SELECT CASE WHEN wallet IS NULL THEN 'outbox' ELSE 'wallet' END $$;
+
+CREATE OR REPLACE FUNCTION reward_entry(id bigint, r reward_request) RETURNS ledger_entry
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT ROW(id, coalesce(r.player_text, r.player_id::text), r.event, r.item, r.amount)::ledger_entry
+$$;
+
+CREATE OR REPLACE FUNCTION reward_call_wallet(wallet text, entries ledger_entry[], path text, OUT balances bigint[])
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    -- The name may come from an imported file, so it is quoted again.
+    call     text := format('SELECT ARRAY(SELECT %I.%I(pg_catalog.unnest($1))::bigint)', VARIADIC parse_ident(wallet));
+    unused   text := set_config('search_path', path, true);
+    violated text;
+BEGIN
+    EXECUTE call INTO balances USING entries;
+    IF array_position(balances, NULL) IS NOT NULL THEN
+        RAISE 'it returned null instead of the new balance' USING ERRCODE = 'null_value_not_allowed';
+    END IF;
+EXCEPTION
+    WHEN lock_not_available OR transaction_rollback OR insufficient_resources OR operator_intervention OR system_error THEN
+        RAISE;
+    WHEN OTHERS OR assert_failure THEN
+        GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
+        RAISE 'the wallet function % rejected an entry: % (SQLSTATE %)', wallet, SQLERRM, SQLSTATE
+            USING ERRCODE = 'FN008', CONSTRAINT = violated;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_call_wallet_with_defaults(wallet text, entries ledger_entry[], path text DEFAULT NULL) RETURNS void
+LANGUAGE plpgsql SET enable_seqscan = on SET enable_bitmapscan = on SET enable_hashjoin = on SET enable_mergejoin = on
+SET jit = off SET plan_cache_mode = auto AS $$
+BEGIN
+    IF cardinality(entries) > 0 THEN
+        PERFORM set_config(name, NULL, true)
+        FROM unnest('{enable_seqscan,enable_bitmapscan,enable_hashjoin,enable_mergejoin,jit,plan_cache_mode}'::text[]) name;
+        PERFORM reward_call_wallet(wallet, entries, path);
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_credit_outbox(ids bigint[], path text DEFAULT NULL) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    wallet pg_catalog.text := reward_wallet();
+    next   pg_catalog.record;
+BEGIN
+    FOR next IN
+        SELECT claim_id AS id, player_id FROM reward_outbox
+        WHERE wallet IS NOT NULL AND claim_id = ANY (ids) AND state IN ('pending', 'leased') ORDER BY 1
+    LOOP
+        PERFORM reward_lock_subject(next.player_id::text);
+        CONTINUE WHEN NOT reward_outbox_close(next.id);
+        BEGIN
+            PERFORM reward_call_wallet_with_defaults(wallet, ARRAY(SELECT ROW(e.*)::ledger_entry FROM reward_entries(ARRAY[next.id]) e), path);
+        EXCEPTION WHEN SQLSTATE 'FN008' THEN
+            PERFORM reward_outbox_hold(next.id, SQLERRM);
+        END;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_resolve_wallet(wallet text, entry_type regtype, path text) RETURNS text
+LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    signature text := format('%s(%s)', wallet, entry_type);
+    unused    text := set_config('search_path', path, true);
+    routine   record;
+BEGIN
+    PERFORM parse_ident(wallet);
+    SELECT * INTO routine FROM pg_proc WHERE oid = to_regprocedure(signature) AND pronamespace <> pg_my_temp_schema();
+    IF NOT FOUND THEN
+        RAISE 'function % does not exist', signature USING ERRCODE = 'undefined_function';
+    ELSIF routine.prorettype <> ALL ('{bigint,integer}'::regtype[]) OR routine.proretset OR routine.provolatile <> 'v' THEN
+        RAISE 'function % must be VOLATILE, and return the new balance as one bigint', signature
+            USING ERRCODE = 'invalid_function_definition';
+    END IF;
+    RETURN format('%s.%I', routine.pronamespace::regnamespace, routine.proname);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_set_wallet(wallet text, pending text DEFAULT NULL, OUT closed ledger_number)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path     text := current_setting('search_path');
+    unused   text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(closed), 0)).schema || ', pg_temp', true);
+    resolved text := reward_resolve_wallet(wallet, 'ledger_entry', path);
+    ids      bigint[] := '{}';
+BEGIN
+    IF pending NOT IN ('credit', 'skip') THEN
+        RAISE 'pending must be credit or skip, not %', quote_literal(pending) USING ERRCODE = '23514';
+    END IF;
+    -- A program may register its wallet at every start, which must not stall the other writers.
+    IF resolved IS DISTINCT FROM reward_wallet() OR (resolved IS NOT NULL AND EXISTS (SELECT FROM reward_outbox_head)) THEN
+        PERFORM reward_lock_settings(), reward_begin(true);
+        PERFORM reward_check_import();
+        DELETE FROM reward_setting WHERE name = 'wallet';
+        INSERT INTO reward_setting SELECT 'wallet', resolved WHERE resolved IS NOT NULL;
+        ids := ARRAY(SELECT claim_id FROM reward_outbox WHERE due_ms IS NOT NULL AND resolved IS NOT NULL);
+    END IF;
+    closed := cardinality(ids);
+    IF closed > 0 AND pending IS NULL THEN
+        RAISE 'the outbox has % undelivered rows, which your application may have credited already; deliver them first, '
+            'or pass pending => ''credit'' to credit them now, or pending => ''skip'' if they are all in the wallet', closed
+            USING ERRCODE = '55000', CONSTRAINT = 'pending';
+    ELSIF closed > 0 THEN
+        PERFORM reward_outbox_mark_credited(ids) WHERE pending = 'skip';
+        PERFORM reward_credit_outbox(ids, path);
+    END IF;
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_lock(requests reward_request[], first_round_end integer, OUT created bytea[])
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF (requests[1]).attempt IS NULL THEN
+        -- Such claims are never answered from an earlier attempt, so they raise existing fences at once too.
+        INSERT INTO resource_fence AS f (resource, token)
+        SELECT DISTINCT ON (resource) resource, token FROM unnest(requests) WHERE resource IS NOT NULL ORDER BY resource, token DESC
+        ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token;
+    ELSE
+        WITH inserted AS (
+            INSERT INTO resource_fence (resource, token)
+            SELECT DISTINCT ON (resource) resource, CASE WHEN ordinality <= first_round_end THEN token ELSE 0 END
+            FROM unnest(requests) WITH ORDINALITY WHERE resource IS NOT NULL ORDER BY resource, ordinality
+            ON CONFLICT (resource) DO UPDATE SET token = 0 WHERE false
+            RETURNING resource
+        )
+        SELECT ARRAY(SELECT resource FROM inserted) INTO created;
+    END IF;
+
+    -- As reward_lock_subject. A replay does not wait for the player's other claims, unless it has no fence: some row lock
+    -- must make its commit wait for a synchronous standby.
     INSERT INTO reward_subject_lock
-    SELECT reward_subject_hash(subject) FROM unnest(requests) r,
-        LATERAL (VALUES (1, r.source_key), (2, r.player_id::text)) AS s (turn, subject)
-    WHERE subject IS NOT NULL GROUP BY 1 ORDER BY min(turn), 1
+    SELECT hash FROM (
+        SELECT DISTINCT ON (hash) reward_subject_hash(subject) AS hash, turn
+        FROM unnest(requests) r, LATERAL (VALUES (1, r.source_key), (2, r.player_id::text)) AS s (turn, subject)
+        WHERE subject IS NOT NULL AND (r.resource IS NULL OR (SELECT true FROM reward_claim_of(r.player_id, r.event)) IS NULL)
+    ) subjects ORDER BY turn, hash
     ON CONFLICT (hash) DO UPDATE SET hash = 0 WHERE false;
 
     -- A known attempt is locked so that it is not forgotten meanwhile.
-    PERFORM (SELECT true FROM claim_attempt a WHERE a.attempt_id = r.attempt FOR KEY SHARE) FROM unnest(requests) r;
+    IF (requests[1]).attempt IS NOT NULL THEN
+        PERFORM (SELECT true FROM claim_attempt a WHERE a.attempt_id = r.attempt FOR KEY SHARE),
+            CASE WHEN r.attempt LIKE 'sql.%' THEN reward_store_derived_attempt(r.attempt) END
+        FROM unnest(requests) r;
+    END IF;
+END
+$$;
 
-    FOREACH round_end IN ARRAY round_ends LOOP
-        -- A statement of its own, so that it sees what was committed while the locks were awaited.
-        RETURN QUERY
-        WITH decided AS MATERIALIZED (
-            SELECT r.*, f.token AS highest, CASE
-                WHEN r.source_key IS NULL AND r.token >= coalesce(f.token, 0)
-                    AND (SELECT true FROM reward_claim_is_new(r.player_id, r.event, r.event_key, r.attempt))
-                THEN ('applied', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, true, true, true, NULL)::reward_decision
-                ELSE reward_claim_decide(r) END AS d
-            FROM unnest(requests[round_start:round_end]) r
-            LEFT JOIN LATERAL (SELECT token FROM resource_fence f WHERE f.resource = r.resource LIMIT 1) f ON true
-        ), numbered AS MATERIALIZED (
-            SELECT *, CASE (d).outcome WHEN 'applied' THEN nextval('reward_claim_number') END AS id FROM decided
-        ), fences AS (
-            -- Raises fences, and clears a new one that no claim was entitled to raise.
-            INSERT INTO resource_fence (resource, token)
-            SELECT resource, CASE WHEN bool_or((d).raises) THEN token ELSE 0 END FROM numbered
-            WHERE resource IS NOT NULL GROUP BY resource, token, highest
-            HAVING CASE WHEN bool_or((d).raises) THEN token > highest ELSE round_start = 1 AND resource = ANY (created) END
-            ON CONFLICT (resource) DO UPDATE SET token = excluded.token
-        ), outbox AS (
-            INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, epoch, tries, in_doubt, note)
-            SELECT id, player_id, event, id, part, 'pending', at_ms, 0, 0, false, '' FROM numbered WHERE id IS NOT NULL
-        ), ledger AS (
-            INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
-            SELECT id, player_id, event, item, amount, timestamptz 'epoch' + at_ms * interval '1 millisecond'
-            FROM numbered WHERE id IS NOT NULL
-        ), answers AS (
-            INSERT INTO claim_answer (attempt_id, fence_token, at_ms, outcome, seen, receipt_shown, fields)
-            SELECT attempt, token, at_ms, a.* FROM numbered, reward_answer(d) a
-        ), attempts AS (
-            INSERT INTO claim_attempt (attempt_id, resource, player_id, reward_event_id, item, amount)
-            SELECT attempt, resource, player_id, event, item, amount FROM numbered WHERE (d).answers AND (d).binds
-        ), claims AS (
-            INSERT INTO reward_claim (claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id,
-                recorded_at_ms, updated_at, receipt, event_key, player_text, redeemed_source)
-            SELECT id, player_id, event, resource, nullif(token, 0), item, amount, attempt, at_ms,
-                timestamptz 'epoch' + at_ms * interval '1 millisecond', overlay(receipt PLACING int8send(id) FROM 2),
-                event_key, player_text, CASE WHEN (d).redeems THEN source_key END
-            FROM numbered WHERE id IS NOT NULL
-        )
-        SELECT id, d FROM numbered;
-        round_start := round_end + 1;
+CREATE OR REPLACE FUNCTION reward_claim_insert(grants reward_request[], ids bigint[], sources text[], delivery text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    run_start integer := 1;
+BEGIN
+    WITH claims AS (
+        INSERT INTO reward_claim (claim_id, player_id, reward_event_id, resource, fence_token, item, amount, attempt_id,
+            recorded_at_ms, updated_at, receipt, event_key, player_text, redeemed_source)
+        SELECT ids[ordinality], player_id, event, resource, nullif(token, 0), item, amount, attempt, at_ms,
+            timestamptz 'epoch' + at_ms * interval '1 millisecond', receipt, event_key, player_text, sources[ordinality]
+        FROM unnest(grants) WITH ORDINALITY
+        RETURNING claim_id, player_id, reward_event_id, item, amount, updated_at
+    )
+    INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at) SELECT * FROM claims;
+
+    IF delivery = 'outbox' THEN
+        INSERT INTO reward_outbox (claim_id, player_id, reward_event_id, about, part, state, due_ms, epoch, tries, in_doubt, note)
+        SELECT ids[ordinality], player_id, event, ids[ordinality], coalesce(part, reward_partition(player_id)), 'pending', at_ms,
+            0, 0, false, ''
+        FROM unnest(grants) WITH ORDINALITY;
+    ELSIF delivery = 'caller' THEN
+        PERFORM reward_outbox_add(ids[ordinality], ids[ordinality], player_id, event, at_ms, true) FROM unnest(grants) WITH ORDINALITY;
+    ELSE
+        -- One row for each run of consecutive ids records that they are credited.
+        FOR place IN 1 .. cardinality(ids) LOOP
+            CONTINUE WHEN ids[place + 1] = ids[place] + 1;
+            INSERT INTO reward_outbox_pruned (first_id, last_id, delivered_by_ms, credited)
+            VALUES (ids[run_start], ids[place], (grants[place]).at_ms, true);
+            run_start := place + 1;
+        END LOOP;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_write(requests reward_request[], created bytea[], delivery text,
+    OUT ids bigint[], OUT decisions reward_decision[], OUT r reward_request, OUT granted reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused       pg_catalog.text;
+    decided      pg_catalog.record;
+    moves_fences boolean := false;
+    grants       requests%TYPE := '{}';
+    sources      pg_catalog.text[] := '{}';
+BEGIN
+    granted.outcome := 'applied';
+    granted.raises := true;
+    granted.answers := true;
+    granted.binds := true;
+    LOOP
+        decisions := '{}';
+        FOR decided IN
+            SELECT c.resource, c.token > f.token AS is_higher, CASE
+                WHEN c.source_key IS NULL AND c.token >= coalesce(f.token, 0)
+                    AND (SELECT true FROM reward_claim_is_new(c.player_id, c.event, c.event_key, c.attempt))
+                THEN granted ELSE reward_claim_decide(c) END AS d
+            FROM unnest(requests) c LEFT JOIN LATERAL (SELECT token FROM resource_fence WHERE resource = c.resource LIMIT 1) f ON true
+        LOOP
+            decisions := decisions || decided.d;
+            moves_fences := moves_fences OR CASE WHEN (decided.d).raises THEN decided.is_higher ELSE decided.resource = ANY (created) END;
+        END LOOP;
+        EXIT WHEN (requests[1]).attempt IS NULL;
+        EXIT WHEN reward_record_attempts(requests, decisions);
     END LOOP;
+
+    -- Raises fences, and clears a new one that no claim was entitled to raise.
+    IF moves_fences THEN
+        INSERT INTO resource_fence AS f (resource, token)
+        SELECT (c).resource, max(CASE WHEN (d).raises THEN (c).token ELSE 0 END)
+        FROM (SELECT unnest(requests) AS c, unnest(decisions) AS d) pairs
+        WHERE (c).resource IS NOT NULL AND ((d).raises OR (c).resource = ANY (created)) GROUP BY 1
+        ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token OR excluded.token = 0;
+    END IF;
+
+    -- The numbers are drawn in quick succession, so that they form few runs.
+    FOR place IN 1 .. cardinality(requests) LOOP
+        ids[place] := CASE (decisions[place]).outcome WHEN 'applied' THEN nextval('reward_claim_number') END;
+    END LOOP;
+    FOR place IN 1 .. cardinality(requests) LOOP
+        CONTINUE WHEN ids[place] IS NULL;
+        r := requests[place];
+        r.receipt := overlay(r.receipt PLACING int8send(ids[place]) FROM 2);
+        IF r.attempt IS NULL THEN
+            r.attempt := reward_derived_attempt(ids[place], r.at_ms);
+            r.receipt := reward_receipt_with_attempt(r);
+        END IF;
+        grants := grants || r;
+        sources := sources || CASE WHEN (decisions[place]).redeems THEN r.source_key END;
+    END LOOP;
+    IF cardinality(grants) > 0 THEN
+        unused := reward_claim_insert(grants, array_remove(ids, NULL), sources, delivery);
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_rounds(requests reward_request[], round_ends integer[], forget_before_ms bigint,
+    delivery text, OUT ids bigint[], OUT decisions reward_decision[])
+LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashagg = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    unused      pg_catalog.text := reward_check_numbering();
+    round_start integer := 1;
+    round_end   integer;
+    created     pg_catalog.bytea[];
+    written     pg_catalog.record;
+BEGIN
+    PERFORM reward_check_player(r.player_id, r.player_text, s.value) FROM reward_setting s, unnest(requests) r WHERE s.name = 'player_id_type';
+    PERFORM reward_forget_refusals(forget_before_ms) FROM claim_answer WHERE outcome <> 'accepted' AND at_ms < forget_before_ms LIMIT 1;
+    created := reward_claim_lock(requests, round_ends[1]);
+    FOREACH round_end IN ARRAY round_ends LOOP
+        written := reward_claim_write(requests[round_start:round_end], created, delivery);
+        ids := ids || written.ids;
+        decisions := decisions || written.decisions;
+        round_start := round_end + 1;
+        created := NULL;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_and_credit(requests reward_request[], round_ends integer[], forget_before_ms bigint,
+    allow_fsync_off boolean)
+RETURNS TABLE (claim_id bigint, decision reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused  pg_catalog.text := reward_begin(allow_fsync_off);
+    wallet  pg_catalog.text := reward_wallet();
+    written pg_catalog.record := reward_claim_rounds(requests, round_ends, forget_before_ms, reward_delivery(wallet));
+BEGIN
+    IF wallet IS NOT NULL THEN
+        PERFORM reward_call_wallet_with_defaults(wallet, ARRAY(
+            SELECT reward_entry(id, r) FROM (SELECT unnest(written.ids) AS id, unnest(requests) AS r) pairs WHERE id IS NOT NULL));
+    END IF;
+    RETURN QUERY SELECT unnest(written.ids), unnest(written.decisions);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_warn_of_second_evaluation(id bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    is_new boolean := (
+        SELECT reward_is_uncommitted(xmin) FROM reward_claim
+        WHERE claim_id = id AND updated_at >= date_trunc('milliseconds', statement_timestamp()));
+BEGIN
+    IF is_new AND current_query() ~* 'update|delete|merge' THEN
+        RAISE WARNING 'this statement applied claim % and then replayed it, so a write that depends on the outcome may be skipped', id
+            USING HINT = 'Make the claim in a statement of its own.';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_item_names(items jsonb, OUT names jsonb)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    names := jsonb_path_query_array(items, 'strict $.keyvalue().key', silent => true);
+    IF coalesce(jsonb_array_length(names), 0) NOT BETWEEN 1 AND 32 THEN
+        RAISE 'items must be a JSON object with 1 to 32 entries, such as {"gold": 500}' USING ERRCODE = '23514';
+    ELSIF jsonb_array_length(names) > 1 THEN
+        SELECT jsonb_agg(name ORDER BY convert_to(name, 'UTF8')) INTO names FROM jsonb_object_keys(items) name;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_item_amount(items jsonb, item text, OUT amount bigint)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    amount := reward_bigint(items ->> item);
+    IF amount IS NULL THEN
+        RAISE 'the amount of % must be a 64-bit integer', quote_literal(left(item, 128)) USING ERRCODE = '23514';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_request(resource text, token bigint, player text, id_type text, event text, item text,
+    amount bigint, attempt text, source_key text, source_once boolean, allow_random_look boolean, bundle integer, metadata jsonb,
+    OUT r reward_request)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text;
+    parsed pg_catalog.record := reward_player(player, id_type);
+BEGIN
+    IF amount IS NULL OR amount < 1 THEN
+        RAISE 'the amount must be 1 or more, not %', amount USING ERRCODE = '23514';
+    ELSIF source_key IS NOT NULL THEN
+        unused := reward_check_source_key(source_key);
+    ELSIF source_once THEN
+        RAISE 'source_once requires a source key' USING ERRCODE = '23514';
+    END IF;
+    r := ROW(convert_to(resource, 'UTF8'), token, parsed.key, nullif(player, parsed.key::text), NULL,
+        event, reward_event_key(event, parsed.canonical, allow_random_look), item, amount, attempt,
+        source_key, source_once IS true, bundle, reward_now_ms(), NULL)::reward_request;
+    r.receipt := reward_receipt_draft(r, resource, metadata);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_record(r reward_request, credited boolean, OUT id bigint, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    written pg_catalog.record := reward_claim_write(
+        ARRAY[r], reward_claim_lock(ARRAY[r], 1), CASE WHEN credited THEN 'caller' ELSE 'outbox' END);
+BEGIN
+    id := written.ids[1];
+    d := written.decisions[1];
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_item(resource text, token bigint, player text, event text, item text, amount bigint,
+    attempt text, source_key text, source_once boolean, allow_random_look boolean, bundle integer, credited boolean,
+    OUT outcome text, OUT claim_id bigint, OUT receipt bytea, OUT reversed boolean, OUT r reward_request, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text := reward_check_token(resource, token, NULL);
+    result pg_catalog.record;
+BEGIN
+    unused := reward_begin(true);
+    r := reward_claim_request(resource, token, player, reward_player_id_type(), event, item, amount, coalesce(attempt, ''),
+        source_key, source_once, allow_random_look, bundle, NULL);
+    unused := reward_check_numbering();
+    result := reward_claim_record(r, credited);
+    d := result.d;
+    outcome := d.outcome;
+    reversed := d.reversal_id IS NOT NULL;
+    IF outcome = 'applied' THEN
+        claim_id := result.id;
+        receipt := overlay(r.receipt PLACING int8send(claim_id) FROM 2);
+    ELSIF outcome = 'replayed' THEN
+        receipt := d.receipt;
+        claim_id := reward_receipt_id(receipt);
+        unused := reward_warn_of_second_evaluation(claim_id);
+    ELSE
+        PERFORM reward_claim_refuse(resource, token, event, attempt, d);
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_items(resource text, token bigint, player text, event text, items jsonb, attempt text,
+    source_key text, source_once boolean, allow_random_look boolean, credited boolean,
+    OUT outcome text, OUT claim_id bigint, OUT reversed boolean)
+LANGUAGE plpgsql AS $$
+DECLARE
+    names  pg_catalog.jsonb := reward_item_names(items);
+    size   integer := jsonb_array_length(names);
+    item   pg_catalog.text;
+    suffix pg_catalog.text;
+    claim  pg_catalog.record;
+BEGIN
+    -- Generated ids rise, so that they are added at the end of their indexes.
+    attempt := coalesce(attempt, concat('sql-', encode(timestamptz_send(clock_timestamp()), 'hex'), '-', pg_backend_pid()));
+
+    FOR place IN 1 .. size LOOP
+        item := names ->> (place - 1);
+        suffix := CASE place WHEN 1 THEN '' ELSE '#' || place::text END;
+        claim := reward_claim_item(resource, token, player, event || suffix, item, reward_item_amount(items, item), attempt || suffix,
+            source_key, source_once, allow_random_look, CASE WHEN size > 1 THEN 256 * place + size END, credited);
+        outcome := coalesce(outcome, claim.outcome);
+        claim_id := coalesce(claim_id, claim.claim_id);
+        reversed := reversed IS true OR claim.reversed;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_grant_claims(request jsonb, id_type text, OUT claims reward_request[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused        pg_catalog.text;
+    resource      pg_catalog.text := request ->> 'resource';
+    token         bigint := request ->> 'token';
+    event         pg_catalog.text := request ->> 'event';
+    source_key    pg_catalog.text := request ->> 'source_key';
+    source_once   boolean := coalesce((request ->> 'source_once')::boolean, source_key IS NOT NULL);
+    -- A source key that pays once also stops a retry under a new event id.
+    may_be_random boolean := source_once OR (request ->> 'allow_random_look')::boolean;
+    items         pg_catalog.jsonb := request -> 'items';
+    names         pg_catalog.jsonb := reward_item_names(items);
+    size          integer := jsonb_array_length(names);
+    unknown       pg_catalog.jsonb := request
+        - '{player,event,items,resource,token,unfenced,source_key,source_once,metadata,allow_random_look,blocked_ms}'::text[];
+BEGIN
+    IF unknown <> '{}' THEN
+        RAISE 'the grant has unknown fields: %', left(unknown::text, 200) USING ERRCODE = '23514';
+    ELSIF token IS NOT NULL THEN
+        unused := reward_check_token(resource, token, NULL);
+    ELSIF (request ->> 'unfenced')::boolean THEN
+        resource := NULL;
+        token := 0;
+    ELSE
+        RAISE 'a grant needs the resource and token of its lease, or unfenced => true' USING ERRCODE = 'FN002';
+    END IF;
+    unused := reward_check_complete('event id', event, may_be_random, request ->> 'player');
+    IF source_key IS NOT NULL THEN
+        unused := reward_check_complete('source key', source_key, true, NULL);
+    END IF;
+    FOR place IN 1 .. size LOOP
+        claims[place] := reward_claim_request(resource, token, request ->> 'player', id_type,
+            CASE place WHEN 1 THEN event ELSE event || '#' || place::text END,
+            names ->> (place - 1), reward_item_amount(items, names ->> (place - 1)), NULL, source_key, source_once, may_be_random,
+            CASE WHEN size > 1 THEN 256 * place + size END, nullif(request -> 'metadata', 'null'));
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_grant_outcome(r reward_request, d reward_decision) RETURNS text
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF d.outcome NOT IN ('applied', 'replayed', 'voided') THEN
+        PERFORM reward_claim_refuse(convert_from(r.resource, 'UTF8'), greatest(r.token, 1), r.event, NULL, d);
+    END IF;
+    RETURN CASE WHEN d.reversal_id IS NULL THEN d.outcome ELSE 'voided' END;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_internal_grant(requests jsonb, OUT size ledger_number, OUT outcomes text[], OUT claim_ids bigint[],
+    OUT wallet text, OUT entries ledger_entry[], OUT owners integer[], OUT claims reward_request[])
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(size), 0)).schema || ', pg_temp', true);
+    id_type text;
+    -- The claims of a round, and the positions of their requests.
+    round   claims%TYPE := '{}';
+    places  integer[] := '{}';
+    bundles integer[];
+    place   integer;
+    written record;
+BEGIN
+    unused := reward_begin(true);
+    unused := reward_check_numbering();
+    wallet := reward_wallet();
+    id_type := reward_player_id_type();
+    size := jsonb_array_length(requests);
+    FOR place IN 1 .. size LOOP
+        round := round || (reward_grant_claims(requests -> (place - 1), id_type))[1];
+        places := places || place;
+    END LOOP;
+    unused := reward_claim_lock(round, 0);
+
+    -- A bundle's first item decides whether it is voided, so its other items follow in a second round.
+    WHILE cardinality(round) > 0 LOOP
+        written := reward_claim_write(round, NULL, reward_delivery(wallet));
+        bundles := '{}';
+        FOR item IN 1 .. cardinality(round) LOOP
+            place := places[item];
+            IF written.ids[item] IS NOT NULL THEN
+                outcomes[place] := 'applied';
+                claim_ids[place] := coalesce(claim_ids[place], written.ids[item]);
+                entries := entries || reward_entry(written.ids[item], round[item]);
+                owners := owners || place;
+            ELSE
+                -- A bundle counts as replayed while any of its items is not reversed.
+                outcomes[place] := coalesce(
+                    nullif(reward_grant_outcome(round[item], written.decisions[item]), 'voided'), outcomes[place], 'voided');
+                claim_ids[place] := coalesce(claim_ids[place], reward_receipt_id((written.decisions[item]).receipt));
+            END IF;
+            IF (round[item]).bundle < 512 AND claim_ids[place] IS NOT NULL THEN
+                bundles := bundles || place;
+            END IF;
+        END LOOP;
+        round := '{}';
+        places := '{}';
+        FOREACH place IN ARRAY bundles LOOP
+            claims := (reward_grant_claims(requests -> (place - 1), id_type))[2:];
+            round := round || claims;
+            places := places || array_fill(place, ARRAY[cardinality(claims)]);
+        END LOOP;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_grant(requests jsonb, path text,
+    OUT outcomes text[], OUT claim_ids bigint[], OUT balances jsonb[], OUT delivery text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    granted pg_catalog.record := ledger_internal_grant(requests);
+    amounts bigint[];
+    place   integer;
+BEGIN
+    outcomes := granted.outcomes;
+    claim_ids := granted.claim_ids;
+    delivery := reward_delivery(granted.wallet);
+    IF granted.wallet IS NOT NULL AND granted.owners IS NOT NULL THEN
+        amounts := reward_call_wallet(granted.wallet, granted.entries, path);
+        FOR entry IN 1 .. cardinality(amounts) LOOP
+            place := granted.owners[entry];
+            balances[place] := coalesce(balances[place], '{}') || jsonb_build_object((granted.entries[entry]).item, amounts[entry]::text);
+        END LOOP;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_grant(player text, event text, items jsonb,
+    resource text DEFAULT NULL, token bigint DEFAULT NULL, unfenced boolean DEFAULT false,
+    source_key text DEFAULT NULL, source_once boolean DEFAULT NULL, metadata jsonb DEFAULT NULL, allow_random_look boolean DEFAULT false,
+    OUT outcome text, OUT claim_id ledger_number, OUT delivery text, OUT balances jsonb)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path    text := current_setting('search_path');
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    granted record;
+BEGIN
+    IF token IS NOT NULL THEN
+        unused := ledger_take_over(resource, token);
+    END IF;
+    granted := reward_grant(jsonb_build_array(jsonb_build_object(
+        'player', player, 'event', event, 'items', items, 'resource', resource, 'token', token, 'unfenced', unfenced,
+        'source_key', source_key, 'source_once', source_once, 'metadata', metadata, 'allow_random_look', allow_random_look)), path);
+    outcome := granted.outcomes[1];
+    claim_id := granted.claim_ids[1];
+    delivery := CASE outcome WHEN 'applied' THEN granted.delivery END;
+    balances := granted.balances[1];
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_grant_take_over(request jsonb, OUT takeovers integer, OUT error_code text, OUT error_message text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    earlier integer := reward_takeovers();
+BEGIN
+    takeovers := 0;
+    IF (request ->> 'blocked_ms')::numeric >= 500 AND request ->> 'token' IS NOT NULL THEN
+        PERFORM reward_end_earlier_holders(request ->> 'resource', (request ->> 'token')::bigint, reward_mark_hash(request ->> 'resource'));
+        takeovers := reward_takeovers() - earlier;
+    END IF;
+EXCEPTION WHEN SQLSTATE 'FN000' OR data_exception THEN
+    error_code := SQLSTATE;
+    error_message := SQLERRM;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_grant_many(requests jsonb)
+RETURNS TABLE (outcome text, claim_id ledger_number, delivery text, balances jsonb,
+    error_code text, error_message text, error_constraint text, takeovers integer)
+LANGUAGE plpgsql SET lock_timeout = '100ms' AS $$
+DECLARE
+    path    text := current_setting('search_path');
+    unused  text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    -- The groups that remain to be tried, in order.
+    groups  jsonb[] := ARRAY[requests];
+    size    integer := CASE jsonb_typeof(requests) WHEN 'array' THEN jsonb_array_length(requests) ELSE 0 END;
+    granted record;
+BEGIN
+    IF size NOT BETWEEN 1 AND 1000 THEN
+        RAISE 'requests must be a JSON array of 1 to 1000 grants' USING ERRCODE = '23514';
+    END IF;
+    WHILE cardinality(groups) > 0 LOOP
+        requests := groups[1];
+        groups := groups[2:];
+        size := jsonb_array_length(requests);
+        BEGIN
+            granted := reward_grant(requests, path);
+            outcome := NULL;
+        EXCEPTION
+            WHEN lock_not_available OR deadlock_detected THEN
+                outcome := 'blocked';
+                unused := set_config('lock_timeout', '2ms', true);
+            WHEN SQLSTATE 'FN000' OR data_exception OR integrity_constraint_violation OR program_limit_exceeded THEN
+                outcome := 'refused';
+                GET STACKED DIAGNOSTICS error_code = RETURNED_SQLSTATE, error_message = MESSAGE_TEXT, error_constraint = CONSTRAINT_NAME;
+        END;
+
+        IF outcome IS NULL THEN
+            RETURN QUERY SELECT result, granted.claim_ids[place]::ledger_number, CASE result WHEN 'applied' THEN granted.delivery END,
+                granted.balances[place], NULL, NULL, NULL, 0
+            FROM unnest(granted.outcomes) WITH ORDINALITY AS results (result, place);
+        ELSIF size > 1 THEN
+            groups := ARRAY(
+                SELECT jsonb_agg(value ORDER BY ordinality) FROM jsonb_array_elements(requests) WITH ORDINALITY
+                GROUP BY ordinality > size / 2 ORDER BY ordinality > size / 2) || groups;
+        ELSIF outcome = 'refused' THEN
+            RETURN QUERY SELECT outcome, claim_id, NULL, NULL::jsonb, error_code, error_message, nullif(error_constraint, ''), 0;
+        ELSE
+            RETURN QUERY SELECT CASE WHEN t.error_code IS NULL THEN 'blocked' ELSE 'refused' END, claim_id, NULL, NULL::jsonb,
+                t.error_code, t.error_message, NULL, t.takeovers
+            FROM reward_grant_take_over(requests -> 0) t;
+        END IF;
+    END LOOP;
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_reverse(claim_ids bigint[], reason text, at_ms bigint, credited boolean) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    claim      pg_catalog.record;
+    new_id     bigint;
+    is_debited boolean;
+    is_held    boolean;
+BEGIN
+    FOR claim IN
+        SELECT * FROM reward_claim c
+        WHERE c.claim_id = ANY (claim_ids) AND (SELECT true FROM reward_reversal v WHERE v.claim_id = c.claim_id) IS NULL
+        ORDER BY array_position(claim_ids, c.claim_id)
+    LOOP
+        new_id := nextval('reward_claim_number');
+        INSERT INTO reward_reversal (claim_id, reversal_id, player_id, reward_event_id, at_ms, reason)
+        VALUES (claim.claim_id, new_id, claim.player_id, claim.reward_event_id, at_ms, reason);
+        INSERT INTO reward_ledger (id, player_id, reward_event_id, item, amount, created_at)
+        VALUES (new_id, claim.player_id, claim.reward_event_id, claim.item, -claim.amount,
+            timestamptz 'epoch' + at_ms * interval '1 millisecond');
+        is_debited := credited AND reward_outbox_state(claim.claim_id) = 'delivered';
+        is_held := credited AND NOT is_debited AND reward_wallet() IS NOT NULL;
+        PERFORM reward_outbox_add(new_id, claim.claim_id, claim.player_id, claim.reward_event_id, at_ms, is_debited OR is_held);
+        IF is_held THEN
+            PERFORM reward_outbox_hold(new_id, reward_undelivered_grant_note());
+        ELSIF is_debited OR credited IS NOT true THEN
+            RETURN NEXT new_id;
+        END IF;
+    END LOOP;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_spelled(player bigint, event text, canonical text) RETURNS SETOF reward_claim
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM (SELECT * FROM reward_claim_of(player, event) UNION ALL SELECT * FROM reward_claim_first(player, canonical)) c
+    ORDER BY c.reward_event_id <> event LIMIT 1
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claims_of_bundle(first_id bigint) RETURNS bigint[]
+LANGUAGE plpgsql STABLE STRICT AS $$
+BEGIN
+    RETURN first_id || ARRAY(
+        SELECT c.claim_id FROM reward_claim head, reward_receipt_extras(head.receipt) extras,
+            generate_series(2, extras.bundle % 256) place,
+            reward_claim_of(head.player_id, head.reward_event_id || '#' || place::text) c
+        WHERE head.claim_id = first_id AND (reward_receipt_extras(c.receipt)).bundle = 256 * place + extras.bundle % 256
+        ORDER BY place);
 END
 $$;
 
@@ -399,9 +1481,7 @@ DECLARE
 BEGIN
     PERFORM reward_receipt_text('reason', reason, 1, 256), reward_begin(true), reward_check_numbering();
     PERFORM reward_lock_subject(parsed.key::text);
-    SELECT c.*, (reward_receipt_extras(c.receipt)).bundle INTO granted
-    FROM (SELECT * FROM reward_claim_of(parsed.key, event) UNION ALL SELECT * FROM reward_claim_first(parsed.key, canonical)) c
-    ORDER BY c.reward_event_id <> event LIMIT 1;
+    SELECT c.*, (reward_receipt_extras(c.receipt)).bundle INTO granted FROM reward_claim_spelled(parsed.key, event, canonical) c;
     holder := coalesce(granted.player_text, granted.player_id::text,
         (SELECT player_text FROM reward_void WHERE player_id = parsed.key AND event_key = canonical));
 
@@ -412,17 +1492,158 @@ BEGIN
         RAISE 'the event id % belongs to one item of a bundle; void the bundle', event
             USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
     ELSIF granted.claim_id IS NOT NULL THEN
-        RETURN QUERY SELECT reward_reverse(granted.claim_id || ARRAY(
-            SELECT c.claim_id FROM generate_series(2, granted.bundle % 256) place,
-                reward_claim_of(parsed.key, granted.reward_event_id || '#' || place::text) c
-            WHERE (reward_receipt_extras(c.receipt)).bundle = 256 * place + granted.bundle % 256 ORDER BY place
-        ), reason, reward_now_ms(), credited);
+        RETURN QUERY SELECT reward_reverse(reward_claims_of_bundle(granted.claim_id), reason, reward_now_ms(), credited);
     ELSIF holder IS NULL THEN
         INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
         VALUES (parsed.key, canonical, player, event, reward_now_ms(), reason);
     END IF;
 END
 $$;
+
+CREATE OR REPLACE FUNCTION ledger_internal_void(by_source boolean, subject text, event text, reason text,
+    OUT wallet text, OUT entries ledger_entry[], OUT held ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(held), 0)).schema || ', pg_temp', true);
+    ids    bigint[];
+BEGIN
+    unused := reward_begin(true);
+    wallet := reward_wallet();
+    -- The reversals are written as open rows, and closed below.
+    unused := set_config('reward.credits_wallet', 'on', true);
+    IF by_source THEN
+        unused := reward_check_complete('source key', subject, true, NULL);
+        ids := ARRAY(SELECT reward_void_source(subject, reason, false));
+    ELSE
+        unused := reward_check_complete('event id', event, true, NULL);
+        ids := ARRAY(SELECT reward_void_event(subject, event, reason, false));
+    END IF;
+    unused := set_config('reward.credits_wallet', '', true);
+    held := cardinality(ids);
+    IF wallet IS NOT NULL THEN
+        ids := ARRAY(SELECT id FROM unnest(ids) id WHERE reward_outbox_close(id));
+    END IF;
+    held := held - cardinality(ids);
+    entries := ARRAY(SELECT ROW(e.*)::ledger_entry FROM reward_entries(ids) e);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_internal_hold(reversal bigint, problem text, OUT id ledger_number)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(id), 0)).schema || ', pg_temp', true);
+BEGIN
+    unused := reward_outbox_hold(reversal, problem);
+    id := reversal;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_refund(by_source boolean, subject text, event text, reason text, wait interval, path text,
+    OUT outcome text, OUT reversals bigint, OUT delivery text, OUT balances jsonb, OUT problem text)
+LANGUAGE plpgsql SET lock_timeout = 0 AS $$
+DECLARE
+    unused pg_catalog.text := set_config('lock_timeout', greatest(1, 1000 * date_part('epoch', wait))::integer::text, true);
+    voided pg_catalog.record := ledger_internal_void(by_source, subject, event, reason);
+BEGIN
+    reversals := cardinality(voided.entries) + voided.held;
+    problem := CASE WHEN voided.held > 0 THEN reward_undelivered_grant_note() END;
+    FOR place IN 1 .. cardinality(voided.entries) LOOP
+        EXIT WHEN voided.wallet IS NULL;
+        BEGIN
+            balances := coalesce(balances, '{}') || jsonb_build_object(
+                (voided.entries[place]).item, (reward_call_wallet(voided.wallet, voided.entries[place:place], path))[1]::text);
+        EXCEPTION WHEN SQLSTATE 'FN008' THEN
+            problem := SQLERRM;
+            PERFORM ledger_internal_hold((voided.entries[place]).id, problem);
+        END;
+    END LOOP;
+    outcome := CASE reversals WHEN 0 THEN 'voided' ELSE 'reversed' END;
+    delivery := CASE WHEN problem IS NOT NULL THEN 'dead_letter' WHEN reversals > 0 THEN reward_delivery(voided.wallet) END;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void_event(player text, event text, reason text, wait interval DEFAULT '5 seconds',
+    OUT outcome text, OUT reversals ledger_number, OUT delivery text, OUT balances jsonb, OUT problem text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(reversals), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT * INTO outcome, reversals, delivery, balances, problem FROM reward_refund(false, player::text, event, reason, wait, path);
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_void_source_key(source_key text, reason text, wait interval DEFAULT '5 seconds',
+    OUT outcome text, OUT reversals ledger_number, OUT delivery text, OUT balances jsonb, OUT problem text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    path   text := current_setting('search_path');
+    unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(reversals), 0)).schema || ', pg_temp', true);
+BEGIN
+    SELECT * INTO outcome, reversals, delivery, balances, problem FROM reward_refund(true, source_key, NULL, reason, wait, path);
+    unused := set_config('search_path', path, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_delivery_of(id bigint) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT coalesce(
+        (SELECT CASE WHEN due_ms IS NOT NULL THEN 'outbox' WHEN state = 'dead' THEN 'dead_letter'
+            WHEN state = 'delivered' AND note = 'credited' THEN 'wallet' ELSE state END FROM reward_outbox WHERE claim_id = id),
+        (SELECT CASE WHEN first_id > id THEN NULL WHEN credited THEN 'wallet' ELSE 'delivered' END
+            FROM reward_outbox_pruned WHERE last_id >= id ORDER BY last_id LIMIT 1),
+        'discarded')
+$$;
+
+CREATE OR REPLACE FUNCTION ledger_get(player text, event text)
+RETURNS TABLE (status text, claim_id ledger_number, items jsonb, source_key text, metadata jsonb, granted_at_ms bigint,
+    delivery text, reason text)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    unused    text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(claim_id), 0)).schema || ', pg_temp', true);
+    parsed    record := reward_player(player::text, reward_player_id_type());
+    canonical text := reward_event_key(event, parsed.canonical, true);
+    granted   record;
+BEGIN
+    unused := reward_check_import();
+    unused := reward_check_complete('event id', event, true, NULL);
+    SELECT * INTO granted FROM reward_claim_spelled(parsed.key, event, canonical) c
+    WHERE reward_player_canonical(coalesce(c.player_text, c.player_id::text)) = reward_player_canonical(player::text);
+    IF NOT FOUND THEN
+        SELECT 'voided', v.reason INTO status, reason FROM reward_void v WHERE v.player_id = parsed.key AND v.event_key = canonical;
+        IF FOUND THEN
+            RETURN NEXT;
+        END IF;
+        RETURN;
+    END IF;
+
+    -- A bundle has the delivery of the item that is furthest from the player.
+    SELECT CASE WHEN bool_and(v.reason IS NOT NULL) THEN 'voided' ELSE 'granted' END, jsonb_object_agg(c.item, c.amount::text), min(v.reason),
+        (array_agg(state ORDER BY array_position('{dead_letter,discarded,outbox}', state)))[1]
+    INTO status, items, reason, delivery
+    FROM unnest(reward_claims_of_bundle(granted.claim_id)) id, reward_delivery_of(id) state,
+        LATERAL (SELECT * FROM reward_claim c WHERE c.claim_id = id LIMIT 1) c
+        LEFT JOIN LATERAL (SELECT * FROM reward_reversal v WHERE v.claim_id = id LIMIT 1) v ON true;
+    claim_id := granted.claim_id;
+    source_key := (reward_receipt_extras(granted.receipt)).source_key;
+    metadata := reward_receipt_metadata(granted.receipt);
+    granted_at_ms := granted.recorded_at_ms;
+    RETURN NEXT;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_claim_many(requests reward_request[], round_ends integer[], forget_before_ms bigint, allow_fsync_off boolean)
+RETURNS TABLE (claim_id bigint, decision reward_decision)
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM reward_begin(allow_fsync_off);
+    RETURN QUERY SELECT unnest(ids), unnest(decisions) FROM reward_claim_rounds(requests, round_ends, forget_before_ms, 'outbox');
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_receipt(r reward_request, resource text) RETURNS bytea
+LANGUAGE sql STABLE AS $$ SELECT reward_receipt_draft(r, resource, NULL) $$;
 
 CREATE OR REPLACE FUNCTION reward_claim_check_voids() RETURNS trigger
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -454,7 +1675,10 @@ BEGIN
         SELECT DISTINCT replace(replace(replace(pg_get_functiondef(f),
             'player text,', format('player %s,', id)), 'order_id text, currency', format('order_id %s, currency', id)),
             'attempt text,', format('attempt %s,', attempt))
-        FROM reward_public_functions() f, unnest('{text,bigint,uuid}'::text[]) id, unnest('{text,uuid}'::text[]) attempt
+        FROM (
+            SELECT reward_public_functions() UNION
+            SELECT oid FROM pg_proc WHERE proname IN ('ledger_grant', 'ledger_void_event') AND 'ledger_number'::regtype = ANY (proallargtypes)
+        ) AS routines (f), unnest('{text,bigint,uuid}'::text[]) id, unnest('{text,uuid}'::text[]) attempt
         WHERE pg_get_function_arguments(f) !~ '(player|order_id|attempt) (bigint|uuid)'
     LOOP
         EXECUTE definition;

@@ -1,4 +1,4 @@
--- The public functions, apart from ledger_take_over. docs/reference/ledger-sql.md describes them.
+-- The public functions for transactions that apply their own entries, and for payments. docs/reference/ledger-sql.md describes them.
 --
 -- A fixed search path would name another schema after a rename. So each function finds its schema through the type
 -- ledger_number of one of its results, which follows the schema.

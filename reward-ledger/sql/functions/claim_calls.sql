@@ -35,28 +35,48 @@ $$;
 CREATE OR REPLACE FUNCTION reward_warn_of_second_evaluation(id bigint) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
-    -- The full id of the transaction or savepoint that wrote the claim, if that happened during this statement.
-    writer bigint := (
-        SELECT txid_current() + (xmin::text::bigint - txid_current())::bit(32)::integer FROM reward_claim
+    is_new boolean := (
+        SELECT reward_is_uncommitted(xmin) FROM reward_claim
         WHERE claim_id = id AND updated_at >= date_trunc('milliseconds', statement_timestamp()));
 BEGIN
-    -- Only this transaction's own rows are visible before their commit.
-    IF txid_status(writer) = 'in progress' AND current_query() ~* 'update|delete|merge' THEN
+    IF is_new AND current_query() ~* 'update|delete|merge' THEN
         RAISE WARNING 'this statement applied claim % and then replayed it, so a write that depends on the outcome may be skipped', id
             USING HINT = 'Make the claim in a statement of its own.';
     END IF;
 END
 $$;
 
--- Claims one item. r and d are parameters only so that their types are fixed here.
-CREATE OR REPLACE FUNCTION reward_claim_item(resource text, token bigint, player text, event text, item text, amount bigint,
-    attempt text, source_key text, source_once boolean, allow_random_look boolean, bundle integer, credited boolean,
-    OUT outcome text, OUT claim_id bigint, OUT receipt bytea, OUT reversed boolean, OUT r reward_request, OUT d reward_decision)
+-- The names of an event's items, in the order of Bundle::new, as a JSON array.
+CREATE OR REPLACE FUNCTION reward_item_names(items jsonb, OUT names jsonb)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    names := jsonb_path_query_array(items, 'strict $.keyvalue().key', silent => true);
+    IF coalesce(jsonb_array_length(names), 0) NOT BETWEEN 1 AND 32 THEN
+        RAISE 'items must be a JSON object with 1 to 32 entries, such as {"gold": 500}' USING ERRCODE = '23514';
+    ELSIF jsonb_array_length(names) > 1 THEN
+        SELECT jsonb_agg(name ORDER BY convert_to(name, 'UTF8')) INTO names FROM jsonb_object_keys(items) name;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_item_amount(items jsonb, item text, OUT amount bigint)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    amount := reward_bigint(items ->> item);
+    IF amount IS NULL THEN
+        RAISE 'the amount of % must be a 64-bit integer', quote_literal(left(item, 128)) USING ERRCODE = '23514';
+    END IF;
+END
+$$;
+
+-- Validates the claim of one item, apart from its token. An unfenced claim has no resource, and token 0.
+CREATE OR REPLACE FUNCTION reward_claim_request(resource text, token bigint, player text, id_type text, event text, item text,
+    amount bigint, attempt text, source_key text, source_once boolean, allow_random_look boolean, bundle integer, metadata jsonb,
+    OUT r reward_request)
 LANGUAGE plpgsql AS $$
 DECLARE
-    unused pg_catalog.text := reward_check_token(resource, token, NULL);
-    parsed pg_catalog.record := reward_player(player);
-    result pg_catalog.record;
+    unused pg_catalog.text;
+    parsed pg_catalog.record := reward_player(player, id_type);
 BEGIN
     IF amount IS NULL OR amount < 1 THEN
         RAISE 'the amount must be 1 or more, not %', amount USING ERRCODE = '23514';
@@ -68,9 +88,34 @@ BEGIN
     r := ROW(convert_to(resource, 'UTF8'), token, parsed.key, nullif(player, parsed.key::text), NULL,
         event, reward_event_key(event, parsed.canonical, allow_random_look), item, amount, attempt,
         source_key, source_once IS true, bundle, reward_now_ms(), NULL)::reward_request;
-    r.receipt := reward_receipt(r, resource);
+    r.receipt := reward_receipt_draft(r, resource, metadata);
+END
+$$;
 
+-- Records one claim that its caller or the outbox applies. `id` is set for a new grant.
+CREATE OR REPLACE FUNCTION reward_claim_record(r reward_request, credited boolean, OUT id bigint, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    written pg_catalog.record := reward_claim_write(
+        ARRAY[r], reward_claim_lock(ARRAY[r], 1), CASE WHEN credited THEN 'caller' ELSE 'outbox' END);
+BEGIN
+    id := written.ids[1];
+    d := written.decisions[1];
+END
+$$;
+
+-- Claims one item. r and d are parameters only so that their types are fixed here.
+CREATE OR REPLACE FUNCTION reward_claim_item(resource text, token bigint, player text, event text, item text, amount bigint,
+    attempt text, source_key text, source_once boolean, allow_random_look boolean, bundle integer, credited boolean,
+    OUT outcome text, OUT claim_id bigint, OUT receipt bytea, OUT reversed boolean, OUT r reward_request, OUT d reward_decision)
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text := reward_check_token(resource, token, NULL);
+    result pg_catalog.record;
+BEGIN
     unused := reward_begin(true);
+    r := reward_claim_request(resource, token, player, reward_player_id_type(), event, item, amount, coalesce(attempt, ''),
+        source_key, source_once, allow_random_look, bundle, NULL);
     unused := reward_check_numbering();
     result := reward_claim_record(r, credited);
     d := result.d;
@@ -81,7 +126,7 @@ BEGIN
         receipt := overlay(r.receipt PLACING int8send(claim_id) FROM 2);
     ELSIF outcome = 'replayed' THEN
         receipt := d.receipt;
-        claim_id := ('x' || encode(substr(receipt, 2, 8), 'hex'))::bit(64)::bigint;
+        claim_id := reward_receipt_id(receipt);
         unused := reward_warn_of_second_evaluation(claim_id);
     ELSE
         PERFORM reward_claim_refuse(resource, token, event, attempt, d);
@@ -95,32 +140,19 @@ CREATE OR REPLACE FUNCTION reward_claim_items(resource text, token bigint, playe
     OUT outcome text, OUT claim_id bigint, OUT reversed boolean)
 LANGUAGE plpgsql AS $$
 DECLARE
-    names  pg_catalog.jsonb;
+    names  pg_catalog.jsonb := reward_item_names(items);
+    size   integer := jsonb_array_length(names);
     item   pg_catalog.text;
-    size   integer;
-    amount bigint;
-    suffix pg_catalog.text := '';
+    suffix pg_catalog.text;
     claim  pg_catalog.record;
 BEGIN
-    names := jsonb_path_query_array(items, 'strict $.keyvalue().key', silent => true);
-    size := jsonb_array_length(names);
-    IF size IS NULL OR size NOT BETWEEN 1 AND 32 THEN
-        RAISE 'items must be a JSON object with 1 to 32 entries, such as {"gold": 500}' USING ERRCODE = '23514';
-    ELSIF size > 1 THEN
-        SELECT jsonb_agg(name ORDER BY convert_to(name, 'UTF8')) INTO names FROM jsonb_object_keys(items) name;
-    END IF;
     -- Generated ids rise, so that they are added at the end of their indexes.
     attempt := coalesce(attempt, concat('sql-', encode(timestamptz_send(clock_timestamp()), 'hex'), '-', pg_backend_pid()));
 
     FOR place IN 1 .. size LOOP
         item := names ->> (place - 1);
-        amount := reward_bigint(items ->> item);
-        IF amount IS NULL THEN
-            RAISE 'the amount of % must be a 64-bit integer', quote_literal(left(item, 128)) USING ERRCODE = '23514';
-        ELSIF place > 1 THEN
-            suffix := '#' || place::text;
-        END IF;
-        claim := reward_claim_item(resource, token, player, event || suffix, item, amount, attempt || suffix,
+        suffix := CASE place WHEN 1 THEN '' ELSE '#' || place::text END;
+        claim := reward_claim_item(resource, token, player, event || suffix, item, reward_item_amount(items, item), attempt || suffix,
             source_key, source_once, allow_random_look, CASE WHEN size > 1 THEN 256 * place + size END, credited);
         outcome := coalesce(outcome, claim.outcome);
         claim_id := coalesce(claim_id, claim.claim_id);

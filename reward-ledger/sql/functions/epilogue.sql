@@ -19,7 +19,10 @@ BEGIN
         SELECT DISTINCT replace(replace(replace(pg_get_functiondef(f),
             'player text,', format('player %s,', id)), 'order_id text, currency', format('order_id %s, currency', id)),
             'attempt text,', format('attempt %s,', attempt))
-        FROM reward_public_functions() f, unnest('{text,bigint,uuid}'::text[]) id, unnest('{text,uuid}'::text[]) attempt
+        FROM (
+            SELECT reward_public_functions() UNION
+            SELECT oid FROM pg_proc WHERE proname IN ('ledger_grant', 'ledger_void_event') AND 'ledger_number'::regtype = ANY (proallargtypes)
+        ) AS routines (f), unnest('{text,bigint,uuid}'::text[]) id, unnest('{text,uuid}'::text[]) attempt
         WHERE pg_get_function_arguments(f) !~ '(player|order_id|attempt) (bigint|uuid)'
     LOOP
         EXECUTE definition;

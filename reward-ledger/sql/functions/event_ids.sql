@@ -23,14 +23,24 @@ BEGIN
 END
 $$;
 
--- The canonical form of a structured ASCII event id of a numeric player, or null for a free-form id. reward_claim_key
--- leaves only a free-form id in upper case.
+-- The canonical form of a folded, structured event id of a numeric player, or null for a free-form id.
 CREATE OR REPLACE FUNCTION reward_event_structured(event text) RETURNS text
-LANGUAGE sql IMMUTABLE AS $$
-    SELECT nullif(substr(reward_claim_key(0, upper(event COLLATE "C"), NULL), 3), upper(event COLLATE "C"))
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    part  pg_catalog.text := '(?:[a-z0-9_.-]|[^ -~])+';
+    parts pg_catalog.text[];
+BEGIN
+    IF event !~ ':[^:]{6}-[+-]?[0-9]+:' THEN
+        RETURN NULL;
+    END IF;
+    parts := regexp_match(btrim(regexp_replace(reward_lower_case(event), '::+', ':', 'g'), ':'),
+        format('^(%1$s):player-([+-]?[0-9]+):(%1$s(?::(?!v[0-9]+(?::|$))%1$s)?)(?::v([0-9]+))?$', part));
+    RETURN parts[1] || ':player-' || parts[2]::numeric::text || ':' || parts[3]
+        || CASE WHEN parts[4]::numeric > 1 THEN ':v' || parts[4]::numeric::text ELSE '' END;
+END
 $$;
 
--- An ASCII event id with every spelling of a canonical UUID or hexadecimal player id replaced by that id.
+-- A folded event id with every spelling of a canonical UUID or hexadecimal player id replaced by that id.
 CREATE OR REPLACE FUNCTION reward_event_respelled(event text, player text) RETURNS text
 LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
@@ -62,12 +72,13 @@ BEGIN
 END
 $$;
 
--- Validates an ASCII event id of a canonical player as the library does, and returns its canonical form.
+-- Validates an event id of a canonical player as the library does, and returns its canonical form.
 CREATE OR REPLACE FUNCTION reward_event_parse(event text, player text, allow_random_look boolean) RETURNS text
 LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
     is_text   boolean := reward_bigint(player)::text IS DISTINCT FROM player;
     digits    pg_catalog.text := CASE WHEN split_part(event, ':', 2) LIKE 'player-%' THEN substr(split_part(event, ':', 2), 8) END;
+    folded    pg_catalog.text;
     respelled pg_catalog.text;
     head      pg_catalog.text;
     own       pg_catalog.text;
@@ -76,14 +87,14 @@ DECLARE
     masked    pg_catalog.text;
     problem   pg_catalog.text;
 BEGIN
-    IF event IS NULL OR octet_length(event) > 256 OR event !~ '^[!-~]+$' THEN
-        RAISE 'the event id must be 1 to 256 visible ASCII characters' USING ERRCODE = '23514',
-            HINT = 'Claim an event whose id is in another script with POST /v1/claims.';
+    IF event IS NULL OR octet_length(event) NOT BETWEEN 1 AND 256 THEN
+        RAISE 'the event id must be 1 to 256 bytes long' USING ERRCODE = '23514';
     END IF;
-    respelled := CASE WHEN is_text THEN reward_event_respelled(event, player) ELSE event END;
+    folded := CASE WHEN event ~ '^[!-~]+$' THEN event ELSE reward_fold_event(event) END;
+    respelled := CASE WHEN is_text THEN reward_event_respelled(folded, player) ELSE folded END;
     IF is_text THEN
         head := substring(respelled FROM '^:*[^:]+:+[^:].{6}');
-        IF starts_with(respelled, head || player || ':') THEN
+        IF right(head, 7) ~ '^[ -~]+$' AND starts_with(respelled, head || player || ':') THEN
             own := reward_event_structured(head || '0' || substr(respelled, length(head || player) + 1));
         END IF;
     END IF;
@@ -98,7 +109,7 @@ BEGIN
             named := CASE WHEN length(replace(named, '-', '')) >= 16 AND named <> player THEN reward_player_parse(named) END;
         END IF;
     END IF;
-    masked := CASE WHEN length(player) < 8 THEN event ELSE replace(respelled, player, ':') END;
+    masked := CASE WHEN length(player) < 8 THEN folded ELSE replace(respelled, player, ':') END;
 
     IF named <> player THEN
         problem := format('names player %s, but the claim is for player %s', named, player);
@@ -107,8 +118,8 @@ BEGIN
     ELSIF reward_bigint(digits) IS NOT NULL AND event ~ '^([^:]*:){3,}v[0-9]+$'
         AND (event ~ ':v(0[0-9]*|1)$' OR substring(event FROM '[0-9]+$')::numeric > 4294967295) THEN
         problem := 'must omit version 1, and write any other from v2 to v4294967295 without leading zeros';
-    ELSIF length(canonical) > 256 THEN
-        problem := 'is longer than 256 bytes with the player id in its usual spelling';
+    ELSIF octet_length(canonical) > 256 THEN
+        problem := 'is longer than 256 bytes in its canonical spelling';
     ELSIF allow_random_look IS NOT true AND masked ~ '[0-9A-Za-z]{12}' THEN
         SELECT 'looks random, and a retry with a new id would be paid again; build it from what the reward is, '
             'or pass allow_random_look => true' INTO problem
@@ -135,5 +146,17 @@ BEGIN
         RETURN event;
     END IF;
     RETURN reward_event_parse(event, player, allow_random_look);
+END
+$$;
+
+-- Refuses an id that a program seems to have built from a missing value: each reward with it would be a replay of the first.
+-- A random id can contain any short word and end in a hyphen, so it is checked less strictly. So is the player's own id.
+CREATE OR REPLACE FUNCTION reward_check_complete(what text, id text, may_be_random boolean, player text) RETURNS void
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF id ~ '^:|:$|(?:^|[^A-Za-z])undefined(?:[^A-Za-z]|$)|(?:^|[^A-Za-z0-9])(?:NaN|null|NULL|None|<nil>)(?::|$)'
+        OR (may_be_random IS NOT true AND replace(id, player, '0') ~ '[-_/#](?::|$)|(?:^|[^A-Za-z])(?:NaN|null)[^A-Za-z]+(?:[0-9]|$)') THEN
+        RAISE 'the % % seems to be built from a missing value', what, quote_literal(left(id, 256)) USING ERRCODE = '23514';
+    END IF;
 END
 $$;

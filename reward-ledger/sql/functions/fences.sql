@@ -18,6 +18,11 @@ CREATE OR REPLACE FUNCTION reward_fence_raise(resource bytea, token bigint) RETU
 LANGUAGE plpgsql AS $$
 #variable_conflict use_column
 BEGIN
+    -- An upsert would leave its lock on the new row version. Locking that again after a savepoint creates a MultiXact.
+    UPDATE resource_fence SET token = $2 WHERE resource = $1 AND token < $2;
+    IF FOUND THEN
+        RETURN $2;
+    END IF;
     INSERT INTO resource_fence AS f (resource, token) VALUES ($1, $2)
     ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE f.token < excluded.token;
     IF FOUND THEN
@@ -27,15 +32,40 @@ BEGIN
 END
 $$;
 
+-- Locks the player whom a lease is named for, if any, so that entries without that lease wait for its transaction.
+CREATE OR REPLACE FUNCTION reward_lock_named_player(resource text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    unused pg_catalog.text;
+    place  integer := strpos(':' || resource, ':player-');
+    player bigint;
+BEGIN
+    IF place = 0 THEN
+        RETURN;
+    END IF;
+    BEGIN
+        player := (reward_player(substr(resource, place + 7), reward_player_id_type())).key;
+    EXCEPTION WHEN check_violation THEN
+        RETURN;
+    END;
+    unused := reward_lock_subject(player::text);
+END
+$$;
+
 -- Starts an application's write under a lease. Returns the fence's token, which is higher than `token` if that is stale.
 CREATE OR REPLACE FUNCTION reward_fence_enter(resource text, token bigint) RETURNS bigint
 LANGUAGE plpgsql AS $$
 DECLARE
-    unused pg_catalog.text := reward_check_token(resource, token, NULL);
-    name   pg_catalog.bytea := substr(reward_receipt_text('resource', resource, 1, 1024), 3);
+    unused  pg_catalog.text := reward_check_token(resource, token, NULL);
+    name    pg_catalog.bytea := substr(reward_receipt_text('resource', resource, 1, 1024), 3);
+    highest bigint;
 BEGIN
     unused := reward_begin(true);
     unused := reward_check_import();
-    RETURN reward_fence_raise(name, token);
+    highest := reward_fence_raise(name, token);
+    IF highest = token THEN
+        unused := reward_lock_named_player(resource);
+    END IF;
+    RETURN highest;
 END
 $$;

@@ -10,6 +10,20 @@ BEGIN
 END
 $$;
 
+-- The services of 0.2.0 and 0.3.0 call this. They cannot credit a wallet, so reward_outbox_move_heads then refuses their grants.
+CREATE OR REPLACE FUNCTION reward_claim_many(requests reward_request[], round_ends integer[], forget_before_ms bigint, allow_fsync_off boolean)
+RETURNS TABLE (claim_id bigint, decision reward_decision)
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM reward_begin(allow_fsync_off);
+    RETURN QUERY SELECT unnest(ids), unnest(decisions) FROM reward_claim_rounds(requests, round_ends, forget_before_ms, 'outbox');
+END
+$$;
+
+-- Migration 9's reward_claim_item calls this.
+CREATE OR REPLACE FUNCTION reward_receipt(r reward_request, resource text) RETURNS bytea
+LANGUAGE sql STABLE AS $$ SELECT reward_receipt_draft(r, resource, NULL) $$;
+
 -- Migration 7's ledger_claim calls this.
 CREATE OR REPLACE FUNCTION reward_claim_one(resource text, token bigint, player text, event text, item text, amount bigint, attempt text,
     source_key text, source_once boolean, allow_random_look boolean,

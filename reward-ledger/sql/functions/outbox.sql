@@ -12,6 +12,17 @@ BEGIN
         RAISE 'change reward_outbox at the isolation level READ COMMITTED';
     END IF;
 
+    -- With a wallet, nothing would deliver an open row, and its writer may or may not have credited it. A writer that
+    -- credits such rows before it commits says so in this setting.
+    IF TG_OP <> 'DELETE' AND current_setting('reward.credits_wallet', true) IS DISTINCT FROM 'on' THEN
+        PERFORM FROM changed WHERE due_ms IS NOT NULL AND (SELECT reward_wallet()) IS NOT NULL LIMIT 1;
+        IF FOUND THEN
+            RAISE 'this ledger credits the wallet function %, which this call would bypass; use grant, voidEvent or voidSource '
+                '(ledger_grant, ledger_void_event or ledger_void_source_key), pass credited => true if the caller applies the '
+                'entry itself, or upgrade reward-ledger to 0.4.0', reward_wallet() USING ERRCODE = '55000', CONSTRAINT = 'wallet';
+        END IF;
+    END IF;
+
     -- Moves each head back to the first changed row, if that lies before it, and locks it either way; in the order of players.
     INSERT INTO reward_outbox_head AS head (player_id, part, claim_id, due_ms)
     SELECT DISTINCT ON (player_id) player_id, part, claim_id, coalesce(due_ms, 0) FROM changed
@@ -75,17 +86,51 @@ LANGUAGE sql STABLE AS $$
     FROM reward_ledger l, reward_claim_of(l.player_id, l.reward_event_id) c WHERE l.id = ANY (ids) ORDER BY l.id
 $$;
 
--- Marks due rows as credited, in each player's order, and returns their ids. A row that may have reached a target, or that
+-- Turns a row that this transaction has marked as credited into a dead letter.
+CREATE OR REPLACE FUNCTION reward_outbox_hold(id bigint, problem text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    UPDATE reward_outbox SET state = 'dead', note = reward_note(problem) WHERE claim_id = id AND reward_is_uncommitted(xmin);
+END
+$$;
+
+-- Marks an open row as credited, and returns whether the caller must apply it. A row that may have reached a target, or that
 -- reverses an undelivered grant, becomes a dead letter instead.
-CREATE OR REPLACE FUNCTION reward_outbox_take(max_rows integer) RETURNS SETOF bigint
+CREATE OR REPLACE FUNCTION reward_outbox_close(id bigint) RETURNS boolean
 LANGUAGE plpgsql AS $$
 DECLARE
-    now_ms      bigint := reward_now_ms();
-    turn        integer := 0;
-    busy        bigint[] := '{}';
     next        pg_catalog.record;
     grant_state pg_catalog.text;
     problem     pg_catalog.text;
+BEGIN
+    SELECT * INTO STRICT next FROM reward_outbox WHERE claim_id = id AND due_ms IS NOT NULL;
+    grant_state := CASE WHEN next.about <> id THEN reward_outbox_state(next.about) END;
+    problem := CASE
+        -- A retry with a reason clears first_sent_ms.
+        WHEN next.state = 'leased' OR (next.in_doubt AND next.first_sent_ms IS NOT NULL)
+            THEN 'held: it may have been applied already; retry it with a reason, or discard it'
+        WHEN grant_state <> 'delivered' AND (grant_state <> 'discarded' OR next.resend_reason IS NULL)
+            THEN reward_undelivered_grant_note() END;
+    UPDATE reward_outbox
+    SET state = CASE WHEN problem IS NULL THEN 'delivered' ELSE 'dead' END, note = coalesce(problem, 'credited'),
+        in_doubt = problem IS NOT NULL AND (in_doubt OR state = 'leased'), first_sent_ms = coalesce(first_sent_ms, since_ms),
+        ended_ms = reward_now_ms(), due_ms = NULL, owner = NULL, since_ms = NULL
+    WHERE claim_id = id;
+    RETURN problem IS NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_undelivered_grant_note() RETURNS text
+LANGUAGE sql IMMUTABLE AS $$ SELECT 'held: the grant was not delivered; resolve the grant, then retry or discard this reversal' $$;
+
+-- Closes due rows, in each player's order, and returns the ids that the caller must apply.
+CREATE OR REPLACE FUNCTION reward_outbox_take(max_rows integer) RETURNS SETOF bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    now_ms bigint := reward_now_ms();
+    turn   integer := 0;
+    busy   bigint[] := '{}';
+    next   pg_catalog.record;
 BEGIN
     IF max_rows IS NULL OR max_rows NOT BETWEEN 1 AND 1000 THEN
         RAISE 'max_rows must be 1 to 1000, not %', max_rows USING ERRCODE = '23514';
@@ -107,20 +152,7 @@ BEGIN
             CONTINUE;
         END IF;
         turn := turn + 1;
-        SELECT * INTO STRICT next FROM reward_outbox WHERE claim_id = next.claim_id AND due_ms IS NOT NULL;
-        grant_state := CASE WHEN next.about <> next.claim_id THEN reward_outbox_state(next.about) END;
-        problem := CASE
-            -- A retry with a reason clears first_sent_ms.
-            WHEN next.state = 'leased' OR (next.in_doubt AND next.first_sent_ms IS NOT NULL)
-                THEN 'held: it may have been applied already; retry it with a reason, or discard it'
-            WHEN grant_state <> 'delivered' AND (grant_state <> 'discarded' OR next.resend_reason IS NULL)
-                THEN 'held: the grant was not delivered; resolve the grant, then retry or discard this reversal' END;
-        UPDATE reward_outbox
-        SET state = CASE WHEN problem IS NULL THEN 'delivered' ELSE 'dead' END, note = coalesce(problem, 'credited'),
-            in_doubt = problem IS NOT NULL AND (in_doubt OR state = 'leased'), first_sent_ms = coalesce(first_sent_ms, since_ms),
-            ended_ms = now_ms, due_ms = NULL, owner = NULL, since_ms = NULL
-        WHERE claim_id = next.claim_id;
-        IF problem IS NULL THEN
+        IF reward_outbox_close(next.claim_id) THEN
             RETURN NEXT next.claim_id;
         END IF;
     END LOOP;

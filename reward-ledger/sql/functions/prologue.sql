@@ -1,6 +1,7 @@
 -- The ledger's functions.
 --
--- The ledger_* functions are the public interface. They run with their owner's privileges, and need a grant.
+-- The ledger_* functions are the public interface. They need a grant, because they run with their owner's privileges or call
+-- one that does. Only the ledger calls the ledger_internal_* functions.
 -- The reward_* functions are internal, and run with the caller's privileges and search path. Their variables have qualified
 -- types: PL/pgSQL resolves those once per session, so a caller could otherwise plant its own before the owner runs them.
 --

@@ -46,8 +46,62 @@ BEGIN
 END
 $$;
 
+-- The metadata of a receipt, as an object.
+CREATE OR REPLACE FUNCTION reward_receipt_metadata(receipt bytea, OUT metadata jsonb)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    place  integer := 41;
+    tag    integer := 0;
+    fields pg_catalog.bytea[];
+BEGIN
+    metadata := '{}';
+    LOOP
+        FOR field IN 1 .. CASE tag WHEN 0 THEN 4 WHEN 4 THEN 2 WHEN 5 THEN 0 ELSE 1 END LOOP
+            fields[field] := substr(receipt, place + 3, get_byte(receipt, place) * 256 + get_byte(receipt, place + 1));
+            place := place + 2 + length(fields[field]);
+        END LOOP;
+        IF tag = 4 THEN
+            metadata := metadata || jsonb_build_object(convert_from(fields[1], 'UTF8'), convert_from(fields[2], 'UTF8'));
+        END IF;
+        EXIT WHEN place >= length(receipt);
+        tag := get_byte(receipt, place);
+        place := place + 1;
+    END LOOP;
+END
+$$;
+
+-- Validates metadata as Extras::check does, and returns its tagged fields.
+CREATE OR REPLACE FUNCTION reward_metadata_fields(metadata jsonb, OUT tagged bytea)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    entries integer;
+BEGIN
+    IF jsonb_typeof(metadata) <> 'object' OR metadata @? 'strict $.* ? (@.type() != "string")' THEN
+        RAISE 'metadata must be a JSON object whose values are strings' USING ERRCODE = '23514';
+    END IF;
+    SELECT count(*), coalesce(string_agg(
+        decode('04', 'hex') || reward_receipt_text('metadata key', key, 1, 1024) || reward_receipt_text('metadata value', value, 0, 1024),
+        '' ORDER BY convert_to(key, 'UTF8')), '')
+    INTO entries, tagged FROM jsonb_each_text(metadata);
+    -- Each entry has a tag and two lengths.
+    IF entries > 16 OR length(tagged) - 5 * entries > 1024 THEN
+        RAISE 'metadata must have at most 16 entries and 1024 bytes' USING ERRCODE = '23514';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION reward_receipt_id(receipt bytea) RETURNS bigint
+LANGUAGE sql STABLE AS $$ SELECT ('x' || encode(substr(receipt, 2, 8), 'hex'))::bit(64)::bigint $$;
+
+-- Fills in the attempt id of a draft that had none.
+CREATE OR REPLACE FUNCTION reward_receipt_with_attempt(r reward_request) RETURNS bytea
+LANGUAGE sql STABLE AS $$
+    SELECT overlay(r.receipt PLACING int2send(length(r.attempt)::smallint) || convert_to(r.attempt, 'UTF8')
+        FROM 48 + coalesce(length(r.resource), 0) + length(convert_to(r.event || r.item, 'UTF8')) FOR 2)
+$$;
+
 -- The receipt of a claim, with claim id 0.
-CREATE OR REPLACE FUNCTION reward_receipt(r reward_request, resource text) RETURNS bytea
+CREATE OR REPLACE FUNCTION reward_receipt_draft(r reward_request, resource text, metadata jsonb) RETURNS bytea
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     tagged pg_catalog.bytea := '';
@@ -61,13 +115,18 @@ BEGIN
     IF r.bundle IS NOT NULL THEN
         tagged := tagged || decode('030002', 'hex') || int2send(r.bundle::smallint);
     END IF;
+    IF metadata IS NOT NULL THEN
+        tagged := tagged || reward_metadata_fields(metadata);
+    END IF;
     IF r.source_once THEN
         tagged := tagged || decode('05', 'hex');
     END IF;
     RETURN decode(CASE tagged WHEN '' THEN '01' ELSE '02' END, 'hex')
         || int8send(0) || int8send(r.at_ms) || int8send(r.player_id) || int8send(r.amount) || int8send(r.token)
-        || reward_receipt_text('resource', resource, 1, 1024) || reward_receipt_text('event id', r.event COLLATE "default", 1, 256)
-        || reward_receipt_text('item', r.item, 0, 128) || reward_receipt_text('attempt id', r.attempt COLLATE "default", 1, 128)
+        || CASE r.token WHEN 0 THEN decode('0000', 'hex') ELSE reward_receipt_text('resource', resource, 1, 1024) END
+        || reward_receipt_text('event id', r.event COLLATE "default", 1, 256) || reward_receipt_text('item', r.item, 0, 128)
+        || CASE WHEN r.attempt IS NULL THEN decode('0000', 'hex')
+            ELSE reward_receipt_text('attempt id', r.attempt COLLATE "default", 1, 128) END
         || tagged;
 END
 $$;

@@ -3,6 +3,16 @@
 -- An uncommitted fence is invisible to other sessions, but advisory locks are not. So a transaction *marks* itself with two
 -- shared advisory locks. Each has half of a 64-bit hash of the ledger and the resource, and half of the token.
 
+-- Players may choose a part of a resource's name, so the hash is a cryptographic one.
+CREATE OR REPLACE FUNCTION reward_mark_hash(resource text) RETURNS bigint
+LANGUAGE sql STABLE AS $$
+    SELECT ('x' || encode(sha256(int8send(reward_ledger_lock()) || convert_to(resource, 'UTF8')), 'hex'))::bit(64)::bigint
+$$;
+
+-- The number of sessions that this transaction has ended.
+CREATE OR REPLACE FUNCTION reward_takeovers() RETURNS integer
+LANGUAGE sql AS $$ SELECT coalesce(nullif(current_setting('reward.takeovers', true), '')::integer, 0) $$;
+
 -- The other transactions that are marked with `hash`. The bounds differ only if one has presented several tokens.
 CREATE OR REPLACE FUNCTION reward_marked_transactions(hash bigint) RETURNS TABLE (pid integer, lowest bigint, highest bigint)
 LANGUAGE sql AS $$
@@ -35,6 +45,7 @@ BEGIN
                 other.pid, resource, other.highest, current_user, quote_ident(current_user)
                 USING ERRCODE = 'FN007', DETAIL = SQLERRM;
         END;
+        PERFORM set_config('reward.takeovers', (reward_takeovers() + 1)::text, true);
         RAISE LOG 'token % took over % from token % in process %', token, quote_literal(resource), other.highest, other.pid;
     END LOOP;
 END
@@ -48,8 +59,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '500ms
 DECLARE
     unused text := set_config('search_path', (pg_identify_object('pg_type'::regclass, pg_typeof(highest), 0)).schema || ', pg_temp', true);
     began  timestamptz := clock_timestamp();
-    -- Players may choose a part of a resource's name, so the hash is a cryptographic one.
-    hash   bigint := ('x' || encode(sha256(int8send(reward_ledger_lock()) || convert_to(resource, 'UTF8')), 'hex'))::bit(64)::bigint;
+    hash   bigint := reward_mark_hash(resource);
     waited boolean := false;
 BEGIN
     unused := pg_advisory_xact_lock_shared((hash >> 32)::integer, (token >> 32)::integer);

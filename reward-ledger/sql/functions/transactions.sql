@@ -1,6 +1,7 @@
 -- What every write checks and locks.
 --
--- Locks are taken in this order: the ledger, fences, orders, source keys, players, outbox heads.
+-- Locks are taken in this order: the ledger, fences, orders, source keys, players, outbox heads. Entering a player's own fence
+-- also locks that player.
 
 -- The advisory lock that this ledger's writers share. A migration and the start of an import take it exclusively.
 CREATE OR REPLACE FUNCTION reward_ledger_lock() RETURNS bigint
@@ -8,6 +9,12 @@ LANGUAGE sql STABLE AS $$ SELECT x'7265776c00000000'::bigint + 'reward_migration
 
 CREATE OR REPLACE FUNCTION reward_now_ms() RETURNS bigint
 LANGUAGE sql AS $$ SELECT floor(date_part('epoch', clock_timestamp()) * 1000)::bigint $$;
+
+-- Whether a visible row with this xmin was written by the current transaction or one of its savepoints.
+CREATE OR REPLACE FUNCTION reward_is_uncommitted(writer xid) RETURNS boolean
+LANGUAGE sql AS $$
+    SELECT txid_status(txid_current() + (writer::text::bigint - txid_current())::bit(32)::integer) = 'in progress'
+$$;
 
 -- Starts a transaction that writes. Settings can change under a connection, so they are checked each time.
 CREATE OR REPLACE FUNCTION reward_begin(allow_fsync_off boolean) RETURNS void

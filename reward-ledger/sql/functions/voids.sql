@@ -3,13 +3,14 @@
 -- Reverses those of one locked player's claims that are not reversed yet, and returns the new ledger rows.
 --
 -- A caller can only debit what has reached it. So with `credited`, the reversal of an undelivered grant is not returned, and
--- follows that grant through the outbox.
+-- follows that grant through the outbox. With a wallet, it waits there as a dead letter.
 CREATE OR REPLACE FUNCTION reward_reverse(claim_ids bigint[], reason text, at_ms bigint, credited boolean) RETURNS SETOF bigint
 LANGUAGE plpgsql AS $$
 DECLARE
     claim      pg_catalog.record;
     new_id     bigint;
     is_debited boolean;
+    is_held    boolean;
 BEGIN
     FOR claim IN
         SELECT * FROM reward_claim c
@@ -23,11 +24,34 @@ BEGIN
         VALUES (new_id, claim.player_id, claim.reward_event_id, claim.item, -claim.amount,
             timestamptz 'epoch' + at_ms * interval '1 millisecond');
         is_debited := credited AND reward_outbox_state(claim.claim_id) = 'delivered';
-        PERFORM reward_outbox_add(new_id, claim.claim_id, claim.player_id, claim.reward_event_id, at_ms, is_debited);
-        IF is_debited OR credited IS NOT true THEN
+        is_held := credited AND NOT is_debited AND reward_wallet() IS NOT NULL;
+        PERFORM reward_outbox_add(new_id, claim.claim_id, claim.player_id, claim.reward_event_id, at_ms, is_debited OR is_held);
+        IF is_held THEN
+            PERFORM reward_outbox_hold(new_id, reward_undelivered_grant_note());
+        ELSIF is_debited OR credited IS NOT true THEN
             RETURN NEXT new_id;
         END IF;
     END LOOP;
+END
+$$;
+
+-- The claim of an event with this spelling, or else with the first one.
+CREATE OR REPLACE FUNCTION reward_claim_spelled(player bigint, event text, canonical text) RETURNS SETOF reward_claim
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM (SELECT * FROM reward_claim_of(player, event) UNION ALL SELECT * FROM reward_claim_first(player, canonical)) c
+    ORDER BY c.reward_event_id <> event LIMIT 1
+$$;
+
+-- The ids of a claim and, if it starts a bundle, of that bundle's other items.
+CREATE OR REPLACE FUNCTION reward_claims_of_bundle(first_id bigint) RETURNS bigint[]
+LANGUAGE plpgsql STABLE STRICT AS $$
+BEGIN
+    RETURN first_id || ARRAY(
+        SELECT c.claim_id FROM reward_claim head, reward_receipt_extras(head.receipt) extras,
+            generate_series(2, extras.bundle % 256) place,
+            reward_claim_of(head.player_id, head.reward_event_id || '#' || place::text) c
+        WHERE head.claim_id = first_id AND (reward_receipt_extras(c.receipt)).bundle = 256 * place + extras.bundle % 256
+        ORDER BY place);
 END
 $$;
 
@@ -41,9 +65,7 @@ DECLARE
 BEGIN
     PERFORM reward_receipt_text('reason', reason, 1, 256), reward_begin(true), reward_check_numbering();
     PERFORM reward_lock_subject(parsed.key::text);
-    SELECT c.*, (reward_receipt_extras(c.receipt)).bundle INTO granted
-    FROM (SELECT * FROM reward_claim_of(parsed.key, event) UNION ALL SELECT * FROM reward_claim_first(parsed.key, canonical)) c
-    ORDER BY c.reward_event_id <> event LIMIT 1;
+    SELECT c.*, (reward_receipt_extras(c.receipt)).bundle INTO granted FROM reward_claim_spelled(parsed.key, event, canonical) c;
     holder := coalesce(granted.player_text, granted.player_id::text,
         (SELECT player_text FROM reward_void WHERE player_id = parsed.key AND event_key = canonical));
 
@@ -54,11 +76,7 @@ BEGIN
         RAISE 'the event id % belongs to one item of a bundle; void the bundle', event
             USING ERRCODE = 'FN003', CONSTRAINT = 'reward_event_id';
     ELSIF granted.claim_id IS NOT NULL THEN
-        RETURN QUERY SELECT reward_reverse(granted.claim_id || ARRAY(
-            SELECT c.claim_id FROM generate_series(2, granted.bundle % 256) place,
-                reward_claim_of(parsed.key, granted.reward_event_id || '#' || place::text) c
-            WHERE (reward_receipt_extras(c.receipt)).bundle = 256 * place + granted.bundle % 256 ORDER BY place
-        ), reason, reward_now_ms(), credited);
+        RETURN QUERY SELECT reward_reverse(reward_claims_of_bundle(granted.claim_id), reason, reward_now_ms(), credited);
     ELSIF holder IS NULL THEN
         INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)
         VALUES (parsed.key, canonical, player, event, reward_now_ms(), reason);
