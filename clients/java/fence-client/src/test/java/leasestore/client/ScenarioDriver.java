@@ -12,6 +12,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.LockSupport;
+import java.util.concurrent.locks.ReentrantLock;
 
 /** The Java side of the shared scenarios. tests/clients/driver.py describes the protocol. */
 final class ScenarioDriver {
@@ -116,9 +117,18 @@ final class ScenarioDriver {
     /** Returns once the task is waiting or has ended. */
     private static void reportInBackground(String id, Runnable task) {
         Thread thread = startThread(() -> System.out.println("ended " + id + " " + outcome(task)));
-        while (List.of(Thread.State.RUNNABLE, Thread.State.BLOCKED).contains(thread.getState())) {
+        while (thread.isAlive() && !isWaiting(thread)) {
             LockSupport.parkNanos(Clock.MILLISECOND);
         }
+    }
+
+    /** Waiting for a lock does not count: the call may have no place in its queues yet, so a later one could overtake it. */
+    private static boolean isWaiting(Thread thread) {
+        Object blocker = LockSupport.getBlocker(thread);
+        if (blocker == null) {
+            return thread.getState() == Thread.State.TIMED_WAITING;
+        }
+        return blocker.getClass().getEnclosingClass() != ReentrantLock.class;
     }
 
     private static Thread startThread(Runnable task) {
