@@ -60,6 +60,7 @@
                 <resource>
                   <directory>../../../reward-ledger/sql</directory>
                   <includes>
+                    <include>find_ledger.sql</include>
                     <include>schema.sql</include>
                   </includes>
                 </resource>

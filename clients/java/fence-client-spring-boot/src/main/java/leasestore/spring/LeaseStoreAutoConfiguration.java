@@ -46,6 +46,7 @@ public class LeaseStoreAutoConfiguration {
 
     @Bean
     @ConditionalOnMissingBean
+    @ConditionalOnProperty(name = "lease-store.client.enabled", matchIfMissing = true)
     FenceClient fenceClient(LeaseStoreProperties properties, Environment environment, ObjectProvider<LeaseListener> listeners) {
         FenceClientBuilder builder = FenceClient.builder(String.join(",", properties.addresses()));
         builder.user(properties.user()).password(properties.password());
@@ -129,7 +130,7 @@ public class LeaseStoreAutoConfiguration {
 
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(HealthIndicator.class)
-    @ConditionalOnProperty(name = "management.health.lease-store.enabled", matchIfMissing = true)
+    @ConditionalOnProperty(name = {"lease-store.client.enabled", "management.health.lease-store.enabled"}, matchIfMissing = true)
     static class Boot4Health {
         @Bean
         @ConditionalOnMissingBean(name = "leaseStoreHealthIndicator")
@@ -147,7 +148,7 @@ public class LeaseStoreAutoConfiguration {
 
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(org.springframework.boot.actuate.health.HealthIndicator.class)
-    @ConditionalOnProperty(name = "management.health.lease-store.enabled", matchIfMissing = true)
+    @ConditionalOnProperty(name = {"lease-store.client.enabled", "management.health.lease-store.enabled"}, matchIfMissing = true)
     static class Boot3Health {
         @Bean
         @ConditionalOnMissingBean(name = "leaseStoreHealthIndicator")

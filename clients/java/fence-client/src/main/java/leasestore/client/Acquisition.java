@@ -90,6 +90,12 @@ final class Acquisition {
         try {
             lease = askUntilValid();
             return lease;
+        } catch (StoreUnavailableException | UnknownOutcomeException error) {
+            if (request.failFast) {
+                client.outages.confirm();
+                client.outages.check(operation);
+            }
+            throw error;
         } catch (InterruptedException error) {
             throw FenceClient.interrupted(operation, error);
         } finally {
@@ -132,6 +138,9 @@ final class Acquisition {
             if (ticket != null && !ticket.mayAsk()) {
                 awaitTurn(retry);
             }
+            if (request.failFast) {
+                client.outages.check(operation);
+            }
             boolean blocking = state != State.UNTRIED && waitLeft() > 0 && client.waitLimit.await(waitPermit(), waitLeft());
             long attemptedAt = clock.now();
             try {
@@ -147,6 +156,9 @@ final class Acquisition {
                     waitFailed(failure, retry, attemptedAt);
                 } else {
                     tryFailed(failure);
+                }
+                if (request.failFast) {
+                    client.outages.failed(failure);
                 }
                 retry.failed(failure);
                 warn(failure);

@@ -1,6 +1,9 @@
 package leasestore.client;
 
 import java.util.List;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.ThreadPoolExecutor;
@@ -19,6 +22,7 @@ final class Cleanup {
 
     private final Cluster cluster;
     private final Clock clock;
+    private final Set<CompletableFuture<?>> posted = ConcurrentHashMap.newKeySet();
     private final ThreadPoolExecutor executor =
         new ThreadPoolExecutor(THREADS, THREADS, 5, TimeUnit.SECONDS, new LinkedBlockingQueue<>(MAX_QUEUED), Threads::daemon);
 
@@ -40,12 +44,24 @@ final class Cleanup {
         }
     }
 
+    /** Like {@link #send}, but the first attempt takes no thread, and precedes the caller's next request. */
+    void post(String name, Supplier<List<String>> command) {
+        CompletableFuture<Reply> attempt = cluster.post(command).exceptionally(failure -> {
+            send(name, command);
+            return null;
+        });
+        posted.add(attempt);
+        attempt.thenRun(() -> posted.remove(attempt));
+    }
+
     /** Gives the queued commands up to {@code timeout} to finish. It does so in an interrupted thread too. */
     void close(long timeout) {
+        long deadline = clock.now() + timeout;
+        CompletableFuture.allOf(posted.toArray(CompletableFuture<?>[]::new)).completeOnTimeout(null, timeout, TimeUnit.NANOSECONDS).join();
         executor.shutdown();
         boolean interrupted = Thread.interrupted();
         try {
-            if (!executor.awaitTermination(timeout, TimeUnit.NANOSECONDS)) {
+            if (!executor.awaitTermination(deadline - clock.now(), TimeUnit.NANOSECONDS)) {
                 LOG.warn("the client closed before all of its leases were released; they will expire");
             }
         } catch (InterruptedException error) {

@@ -81,6 +81,15 @@ final class Cluster {
         return attempt(node -> nodes.get(node).shared().call(command, timeout), true);
     }
 
+    /** Like {@link #call}, without waiting for the reply. */
+    CompletableFuture<Reply> post(Supplier<List<String>> command) {
+        try {
+            return nodes.get(selector.current()).shared().post(command).orTimeout(settings.requestTimeout(), TimeUnit.NANOSECONDS);
+        } catch (CallFailure failure) {
+            return CompletableFuture.failedFuture(failure);
+        }
+    }
+
     /** Makes one attempt at a command that blocks its connection for up to {@code wait}. */
     Reply callBlocking(Supplier<List<String>> command, long wait) throws CallFailure, InterruptedException {
         boolean lastPart = wait <= RESEND_WAIT_AFTER;

@@ -94,6 +94,17 @@ final class Connection {
         return await(new Call(command), timeout);
     }
 
+    /** Queues a command ahead of all later ones, without waiting. Whatever depends on the result must not block. */
+    synchronized CompletableFuture<Reply> post(Supplier<List<String>> command) throws CallFailure {
+        if (closed != null) {
+            throw closed;
+        }
+        var call = new Call(command);
+        unsent.add(call);
+        startWriting();
+        return call.reply;
+    }
+
     /** Returns null if {@code abandon} completes before the reply. The connection then takes no new calls. */
     Reply callUnless(CompletableFuture<?> abandon, Supplier<List<String>> command, long timeout) throws CallFailure, InterruptedException {
         var call = new Call(command);

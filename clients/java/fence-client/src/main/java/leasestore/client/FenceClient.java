@@ -27,6 +27,7 @@ public final class FenceClient implements AutoCloseable {
     final NameQueues queues;
     final Throttle acquireThrottle;
     final WaitLimit waitLimit;
+    final OutageMonitor outages;
     final ScopedLeases scopedLeases = new ScopedLeases();
     final Set<Acquisition> acquisitions = ConcurrentHashMap.newKeySet();
     private final String requestPrefix = Long.toUnsignedString(UUID.randomUUID().getLeastSignificantBits(), 36) + "-";
@@ -42,6 +43,7 @@ public final class FenceClient implements AutoCloseable {
         queues = new NameQueues(settings.clock());
         acquireThrottle = new Throttle(settings);
         waitLimit = new WaitLimit(settings.maxWaiters());
+        outages = new OutageMonitor(settings, this::pingOnce);
     }
 
     /**

@@ -113,12 +113,9 @@ public final class Lease implements AutoCloseable {
      * @throws LeaseException if the release was not confirmed
      */
     public void release() {
-        if (released.getAndSet(true)) {
+        if (!beginRelease()) {
             return;
         }
-        holds.forEach(Hold::stop);
-        Hold first = holds.get(0);
-        client.settings.listeners().released(this, client.settings.clock().now() - first.grantedAt);
         int done = 0;
         try {
             if (loss.isDone()) {
@@ -136,10 +133,21 @@ public final class Lease implements AutoCloseable {
             if (!abandoned) {
                 holds.subList(done, holds.size()).forEach(hold -> client.cleanup.send(hold.name, hold::releaseCommand));
             }
-            holds.forEach(client.watchdog::remove);
-            if (first.policy.scoped()) {
-                client.scopedLeases.remove(this);
+            endRelease();
+        }
+    }
+
+    /** Like {@link #close()}, but does not wait for the store's reply. Closing the client does. */
+    public void releaseInBackground() {
+        if (!beginRelease()) {
+            return;
+        }
+        try {
+            if (!abandoned) {
+                holds.forEach(hold -> client.cleanup.post(hold.name, hold::releaseCommand));
             }
+        } finally {
+            endRelease();
         }
     }
 
@@ -186,6 +194,23 @@ public final class Lease implements AutoCloseable {
             if (hold.minHoldLeft() > hold.ttl) {
                 client.cleanup.send(hold.name, () -> hold.expireCommand(Math.max(hold.minHoldLeft(), hold.ttl)));
             }
+        }
+    }
+
+    /** Returns false if an earlier call began it. */
+    private boolean beginRelease() {
+        if (released.getAndSet(true)) {
+            return false;
+        }
+        holds.forEach(Hold::stop);
+        client.settings.listeners().released(this, client.settings.clock().now() - holds.get(0).grantedAt);
+        return true;
+    }
+
+    private void endRelease() {
+        holds.forEach(client.watchdog::remove);
+        if (holds.get(0).policy.scoped()) {
+            client.scopedLeases.remove(this);
         }
     }
 

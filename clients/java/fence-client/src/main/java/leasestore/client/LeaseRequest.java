@@ -24,14 +24,16 @@ public final class LeaseRequest {
     final long wait;
     final Mode mode;
     final HoldPolicy policy;
+    final boolean failFast;
 
-    private LeaseRequest(FenceClient client, List<String> names, long ttl, long wait, Mode mode, HoldPolicy policy) {
+    private LeaseRequest(FenceClient client, List<String> names, long ttl, long wait, Mode mode, HoldPolicy policy, boolean failFast) {
         this.client = client;
         this.names = names;
         this.ttl = ttl;
         this.wait = wait;
         this.mode = mode;
         this.policy = policy;
+        this.failFast = failFast;
     }
 
     static LeaseRequest of(FenceClient client, List<String> names) {
@@ -42,12 +44,12 @@ public final class LeaseRequest {
         if (Set.copyOf(names).size() < names.size()) {
             throw new IllegalArgumentException("a lease name is repeated in " + names);
         }
-        return new LeaseRequest(client, List.copyOf(names), client.settings.defaultTtl(), 0, Mode.EXCLUSIVE, HoldPolicy.DEFAULT);
+        return new LeaseRequest(client, List.copyOf(names), client.settings.defaultTtl(), 0, Mode.EXCLUSIVE, HoldPolicy.DEFAULT, false);
     }
 
     /** Sets how long the lease outlives a dead holder: at least 21 ms, and 10 s by default. The work may take longer. */
     public LeaseRequest ttl(Duration ttl) {
-        return new LeaseRequest(client, names, checkTtl("the TTL of " + this, ttl), wait, mode, policy);
+        return new LeaseRequest(client, names, checkTtl("the TTL of " + this, ttl), wait, mode, policy, failFast);
     }
 
     /**
@@ -58,12 +60,20 @@ public final class LeaseRequest {
         if (wait == null || wait.isNegative()) {
             throw new IllegalArgumentException("the wait for " + this + " must be zero or more, not " + wait);
         }
-        return new LeaseRequest(client, names, ttl, Clock.nanos(wait), mode, policy);
+        return new LeaseRequest(client, names, ttl, Clock.nanos(wait), mode, policy, failFast);
+    }
+
+    /**
+     * Waits through a failover, but not through an outage. Once the store has been unavailable for the operation timeout,
+     * such requests throw {@link StoreUnavailableException} at once, until a background probe reaches it again.
+     */
+    public LeaseRequest failFast() {
+        return new LeaseRequest(client, names, ttl, wait, mode, policy, true);
     }
 
     /** Asks for a shared lease, which excludes only exclusive ones. */
     public LeaseRequest shared() {
-        return new LeaseRequest(client, names, ttl, wait, Mode.SHARED, policy);
+        return new LeaseRequest(client, names, ttl, wait, Mode.SHARED, policy, failFast);
     }
 
     /** Asks for {@code permits} of a semaphore that has {@code limit}. All holders must give the same limit. */
@@ -71,7 +81,7 @@ public final class LeaseRequest {
         if (permits < 1 || permits > limit || limit > MAX_LIMIT) {
             throw new IllegalArgumentException(this + " needs 1 <= permits <= limit <= " + MAX_LIMIT + ", not " + permits + " of " + limit);
         }
-        return new LeaseRequest(client, names, ttl, wait, Mode.semaphore(limit, permits), policy);
+        return new LeaseRequest(client, names, ttl, wait, Mode.semaphore(limit, permits), policy, failFast);
     }
 
     /**
@@ -155,7 +165,7 @@ public final class LeaseRequest {
             throw new IllegalArgumentException("the minimum hold of %s (%s) exceeds its maximum hold (%s)"
                 .formatted(this, Duration.ofNanos(changed.min()), Duration.ofNanos(changed.max())));
         }
-        return new LeaseRequest(client, names, ttl, wait, mode, changed);
+        return new LeaseRequest(client, names, ttl, wait, mode, changed, failFast);
     }
 
     static long checkTtl(String what, Duration ttl) {

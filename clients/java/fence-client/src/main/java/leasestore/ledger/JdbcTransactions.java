@@ -28,7 +28,12 @@ final class JdbcTransactions implements Transactions {
 
     @Override
     public Joined join() {
-        throw new IllegalStateException("ledger transactions cannot be nested; use the open one, and give it all lease names at once");
+        throw new IllegalStateException("ledger transactions cannot be nested; use the open one, as in tx.grant, and give it all lease names at once");
+    }
+
+    @Override
+    public DataSource dataSource() {
+        return database;
     }
 
     private final class JdbcTransaction implements Owned {

@@ -5,66 +5,177 @@ import java.time.Duration;
 import java.util.Collections;
 import java.util.List;
 import java.util.Objects;
+import java.util.Optional;
+import java.util.UUID;
 import javax.sql.DataSource;
 import leasestore.client.FenceClient;
 import leasestore.client.Lease;
 import leasestore.client.LeaseHeldException;
+import leasestore.client.StoreUnavailableException;
 import leasestore.client.UnknownOutcomeException;
 
-/** Fenced transactions, rewards and payments in PostgreSQL. It is immutable and thread-safe: each option returns a new ledger. */
+/** Rewards, payments and fenced transactions in PostgreSQL. It is immutable and thread-safe: each option returns a new ledger. */
 public final class Ledger {
-    private static final Duration DEFAULT_WAIT = Duration.ofSeconds(30);
-
-    private final Transactions transactions;
+    private final Database database;
+    private final RewardRouter rewards;
     private final ThreadLeases leases;
-    private final Schema schema;
-    private final Duration ttl;
-    private final Duration wait;
+    private final LeaseOptions options;
 
-    private Ledger(Transactions transactions, ThreadLeases leases, Schema schema, Duration ttl, Duration wait) {
-        this.transactions = transactions;
-        this.leases = leases;
-        this.schema = schema;
-        this.ttl = ttl;
-        this.wait = wait;
+    private Ledger(FenceClient client, Transactions transactions) {
+        this(new Database(transactions, null, new Metrics(List.of())), new ThreadLeases(client, transactions), LeaseOptions.DEFAULT);
     }
 
-    /** Creates a ledger that takes a connection for each transaction. It does not connect yet. In Spring, inject the bean instead. */
+    private Ledger(Database database, ThreadLeases leases, LeaseOptions options) {
+        this(database, new RewardRouter(database), leases, options);
+    }
+
+    private Ledger(Database database, RewardRouter rewards, ThreadLeases leases, LeaseOptions options) {
+        this.database = database;
+        this.rewards = rewards;
+        this.leases = leases;
+        this.options = options;
+    }
+
+    /** Creates a ledger on a connection pool. It does not connect yet. In Spring, inject the bean instead. */
     public static Ledger create(FenceClient client, DataSource database) {
         return create(client, new JdbcTransactions(database));
     }
 
     /** Creates a ledger whose transactions are a framework's. */
     public static Ledger create(FenceClient client, Transactions transactions) {
-        return new Ledger(transactions, new ThreadLeases(client, transactions), new Schema("ledger"), null, DEFAULT_WAIT);
+        return new Ledger(Objects.requireNonNull(client, "the client is null; for unfenced grants, use Ledger.withoutStore"), transactions);
     }
 
-    /** Returns the SQL that installs or upgrades a ledger in the given schema. Send it whole, with {@link java.sql.Statement#execute(String)}. */
+    /** Creates a ledger that acquires no leases. Its grants are unfenced, and still paid once. */
+    public static Ledger withoutStore(DataSource database) {
+        return withoutStore(new JdbcTransactions(database));
+    }
+
+    /** Like {@link #withoutStore(DataSource)}, with a framework's transactions. */
+    public static Ledger withoutStore(Transactions transactions) {
+        return new Ledger(null, transactions);
+    }
+
+    /** Returns the SQL that upgrades the database's ledger, or installs one. Send it whole, with {@link java.sql.Statement#execute(String)}. */
+    public static String schemaSql() {
+        return Schema.installer(null);
+    }
+
+    /** Like {@link #schemaSql()}, for the ledger in the given schema. */
     public static String schemaSql(String schema) {
-        return new Schema(schema).installer();
+        return Schema.installer(new Schema(schema));
     }
 
-    /** Sets the exact name of the ledger's schema, {@code ledger} by default. */
+    /** Returns the name of the lease that {@link #grant} takes. Use it for a player's other transactions too. */
+    public static String playerLease(String player) {
+        if (player == null) {
+            throw new IllegalArgumentException("the player id is null");
+        }
+        return "lock:player-" + player;
+    }
+
+    /** Like {@link #playerLease(String)}. */
+    public static String playerLease(long player) {
+        return playerLease(Long.toString(player));
+    }
+
+    /** Like {@link #playerLease(String)}. */
+    public static String playerLease(UUID player) {
+        return playerLease(Objects.toString(player, null));
+    }
+
+    /** Sets the exact name of the ledger's schema. By default, the database's ledger is found, and a new one goes into {@code ledger}. */
     public Ledger schema(String name) {
-        return new Ledger(transactions, leases, new Schema(name), ttl, wait);
+        return new Ledger(new Database(database.transactions, new Schema(name), database.metrics), leases, options);
+    }
+
+    /** Adds a listener for outcomes, latency and takeovers. */
+    public Ledger listener(LedgerListener listener) {
+        Metrics metrics = database.metrics.with(Objects.requireNonNull(listener, "listener"));
+        return new Ledger(new Database(database.transactions, database.named, metrics), leases, options);
     }
 
     /** Sets the TTL of the leases. The default is the client's. */
     public Ledger ttl(Duration ttl) {
-        return new Ledger(transactions, leases, schema, notNegative("the TTL", ttl), wait);
+        return with(new LeaseOptions(notNegative("the TTL", ttl), options.maxWait(), options.whenUnavailable()));
     }
 
     /** Sets how long a call waits for its lease, 30 s by default. */
     public Ledger waitUpTo(Duration wait) {
-        return new Ledger(transactions, leases, schema, ttl, notNegative("the wait", wait));
+        return with(new LeaseOptions(options.ttl(), notNegative("the wait", wait), options.whenUnavailable()));
+    }
+
+    /** Sets what {@link #grant} does in an outage of the store. By default, it fails. */
+    public Ledger whenStoreUnavailable(WhenStoreUnavailable action) {
+        return with(new LeaseOptions(options.ttl(), options.maxWait(), Objects.requireNonNull(action, "action")));
     }
 
     /** Installs or upgrades the schema. It changes nothing in a ledger that is up to date. */
     public void installSchema() {
-        withoutLease(tx -> {
-            schema.install(tx.connection());
-            return null;
+        run(null, tx -> {
+            Schema.install(tx.connection(), database.named);
+            return database.schema(tx.connection());
         });
+    }
+
+    /** Returns the unquoted name of the ledger's schema, for use in your own SQL. It needs a connection. */
+    public String schemaName() {
+        return run(null, tx -> database.schema(tx.connection()).name());
+    }
+
+    /**
+     * Grants an event to a player once, under the player's lease, and credits the registered wallet. It is safe to repeat
+     * after any exception. In an open Spring transaction, it commits or rolls back with that transaction.
+     *
+     * @throws WalletRejectedException if the wallet function rejected an item
+     * @throws ConflictException if the event or source key was used for something else
+     * @throws BlockedException if another transaction kept a lock for 5 s
+     * @throws LeaseHeldException if another holder kept the lease for the whole wait
+     * @throws StoreUnavailableException in an outage of the store, unless {@link #whenStoreUnavailable} allows the grant
+     * @throws UnknownOutcomeException if the database's reply was lost
+     */
+    public GrantResult grant(Grant grant) {
+        return rewards.grant(Objects.requireNonNull(grant, "grant"), leases, options);
+    }
+
+    /**
+     * Voids an event, before or after its grant, and debits the wallet for what was granted. It takes no lease, is safe to
+     * repeat, and joins an open Spring transaction.
+     *
+     * @throws BlockedException if another transaction kept a lock for 5 s
+     */
+    public VoidResult voidEvent(String player, String event, String reason) {
+        return rewards.cancel(player, RewardCalls.voidEvent(player, event, reason));
+    }
+
+    /** Like {@link #voidEvent(String, String, String)}. */
+    public VoidResult voidEvent(long player, String event, String reason) {
+        return voidEvent(Long.toString(player), event, reason);
+    }
+
+    /** Like {@link #voidEvent(String, String, String)}. */
+    public VoidResult voidEvent(UUID player, String event, String reason) {
+        return voidEvent(Objects.toString(player, null), event, reason);
+    }
+
+    /** Like {@link #voidEvent(String, String, String)}, for every grant with the source key. */
+    public VoidResult voidSource(String sourceKey, String reason) {
+        return rewards.cancel(null, RewardCalls.voidSource(sourceKey, reason));
+    }
+
+    /** Returns the record of an event, or nothing if it was neither granted nor voided. It only reads. */
+    public Optional<Reward> get(String player, String event) {
+        return rewards.get(player, event);
+    }
+
+    /** Like {@link #get(String, String)}. */
+    public Optional<Reward> get(long player, String event) {
+        return get(Long.toString(player), event);
+    }
+
+    /** Like {@link #get(String, String)}. */
+    public Optional<Reward> get(UUID player, String event) {
+        return get(Objects.toString(player, null), event);
     }
 
     /**
@@ -82,25 +193,17 @@ public final class Ledger {
 
     /** Like {@link #transaction(String, LedgerWork)}, and fences all names. Claims are recorded under the first. */
     public <T, E extends Exception> T transaction(List<String> names, LedgerWork<T, E> work) throws E {
-        if (transactions.isActive()) {
-            Transactions.Joined open = joinCurrent(names);
-            ThreadLeases.Use use = take(names);
-            open.afterCompletion(use::close);
-            return under(use.lease()).inJoined(open, work);
-        }
-        try (ThreadLeases.Use use = take(names)) {
-            return under(use.lease()).inNew(false, work);
-        }
+        return database.metrics.measureTransaction(() -> acquireAndRun(names, work));
     }
 
     /** Like {@link #transaction(String, LedgerWork)}, under a lease that the caller holds and releases. */
     public <T, E extends Exception> T transaction(Lease lease, LedgerWork<T, E> work) throws E {
-        return run(Objects.requireNonNull(lease, "lease"), work);
+        return database.metrics.measureTransaction(() -> run(Objects.requireNonNull(lease, "lease"), work));
     }
 
     /** Runs the work in a transaction that is not fenced, for voids and deliveries. */
     public <T, E extends Exception> T withoutLease(LedgerWork<T, E> work) throws E {
-        return run(null, work);
+        return database.metrics.measureTransaction(() -> run(null, work));
     }
 
     /**
@@ -110,7 +213,7 @@ public final class Ledger {
      * @throws StaleTokenException if a later holder has taken over
      */
     public LedgerTransaction fence(Connection connection, Lease lease) {
-        return new LedgerTransaction(connection, schema, Objects.requireNonNull(lease, "lease")).takeOver(false);
+        return new LedgerTransaction(connection, database, Objects.requireNonNull(lease, "lease")).takeOver(false);
     }
 
     /** Like {@link #fence(Connection, Lease)}, for this thread's Spring transaction. */
@@ -120,7 +223,7 @@ public final class Ledger {
 
     /** Joins the caller's transaction without a lease, for voids and deliveries. */
     public LedgerTransaction join(Connection connection) {
-        return new LedgerTransaction(connection, schema, null).takeOver(false);
+        return new LedgerTransaction(connection, database, null).takeOver(false);
     }
 
     /** Returns an object that charges orders. {@code record} marks an order as paid, in the transaction that records the approval. */
@@ -135,27 +238,43 @@ public final class Ledger {
     }
 
     boolean isInTransaction() {
-        return transactions.isActive();
+        return database.transactions.isActive();
     }
 
     ThreadLeases.Use take(List<String> names) {
-        return leases.take(names, ttl, wait);
+        return leases.take(names, options);
     }
 
     TransactionRun under(Lease lease) {
-        return new TransactionRun(transactions, schema, lease);
+        return new TransactionRun(database, lease);
+    }
+
+    private Ledger with(LeaseOptions changed) {
+        return new Ledger(database, rewards, leases, changed);
+    }
+
+    private <T, E extends Exception> T acquireAndRun(List<String> names, LedgerWork<T, E> work) throws E {
+        if (isInTransaction()) {
+            Transactions.Joined open = joinCurrent(names);
+            ThreadLeases.Use use = leases.take(names, options.within(database.transactions));
+            open.afterCompletion(use::close);
+            return under(use.lease()).inJoined(open, work);
+        }
+        try (ThreadLeases.Use use = take(names)) {
+            return under(use.lease()).inNew(false, work);
+        }
     }
 
     private <T, E extends Exception> T run(Lease lease, LedgerWork<T, E> work) throws E {
         List<String> names = lease == null ? List.of() : lease.names();
-        return transactions.isActive() ? under(lease).inJoined(joinCurrent(names), work) : under(lease).inNew(false, work);
+        return isInTransaction() ? under(lease).inJoined(joinCurrent(names), work) : under(lease).inNew(false, work);
     }
 
     private Transactions.Joined joinCurrent(List<String> names) {
-        if (!transactions.isActive()) {
+        if (!isInTransaction()) {
             throw new NoTransactionException("a fence needs an open transaction; make the method @Transactional, or use Ledger.transaction");
         }
-        Transactions.Joined open = transactions.join();
+        Transactions.Joined open = database.transactions.join();
         // For a name that the thread holds, this was checked when it was acquired.
         if (!names.stream().allMatch(leases::holds)) {
             open.warnOfCachedReads();

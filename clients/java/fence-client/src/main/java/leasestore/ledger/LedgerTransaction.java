@@ -1,17 +1,18 @@
 package leasestore.ledger;
 
-import java.nio.charset.StandardCharsets;
+import static leasestore.ledger.Jdbc.constant;
+
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
-import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Locale;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.regex.Pattern;
 import leasestore.client.Lease;
@@ -26,30 +27,72 @@ public final class LedgerTransaction {
     }
 
     private static final Pattern MISSING_VALUE = Pattern.compile("(^|:|^[A-Za-z]+[-_])(undefined|null)(:|$)");
+    /** The transaction's count so far. It is null, which JDBC reads as zero, before the first takeover. */
+    private static final String TAKEOVERS = "nullif(current_setting('reward.takeovers', true), '')::integer";
 
     private final Connection connection;
-    private final Schema schema;
+    private final Database database;
     private final Lease lease;
     private volatile boolean ended;
 
-    LedgerTransaction(Connection connection, Schema schema, Lease lease) {
+    LedgerTransaction(Connection connection, Database database, Lease lease) {
         this.connection = Objects.requireNonNull(connection, "connection");
-        this.schema = schema;
+        this.database = database;
         this.lease = lease;
     }
 
+    /** Like {@link Ledger#grant}, in this transaction and under its lease. In a transaction without a lease, the grant is unfenced. */
+    public GrantResult grant(Grant grant) {
+        return database.metrics.measureGrant(() -> runGrant(grant));
+    }
+
+    /** Like {@link Ledger#voidEvent(String, String, String)}, in this transaction. */
+    public VoidResult voidEvent(String player, String event, String reason) {
+        return database.metrics.measureVoid(() -> runVoid(RewardCalls.voidEvent(player, event, reason)));
+    }
+
+    /** Like {@link #voidEvent(String, String, String)}. */
+    public VoidResult voidEvent(long player, String event, String reason) {
+        return voidEvent(Long.toString(player), event, reason);
+    }
+
+    /** Like {@link #voidEvent(String, String, String)}. */
+    public VoidResult voidEvent(UUID player, String event, String reason) {
+        return voidEvent(Objects.toString(player, null), event, reason);
+    }
+
+    /** Like {@link Ledger#voidSource}, in this transaction. */
+    public VoidResult voidSource(String sourceKey, String reason) {
+        return database.metrics.measureVoid(() -> runVoid(RewardCalls.voidSource(sourceKey, reason)));
+    }
+
+    /** Like {@link Ledger#get(String, String)}, in this transaction. */
+    public Optional<Reward> get(String player, String event) {
+        return run(RewardCalls.get(player, event)).stream().findFirst();
+    }
+
+    /** Like {@link #get(String, String)}. */
+    public Optional<Reward> get(long player, String event) {
+        return get(Long.toString(player), event);
+    }
+
+    /** Like {@link #get(String, String)}. */
+    public Optional<Reward> get(UUID player, String event) {
+        return get(Objects.toString(player, null), event);
+    }
+
     /**
-     * Grants an event to a player once.
+     * Records an event once, for a wallet in application code. With a wallet function, use {@link #grant}.
      *
      * @throws ClaimVoidedException if it was voided before it was granted
      * @throws ConflictException if the event or source key was used for something else
      */
     public ClaimResult claim(Claim claim) {
-        return call(
+        return database.metrics.measure("claim", ClaimResult::outcome, () -> write(
             "ledger_claim_items(?, ?, ?::text, ?, jsonb_object(?::text[]), credited => ?, source_key => ?, source_once => ?, allow_random_look => ?)",
             row -> new ClaimResult(constant(ClaimResult.Outcome.class, row, "outcome"), row.getLong("claim_id"), row.getBoolean("reversed")),
             lease().name(), lease().token(), claim.player, complete(claim.event), claim.itemPairs(),
-            claim.credited, complete(claim.sourceKey), claim.sourceOnce, claim.allowRandomLook).get(0);
+            claim.credited, complete(claim.sourceKey), claim.sourceOnce, claim.allowRandomLook).get(0));
     }
 
     /**
@@ -58,7 +101,7 @@ public final class LedgerTransaction {
      * @param credited true if this transaction applies the returned entries; otherwise the outbox delivers them
      */
     public List<LedgerEntry> voidEvent(String player, String event, String reason, boolean credited) {
-        return call("ledger_void(?::text, ?, ?, ?)", LedgerTransaction::entry, player, complete(event), reason, credited);
+        return write("ledger_void(?::text, ?, ?, ?)", LedgerTransaction::entry, player, complete(event), reason, credited);
     }
 
     /** Like {@link #voidEvent(String, String, String, boolean)}. */
@@ -73,12 +116,12 @@ public final class LedgerTransaction {
 
     /** Like {@link #voidEvent(String, String, String, boolean)}, for every grant with the source key. */
     public List<LedgerEntry> voidSource(String sourceKey, String reason, boolean credited) {
-        return call("ledger_void_source(?, ?, ?)", LedgerTransaction::entry, complete(sourceKey), reason, credited);
+        return write("ledger_void_source(?, ?, ?)", LedgerTransaction::entry, complete(sourceKey), reason, credited);
     }
 
     /** Takes up to 1,000 due entries from the outbox. This transaction must apply all of them. */
     public List<LedgerEntry> takeDeliveries(int maxRows) {
-        return call("ledger_take_deliveries(?)", LedgerTransaction::entry, maxRows);
+        return write("ledger_take_deliveries(?)", LedgerTransaction::entry, maxRows);
     }
 
     /** Adopts the order's active attempt, or starts one. Commit before the charge. {@link Payments} does all the steps. */
@@ -161,7 +204,7 @@ public final class LedgerTransaction {
         connection();
         if (lease != null) {
             for (String name : lease.names().stream().sorted().toList()) {
-                call("ledger_take_over(?, ?, allow_stale => ?)", row -> null, name, lease.token(name), allowStale);
+                database.metrics.tookOver(takeOver(name, allowStale));
             }
         }
         return this;
@@ -171,28 +214,56 @@ public final class LedgerTransaction {
         ended = true;
     }
 
-    private <T> List<T> call(String function, RowMapper<T> mapper, Object... arguments) {
-        // The driver turns half a surrogate pair into '?', which would make two ids the same.
-        String text = Arrays.deepToString(arguments);
-        if (!StandardCharsets.UTF_8.newEncoder().canEncode(text)) {
-            throw new IllegalArgumentException("an argument is not valid Unicode: " + text);
-        }
+    GrantResult runGrant(Grant grant) {
+        return callWallet(RewardCalls.grant(grant, lease));
+    }
+
+    VoidResult runVoid(RewardCalls.Voiding call) {
         try {
-            return rows("SELECT * FROM " + schema.quoted() + "." + function, mapper, arguments);
-        } catch (SQLException error) {
-            throw schema.translate(error, lease);
+            return callWallet(call.waiting(Lanes.MAX_BLOCKED));
+        } catch (LedgerException error) {
+            throw "55P03".equals(error.sqlState()) ? Lanes.blocked("the void", error.getCause()) : error;
         }
     }
 
-    private <T> List<T> rows(String sql, RowMapper<T> mapper, Object[] parameters) throws SQLException {
+    /** Returns the number of transactions that it ended. */
+    private int takeOver(String name, boolean allowStale) {
+        try {
+            String function = database.schema(connection).quoted() + ".ledger_take_over(?, ?, allow_stale => ?)";
+            return rows("SELECT " + TAKEOVERS + ", " + function + ", " + TAKEOVERS,
+                row -> row.getInt(3) - row.getInt(1), name, lease.token(name), allowStale).get(0);
+        } catch (SQLException error) {
+            throw database.translate(error, lease);
+        }
+    }
+
+    private <T> T callWallet(Call<T> call) {
+        database.transactions.wroteEntries();
+        return database.transactions.callWallet(() -> run(call).get(0));
+    }
+
+    private <T> List<T> write(String function, RowMapper<T> mapper, Object... arguments) {
+        database.transactions.wroteEntries();
+        return call(function, mapper, arguments);
+    }
+
+    private <T> List<T> call(String function, RowMapper<T> mapper, Object... arguments) {
+        Text.checkUnicode("an argument", Arrays.deepToString(arguments));
+        return run(new Call<>("*", function, mapper, arguments));
+    }
+
+    private <T> List<T> run(Call<T> call) {
+        try {
+            return rows(call.sql(database.schema(connection())), call.mapper(), call.arguments());
+        } catch (SQLException error) {
+            throw database.translate(error, lease);
+        }
+    }
+
+    private <T> List<T> rows(String sql, RowMapper<T> mapper, Object... parameters) throws SQLException {
         try (var statement = connection().prepareStatement(sql)) {
             bind(statement, parameters);
-            var rows = new ArrayList<T>();
-            ResultSet row = statement.executeQuery();
-            while (row.next()) {
-                rows.add(mapper.map(row));
-            }
-            return rows;
+            return Jdbc.rows(statement.executeQuery(), mapper);
         }
     }
 
@@ -204,18 +275,16 @@ public final class LedgerTransaction {
         return id;
     }
 
-    private static void bind(PreparedStatement statement, Object[] parameters) throws SQLException {
-        for (int i = 0; i < parameters.length; i++) {
-            statement.setObject(i + 1, parameters[i]);
+    /** Also applies the transaction's timeout, rounded up to whole seconds. */
+    private void bind(PreparedStatement statement, Object[] parameters) throws SQLException {
+        Jdbc.bind(statement, parameters);
+        Optional<Duration> timeLeft = database.transactions.timeLeft();
+        if (timeLeft.isPresent()) {
+            statement.setQueryTimeout((int) timeLeft.get().plusMillis(999).toSeconds());
         }
     }
 
     private static LedgerEntry entry(ResultSet row) throws SQLException {
         return new LedgerEntry(row.getLong("id"), row.getString("player_id"), row.getString("event_id"), row.getString("item"), row.getLong("amount"));
-    }
-
-    private static <C extends Enum<C>> C constant(Class<C> type, ResultSet row, String column) throws SQLException {
-        String name = row.getString(column);
-        return name == null ? null : Enum.valueOf(type, name.toUpperCase(Locale.ROOT));
     }
 }

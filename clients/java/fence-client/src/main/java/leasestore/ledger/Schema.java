@@ -11,6 +11,10 @@ import leasestore.client.Lease;
 /** The PostgreSQL schema that holds a ledger. */
 record Schema(String name) {
     private static final int MAX_NAME_BYTES = 63;
+    /** Where a new ledger is created if the user names no schema. */
+    static final Schema DEFAULT = new Schema("ledger");
+
+    record Search(Schema schema, boolean installed, String warning) {}
 
     Schema {
         if (name == null || name.isEmpty() || name.indexOf(0) >= 0 || name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) {
@@ -22,37 +26,58 @@ record Schema(String name) {
         return "\"" + name.replace("\"", "\"\"") + "\"";
     }
 
-    void install(Connection connection) throws SQLException {
-        try (var statement = connection.createStatement()) {
-            statement.execute(installer());
-        } catch (SQLException error) {
-            if (!"42501".equals(error.getSQLState())) {
-                throw error;
-            }
-            throw new SchemaException(SqlErrors.message(error)
-                + "; install the schema as the ledger's owner, or as the database's owner for a new ledger", error);
-        }
+    static Search find(Connection connection) throws SQLException {
+        String sql = resource("find_ledger.sql").replace("$1", "?").replace("$2", "?");
+        return Jdbc.queryUnprepared(connection, sql,
+            row -> new Search(new Schema(row.getString("schema")), row.getBoolean("installed"), row.getString("warning")), "", DEFAULT.name).get(0);
     }
 
-    String installer() {
-        try (var file = Objects.requireNonNull(Schema.class.getResourceAsStream("schema.sql"), "leasestore/ledger/schema.sql is not on the class path")) {
-            String literal = "E'" + name.replace("\\", "\\\\").replace("'", "''") + "'";
-            return "SELECT set_config('reward.schema', " + literal + ", true);\n" + new String(file.readAllBytes(), StandardCharsets.UTF_8);
-        } catch (IOException error) {
-            throw new UncheckedIOException(error);
+    /** Without a named schema, the installer searches as {@link #find} does. */
+    static String installer(Schema named) {
+        return "SELECT set_config('reward.schema', " + (named == null ? "''" : named.literal()) + ", true), "
+            + "set_config('reward.default_schema', " + DEFAULT.literal() + ", true);\n" + resource("schema.sql");
+    }
+
+    static void install(Connection connection, Schema named) throws SQLException {
+        try (var statement = connection.createStatement()) {
+            statement.execute(installer(named));
+        } catch (SQLException error) {
+            switch (String.valueOf(error.getSQLState())) {
+                case "42501" -> throw new SchemaException(SqlErrors.message(error)
+                    + "; install the schema as the ledger's owner, or as the database's owner for a new ledger", error);
+                case "55000" -> throw new SchemaException(SqlErrors.message(error), error);
+                default -> throw error;
+            }
         }
     }
 
     /** Translates the error of a ledger function. In an application's statement, the same SQLSTATEs have other causes. */
     RuntimeException translate(SQLException error, Lease lease) {
         String message = SqlErrors.message(error);
-        return switch (String.valueOf(error.getSQLState())) {
+        String state = String.valueOf(error.getSQLState());
+        return switch (state) {
             case "3F000", "42883" -> new SchemaException("the ledger in schema " + quoted() + " is missing or older than this client; "
                 + "run reward-ledger migrate, call Ledger.installSchema(), or with Spring Boot and Flyway set lease-store.ledger.flyway=true", error);
             case "42501" -> new SchemaException(message + "; as the ledger's owner, run: GRANT USAGE ON SCHEMA " + quoted()
                 + " TO <role>; GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA " + quoted() + " TO <role>;", error);
-            case "23514", "22021", "22P05" -> new IllegalArgumentException(message.replace("pass allow_random_look => true", "call allowRandomLook()"), error);
-            default -> SqlErrors.translate(error, lease);
+            case "23514", "22021", "22P05" -> invalid(error);
+            default -> error instanceof SqlErrors.Refusal && state.startsWith("22") ? invalid(error) : SqlErrors.translate(error, lease);
         };
+    }
+
+    private static IllegalArgumentException invalid(SQLException error) {
+        return new IllegalArgumentException(SqlErrors.message(error).replace("pass allow_random_look => true", "call allowRandomLook()"), error);
+    }
+
+    private String literal() {
+        return "E'" + name.replace("\\", "\\\\").replace("'", "''") + "'";
+    }
+
+    private static String resource(String name) {
+        try (var file = Objects.requireNonNull(Schema.class.getResourceAsStream(name), "leasestore/ledger/" + name + " is not on the class path")) {
+            return new String(file.readAllBytes(), StandardCharsets.UTF_8);
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
+        }
     }
 }

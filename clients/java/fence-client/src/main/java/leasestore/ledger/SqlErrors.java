@@ -3,6 +3,7 @@ package leasestore.ledger;
 import java.sql.SQLException;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Set;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import leasestore.client.Lease;
@@ -13,8 +14,26 @@ final class SqlErrors {
     private static final int MAX_CAUSES = 32;
     /** A connection error, a terminated session, or a transaction timeout. */
     private static final Pattern SESSION_ENDED = Pattern.compile("08...|57P0[12]|25P0[34]");
+    /** A lock timeout, a deadlock, or a statement timeout. */
+    private static final Set<String> BLOCKED = Set.of("55P03", "40P01", "57014");
+
+    /** An error that a function returned in a row, so that the other requests of its statement could succeed. */
+    static final class Refusal extends SQLException {
+        private static final long serialVersionUID = 1;
+
+        private final String constraint;
+
+        Refusal(String message, String state, String constraint) {
+            super(message, state);
+            this.constraint = constraint;
+        }
+    }
 
     private SqlErrors() {}
+
+    static boolean isBlocked(SQLException error) {
+        return BLOCKED.contains(String.valueOf(error.getSQLState()));
+    }
 
     static Stream<SQLException> causes(Throwable error) {
         return Stream.iterate(error, Objects::nonNull, Throwable::getCause)
@@ -44,6 +63,7 @@ final class SqlErrors {
             case "FN001" -> new StaleTokenException(message(cause), error);
             case "FN003" -> conflict(cause);
             case "FN007" -> new TakeoverFailedException(message(cause), error);
+            case "FN008" -> new WalletRejectedException(message(cause), constraint(cause), error);
             case "25P02" -> new RolledBackException(
                 "a statement failed and its exception was caught, so PostgreSQL rolls the transaction back; catch it outside the transaction", error);
             default -> null;
@@ -56,8 +76,13 @@ final class SqlErrors {
     }
 
     private static ConflictException conflict(SQLException error) {
-        String constraint = serverField(error, "getConstraint").orElse(null);
+        String constraint = constraint(error);
         return "void".equals(constraint) ? new ClaimVoidedException(message(error), error) : new ConflictException(message(error), constraint, error);
+    }
+
+    private static String constraint(SQLException error) {
+        Optional<String> name = error instanceof Refusal refusal ? Optional.ofNullable(refusal.constraint) : serverField(error, "getConstraint");
+        return name.filter(text -> !text.isEmpty()).orElse(null);
     }
 
     /** JDBC has no interface for these fields, and the driver may be in another class loader. */

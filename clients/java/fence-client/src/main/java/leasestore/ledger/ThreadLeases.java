@@ -1,31 +1,38 @@
 package leasestore.ledger;
 
-import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
+import java.util.Optional;
+import java.util.function.Consumer;
 import leasestore.client.FenceClient;
 import leasestore.client.Lease;
+import leasestore.client.LeaseHeldException;
+import leasestore.client.LeaseLostException;
 import leasestore.client.LeaseRequest;
+import leasestore.client.StoreUnavailableException;
+import leasestore.client.UnknownOutcomeException;
 
 /** The leases that a ledger holds for each thread. Leases are not reentrant, so a nested call must reuse one. */
 final class ThreadLeases {
     /** One call's use of a lease. Closing it releases the lease if that call acquired it. */
     record Use(Lease lease, Runnable release) implements AutoCloseable {
+        static final Use UNFENCED = new Use(null, () -> {});
+
         @Override
         public void close() {
             release.run();
         }
     }
 
+    /** Null in a ledger without a store. */
     private final FenceClient client;
     private final Transactions transactions;
     private final ThreadLocal<Map<String, Lease>> held = ThreadLocal.withInitial(HashMap::new);
 
     ThreadLeases(FenceClient client, Transactions transactions) {
-        this.client = Objects.requireNonNull(client, "client");
-        this.transactions = Objects.requireNonNull(transactions, "transactions");
+        this.client = client;
+        this.transactions = transactions;
     }
 
     /** Returns whether the ledger or the framework holds this name for this thread. */
@@ -33,24 +40,67 @@ final class ThreadLeases {
         return held.get().containsKey(name) || transactions.heldLease(name).isPresent();
     }
 
-    /** A null TTL is the client's default. */
-    Use take(List<String> names, Duration ttl, Duration wait) {
-        LeaseRequest request = client.leases(names).waitUpTo(wait).scoped();
-        Map<String, Lease> leases = held.get();
+    Use take(List<String> names, LeaseOptions options) {
+        if (client == null) {
+            throw new IllegalStateException("this ledger has no lease client, so it cannot acquire " + names + "; use grant or withoutLease");
+        }
+        LeaseRequest request = request(names, options).waitUpTo(options.maxWait());
+        return reuse(names).orElseGet(() -> {
+            transactions.beforeWait();
+            return hold(request.acquire(), Lease::close);
+        });
+    }
+
+    /** Takes the player's lease, unless the grant is to be unfenced. It calls {@code onContention} before it waits for a holder. */
+    Use takeForGrant(Grant grant, LeaseOptions options, Runnable onContention) {
+        if (client == null) {
+            return Use.UNFENCED;
+        }
+        List<String> names = List.of(Ledger.playerLease(grant.player));
+        try {
+            return reuse(names).orElseGet(() -> hold(acquireForGrant(names, options, onContention), Lease::releaseInBackground));
+        } catch (StoreUnavailableException | UnknownOutcomeException outage) {
+            if (options.whenUnavailable() == WhenStoreUnavailable.FAIL) {
+                throw outage;
+            }
+            return Use.UNFENCED;
+        }
+    }
+
+    private Lease acquireForGrant(List<String> names, LeaseOptions options, Runnable onContention) {
+        LeaseRequest request = request(names, options).failFast();
+        try {
+            return request.acquire();
+        } catch (LeaseHeldException | LeaseLostException notAcquired) {
+            onContention.run();
+            return request.waitUpTo(options.maxWait()).acquire();
+        }
+    }
+
+    private LeaseRequest request(List<String> names, LeaseOptions options) {
+        LeaseRequest request = client.leases(names).scoped();
+        return options.ttl() == null ? request : request.ttl(options.ttl());
+    }
+
+    private Optional<Use> reuse(List<String> names) {
         for (String name : names) {
-            Lease outer = transactions.heldLease(name).orElse(leases.get(name));
+            Lease outer = transactions.heldLease(name).orElse(held.get().get(name));
             if (outer != null && outer.names().containsAll(names)) {
-                return new Use(outer, () -> {});
+                return Optional.of(new Use(outer, () -> {}));
             } else if (outer != null) {
                 throw new IllegalStateException("this thread already holds " + name + ", so it would wait for itself; take " + names + " at once");
             }
         }
-        transactions.beforeWait();
-        Lease lease = (ttl == null ? request : request.ttl(ttl)).acquire();
-        lease.names().forEach(name -> leases.put(name, lease));
+        return Optional.empty();
+    }
+
+    private Use hold(Lease lease, Consumer<Lease> release) {
+        Map<String, Lease> leases = held.get();
+        List<String> names = lease.names();
+        names.forEach(name -> leases.put(name, lease));
         return new Use(lease, () -> {
-            lease.names().forEach(leases::remove);
-            lease.close();
+            names.forEach(leases::remove);
+            release.accept(lease);
         });
     }
 }

@@ -11,24 +11,22 @@ import org.slf4j.LoggerFactory;
 final class TransactionRun {
     private static final Logger LOG = LoggerFactory.getLogger(TransactionRun.class);
 
-    private final Transactions transactions;
-    private final Schema schema;
+    private final Database database;
     /** Null in a transaction without a lease. */
     private final Lease lease;
     /** PostgreSQL's id of the transaction. It is null until the commit may have been sent. */
     private Long committingId;
     private Exception closeFailure;
 
-    TransactionRun(Transactions transactions, Schema schema, Lease lease) {
-        this.transactions = transactions;
-        this.schema = schema;
+    TransactionRun(Database database, Lease lease) {
+        this.database = database;
         this.lease = lease;
     }
 
     /** Runs the work in a new transaction. With allowStale, the work must check the token itself. */
     <T, E extends Exception> T inNew(boolean allowStale, LedgerWork<T, E> work) throws E {
         try {
-            Transactions.Owned transaction = transactions.begin();
+            Transactions.Owned transaction = database.transactions.begin();
             try {
                 return runAndCommit(transaction, allowStale, work);
             } finally {
@@ -64,22 +62,28 @@ final class TransactionRun {
     /** Fences the caller's transaction, and watches its end. */
     LedgerTransaction attach(Transactions.Joined transaction) {
         Connection connection = transaction.connection();
-        var tx = new LedgerTransaction(connection, schema, lease);
+        var tx = new LedgerTransaction(connection, database, lease);
         transaction.beforeCommit(() -> prepareCommit(connection));
         transaction.afterCompletion(tx::end);
+        Runnable forgetFences = database.openFences.add(lease, connection);
+        // Callbacks after the commit may run before afterCompletion.
+        transaction.beforeCommit(forgetFences);
+        transaction.afterCompletion(forgetFences);
         transaction.translateFailure(this::translate);
         return tx.takeOver(false);
     }
 
     private <T, E extends Exception> T runAndCommit(Transactions.Owned transaction, boolean allowStale, LedgerWork<T, E> work) throws E, SQLException {
         Connection connection = transaction.connection();
-        var tx = new LedgerTransaction(connection, schema, lease);
+        var tx = new LedgerTransaction(connection, database, lease);
+        Runnable forgetFences = database.openFences.add(lease, connection);
         T result;
         try {
-            tx.update("SET TRANSACTION ISOLATION LEVEL READ COMMITTED");
+            database.useReadCommitted(connection);
             result = work.run(tx.takeOver(allowStale));
         } finally {
             tx.end();
+            forgetFences.run();
         }
         if (transaction.isRollbackOnly()) {
             throw new RolledBackException("the transaction was marked as rollback-only; catch exceptions outside the transaction", null);
@@ -92,7 +96,7 @@ final class TransactionRun {
 
     /** The driver reports success when PostgreSQL turns a COMMIT into a rollback. In such a transaction, this query fails. */
     private void prepareCommit(Connection connection) {
-        committingId = new LedgerTransaction(connection, schema, lease).query("SELECT txid_current()", row -> row.getLong(1)).get(0);
+        committingId = new LedgerTransaction(connection, database, lease).query("SELECT txid_current()", row -> row.getLong(1)).get(0);
     }
 
     private RuntimeException translate(RuntimeException error) {
@@ -116,8 +120,8 @@ final class TransactionRun {
 
     /** "committed" is not taken as proof: after a failover, the id can belong to another transaction. */
     private boolean wasRolledBack() {
-        try (Transactions.Owned transaction = transactions.begin()) {
-            var tx = new LedgerTransaction(transaction.connection(), schema, null);
+        try (Transactions.Owned transaction = database.transactions.begin()) {
+            var tx = new LedgerTransaction(transaction.connection(), database, null);
             return tx.query("SELECT txid_status(?) = 'aborted'", row -> row.getBoolean(1), committingId).get(0);
         } catch (SQLException | RuntimeException error) {
             LOG.debug("cannot read the status of transaction {}", committingId, error);

@@ -2,8 +2,11 @@ package leasestore.ledger;
 
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.time.Duration;
 import java.util.Optional;
+import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
+import javax.sql.DataSource;
 import leasestore.client.Lease;
 
 /** Connects a {@link Ledger} to a framework's transactions. Applications use {@link Ledger#create(FenceClient, DataSource)} or the Spring bean. */
@@ -66,4 +69,32 @@ public interface Transactions {
 
     /** Gives up what this thread should not keep while it waits for a lease, such as an idle connection. */
     default void beforeWait() {}
+
+    /** Returns the source of connections for calls outside a transaction. */
+    default DataSource dataSource() {
+        throw new UnsupportedOperationException(getClass().getName() + " must implement dataSource() for calls outside a transaction");
+    }
+
+    /** Returns a connection that this thread holds outside a transaction. The ledger uses it instead of waiting for a second one. */
+    default Optional<Connection> idleConnection() throws SQLException {
+        return Optional.empty();
+    }
+
+    /** Returns whether another thread may run this thread's statement. It may not if the connection depends on the thread. */
+    default boolean canShareStatements() {
+        return true;
+    }
+
+    /** Returns the time until this thread's transaction times out, if it has a timeout. It may throw once that has passed. */
+    default Optional<Duration> timeLeft() {
+        return Optional.empty();
+    }
+
+    /** Runs a statement that calls the wallet function, which can change rows that the framework has cached. */
+    default <T> T callWallet(Supplier<T> statement) {
+        return statement.get();
+    }
+
+    /** Notes that this thread's transaction has written or taken ledger entries, and so must not commit after an exception. */
+    default void wroteEntries() {}
 }

@@ -1,17 +1,20 @@
 package leasestore.spring.ledger;
 
+import io.micrometer.core.instrument.MeterRegistry;
 import leasestore.client.FenceClient;
 import leasestore.ledger.Ledger;
+import leasestore.ledger.LedgerListener;
 import leasestore.spring.LeaseStoreAutoConfiguration;
 import leasestore.spring.WithLease;
 import org.springframework.aop.Advisor;
 import org.springframework.aop.support.DefaultPointcutAdvisor;
 import org.springframework.aop.support.annotation.AnnotationMatchingPointcut;
+import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnBean;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
-import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnSingleCandidate;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.boot.sql.init.dependency.DependsOnDatabaseInitialization;
@@ -20,10 +23,13 @@ import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Lazy;
 import org.springframework.context.annotation.Role;
 import org.springframework.core.Ordered;
+import org.springframework.core.env.Environment;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.config.TransactionManagementConfigUtils;
+import org.springframework.transaction.interceptor.TransactionAttributeSource;
 
-/** Provides a {@link Ledger} on the application's transaction manager. It does not touch the database at startup. */
+/** Provides a {@link Ledger} on the application's transaction manager. Creating it needs no connection. */
 @AutoConfiguration(after = LeaseStoreAutoConfiguration.class, afterName = {
     "org.springframework.boot.autoconfigure.transaction.TransactionAutoConfiguration",
     "org.springframework.boot.transaction.autoconfigure.TransactionAutoConfiguration"})
@@ -38,9 +44,23 @@ public class LedgerAutoConfiguration {
     @ConditionalOnMissingBean
     @ConditionalOnSingleCandidate(PlatformTransactionManager.class)
     @DependsOnDatabaseInitialization
-    Ledger leaseStoreLedger(FenceClient client, PlatformTransactionManager manager, LedgerProperties properties) {
-        Ledger ledger = Ledger.create(client, new SpringTransactions(manager)).schema(properties.schema());
-        return properties.waitUpTo() == null ? ledger : ledger.waitUpTo(properties.waitUpTo());
+    Ledger leaseStoreLedger(ObjectProvider<FenceClient> client, PlatformTransactionManager manager, LedgerProperties properties,
+                            ObjectProvider<LedgerListener> listeners, Environment environment) {
+        var transactions = new SpringTransactions(manager);
+        boolean hasStore = environment.getProperty("lease-store.client.enabled", Boolean.class, true);
+        Ledger ledger = hasStore ? Ledger.create(client.getObject(), transactions) : Ledger.withoutStore(transactions);
+        for (LedgerListener listener : listeners.orderedStream().toList()) {
+            ledger = ledger.listener(listener);
+        }
+        return properties.configure(ledger);
+    }
+
+    /** Inside the transaction: both advisors have the lowest precedence by default, and this one is registered later. */
+    @Bean
+    @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+    @ConditionalOnBean(name = {TransactionManagementConfigUtils.TRANSACTION_ADVISOR_BEAN_NAME, "transactionAttributeSource"})
+    static Advisor leaseStoreRollbackAdvisor(TransactionAttributeSource transactionAttributeSource) {
+        return new RollbackAdvisor(transactionAttributeSource);
     }
 
     /** Inside the lease, and outside the transaction. */
@@ -53,12 +73,21 @@ public class LedgerAutoConfiguration {
     }
 
     @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(MeterRegistry.class)
+    static class Meters {
+        @Bean
+        LedgerMeters leaseStoreLedgerMeters(ObjectProvider<MeterRegistry> registry) {
+            return new LedgerMeters(registry);
+        }
+    }
+
+    /** Also without {@code lease-store.ledger.flyway}, because an earlier build may have set it. */
+    @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(name = "org.flywaydb.core.Flyway")
-    @ConditionalOnProperty(name = "lease-store.ledger.flyway", havingValue = "true")
     static class Migration {
         @Bean
         LedgerMigration leaseStoreLedgerMigration(LedgerProperties properties) {
-            return new LedgerMigration(properties.schema());
+            return new LedgerMigration(properties);
         }
     }
 }

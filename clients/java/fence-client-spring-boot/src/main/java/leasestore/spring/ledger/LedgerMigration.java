@@ -1,43 +1,95 @@
 package leasestore.spring.ledger;
 
+import java.sql.Connection;
+import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.SQLWarning;
 import leasestore.ledger.Ledger;
-import org.flywaydb.core.api.MigrationVersion;
-import org.flywaydb.core.api.migration.Context;
-import org.flywaydb.core.api.migration.JavaMigration;
+import org.flywaydb.core.api.FlywayException;
+import org.flywaydb.core.api.callback.Callback;
+import org.flywaydb.core.api.callback.Context;
+import org.flywaydb.core.api.callback.Event;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
-/** A repeatable Flyway migration, which runs again whenever the jar brings a new schema. */
-final class LedgerMigration implements JavaMigration {
-    private final String sql;
+/**
+ * Installs the ledger before the application's migrations, which can then register a wallet. It is a callback, because
+ * a migration leaves a row in Flyway's history, and a build without that migration fails validation.
+ */
+final class LedgerMigration implements Callback {
+    private static final Logger LOG = LoggerFactory.getLogger(LedgerMigration.class);
+    /** Version 0.3.0 was a repeatable migration. After a rollback, it runs again and changes nothing. */
+    private static final String OLD_ROWS = " WHERE version IS NULL AND script = 'leasestore.spring.ledger.LedgerMigration'";
 
-    LedgerMigration(String schema) {
-        sql = Ledger.schemaSql(schema);
+    private final LedgerProperties properties;
+
+    LedgerMigration(LedgerProperties properties) {
+        this.properties = properties;
     }
 
     @Override
-    public MigrationVersion getVersion() {
-        return null;
+    public boolean supports(Event event, Context context) {
+        return event == Event.BEFORE_VALIDATE || (event == Event.BEFORE_MIGRATE && properties.flyway());
     }
 
     @Override
-    public String getDescription() {
-        return "lease-store ledger";
-    }
-
-    @Override
-    public Integer getChecksum() {
-        return sql.hashCode();
-    }
-
-    @Override
-    public boolean canExecuteInTransaction() {
+    public boolean canHandleInTransaction(Event event, Context context) {
         return true;
     }
 
     @Override
-    public void migrate(Context context) throws SQLException {
-        try (var statement = context.getConnection().createStatement()) {
-            statement.execute(sql);
+    public void handle(Event event, Context context) {
+        try {
+            String product = context.getConnection().getMetaData().getDatabaseProductName();
+            if (!product.equals("PostgreSQL")) {
+                if (properties.flyway()) {
+                    throw new FlywayException("the ledger supports only PostgreSQL, and this database is " + product + "; remove lease-store.ledger.flyway");
+                }
+            } else if (event == Event.BEFORE_VALIDATE) {
+                deleteOldRows(context.getConnection(), context.getConfiguration().getTable());
+            } else {
+                install(context.getConnection());
+            }
+        } catch (SQLException error) {
+            throw new FlywayException("cannot migrate the ledger: " + error.getMessage(), error);
+        }
+    }
+
+    @Override
+    public String getCallbackName() {
+        return "lease-store ledger";
+    }
+
+    private void install(Connection connection) throws SQLException {
+        try (var statement = connection.createStatement()) {
+            statement.execute("SET TRANSACTION ISOLATION LEVEL READ COMMITTED");
+            statement.execute(properties.schema() == null ? Ledger.schemaSql() : Ledger.schemaSql(properties.schema()));
+            for (SQLWarning warning = statement.getWarnings(); warning != null; warning = warning.getNextWarning()) {
+                if ("01FN0".equals(warning.getSQLState())) {
+                    LOG.warn(warning.getMessage());
+                }
+            }
+        }
+    }
+
+    /** Reads first, because a role that only validates may not delete. */
+    private static void deleteOldRows(Connection connection, String table) throws SQLException {
+        String history = findHistory(connection, table);
+        try (var statement = connection.createStatement()) {
+            if (history != null && statement.executeQuery("SELECT 1 FROM " + history + OLD_ROWS).next()) {
+                statement.execute("DELETE FROM " + history + OLD_ROWS);
+                LOG.info("removed the ledger's repeatable migration from {}", history);
+            }
+        }
+    }
+
+    /** Returns the table's quoted name, or null. Flyway makes its schema the current one for a callback. */
+    private static String findHistory(Connection connection, String table) throws SQLException {
+        String sql = "SELECT quote_ident(schemaname) || '.' || quote_ident(tablename) FROM pg_tables WHERE schemaname = current_schema() AND tablename = ?";
+        try (var statement = connection.prepareStatement(sql)) {
+            statement.setString(1, table);
+            ResultSet row = statement.executeQuery();
+            return row.next() ? row.getString(1) : null;
         }
     }
 }

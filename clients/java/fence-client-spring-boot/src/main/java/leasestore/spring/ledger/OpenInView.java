@@ -13,7 +13,7 @@ import org.springframework.util.ClassUtils;
 /** Keeps the EntityManager that open-in-view binds to a request, with its stale entities and its connection, out of the ledger's calls. */
 final class OpenInView {
     private static final Logger LOG = LoggerFactory.getLogger(OpenInView.class);
-    private static final boolean HAS_HIBERNATE = ClassUtils.isPresent("org.hibernate.Session", OpenInView.class.getClassLoader());
+    static final boolean HAS_HIBERNATE = ClassUtils.isPresent("org.hibernate.Session", OpenInView.class.getClassLoader());
 
     private final EntityManagerFactory factory;
     private final AtomicBoolean warned = new AtomicBoolean();

@@ -1,7 +1,10 @@
 package leasestore.spring.ledger;
 
 import java.sql.Connection;
+import java.sql.SQLException;
+import java.time.Duration;
 import java.util.Optional;
+import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
@@ -9,8 +12,11 @@ import leasestore.client.Lease;
 import leasestore.ledger.Ledger;
 import leasestore.ledger.Transactions;
 import leasestore.spring.Leases;
+import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
+import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -36,6 +42,8 @@ public final class SpringTransactions implements Transactions {
     private final DataSource database;
     /** Null without JPA. */
     private final OpenInView view;
+    /** Null without JPA. */
+    private final CachedEntities entities;
 
     /** Takes the JDBC or JPA transaction manager of the ledger's database. */
     public SpringTransactions(PlatformTransactionManager manager) {
@@ -43,9 +51,11 @@ public final class SpringTransactions implements Transactions {
         if (manager instanceof DataSourceTransactionManager jdbc) {
             database = jdbc.getDataSource();
             view = null;
+            entities = null;
         } else if (HAS_JPA && manager instanceof JpaTransactionManager jpa && jpa.getDataSource() != null) {
             database = jpa.getDataSource();
             view = new OpenInView(jpa.getEntityManagerFactory());
+            entities = new CachedEntities(jpa.getEntityManagerFactory(), database);
         } else {
             throw new IllegalArgumentException("the ledger needs a JDBC or JPA transaction manager with a data source, not " + manager
                 + "; define a bean with Ledger.create(client, new SpringTransactions(manager))");
@@ -68,11 +78,7 @@ public final class SpringTransactions implements Transactions {
 
     @Override
     public boolean isActive() {
-        // In a @TransactionalEventListener, the finished transaction is still bound to the thread, but synchronization is off.
-        if (!TransactionSynchronizationManager.isActualTransactionActive() || !TransactionSynchronizationManager.isSynchronizationActive()) {
-            return false;
-        }
-        if (HAS_LISTENERS && FinishedTransactions.includeCurrent(database)) {
+        if (!isAnyTransactionOpen()) {
             return false;
         }
         try {
@@ -98,6 +104,69 @@ public final class SpringTransactions implements Transactions {
         if (view != null) {
             view.release();
         }
+    }
+
+    @Override
+    public DataSource dataSource() {
+        return database;
+    }
+
+    /** Callbacks after a commit still hold the transaction's connection, so enough of them would hold the whole pool. */
+    @Override
+    public Optional<Connection> idleConnection() throws SQLException {
+        if (holder().isEmpty()) {
+            return Optional.empty();
+        }
+        Connection connection = holder().get().getConnection();
+        if (isFinished() || connection.getAutoCommit()) {
+            return Optional.of(connection);
+        }
+        if (isAnyTransactionOpen()) {
+            throw new IllegalStateException("another transaction manager has a transaction on the ledger's data source, which this call cannot join; "
+                + "define a bean with Ledger.create(client, new SpringTransactions(manager))");
+        }
+        return Optional.empty();
+    }
+
+    @Override
+    public boolean canShareStatements() {
+        return holder().isEmpty() && !isRouted(database);
+    }
+
+    @Override
+    public Optional<Duration> timeLeft() {
+        return holder().filter(holder -> holder.hasTimeout() && !isFinished()).map(holder -> Duration.ofMillis(holder.getTimeToLiveInMillis()));
+    }
+
+    @Override
+    public <T> T callWallet(Supplier<T> statement) {
+        return entities != null && isActive() ? entities.synchronizeAround(statement) : statement.get();
+    }
+
+    @Override
+    public void wroteEntries() {
+        if (isAnyTransactionOpen()) {
+            RollbackAdvisor.recordWrite();
+        }
+    }
+
+    /** In a transactional event listener, the finished transaction is still bound to the thread, but synchronization is off. */
+    private boolean isAnyTransactionOpen() {
+        return TransactionSynchronizationManager.isActualTransactionActive() && TransactionSynchronizationManager.isSynchronizationActive() && !isFinished();
+    }
+
+    private boolean isFinished() {
+        return HAS_LISTENERS && FinishedTransactions.includeCurrent(database);
+    }
+
+    private Optional<ConnectionHolder> holder() {
+        return Optional.ofNullable((ConnectionHolder) TransactionSynchronizationManager.getResource(database))
+            .filter(holder -> holder.getConnectionHandle() != null);
+    }
+
+    /** A routing data source usually selects its shard or tenant by a thread-local value. */
+    private static boolean isRouted(DataSource source) {
+        return source instanceof DelegatingDataSource proxy ? isRouted(proxy.getTargetDataSource()) : source instanceof AbstractRoutingDataSource;
     }
 
     private TransactionStatus transaction(int propagation) {

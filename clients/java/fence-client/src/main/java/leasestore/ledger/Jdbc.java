@@ -1,0 +1,70 @@
+package leasestore.ledger;
+
+import java.lang.reflect.Method;
+import java.sql.Connection;
+import java.sql.PreparedStatement;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Locale;
+import leasestore.ledger.LedgerTransaction.RowMapper;
+
+/** Binds parameters and reads rows. */
+final class Jdbc {
+    /** Null with a driver other than pgJDBC. */
+    private static final Method SET_PREPARE_THRESHOLD = findSetPrepareThreshold();
+
+    private Jdbc() {}
+
+    /** Runs statements of which one returns rows. They are not prepared on the server, which a pooler may not support. */
+    static <T> List<T> queryUnprepared(Connection connection, String sql, RowMapper<T> mapper, Object... parameters) throws SQLException {
+        try (var statement = connection.prepareStatement(sql)) {
+            disablePreparation(statement);
+            bind(statement, parameters);
+            boolean hasRows = statement.execute();
+            while (!hasRows && statement.getUpdateCount() >= 0) {
+                hasRows = statement.getMoreResults();
+            }
+            return rows(statement.getResultSet(), mapper);
+        }
+    }
+
+    static void bind(PreparedStatement statement, Object[] parameters) throws SQLException {
+        for (int i = 0; i < parameters.length; i++) {
+            statement.setObject(i + 1, parameters[i]);
+        }
+    }
+
+    static <T> List<T> rows(ResultSet row, RowMapper<T> mapper) throws SQLException {
+        var rows = new ArrayList<T>();
+        while (row.next()) {
+            rows.add(mapper.map(row));
+        }
+        return rows;
+    }
+
+    static <C extends Enum<C>> C constant(Class<C> type, ResultSet row, String column) throws SQLException {
+        String name = row.getString(column);
+        return name == null ? null : Enum.valueOf(type, name.toUpperCase(Locale.ROOT));
+    }
+
+    private static void disablePreparation(PreparedStatement statement) throws SQLException {
+        if (SET_PREPARE_THRESHOLD == null || !statement.isWrapperFor(SET_PREPARE_THRESHOLD.getDeclaringClass())) {
+            return;
+        }
+        try {
+            SET_PREPARE_THRESHOLD.invoke(statement.unwrap(SET_PREPARE_THRESHOLD.getDeclaringClass()), 0);
+        } catch (ReflectiveOperationException error) {
+            throw new SQLException("cannot set the statement's prepare threshold", error);
+        }
+    }
+
+    private static Method findSetPrepareThreshold() {
+        try {
+            return Class.forName("org.postgresql.PGStatement").getMethod("setPrepareThreshold", int.class);
+        } catch (ReflectiveOperationException otherDriver) {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,49 @@
+package leasestore.ledger;
+
+import java.util.Map;
+
+/** Writes a JSON object. The server takes results apart, so the client needs no parser and no JSON library. */
+final class JsonObject {
+    private final StringBuilder members = new StringBuilder();
+
+    static JsonObject of(Map<String, String> values) {
+        var object = new JsonObject();
+        values.forEach(object::put);
+        return object;
+    }
+
+    /** Adds a string, an integer, a boolean or another object. A null value is left out. */
+    JsonObject put(String key, Object value) {
+        if (value == null) {
+            return this;
+        }
+        if (!members.isEmpty()) {
+            members.append(',');
+        }
+        appendString(key);
+        members.append(':');
+        if (value instanceof String text) {
+            appendString(text);
+        } else {
+            members.append(value);
+        }
+        return this;
+    }
+
+    @Override
+    public String toString() {
+        return "{" + members + "}";
+    }
+
+    private void appendString(String text) {
+        members.append('"');
+        for (char character : text.toCharArray()) {
+            if (character < ' ' || character == '"' || character == '\\') {
+                members.append("\\u%04x".formatted((int) character));
+            } else {
+                members.append(character);
+            }
+        }
+        members.append('"');
+    }
+}

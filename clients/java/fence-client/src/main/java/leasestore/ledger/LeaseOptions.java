@@ -1,0 +1,17 @@
+package leasestore.ledger;
+
+import java.time.Duration;
+
+/** How a ledger acquires leases. A null TTL is the client's default. */
+record LeaseOptions(Duration ttl, Duration maxWait, WhenStoreUnavailable whenUnavailable) {
+    static final LeaseOptions DEFAULT = new LeaseOptions(null, Duration.ofSeconds(30), WhenStoreUnavailable.FAIL);
+
+    /** Ends the wait at the timeout of the thread's transaction. */
+    LeaseOptions within(Transactions transactions) {
+        return transactions.timeLeft().map(this::waitingAtMost).orElse(this);
+    }
+
+    LeaseOptions waitingAtMost(Duration limit) {
+        return limit.compareTo(maxWait) < 0 ? new LeaseOptions(ttl, limit, whenUnavailable) : this;
+    }
+}

@@ -1,0 +1,48 @@
+package leasestore.ledger;
+
+import java.sql.SQLException;
+import java.time.Duration;
+import java.util.Optional;
+
+/** One void outside a transaction. Each try waits briefly, so that blocked voids do not fill the pool. */
+final class VoidRun {
+    private static final String NAME = "the void";
+    private static final Duration FIRST_WAIT = Duration.ofMillis(10);
+    private static final Duration LATER_WAIT = Duration.ofMillis(100);
+
+    private final Database database;
+    private final Lanes lanes;
+    private final RewardCalls.Voiding call;
+
+    VoidRun(Database database, Lanes lanes, RewardCalls.Voiding call) {
+        this.database = database;
+        this.lanes = lanes;
+        this.call = call;
+    }
+
+    VoidResult run() {
+        try {
+            Optional<VoidResult> result = send(FIRST_WAIT);
+            long deadline = System.nanoTime() + Lanes.MAX_BLOCKED.toNanos();
+            while (result.isEmpty()) {
+                Thread.sleep(Lanes.RETRY_PAUSE_MS);
+                result = lanes.retryAlone(NAME, deadline, () -> send(LATER_WAIT));
+            }
+            return result.get();
+        } catch (InterruptedException error) {
+            throw Lanes.interrupted(NAME, error);
+        }
+    }
+
+    /** Returns nothing if it was blocked. */
+    private Optional<VoidResult> send(Duration wait) {
+        try (var connection = new Autocommit(database)) {
+            return Optional.of(connection.run(call.waiting(wait)).get(0));
+        } catch (SQLException error) {
+            if (SqlErrors.isBlocked(error)) {
+                return Optional.empty();
+            }
+            throw Autocommit.translate(database, error);
+        }
+    }
+}
