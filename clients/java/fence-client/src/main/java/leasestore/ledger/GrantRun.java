@@ -9,7 +9,8 @@ import leasestore.ledger.RewardCalls.Reply;
 
 /** One grant outside a transaction: its lease, its statement, and the retries of both. */
 final class GrantRun {
-    private static final Duration MAX_QUEUED = Duration.ofSeconds(30);
+    private static final Duration MAX_STALL = Duration.ofSeconds(30);
+    private static final int MAX_STALE_LEASES = 3;
 
     private final Database database;
     private final Lanes lanes;
@@ -18,6 +19,7 @@ final class GrantRun {
     private final Grant grant;
     private final long startedAt = System.nanoTime();
     private boolean admitted;
+    private int staleLeases;
     /** When the first blocked request was sent, or null. */
     private Long blockedAt;
 
@@ -46,7 +48,7 @@ final class GrantRun {
 
     /** Returns nothing if the grant must start again with a new lease. */
     private Optional<GrantResult> underOneLease() throws InterruptedException {
-        if (!admitted && blockedAt == null) {
+        if (blockedAt == null) {
             admit();
         }
         boolean ownsLease = !leases.holds(Ledger.playerLease(grant.player));
@@ -55,16 +57,16 @@ final class GrantRun {
             Reply reply = sendUntilUnblocked(lease).orElse(null);
             // The lease is given up meanwhile: the pool's connections may belong to transactions that wait for it.
             if (reply == null) {
-                if (queueTimeLeft() <= 0) {
-                    throw overloaded();
-                }
+                checkProgress();
                 return Optional.empty();
             }
+            lanes.repliedAt = System.nanoTime();
             if (reply.result() != null) {
                 return Optional.of(reply.result());
             }
             RuntimeException error = Autocommit.translate(database, reply.error());
-            if (error instanceof StaleTokenException && ownsLease && lease != null && !lease.isValid()) {
+            // If new tokens are stale too, the store is behind the database, which needs an operator.
+            if (error instanceof StaleTokenException && ownsLease && ++staleLeases < MAX_STALE_LEASES) {
                 return Optional.empty();
             }
             throw error;
@@ -106,10 +108,10 @@ final class GrantRun {
 
     /** A call with a statement of its own may hold a connection that the admitted calls are waiting for. */
     private void admit() throws InterruptedException {
-        if (database.transactions.canShareStatements()) {
-            admitted = lanes.admission.tryAcquire(queueTimeLeft(), TimeUnit.NANOSECONDS);
+        while (!admitted && database.transactions.canShareStatements()) {
+            admitted = lanes.admission.tryAcquire(MAX_STALL.toNanos(), TimeUnit.NANOSECONDS);
             if (!admitted) {
-                throw overloaded();
+                checkProgress();
             }
         }
     }
@@ -121,11 +123,11 @@ final class GrantRun {
         }
     }
 
-    private long queueTimeLeft() {
-        return MAX_QUEUED.toNanos() - (System.nanoTime() - startedAt);
-    }
-
-    private BlockedException overloaded() {
-        return new BlockedException(grant + " got no database connection within " + MAX_QUEUED.toSeconds() + " s", null);
+    /** A long queue fails no call while it moves. */
+    private void checkProgress() {
+        long now = System.nanoTime();
+        if (Math.min(now - startedAt, now - lanes.repliedAt) >= MAX_STALL.toNanos()) {
+            throw new BlockedException(grant + " got no database connection within " + MAX_STALL.toSeconds() + " s", null);
+        }
     }
 }

@@ -16,6 +16,8 @@ final class Lanes {
     final Semaphore admission = new Semaphore(256, true);
     final GrantQueue newGrants;
     final GrantQueue blockedGrants;
+    /** When any grant last got a reply from the database. */
+    volatile long repliedAt = System.nanoTime();
     private final Semaphore blockedCalls = new Semaphore(1, true);
 
     Lanes(Database database) {
@@ -37,7 +39,7 @@ final class Lanes {
     }
 
     static BlockedException blocked(Object call, Throwable cause) {
-        return new BlockedException(call + " waited " + MAX_BLOCKED.toSeconds() + " s for another transaction's locks", cause);
+        return new BlockedException(call + " gave up waiting for another transaction's locks", cause);
     }
 
     static LedgerException interrupted(Object call, InterruptedException error) {

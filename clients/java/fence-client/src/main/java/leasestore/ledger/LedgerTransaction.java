@@ -15,6 +15,7 @@ import java.util.Objects;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import leasestore.client.Lease;
 
 /** The ledger's operations in one open transaction. It is not thread-safe. After a database error, the transaction can only roll back. */
@@ -68,7 +69,7 @@ public final class LedgerTransaction {
 
     /** Like {@link Ledger#get(String, String)}, in this transaction. */
     public Optional<Reward> get(String player, String event) {
-        return run(RewardCalls.get(player, event)).stream().findFirst();
+        return run(RewardCalls.get(player, event), null).stream().findFirst();
     }
 
     /** Like {@link #get(String, String)}. */
@@ -148,7 +149,7 @@ public final class LedgerTransaction {
     /** Runs a query with {@code ?} placeholders, and returns its rows. */
     public <T> List<T> query(String sql, RowMapper<T> mapper, Object... parameters) {
         try {
-            return rows(sql, mapper, parameters);
+            return rows(sql, null, mapper, parameters);
         } catch (SQLException error) {
             throw SqlErrors.translate(error, lease);
         }
@@ -157,7 +158,8 @@ public final class LedgerTransaction {
     /** Runs a statement with {@code ?} placeholders, and returns the number of rows that it changed. */
     public int update(String sql, Object... parameters) {
         try (var statement = connection().prepareStatement(sql)) {
-            bind(statement, parameters);
+            Jdbc.bind(statement, parameters);
+            limit(statement, null);
             return statement.executeUpdate();
         } catch (SQLException error) {
             throw SqlErrors.translate(error, lease);
@@ -215,31 +217,31 @@ public final class LedgerTransaction {
     }
 
     GrantResult runGrant(Grant grant) {
-        return callWallet(RewardCalls.grant(grant, lease));
+        return callWallet(grant, RewardCalls.grant(grant, lease), Lanes.MAX_BLOCKED);
     }
 
     VoidResult runVoid(RewardCalls.Voiding call) {
-        try {
-            return callWallet(call.waiting(Lanes.MAX_BLOCKED));
-        } catch (LedgerException error) {
-            throw "55P03".equals(error.sqlState()) ? Lanes.blocked("the void", error.getCause()) : error;
-        }
+        return callWallet("the void", call.waiting(Lanes.MAX_BLOCKED), null);
     }
 
     /** Returns the number of transactions that it ended. */
     private int takeOver(String name, boolean allowStale) {
         try {
             String function = database.schema(connection).quoted() + ".ledger_take_over(?, ?, allow_stale => ?)";
-            return rows("SELECT " + TAKEOVERS + ", " + function + ", " + TAKEOVERS,
+            return rows("SELECT " + TAKEOVERS + ", " + function + ", " + TAKEOVERS, null,
                 row -> row.getInt(3) - row.getInt(1), name, lease.token(name), allowStale).get(0);
         } catch (SQLException error) {
             throw database.translate(error, lease);
         }
     }
 
-    private <T> T callWallet(Call<T> call) {
+    private <T> T callWallet(Object name, Call<T> call, Duration timeout) {
         database.transactions.wroteEntries();
-        return database.transactions.callWallet(() -> run(call).get(0));
+        try {
+            return database.transactions.callWallet(() -> run(call, timeout).get(0));
+        } catch (LedgerException error) {
+            throw SqlErrors.causes(error).anyMatch(SqlErrors::isBlocked) ? Lanes.blocked(name, error.getCause()) : error;
+        }
     }
 
     private <T> List<T> write(String function, RowMapper<T> mapper, Object... arguments) {
@@ -249,20 +251,21 @@ public final class LedgerTransaction {
 
     private <T> List<T> call(String function, RowMapper<T> mapper, Object... arguments) {
         Text.checkUnicode("an argument", Arrays.deepToString(arguments));
-        return run(new Call<>("*", function, mapper, arguments));
+        return run(new Call<>("*", function, mapper, arguments), null);
     }
 
-    private <T> List<T> run(Call<T> call) {
+    private <T> List<T> run(Call<T> call, Duration timeout) {
         try {
-            return rows(call.sql(database.schema(connection())), call.mapper(), call.arguments());
+            return rows(call.sql(database.schema(connection())), timeout, call.mapper(), call.arguments());
         } catch (SQLException error) {
             throw database.translate(error, lease);
         }
     }
 
-    private <T> List<T> rows(String sql, RowMapper<T> mapper, Object... parameters) throws SQLException {
+    private <T> List<T> rows(String sql, Duration timeout, RowMapper<T> mapper, Object... parameters) throws SQLException {
         try (var statement = connection().prepareStatement(sql)) {
-            bind(statement, parameters);
+            Jdbc.bind(statement, parameters);
+            limit(statement, timeout);
             return Jdbc.rows(statement.executeQuery(), mapper);
         }
     }
@@ -275,10 +278,9 @@ public final class LedgerTransaction {
         return id;
     }
 
-    /** Also applies the transaction's timeout, rounded up to whole seconds. */
-    private void bind(PreparedStatement statement, Object[] parameters) throws SQLException {
-        Jdbc.bind(statement, parameters);
-        Optional<Duration> timeLeft = database.transactions.timeLeft();
+    /** Applies the statement's timeout, which may be null, or the transaction's if that is shorter. JDBC takes whole seconds. */
+    private void limit(PreparedStatement statement, Duration timeout) throws SQLException {
+        Optional<Duration> timeLeft = Stream.concat(Stream.ofNullable(timeout), database.transactions.timeLeft().stream()).min(Duration::compareTo);
         if (timeLeft.isPresent()) {
             statement.setQueryTimeout((int) timeLeft.get().plusMillis(999).toSeconds());
         }

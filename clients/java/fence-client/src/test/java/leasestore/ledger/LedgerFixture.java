@@ -1,10 +1,14 @@
 package leasestore.ledger;
 
-import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 
 import com.zaxxer.hikari.HikariDataSource;
+import java.io.ByteArrayOutputStream;
+import java.io.PrintStream;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.locks.LockSupport;
+import java.util.function.BooleanSupplier;
 import leasestore.client.FenceClient;
 import leasestore.client.Lease;
 import leasestore.client.TestStore;
@@ -25,10 +29,7 @@ abstract class LedgerFixture {
         store = TestStore.start();
         client = FenceClient.connect(store.address());
         schema = new Schema("A \"b\" 'c' \\ ?; " + UUID.randomUUID());
-        pool = new HikariDataSource();
-        pool.setJdbcUrl(System.getenv("JDBC_URL"));
-        pool.setMaximumPoolSize(3);
-        pool.setConnectionInitSql("SET search_path = " + schema.quoted());
+        pool = newPool(3);
         ledger = Ledger.create(client, pool).schema(schema.name());
         ledger.installSchema();
         sql("CREATE TABLE written (name text)");
@@ -36,7 +37,7 @@ abstract class LedgerFixture {
 
     @AfterEach
     void everyConnectionIsReturned() {
-        assertEquals(0, pool.getHikariPoolMXBean().getActiveConnections());
+        await(() -> pool.getHikariPoolMXBean().getActiveConnections() == 0);
     }
 
     @AfterAll
@@ -45,6 +46,33 @@ abstract class LedgerFixture {
         pool.close();
         client.close();
         store.close();
+    }
+
+    static HikariDataSource newPool(int size) {
+        var created = new HikariDataSource();
+        created.setJdbcUrl(System.getenv("JDBC_URL"));
+        created.setMaximumPoolSize(size);
+        created.setConnectionInitSql("SET search_path = " + schema.quoted());
+        return created;
+    }
+
+    static void await(BooleanSupplier condition) {
+        while (!condition.getAsBoolean()) {
+            assertFalse(Thread.currentThread().isInterrupted(), "interrupted while waiting");
+            LockSupport.parkNanos(5_000_000);
+        }
+    }
+
+    static String logOf(Runnable action) {
+        PrintStream original = System.err;
+        var log = new ByteArrayOutputStream();
+        System.setErr(new PrintStream(log));
+        try {
+            action.run();
+        } finally {
+            System.setErr(original);
+        }
+        return log.toString();
     }
 
     static void sql(String statement, Object... parameters) {

@@ -58,6 +58,23 @@ class LedgerTest extends LedgerFixture {
     }
 
     @Test
+    void withoutAWalletAGrantGoesToTheOutbox() {
+        GrantResult result = ledger.grant(Grant.of("bob", "quest-1").item("gold", 5));
+        assertEquals(Delivery.OUTBOX, result.delivery());
+        assertEquals(List.of(new LedgerEntry(result.claimId(), "bob", "quest-1", "gold", 5)), ledger.withoutLease(tx -> tx.takeDeliveries(10)));
+    }
+
+    @Test
+    void aStricterIsolationLevelIsNotLoweredSilently() {
+        try (var strict = newPool(1)) {
+            strict.setTransactionIsolation("TRANSACTION_SERIALIZABLE");
+            Ledger lowering = Ledger.create(client, strict).schema(schema.name());
+            assertTrue(logOf(() -> lowering.transaction("strict", tx -> null)).contains("SERIALIZABLE"));
+            assertEquals("", logOf(() -> lowering.transaction("strict", tx -> null)));
+        }
+    }
+
+    @Test
     void invalidArgumentsAreRefused() {
         Claim empty = Claim.of(1, "quest-1");
         Claim random = Claim.of(1, UUID.randomUUID().toString()).item("gold", 1).credited();

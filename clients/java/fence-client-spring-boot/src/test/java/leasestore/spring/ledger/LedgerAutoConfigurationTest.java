@@ -1,12 +1,19 @@
 package leasestore.spring.ledger;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import java.util.List;
 import javax.sql.DataSource;
 import leasestore.client.FenceClient;
 import leasestore.junit.LeaseStoreExtension;
+import leasestore.ledger.Grant;
 import leasestore.ledger.Ledger;
+import leasestore.ledger.SchemaException;
+import leasestore.spring.Fixtures;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
+import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
@@ -39,5 +46,12 @@ class LedgerAutoConfigurationTest {
             context.refresh();
             assertEquals(databases == 1 ? 1 : 0, context.getBeansOfType(Ledger.class).size());
         }
+    }
+
+    @Test
+    void anotherDatabaseIsRefusedByName() {
+        Ledger ledger = Ledger.create(STORE.client(), new DriverManagerDataSource("jdbc:h2:mem:;MODE=MySQL"));
+        List<Executable> calls = List.of(ledger::installSchema, () -> ledger.transaction("name", tx -> null), () -> ledger.grant(Grant.of(1, "quest-1")));
+        calls.forEach(call -> Fixtures.assertContains("only PostgreSQL, and this database is H2", assertThrows(SchemaException.class, call).getMessage()));
     }
 }

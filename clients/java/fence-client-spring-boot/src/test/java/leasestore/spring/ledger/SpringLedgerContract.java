@@ -9,6 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.zaxxer.hikari.HikariDataSource;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
@@ -43,6 +44,7 @@ import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
 import org.springframework.jdbc.core.simple.JdbcClient;
+import org.springframework.transaction.TransactionTimedOutException;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -55,6 +57,28 @@ abstract class SpringLedgerContract {
         @WithLease(name = "wallet")
         @Transactional
         public void inTransaction(Runnable work) {
+            work.run();
+        }
+
+        @WithLease(name = "wallet")
+        @Transactional
+        public void failUnderLease(Runnable work) throws IOException {
+            fail(work);
+        }
+
+        @Transactional
+        public void fail(Runnable work) throws IOException {
+            work.run();
+            throw new IOException();
+        }
+
+        @Transactional(noRollbackFor = IOException.class)
+        public void failAndCommit(Runnable work) throws IOException {
+            fail(work);
+        }
+
+        @Transactional(timeout = 1)
+        public void withTimeout(Runnable work) {
             work.run();
         }
 
@@ -138,6 +162,31 @@ abstract class SpringLedgerContract {
         annotated.inTransaction(grants);
         assertEquals(2, gold());
         assertThrows(NoTransactionException.class, () -> annotated.underOrderLease("1", grants));
+    }
+
+    @Test
+    void aCheckedExceptionRollsBackTheMethodsClaim() {
+        Claim claim = Claim.of(1, "checked").item("gold", 1).credited();
+        Runnable claims = () -> assertTrue(ledger.transaction("wallet", tx -> tx.claim(claim)).applied());
+        assertThrows(IOException.class, () -> annotated.failUnderLease(() -> ledger.fence(Leases.current()).claim(claim)));
+        assertThrows(IOException.class, () -> annotated.fail(claims));
+        assertThrows(IOException.class, () -> annotated.failAndCommit(claims));
+        assertFalse(ledger.transaction("wallet", tx -> tx.claim(claim)).applied());
+    }
+
+    @Test
+    void aMethodWithoutEntriesKeepsSpringsRollbackRule() {
+        annotated.inTransaction(() -> {
+            grant(ledger.fence(Leases.current()), "outer");
+            assertThrows(IOException.class, () -> annotated.fail(() -> ledger.transaction("wallet", tx -> addGold())));
+        });
+        assertEquals(2, gold());
+    }
+
+    @Test
+    void aTimeoutReachesStatementsAndTheWaitForALease() {
+        assertTimesOut("canceling statement", () -> ledger.withoutLease(tx -> tx.query("SELECT pg_sleep(600)", row -> null)));
+        STORE.client().lease("held").run(lease -> assertTimesOut("is held", () -> ledger.waitUpTo(Duration.ofHours(1)).transaction("held", tx -> null)));
     }
 
     @Test
@@ -265,6 +314,12 @@ abstract class SpringLedgerContract {
         long gold = addGold();
         reach.accept("after the write");
         return gold;
+    }
+
+    /** On a slow host, the time can be up before the ledger's call. */
+    private void assertTimesOut(String message, Runnable work) {
+        var error = assertThrows(RuntimeException.class, () -> annotated.withTimeout(work));
+        assertTrue(error instanceof TransactionTimedOutException || error.getMessage().contains(message), error::toString);
     }
 
     private long grant(LedgerTransaction tx, String event) {

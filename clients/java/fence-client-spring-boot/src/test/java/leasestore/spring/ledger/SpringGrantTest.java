@@ -1,0 +1,213 @@
+package leasestore.spring.ledger;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.micrometer.core.instrument.MeterRegistry;
+import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Phaser;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+import leasestore.client.TestStore;
+import leasestore.junit.LeaseStoreExtension;
+import leasestore.ledger.Grant;
+import leasestore.ledger.GrantResult;
+import leasestore.ledger.Ledger;
+import leasestore.ledger.LedgerException;
+import leasestore.ledger.WalletRejectedException;
+import leasestore.spring.Fixtures;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestInstance;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.junit.jupiter.api.extension.RegisterExtension;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
+import org.springframework.orm.jpa.SharedEntityManagerCreator;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.support.DefaultTransactionDefinition;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** Grants in a JPA application whose pool has two connections, with autocommit off. */
+@EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
+@TestInstance(TestInstance.Lifecycle.PER_CLASS)
+class SpringGrantTest {
+    @RegisterExtension
+    static final LeaseStoreExtension STORE = new LeaseStoreExtension();
+
+    private final String schema = "test_" + UUID.randomUUID().toString().replace("-", "");
+    private ConfigurableApplicationContext context;
+    private Ledger ledger;
+    private TransactionTemplate template;
+    private EntityManager entities;
+    private long player;
+
+    @BeforeAll
+    void start() {
+        context = application().run();
+        ledger = context.getBean(Ledger.class);
+        template = context.getBean(TransactionTemplate.class);
+        entities = SharedEntityManagerCreator.createSharedEntityManager(context.getBean(EntityManagerFactory.class));
+        ledger.installSchema();
+        ledger.withoutLease(tx -> tx.connection().createStatement().execute("""
+            CREATE TABLE wallet AS SELECT generate_series(1, 100)::bigint AS player, 1000::bigint AS gold;
+            CREATE FUNCTION credit(entry ledger_entry) RETURNS bigint LANGUAGE sql AS $$
+                UPDATE wallet SET gold = gold + entry.amount WHERE player = entry.player_id::bigint RETURNING gold $$;
+            SELECT ledger_set_wallet('credit')"""));
+    }
+
+    @BeforeEach
+    void useANewPlayer() {
+        player++;
+    }
+
+    @AfterAll
+    void stop() {
+        ledger.withoutLease(tx -> tx.update("DROP SCHEMA " + schema + " CASCADE"));
+        context.close();
+    }
+
+    @Test
+    void callsJoinTheOpenTransaction() {
+        grant("quest-1");
+        template.executeWithoutResult(status -> {
+            assertTrue(grant("quest-2").fenced());
+            assertEquals(1, ledger.voidEvent(player, "quest-1", "refund").reversals());
+            assertTrue(ledger.get(player, "quest-2").isPresent());
+            assertTrue(STORE.client().lease(Ledger.playerLease(player)).tryAcquire().isEmpty());
+            status.setRollbackOnly();
+        });
+        assertEquals(Map.of("gold", 2_000L), grant("quest-2").balances());
+    }
+
+    @Test
+    void anEntityDoesNotOverwriteACreditInItsTransaction() {
+        ledger.transaction(Ledger.playerLease(player), tx -> {
+            Wallet wallet = entities.find(Wallet.class, player);
+            wallet.gold -= 100;
+            grant("quest-1");
+            wallet.gold -= 10;
+            return null;
+        });
+        assertEquals(1_390, gold());
+    }
+
+    @Test
+    void aRefundWaitsForASpend() {
+        ledger.grant(Grant.of(player, "pack-1").item("gold", 500).sourceKey("store:1"));
+        ledger.transaction(Ledger.playerLease(player), tx -> {
+            Wallet wallet = entities.find(Wallet.class, player);
+            var refund = inBackground(() -> ledger.voidSource("store:1", "refund"));
+            String waiters = "SELECT FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))";
+            Fixtures.await(() -> refund.isDone() || !tx.query(waiters, row -> null).isEmpty());
+            wallet.gold -= 100;
+            return refund;
+        }).join();
+        assertEquals(900, gold());
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void transactionsThatHoldTheWholePoolCanGrant(boolean afterCommit) {
+        var both = new Phaser(2);
+        Stream.of("quest-1", "quest-2").map(event -> inBackground(() -> template.executeWithoutResult(status -> {
+            both.arriveAndAwaitAdvance();
+            if (!afterCommit) {
+                grant(event);
+            }
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCommit() {
+                    assertEquals(afterCommit, grant(event).applied());
+                }
+            });
+        }))).toList().forEach(CompletableFuture::join);
+        assertEquals(2_000, gold());
+    }
+
+    @ParameterizedTest
+    @ValueSource(ints = {TransactionDefinition.PROPAGATION_REQUIRES_NEW, TransactionDefinition.PROPAGATION_NOT_SUPPORTED})
+    void aCallDoesNotWaitForItsOwnSuspendedTransaction(int propagation) {
+        var apart = new TransactionTemplate(template.getTransactionManager(), new DefaultTransactionDefinition(propagation));
+        var error = assertThrows(IllegalStateException.class,
+            () -> ledger.transaction(Ledger.playerLease(player), tx -> apart.execute(status -> grant("quest-1"))));
+        Fixtures.assertContains("wait for itself", error.getMessage());
+    }
+
+    @Test
+    void aTransactionThatCannotBeJoinedIsRefused() {
+        var foreign = new TransactionTemplate(new DataSourceTransactionManager(context.getBean(DataSource.class)));
+        assertThrows(IllegalStateException.class, () -> foreign.execute(status -> grant("quest-1")));
+        var strict = new TransactionTemplate(template.getTransactionManager());
+        strict.setIsolationLevel(TransactionDefinition.ISOLATION_SERIALIZABLE);
+        Fixtures.assertContains("READ COMMITTED", assertThrows(LedgerException.class, () -> strict.execute(status -> grant("quest-1"))).getMessage());
+    }
+
+    @Test
+    void aRoutingDataSourceSeesTheCallersThread() {
+        var shards = new AbstractRoutingDataSource() {
+            @Override
+            protected Object determineCurrentLookupKey() {
+                return Thread.currentThread();
+            }
+        };
+        shards.setTargetDataSources(Map.of(Thread.currentThread(), context.getBean(DataSource.class)));
+        shards.afterPropertiesSet();
+        Ledger routed = Ledger.withoutStore(new SpringTransactions(new DataSourceTransactionManager(shards))).schema(schema);
+        assertTrue(routed.grant(Grant.of(player, "quest-1").item("gold", 1)).applied());
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"lease-store.client.enabled=false", "lease-store.ledger.when-store-unavailable=grant-unfenced"})
+    void unfencedGrantsAreConfiguredAndMeasured(String property) {
+        TestStore stopped = TestStore.start();
+        stopped.close();
+        try (var other = application().properties(property, "lease-store.addresses=" + stopped.address(), "lease-store.operation-timeout=100ms").run()) {
+            Ledger unfenced = other.getBean(Ledger.class);
+            Grant grant = Grant.of(player, "quest-1").item("gold", 500);
+            unfenced.grant(grant);
+            unfenced.grant(grant);
+            assertThrows(WalletRejectedException.class, () -> unfenced.grant(Grant.of(999, "quest-1").item("gold", 1)));
+            MeterRegistry meters = other.getBean(MeterRegistry.class);
+            for (String outcome : List.of("applied", "replayed", "rejected")) {
+                assertEquals(1, meters.get("ledger.client.calls").tags("operation", "grant", "outcome", outcome).timer().count());
+            }
+            assertEquals(1, meters.get("ledger.client.unfenced").counter().count());
+            assertEquals(0, meters.get("ledger.client.takeovers").counter().count());
+        }
+    }
+
+    private SpringApplicationBuilder application() {
+        return new SpringApplicationBuilder(SpringLedgerContract.Application.class, SimpleMeterRegistry.class).properties(
+            "lease-store.addresses=" + STORE.address(), "lease-store.ledger.schema=" + schema,
+            "spring.datasource.url=" + System.getenv("JDBC_URL") + "&currentSchema=" + schema,
+            "spring.datasource.hikari.maximum-pool-size=2", "spring.datasource.hikari.auto-commit=false");
+    }
+
+    private GrantResult grant(String event) {
+        return ledger.grant(Grant.of(player, event).item("gold", 500));
+    }
+
+    private long gold() {
+        return template.execute(status -> entities.find(Wallet.class, player).gold);
+    }
+
+    private static CompletableFuture<Void> inBackground(Runnable call) {
+        return CompletableFuture.runAsync(call, task -> new Thread(task).start());
+    }
+}
