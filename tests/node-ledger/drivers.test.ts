@@ -21,6 +21,7 @@ import {
     credit,
     creditsOf,
     newId,
+    oddSchema,
     pool,
     relay,
     servers,
@@ -53,7 +54,7 @@ for (const [name, connect] of Object.entries(DRIVERS)) {
     describe(name, () => {
         test("installs a schema with any name, and keeps 64-bit values exact", async (t) => {
             const { driver, id } = await open(t);
-            const ledger = new Ledger(client, driver.db, { schema: `A "b" $1 '${id}` });
+            const ledger = new Ledger(client, driver.db, { schema: oddSchema(t) });
             const claim = { player: BIGINT_MAX, event: "2026-01-01T00:00:00.000Z", items: { gold: BIGINT_MAX } };
             const grant = (): Promise<unknown> => ledger.transaction(id, (tx) => tx.claim(claim));
             await assert.rejects(grant(), { name: "SchemaError", message: /installSchema/ });

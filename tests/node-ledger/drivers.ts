@@ -1,15 +1,21 @@
 // Each driver with its default settings. Compiling and linting this file checks the inferred type of `tx.db`.
 
 import { PrismaPg } from "@prisma/adapter-pg";
+import { defineContract, postgres15, postgresDriver } from "@prisma/orm-postgres/contract-builder";
+import prisma8 from "@prisma/orm-postgres/runtime";
 import { drizzle as drizzleOnPg } from "drizzle-orm/node-postgres";
 import { pgTable, text } from "drizzle-orm/pg-core";
 import { drizzle as drizzleOnPostgresJs } from "drizzle-orm/postgres-js";
-import type { Database, TransactionOf } from "fence-client";
+import type { Database, QueryFunction, TransactionOf } from "fence-client";
+import { CompiledQuery, Kysely, PostgresDialect } from "kysely";
 import pg from "pg";
 import postgres from "postgres";
 import postgres3 from "postgres-3";
+import { PrismaPg as Prisma6Pg } from "prisma-adapter-pg-6";
+import { DataSource } from "typeorm";
 
 import { PrismaClient } from "./generated/client.js";
+import { PrismaClient as Prisma6Client } from "./generated-6/client.js";
 
 export interface Driver<D extends Database = Database> {
     readonly db: D;
@@ -92,12 +98,47 @@ export const DRIVERS: Record<string, (url: string) => Driver | Promise<Driver>> 
             close: () => db.$client.end(),
         });
     },
-    Prisma(url) {
+    "Prisma 6"(url) {
+        const prisma = new Prisma6Client({ adapter: new Prisma6Pg({ connectionString: url }) });
+        return driver(prisma, {
+            begin: (work) => prisma.$transaction(work),
+            insert: (db, subject) => db.credit.create({ data: { subject } }),
+            close: () => prisma.$disconnect(),
+        });
+    },
+    "Prisma 7"(url) {
         const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url }) });
         return driver(prisma, {
             begin: (work) => prisma.$transaction(work),
             insert: (db, subject) => db.credit.create({ data: { subject } }),
             close: () => prisma.$disconnect(),
         });
+    },
+};
+
+interface QueryDriver {
+    readonly db: Database | QueryFunction;
+    close(): Promise<void>;
+}
+
+/** The libraries on which the ledger runs only single statements. */
+export const QUERY_DRIVERS: Record<string, (url: string) => QueryDriver | Promise<QueryDriver>> = {
+    Kysely(url) {
+        const pool = new pg.Pool({ connectionString: url }).on("connect", (client) =>
+            client.on("error", () => undefined),
+        );
+        const db = new Kysely({ dialect: new PostgresDialect({ pool }) });
+        return { db: (text, values) => db.executeQuery(CompiledQuery.raw(text, values)), close: () => db.destroy() };
+    },
+    async TypeORM(url) {
+        const dataSource = await new DataSource({ type: "postgres", url }).initialize();
+        return { db: (text, values) => dataSource.query(text, values), close: () => dataSource.destroy() };
+    },
+    "Prisma 8"(url) {
+        const contract = defineContract({ requiredCapabilities: [...postgres15, ...postgresDriver] }, () => ({
+            models: {},
+        }));
+        const db = prisma8({ contract, url });
+        return { db, close: () => db.close() };
     },
 };

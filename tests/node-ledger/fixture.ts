@@ -29,6 +29,13 @@ export function newId(): string {
     return `id-${process.pid}-${++ids}`;
 }
 
+/** A schema name that needs quoting. The schema is dropped after the test. */
+export function oddSchema(t: TestContext): string {
+    const name = `A "b" $1 $client$ '${newId()}`;
+    t.after(() => pool.query(`DROP SCHEMA IF EXISTS ${pg.escapeIdentifier(name)} CASCADE`));
+    return name;
+}
+
 /** The application's write. It is not idempotent, so a repetition shows. */
 export function credit(tx: LedgerTransaction, subject: string): Promise<number> {
     return tx.update("INSERT INTO credit (subject) VALUES ($1)", [subject]);

@@ -107,9 +107,12 @@ test("a claim takes three round trips on pg, and is prepared unless that is turn
     for (const prepare of [undefined, false]) {
         const player = newId();
         const db = await connection(t);
+        const ledger = new Ledger(client, db, { prepare });
+        // The first call also finds the schema.
+        await ledger.withoutLease(() => undefined);
         const query = t.mock.method(db, "query");
         const claim = { player, event: "quest-1", items: { gold: 1 } };
-        await new Ledger(client, db, { prepare }).transaction(player, (tx) => tx.claim(claim));
+        await ledger.transaction(player, (tx) => tx.claim(claim));
         assert.equal(query.mock.callCount(), 3);
         assert.equal((await db.query("SELECT FROM pg_prepared_statements")).rowCount, prepare === false ? 0 : 1);
     }

@@ -38,13 +38,17 @@ export class Acquire {
     #turn: Turn | undefined;
     #slot: Slot | undefined;
     #warnAt: number | undefined;
+    #failingSince: number | undefined;
 
     constructor(session: Session, request: LeaseRequest) {
         this.#session = session;
         this.#request = request;
         this.#waitUntil = now() + request.waitMs;
         this.#attempts = new Attempts(() => this.#what, session.settings.operationTimeoutMs, request.waitMs);
-        this.#attempts.onRetry = (error) => this.#warn(error);
+        this.#attempts.onRetry = (error) => {
+            this.#checkOutage(error);
+            this.#warn(error);
+        };
     }
 
     async run(): Promise<Result> {
@@ -105,6 +109,7 @@ export class Acquire {
 
             const answer = await acquireSender.send(() => this.#command(0), this.#attempts, this.task);
             if ((answer.reply as unknown[])[0] !== "held" || this.#waitLeftMs === 0) return answer;
+            this.#failingSince = undefined;
             this.#turn?.refused();
             if (this.#turn?.mayAsk()) {
                 const slot = this.#claimSlot();
@@ -134,7 +139,7 @@ export class Acquire {
                 if (!(error instanceof CallError)) throw error;
                 if (error.mayHaveApplied && now() - askedAt > WARN_AFTER_MS) {
                     this.#attempts.resetBackoff();
-                    this.#warnAt = undefined;
+                    this.#warnAt = this.#failingSince = undefined;
                 }
                 await this.#attempts.failed(error, this.task);
                 // A full server still answers on the connections that are open.
@@ -217,6 +222,14 @@ export class Acquire {
         this.#requestId = randomUUID();
         this.#wasSent = false;
         this.#attempts.mayHaveApplied = false;
+    }
+
+    #checkOutage(error: CallError): void {
+        if (!this.#request.endsAtOutage || this.#waitLeftMs === 0) return;
+        // The first failure is always retried.
+        const since = this.#failingSince ?? Infinity;
+        if (now() - since >= this.#session.settings.operationTimeoutMs) throw this.#attempts.giveUp(error);
+        this.#failingSince ??= now();
     }
 
     /** Says why a wait is not in the queue, once that has lasted longer than a failover. */

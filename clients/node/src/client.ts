@@ -13,6 +13,13 @@ type Names = string | readonly string[];
 type LeaseOf<N extends Names> = N extends string ? Lease : MultiLease;
 type Work<N extends Names, T> = (lease: LeaseOf<N>) => T | Promise<T>;
 
+/** @internal */
+export interface ScopedLease {
+    readonly lease: Lease;
+    /** Releases the lease, and never rejects. */
+    readonly end: () => Promise<void>;
+}
+
 /** A client of one lease-store cluster. Create one for the process, and close it at shutdown. */
 export class FenceClient implements AsyncDisposable {
     /** The id under which the store lists this client's leases. */
@@ -62,6 +69,15 @@ export class FenceClient implements AsyncDisposable {
     /** @internal Like `withLease`, but returns the result even after a loss: a fenced commit decides for itself. */
     runScoped<N extends Names, T>(name: N, options: LeaseOptions, work: Work<N, T>): Promise<T> {
         return this.#run(name, options, work, "return");
+    }
+
+    /** @internal Acquires one name for work that `close` waits for. */
+    async acquireScoped(request: LeaseRequest, signal?: AbortSignal): Promise<ScopedLease | Holder> {
+        const result = await this.#acquire(request, signal);
+        if (!Array.isArray(result)) return result;
+        if (this.#closing) throw closedError(request);
+        const lease = new OneName(this.#session, result[0] as Hold);
+        return { lease, end: lease.beginScope() };
     }
 
     /** @internal Reports to `onWarning`. */

@@ -100,11 +100,23 @@ export abstract class Handle implements LeaseHandle {
         });
     }
 
+    /** Makes `close` wait, and keep the lease, until the returned function releases it. */
+    beginScope(): () => Promise<void> {
+        const { scopes } = this.#session;
+        const scope: Scope = { holds: this.#holds, askToStop: () => this.#askToStop() };
+        scopes.add(scope);
+        for (const hold of this.#holds) hold.isScoped = true;
+        return () => {
+            // `close` removes the scopes that it has stopped waiting for.
+            if (!scopes.items.has(scope)) return Promise.resolve();
+            scopes.delete(scope);
+            return this[Symbol.asyncDispose]();
+        };
+    }
+
     /** Runs `work` and then releases the lease. See `FenceClient.withLease`. */
     async run<T>(work: () => T | Promise<T>, afterLoss: AfterLoss): Promise<T> {
-        const scope: Scope = { holds: this.#holds, askToStop: () => this.#askToStop() };
-        this.#session.scopes.add(scope);
-        for (const hold of this.#holds) hold.isScoped = true;
+        const endScope = this.beginScope();
         let result: T;
         let finishedInTime: boolean;
         try {
@@ -116,11 +128,7 @@ export abstract class Handle implements LeaseHandle {
             const isAbort = this.#abortReason && (error as Error | undefined)?.cause === this.#abortReason;
             throw isAbort && (error as Error).name === "AbortError" ? (error as Error).cause : error;
         } finally {
-            // `close` removes the scopes that it has stopped waiting for.
-            if (this.#session.scopes.items.has(scope)) {
-                this.#session.scopes.delete(scope);
-                await this[Symbol.asyncDispose]();
-            }
+            await endScope();
         }
         if (afterLoss === "return") return result;
         // A lease that expired during a slow release had still covered the work. A forced one may not have.

@@ -70,6 +70,8 @@ export interface LeaseRequest {
     /** The options of `LEASE.LOCK` that select a shared lease or a semaphore. */
     readonly sharing: readonly (string | number)[];
     readonly metadata: string | undefined;
+    /** Whether a wait fails once the store has been unavailable for `operationTimeoutMs`. */
+    readonly endsAtOutage?: boolean;
 }
 
 const NAMES_MAX = 64;

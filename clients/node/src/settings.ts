@@ -79,7 +79,7 @@ export function settingsOf(servers: string | readonly string[], options: ClientO
     };
 }
 
-function emitWarning(warning: Error): void {
+export function emitWarning(warning: Error): void {
     process.emitWarning(warning.message, "FenceWarning");
 }
 

@@ -45,15 +45,25 @@ export const amount: Rule = (value, what) => {
     }
 };
 
-export const items: Rule = (value, what) => {
-    if (Object.prototype.toString.call(value) !== "[object Object]") {
-        throw new TypeError(`${what} must be a plain object, such as { gold: 500 }`);
-    }
-    for (const [item, count] of Object.entries(value as object)) {
-        anyText(item, `${what}: a name`);
-        amount(count, `${what}.${item}`);
-    }
-};
+export function recordOf(rule: Rule, example: string): Rule {
+    return (value, what) => {
+        if (Object.prototype.toString.call(value) !== "[object Object]") {
+            throw new TypeError(`${what} must be a plain object, such as ${example}`);
+        }
+        for (const [name, member] of Object.entries(value as object)) {
+            anyText(name, `${what}: a name`);
+            rule(member, `${what}.${name}`);
+        }
+    };
+}
+
+export const items = recordOf(amount, "{ gold: 500 }");
+
+export function oneOf(...choices: string[]): Rule {
+    return (value, what) => {
+        if (!choices.includes(value as string)) throw new RangeError(`${what} must be "${choices.join('" or "')}"`);
+    };
+}
 
 /** Returns a check of an object's fields. It refuses unknown ones, because a misspelled `credited` would pay twice. */
 export function fields(

@@ -49,3 +49,22 @@ export class RolledBackError extends LedgerError {
 export class NoTransactionError extends LedgerError {
     override readonly name = "NoTransactionError";
 }
+
+/** The wallet function raised an error or returned null. Nothing was stored, so the grant can be repeated later. */
+export class WalletRejectedError extends LedgerError {
+    override readonly name = "WalletRejectedError";
+
+    constructor(
+        message: string,
+        /** The wallet's violated constraint, if there is one and the driver reports it. */
+        readonly constraint: string | undefined,
+        options?: { cause?: unknown },
+    ) {
+        super(message, options);
+    }
+}
+
+/** Another transaction kept the player's rows locked. Nothing was stored, and the call can be repeated. */
+export class BlockedError extends LedgerError {
+    override readonly name = "BlockedError";
+}

@@ -6,11 +6,13 @@ import {
     ClaimVoidedError,
     ConflictError,
     type Constraint,
+    LedgerError,
     NoTransactionError,
     RolledBackError,
     SchemaError,
     StaleTokenError,
     TakeoverFailedError,
+    WalletRejectedError,
 } from "./errors.js";
 
 /** The fields that any of the drivers may set. */
@@ -18,6 +20,8 @@ interface DriverError {
     readonly code?: unknown;
     readonly message?: unknown;
     readonly hint?: string;
+    readonly constraint?: unknown;
+    readonly constraint_name?: string;
     readonly cause?: DriverError;
     readonly meta?: DriverError & {
         readonly driverAdapterError?: DriverError;
@@ -30,9 +34,17 @@ interface ServerError {
     readonly state: string;
     readonly message: string;
     readonly hint: string | undefined;
+    readonly constraint: string | undefined;
 }
 
-const CAUSES_MAX = 5;
+export const POSTGRESQL_ONLY =
+    "the ledger needs PostgreSQL 12 or later; on MySQL, use client.withLease with the MySQL fencing kit, " +
+    "or the HTTP API of reward-ledger";
+export const ISOLATION_REMEDY =
+    "give the ledger a pool or role whose default_transaction_isolation is 'read committed'";
+
+const MYSQL_SYNTAX_MESSAGE = /corresponds to your (MySQL|MariaDB) server version/;
+const CAUSES_MAX = 6;
 /** The server ended the session: by a takeover or a shutdown, or after one of its two transaction timeouts. */
 const TERMINATED = /^(57P01|25P03|25P04)$/;
 const CONNECTION_STATE = /^(08|57P)/;
@@ -56,12 +68,13 @@ function causesOf(error: unknown): DriverError[] {
     return causes;
 }
 
-function serverErrorOf(error: unknown): ServerError | undefined {
+export function serverErrorOf(error: unknown): ServerError | undefined {
     // The innermost comes first, because Prisma's own codes look like SQLSTATEs.
     for (const cause of causesOf(error).reverse()) {
         const state = cause.originalCode ?? cause.code;
         if (typeof state === "string" && /^(\d[\dA-Z]|FN|P0|XX)[\dA-Z]{3}$/.test(state)) {
-            return { state, message: String(cause.originalMessage ?? cause.message), hint: cause.hint };
+            const constraint = typeof cause.constraint === "string" ? cause.constraint : cause.constraint_name;
+            return { state, message: String(cause.originalMessage ?? cause.message), hint: cause.hint, constraint };
         }
     }
     return undefined;
@@ -69,6 +82,16 @@ function serverErrorOf(error: unknown): ServerError | undefined {
 
 export function wasTerminated(error: unknown): boolean {
     return TERMINATED.test(serverErrorOf(error)?.state ?? "");
+}
+
+/** A lock timeout, a deadlock or a statement timeout. */
+export function isBlocked(error: unknown): boolean {
+    return /^(55P03|40P01|57014)$/.test(serverErrorOf(error)?.state ?? "");
+}
+
+/** Whether one request of a statement may have caused the error, as opposed to the server or the ledger's setup. */
+export function isDataError(error: unknown): boolean {
+    return /^(22|23|54|P0)/.test(serverErrorOf(error)?.state ?? "");
 }
 
 function hasExpired(error: unknown): boolean {
@@ -106,9 +129,37 @@ export function statementFailure(cause: unknown): unknown {
             return conflict(error.message, cause);
         case "FN007":
             return new TakeoverFailedError(error.message, { cause });
+        case "FN008":
+            return new WalletRejectedError(error.message, error.constraint || undefined, { cause });
         default:
             return cause;
     }
+}
+
+/** For the client's own statements, which are valid on PostgreSQL. */
+export function dialectFailure(cause: unknown): unknown {
+    const isMySql = causesOf(cause).some(({ message }) => MYSQL_SYNTAX_MESSAGE.test(String(message)));
+    return isMySql ? new SchemaError(POSTGRESQL_ONLY, { cause }) : statementFailure(cause);
+}
+
+function invalidArgument(problem: string, hint: string | undefined, cause: unknown): RangeError {
+    const message = problem.replace("allow_random_look => true", "allowRandomLook: true");
+    return new RangeError(hint ? `${message}. ${hint}` : message, { cause });
+}
+
+/** For a request that `ledger_grant_many` refused. */
+export function refusal(player: string, code: string, message: string, constraint: string | null): unknown {
+    const cause = Object.assign(new Error(message), { code, constraint });
+    const named = `cannot grant to player ${player}: ${message}`;
+    if (code === "FN008") return new WalletRejectedError(named, constraint ?? undefined, { cause });
+    return /^(22|23514)/.test(code) ? invalidArgument(named, undefined, cause) : statementFailure(cause);
+}
+
+/** The wallet's deferred constraints and triggers raise their errors at the commit, where the ledger cannot catch them. */
+export function deferredRejection(player: string, cause: unknown): unknown {
+    const error = serverErrorOf(cause);
+    if (!error || !/^(23|P0)/.test(error.state)) return cause;
+    return new WalletRejectedError(`cannot grant to player ${player}: ${error.message}`, error.constraint, { cause });
 }
 
 /** For a call of one of the ledger's functions, where general SQLSTATEs have a known cause. */
@@ -124,18 +175,29 @@ export function functionFailure(cause: unknown, schema: string): unknown {
             const grants = `USAGE ON SCHEMA ${schema} and EXECUTE ON ALL FUNCTIONS IN SCHEMA ${schema}`;
             return new SchemaError(`${error.message}; grant this role ${grants}`, { cause });
         }
-        case "23514": {
-            const message = error.message.replace("allow_random_look => true", "allowRandomLook: true");
-            return new RangeError(error.hint ? `${message}. ${error.hint}` : message, { cause });
-        }
+        case "23514":
+            return invalidArgument(error.message, error.hint, cause);
         default:
-            return statementFailure(cause);
+            return dialectFailure(cause);
     }
+}
+
+/** For a call that commits by itself. */
+export function autocommitFailure(cause: unknown, schema: string): unknown {
+    if (isSessionEnd(cause)) {
+        return new OutcomeUnknownError("the database connection ended during the call; it is safe to repeat", {
+            cause,
+        });
+    }
+    const error = serverErrorOf(cause);
+    if (error?.state === "25000") return new LedgerError(`${error.message}; ${ISOLATION_REMEDY}`, { cause });
+    return functionFailure(cause, schema);
 }
 
 export function installFailure(cause: unknown): unknown {
     const error = serverErrorOf(cause);
-    if (error?.state !== "42501") return cause;
+    if (error?.state === "55000") return new SchemaError(error.message, { cause });
+    if (error?.state !== "42501") return dialectFailure(cause);
     const remedy = "install the schema as the ledger's owner, or as the database's owner for a new ledger";
     return new SchemaError(`${error.message}; ${remedy}`, { cause });
 }

@@ -1,4 +1,5 @@
 export * from "./errors.js";
 export { Ledger } from "./ledger.js";
 export type * from "./payment-types.js";
+export type * from "./rewards/types.js";
 export type * from "./types.js";

@@ -1,4 +1,5 @@
 import type { LeaseOptions } from "../options.js";
+import type { Granting } from "./rewards/types.js";
 import type { FencedTransaction, GatewayResult, Payment, PaymentRequest } from "./types.js";
 
 /** The ledger keeps the note, such as the gateway's own id. Any other reply, and any exception, counts as `unknown`. */
@@ -14,9 +15,9 @@ export interface PaymentOptions<Db = unknown> {
     /** Looks an attempt up. It returns `null` only if the gateway never received it. */
     status: (payment: Payment) => GatewayReply | null | PromiseLike<GatewayReply | null>;
     /** Marks your order as paid. It runs in the transaction that records the approval, so its writes commit once. */
-    record: (tx: FencedTransaction<Db>, payment: RecordedPayment) => unknown;
+    record: (tx: FencedTransaction<Db> & Granting, payment: RecordedPayment) => unknown;
     /** Like `record`, for each declined attempt. */
-    recordDecline?: ((tx: FencedTransaction<Db>, payment: RecordedPayment) => unknown) | undefined;
+    recordDecline?: ((tx: FencedTransaction<Db> & Granting, payment: RecordedPayment) => unknown) | undefined;
     /**
      * Reads your order, which is not charged if this returns `false`. It must return `false` once `record` has committed:
      * for an approved attempt, `true` means that an operator approved it, and that `record` has yet to run.

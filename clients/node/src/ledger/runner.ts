@@ -3,22 +3,39 @@ import type { LeaseLostError } from "../errors.js";
 import type { Lease, MultiLease } from "../lease.js";
 import { checkOptions, LEASE_RULES, type LeaseOptions } from "../options.js";
 import { fencesOf } from "./arguments.js";
-import type { Transact } from "./drivers/driver.js";
-import { failureAfterLoss } from "./failures.js";
-import { type Held, Scope } from "./scope.js";
-import type { Statements } from "./statements.js";
+import type { Driver, Statement, Transact } from "./drivers/driver.js";
+import { LedgerError, NoTransactionError } from "./errors.js";
+import { failureAfterLoss, ISOLATION_REMEDY } from "./failures.js";
+import { OpenTransactions } from "./open-transactions.js";
+import type { Schema } from "./schema.js";
+import { type Held, NO_TRANSACTION, Scope } from "./scope.js";
+import { columnsOf } from "./statements.js";
+import type { Telemetry, Trace } from "./telemetry.js";
 import { Transaction } from "./transaction.js";
 
 type Work<Db, T> = (tx: Transaction<Db>) => T | Promise<T>;
 
+const DEFAULT_ISOLATION: Statement = {
+    text: "SELECT current_setting('default_transaction_isolation') AS level",
+    columns: ["level"],
+};
+const NO_TRANSACTIONS =
+    "transactions and payments need pg, postgres.js, Drizzle, or Prisma 6 or 7; create a ledger on a pg Pool for them";
+
 /** Runs work under leases and in transactions, for `Ledger` and its payments. */
 export class Runner<Db> {
+    readonly open: OpenTransactions;
+    #isolationCheck: Promise<void> | undefined;
+
     constructor(
-        private readonly client: FenceClient,
-        private readonly transact: Transact,
-        private readonly statements: Statements,
+        private readonly client: FenceClient | null,
+        private readonly driver: Driver,
+        private readonly schema: Schema,
+        private readonly telemetry: Telemetry,
         private readonly defaults: Pick<LeaseOptions, "ttlMs" | "waitMs">,
-    ) {}
+    ) {
+        this.open = new OpenTransactions(driver.connection !== undefined);
+    }
 
     /** Like `withLease`, but the work's result stands even if the lease was lost: the database has decided. */
     async leased<T>(
@@ -26,6 +43,8 @@ export class Runner<Db> {
         options: LeaseOptions,
         work: (lease: Lease | MultiLease) => Promise<T>,
     ): Promise<T> {
+        if (!this.client)
+            throw new TypeError("this ledger has no lease client; use ledger.grant or ledger.withoutLease");
         checkOptions(options, LEASE_RULES, "cannot acquire a lease");
         const { ttlMs = this.defaults.ttlMs, waitMs = this.defaults.waitMs } = options;
         let granted: Lease | MultiLease | undefined;
@@ -39,17 +58,57 @@ export class Runner<Db> {
         }
     }
 
-    fenced<T>(lease: Held, work: Work<Db, T>, { allowStale = false } = {}): Promise<T> {
-        const scope = new Scope(this.statements, lease);
-        return scope.run(this.transact, { startsWithCall: true }, async () => {
-            await scope.takeOver(allowStale);
-            return work(new Transaction(scope));
+    async fenced<T>(lease: Held, work: Work<Db, T>, options: { allowStale?: boolean; trace?: Trace } = {}): Promise<T> {
+        const { allowStale, trace = { fenced: true, takeovers: 0 } } = options;
+        const transact = await this.#transact();
+        const scope = new Scope(await this.schema.statements(), lease);
+        return await scope.run(transact, { startsWithCall: true }, async () => {
+            await scope.takeOver(trace, allowStale);
+            return this.#run(scope, work);
         });
     }
 
-    unfenced<T>(work: Work<Db, T>, timeoutMs?: number): Promise<T> {
-        const scope = new Scope(this.statements);
-        return scope.run(this.transact, { timeoutMs }, () => work(new Transaction(scope)));
+    async unfenced<T>(work: Work<Db, T>): Promise<T> {
+        const transact = await this.#transact();
+        const scope = new Scope(await this.schema.statements());
+        return await scope.run(transact, {}, () => this.#run(scope, work));
+    }
+
+    /** Uses a transaction that the caller has begun. */
+    async joined<Own>({ connection }: Driver, lease?: Held): Promise<Transaction<Own>> {
+        if (!connection) throw new NoTransactionError(NO_TRANSACTION);
+        const scope = new Scope(await this.schema.statements(connection.call.bind(connection)), lease);
+        await scope.join(connection);
+        if (lease)
+            await this.telemetry.measure(
+                "fence",
+                () => "accepted",
+                (trace) => scope.takeOver(trace),
+            );
+        return new Transaction(scope, this.telemetry);
+    }
+
+    #run<T>(scope: Scope, work: Work<Db, T>): Promise<T> {
+        return this.open.run(scope.fences, () => work(new Transaction(scope, this.telemetry)));
+    }
+
+    async #transact(): Promise<Transact> {
+        if (!this.driver.transact) throw new TypeError(NO_TRANSACTIONS);
+        this.#isolationCheck ??= this.#checkIsolation().catch((error: unknown) => {
+            this.#isolationCheck = undefined;
+            throw error;
+        });
+        await this.#isolationCheck;
+        return this.driver.transact;
+    }
+
+    /** The application's own statements may rely on a higher level than the one that the ledger requires. */
+    async #checkIsolation(): Promise<void> {
+        const { isolation, autocommit } = this.driver;
+        const level = isolation ?? columnsOf((await autocommit?.(DEFAULT_ISOLATION, [])) ?? [])[0]?.[0];
+        if (!level || /^read/i.test(level)) return;
+        const problem = `the ledger's transactions run at READ COMMITTED, not at your default level (${level})`;
+        this.telemetry.warn(new LedgerError(`${problem}; lock the rows that they read, and ${ISOLATION_REMEDY}`));
     }
 }
 

@@ -13,14 +13,16 @@ import {
     statementFailure,
     wasTerminated,
 } from "./failures.js";
-import type { FunctionName, Statements } from "./statements.js";
+import { columnsOf, type FunctionName, type Statements } from "./statements.js";
+import type { Trace } from "./telemetry.js";
 import { WatchedPromise } from "./watched-promise.js";
 
 export type Held = Fence | MultiLease;
 type Argument = string | number | bigint | boolean | undefined;
 
 const TAKEOVER_WAIT = "5 seconds";
-const NO_TRANSACTION = "no transaction is open; pass the driver's transaction object, or a connection after its BEGIN";
+export const NO_TRANSACTION =
+    "no transaction is open; pass the driver's transaction object, or a connection after its BEGIN";
 
 async function transactionIdOf(connection: Connection): Promise<unknown> {
     const [row = {}] = await connection.query("SELECT txid_current()::text", []);
@@ -87,27 +89,30 @@ export class Scope {
     }
 
     /** Uses a transaction that the caller has begun. */
-    async join(connection: Connection | undefined): Promise<void> {
-        if (!connection) throw new NoTransactionError(NO_TRANSACTION);
+    async join(connection: Connection): Promise<void> {
         this.#connection = connection;
         this.#transactionId = await this.send(transactionIdOf);
     }
 
-    async takeOver(allowStale = false): Promise<void> {
+    async takeOver(trace: Trace, allowStale = false): Promise<void> {
+        trace.fenced = true;
         for (const { name, token } of this.fences) {
-            const [row] = await this.call<[string]>("take_over", [name, token, TAKEOVER_WAIT, allowStale]);
+            const [row] = await this.call<[string, string | null]>("take_over", [
+                name,
+                token,
+                TAKEOVER_WAIT,
+                allowStale,
+            ]);
             this.#fencedId = row?.[0];
+            trace.takeovers = Number(row?.[1]);
         }
     }
 
-    /** Calls a ledger function. Its columns are returned by position, because a driver may rename them. */
+    /** Calls a ledger function. */
     call<Columns extends Parameter[]>(name: FunctionName, values: Argument[]): Promise<Columns[]> {
         const parameters = values.map((value) => value?.toString() ?? null);
         return this.send(
-            async (connection) => {
-                const rows = await connection.call(this.#statements.get(name), parameters);
-                return rows.map((row) => Object.values(row) as Columns);
-            },
+            async (connection) => columnsOf<Columns>(await connection.call(this.#statements.get(name), parameters)),
             (error) => functionFailure(error, this.#statements.quotedSchema),
         );
     }

@@ -1,12 +1,24 @@
 import { createHash } from "node:crypto";
 
-import type { Statement } from "./drivers/driver.js";
+import type { Parameter, Row, Statement } from "./drivers/driver.js";
 
 const ENTRY = "id player_id event_id item amount";
+const GRANT = "outcome claim_id delivery balances";
+const VOID = "outcome reversals delivery balances problem";
+
+/** These are prepared only on request, so that they work behind any pooler. */
+const REWARD_FUNCTIONS = {
+    grant: ["text text jsonb text bigint boolean text boolean jsonb boolean", GRANT],
+    grant_many: ["jsonb", `${GRANT} error_code error_message error_constraint takeovers`],
+    void_event: ["text text text interval", VOID],
+    void_source_key: ["text text interval", VOID],
+    get: ["text text", "status claim_id items source_key metadata granted_at_ms delivery reason"],
+} as const;
 
 /** For each function, the types of its arguments and the columns to read. */
 const FUNCTIONS = {
-    take_over: ["text bigint interval boolean", "txid_current()"],
+    ...REWARD_FUNCTIONS,
+    take_over: ["text bigint interval boolean", "txid_current() current_setting('reward.takeovers',true)"],
     claim_items: ["text bigint text text jsonb boolean text text boolean boolean", "outcome claim_id reversed"],
     void: ["text text text boolean", ENTRY],
     void_source: ["text text boolean", ENTRY],
@@ -18,13 +30,21 @@ const FUNCTIONS = {
 
 export type FunctionName = keyof typeof FUNCTIONS;
 
+/** Columns are read by position, because a driver may rename them. */
+export function columnsOf<Columns extends Parameter[]>(rows: readonly Row[]): Columns[] {
+    return rows.map((row) => Object.values(row) as Columns);
+}
+
 /** The calls of the SQL functions in one schema. */
 export class Statements {
     readonly quotedSchema: string;
-    readonly #prepare: boolean;
+    readonly #prepare: boolean | undefined;
     readonly #built: Partial<Record<FunctionName, Statement>> = {};
 
-    constructor(schema: string, prepare: boolean) {
+    constructor(
+        readonly schema: string,
+        prepare: boolean | undefined,
+    ) {
         this.quotedSchema = `"${schema.replaceAll('"', '""')}"`;
         this.#prepare = prepare;
     }
@@ -36,10 +56,12 @@ export class Statements {
     #build(name: FunctionName): Statement {
         const [types, results] = FUNCTIONS[name];
         const parameters = types.split(" ").map((type, index) => `$${index + 1}::text::${type}`);
-        const columns = results.split(" ").map((column) => `${column}::text`);
-        const text = `SELECT ${columns.join(", ")} FROM ${this.quotedSchema}.ledger_${name}(${parameters.join(", ")})`;
+        const columns = results.split(" ");
+        const list = columns.map((column) => `${column}::text`).join(", ");
+        const text = `SELECT ${list} FROM ${this.quotedSchema}.ledger_${name}(${parameters.join(", ")})`;
         // Ledgers in different schemas may share a connection.
         const hash = createHash("sha256").update(text).digest("hex").slice(0, 16);
-        return { text, name: this.#prepare ? `ledger_${name}_${hash}` : undefined };
+        const prepare = this.#prepare ?? !(name in REWARD_FUNCTIONS);
+        return { text, columns, name: prepare ? `ledger_${name}_${hash}` : undefined };
     }
 }

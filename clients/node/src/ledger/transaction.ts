@@ -2,7 +2,10 @@
 
 import { range, type } from "../options.js";
 import { anyText, checkPayment, complete, fields, flag, id, items } from "./arguments.js";
+import { checkReward, grantResult, type GrantRow, itemsAsText } from "./rewards/encoding.js";
+import type { Granting, GrantResult, Reward } from "./rewards/types.js";
 import type { Scope } from "./scope.js";
+import { outcomeOf, type Telemetry } from "./telemetry.js";
 import type {
     Claim,
     ClaimResult,
@@ -43,11 +46,13 @@ function checkStatement(text: string, values: readonly unknown[]): void {
     if (!Array.isArray(values)) throw new TypeError("the statement's values must be an array");
 }
 
-export class Transaction<Db> implements FencedTransaction<Db> {
+export class Transaction<Db> implements FencedTransaction<Db>, Granting {
     readonly #scope: Scope;
+    readonly #telemetry: Telemetry;
 
-    constructor(scope: Scope) {
+    constructor(scope: Scope, telemetry: Telemetry) {
         this.#scope = scope;
+        this.#telemetry = telemetry;
     }
 
     get db(): Db {
@@ -64,15 +69,34 @@ export class Transaction<Db> implements FencedTransaction<Db> {
         return this.#scope.send((connection) => connection.update(text, [...values]));
     }
 
+    grant(reward: Reward): Promise<GrantResult> {
+        return this.#measured("tx.grant", async () => {
+            checkReward(reward);
+            const [fence] = this.#scope.fences;
+            const [row] = await this.#scope.call("grant", [
+                reward.player,
+                reward.event,
+                JSON.stringify(itemsAsText(reward.items)),
+                fence?.name,
+                fence?.token,
+                fence === undefined,
+                reward.sourceKey,
+                reward.sourceOnce,
+                reward.metadata && JSON.stringify(reward.metadata),
+                reward.allowRandomLook ?? false,
+            ]);
+            return grantResult(row as GrantRow, fence !== undefined);
+        });
+    }
+
     claim(claim: Claim): Promise<ClaimResult> {
-        return this.#scope.requireAwait(async () => {
+        return this.#measured("tx.claim", async () => {
             checkClaim(claim);
-            const amounts = Object.entries(claim.items).map(([item, amount]) => [item, String(amount)]);
             const [row] = await this.#scope.call("claim_items", [
                 ...this.#fence(),
                 claim.player,
                 claim.event,
-                JSON.stringify(Object.fromEntries(amounts)),
+                JSON.stringify(itemsAsText(claim.items)),
                 claim.credited ?? false,
                 undefined, // The ledger generates the attempt id.
                 claim.sourceKey,
@@ -138,6 +162,15 @@ export class Transaction<Db> implements FencedTransaction<Db> {
             const startedAt = new Date(Number(startedAtMs));
             return { attemptId, order, leaseName, currency, amount: BigInt(amount), status, startedAt };
         });
+    }
+
+    #measured<T extends { outcome: string }>(operation: string, call: () => Promise<T>): Promise<T> {
+        return this.#scope.requireAwait(() =>
+            this.#telemetry.measure(operation, outcomeOf, (trace) => {
+                trace.fenced = this.#scope.fences.length > 0;
+                return call();
+            }),
+        );
     }
 
     /** Under several names, the ledger records the first. */

@@ -5,6 +5,12 @@ type Method = (...args: never[]) => unknown;
 /** A pool, client or transaction of pg, postgres.js, Drizzle or Prisma. */
 export type Database = { query: Method } | { unsafe: Method } | { transaction: Method } | { $queryRawUnsafe: Method };
 
+/**
+ * Runs one statement with the parameters `$1`, `$2` and so on, outside any transaction. It returns the rows, or an object
+ * that has them as `rows`.
+ */
+export type QueryFunction = (text: string, values: (string | null)[]) => PromiseLike<unknown>;
+
 /** The driver's own transaction object for the database `D`. */
 export type TransactionOf<D> = D extends { $queryRawUnsafe: Method }
     ? Omit<D, "$connect" | "$disconnect" | "$on" | "$use" | "$extends">
@@ -27,10 +33,27 @@ export type Amount = string | number | bigint;
 export interface LedgerOptions extends Pick<LeaseOptions, "ttlMs"> {
     /** How long a call waits for its lease. The default is 30,000. */
     waitMs?: number | undefined;
-    /** The ledger's schema, without quotes. The default is `ledger`. */
+    /** The ledger's schema, without quotes. The default is the database's existing ledger, or else `ledger`. */
     schema?: string | undefined;
-    /** Set it to `false` behind a pooler that does not support named prepared statements. */
+    /** Whether to use named prepared statements. By default, `grant`, `get` and the ledger's voids do not. */
     prepare?: boolean | undefined;
+    /** What `ledger.grant` does during an outage of the store. The default is `fail`. */
+    whenStoreUnavailable?: "fail" | "grant-unfenced" | undefined;
+    /** Called at the end of each grant, void and transaction. */
+    onMetric?: ((metric: CallMetric) => void) | undefined;
+}
+
+export interface CallMetric {
+    /** Such as `grant`, `voidEvent`, `transaction` or `tx.grant`. */
+    readonly operation: string;
+    /** The result's outcome, `dead_letter` for a rejected reversal, `committed` for a transaction, or the error's name. */
+    readonly outcome: string;
+    /** Whether the call presented a fencing token. */
+    readonly fenced: boolean;
+    /** The number of earlier holders' transactions that the call ended. */
+    readonly takeovers: number;
+    /** Includes the wait for the lease. */
+    readonly durationMs: number;
 }
 
 export interface Claim {

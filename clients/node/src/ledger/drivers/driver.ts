@@ -3,11 +3,21 @@ export type Row = Record<string, unknown>;
 /** One of the ledger's statements. Its parameters and columns are all text, which no driver converts. */
 export interface Statement {
     readonly text: string;
+    readonly columns: readonly string[];
     /** Set if the statement may be prepared. */
-    readonly name: string | undefined;
+    readonly name?: string | undefined;
 }
 
 export type Parameter = string | null;
+
+export type Call = (statement: Statement, values: Parameter[]) => Promise<Row[]>;
+
+/** Replaces `$1`, `$2` and so on, except in the schema's quoted name. */
+export function replaceParameters(text: string, replacement: (index: number) => string): string {
+    return text.replace(/"[^"]*"|\$(\d+)/g, (match, position?: string) =>
+        position === undefined ? match : replacement(Number(position) - 1),
+    );
+}
 
 /** A driver's connection or transaction. */
 export interface Connection {
@@ -32,7 +42,11 @@ export type Transact = (work: (connection: Connection) => Promise<void>, plan: T
 
 /** Adapts one of a driver's objects. */
 export interface Driver {
-    /** Absent if the object is a transaction already. */
+    /** Runs one statement outside any transaction. Absent if the object is a transaction already. */
+    readonly autocommit?: Call;
+    /** The driver's own default isolation level, if one is configured. */
+    readonly isolation?: string;
+    /** Absent if the object is a transaction, or can only run single statements. */
     readonly transact?: Transact;
     /** Absent if the object is a pool. */
     readonly connection?: Connection;

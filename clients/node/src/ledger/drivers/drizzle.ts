@@ -44,5 +44,5 @@ export function drizzle(db: Drizzle, underlying: Driver): Driver {
     if (db.rollback || !begin) return { connection };
     const transact: Transact = (work, plan) =>
         begin(async (opened) => work(withDb(opened, await transactionOn(db.session, opened.db))), plan);
-    return { connection, transact };
+    return { connection, transact, autocommit: underlying.autocommit };
 }

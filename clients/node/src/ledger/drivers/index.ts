@@ -1,10 +1,14 @@
 // Recognizes the drivers by their shape, so that the package depends on none of them.
 
+import { POSTGRESQL_ONLY } from "../failures.js";
+import type { QueryFunction } from "../types.js";
 import type { Driver } from "./driver.js";
 import { type Drizzle, drizzle } from "./drizzle.js";
 import { type PgClient, pgClient, type PgPool, pgPool } from "./pg.js";
 import { type PostgresJs, postgresJs } from "./postgres-js.js";
 import { type Prisma, prisma } from "./prisma.js";
+import { type Prisma8, prisma8 } from "./prisma-8.js";
+import { queryFunction } from "./query-function.js";
 
 export function driverOf(db: unknown): Driver {
     const has = (key: string): boolean => (db as Record<string, unknown> | undefined)?.[key] !== undefined;
@@ -14,5 +18,12 @@ export function driverOf(db: unknown): Driver {
     if (has("totalCount")) return pgPool(db as PgPool);
     if (has("escapeLiteral") && has("query")) return pgClient(db as PgClient);
     if (has("session") && has("dialect")) return drizzle(db as Drizzle, driverOf((db as Drizzle).session.client));
-    throw new TypeError("the database must be an object of pg, postgres.js, Drizzle on either of them, or Prisma");
+    if (has("orm") && has("raw")) return prisma8(db as Prisma8);
+    if (has("escapeId")) throw new TypeError(POSTGRESQL_ONLY);
+    // A Knex instance is a function too.
+    if (typeof db === "function" && !has("raw")) return queryFunction(db as QueryFunction);
+    throw new TypeError(
+        "the database must be an object of pg, postgres.js, Drizzle on either of them, or Prisma, " +
+            "or a function that runs a query on PostgreSQL, such as (text, values) => dataSource.query(text, values)",
+    );
 }

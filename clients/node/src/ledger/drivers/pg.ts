@@ -1,5 +1,15 @@
-import { rolledBack } from "../failures.js";
-import type { Connection, Driver, Parameter, Row, Statement, Transact } from "./driver.js";
+import { isSessionEnd, rolledBack, serverErrorOf } from "../failures.js";
+import {
+    type Connection,
+    type Driver,
+    type Parameter,
+    replaceParameters,
+    type Row,
+    type Statement,
+    type Transact,
+} from "./driver.js";
+
+type Query = string | Pick<Statement, "name" | "text">;
 
 interface Result {
     readonly command: string;
@@ -13,7 +23,7 @@ interface Emitter {
 
 export interface PgClient extends Emitter {
     /** Text with several statements has a result for each. */
-    query(config: string | Statement, values?: unknown[]): Promise<Result | Result[]>;
+    query(config: Query, values?: unknown[]): Promise<Result | Result[]>;
     escapeLiteral(text: string): string;
     /** Older versions of pg lack it. */
     getTransactionStatus?(): string | null;
@@ -26,7 +36,7 @@ export interface PgPool extends Emitter {
 interface State {
     /** Why the connection is unusable. */
     failure?: Error;
-    /** Settles when a single client has finished its queued transactions. */
+    /** Settles when a single client has finished its queued calls. */
     idle?: Promise<unknown>;
 }
 
@@ -69,6 +79,16 @@ class PgConnection implements Connection {
         return (await this.#send(`${BEGIN}; ${this.#inline(text, values)}`)).rows;
     }
 
+    /** Keeps the connection after an error only if the server answered, and did not end the session. */
+    async callOrDiscard(statement: Statement, values: Parameter[]): Promise<Row[]> {
+        try {
+            return await this.call(statement, values);
+        } catch (error) {
+            if (!serverErrorOf(error) || isSessionEnd(error)) this.#state.failure ??= error as Error;
+            throw error;
+        }
+    }
+
     async query(text: string, values: unknown[]): Promise<Row[]> {
         return (await this.#send(text, values)).rows;
     }
@@ -81,54 +101,60 @@ class PgConnection implements Connection {
         if (this.#state.failure) throw this.#state.failure;
     }
 
-    async #send(config: string | Statement, values?: unknown[]): Promise<Result> {
+    async #send(config: Query, values?: unknown[]): Promise<Result> {
         if (this.#state.failure) throw this.#state.failure;
         const result = await this.db.query(config, values);
         return Array.isArray(result) ? (result.at(-1) as Result) : result;
     }
 
-    /** A message with two statements cannot have parameters. The schema's quoted name is left as it is. */
+    /** A message with two statements cannot have parameters. */
     #inline(text: string, values: Parameter[]): string {
-        return text.replace(/"[^"]*"|\$(\d+)/g, (match, position?: string) => {
-            if (position === undefined) return match;
-            const value = values[Number(position) - 1];
+        return replaceParameters(text, (index) => {
+            const value = values[index];
             return typeof value === "string" ? this.db.escapeLiteral(value) : "NULL";
         });
     }
 }
 
+/** Gives `use` a connection to itself, outside any transaction. */
+type Borrow = <T>(use: (connection: PgConnection) => Promise<T>) => Promise<T>;
+
 export function pgPool(pool: PgPool): Driver {
     watch(pool);
+    const borrow: Borrow = async (use) => {
+        const client = await pool.connect();
+        try {
+            return await use(new PgConnection(client));
+        } finally {
+            client.release(watch(client).failure !== undefined);
+        }
+    };
     return {
-        async transact(work, plan) {
-            const client = await pool.connect();
-            try {
-                await new PgConnection(client).transact(work, plan);
-            } finally {
-                client.release(watch(client).failure !== undefined);
-            }
-        },
+        transact: (work, plan) => borrow((connection) => connection.transact(work, plan)),
+        autocommit: (statement, values) => borrow((connection) => connection.callOrDiscard(statement, values)),
     };
 }
 
 export function pgClient(client: PgClient): Driver {
     const state = watch(client);
+    const borrow: Borrow = async (use) => {
+        const previous = state.idle;
+        let finish: (() => void) | undefined;
+        state.idle = new Promise<void>((resolve) => (finish = resolve));
+        try {
+            await previous;
+            if (state.failure) throw state.failure;
+            if ((client.getTransactionStatus?.() ?? "I") !== "I") {
+                throw new TypeError("the client is already in a transaction; use ledger.fence(client, lease)");
+            }
+            return await use(new PgConnection(client));
+        } finally {
+            finish?.();
+        }
+    };
     return {
         connection: new PgConnection(client),
-        async transact(work, plan) {
-            const previous = state.idle;
-            let finish: (() => void) | undefined;
-            state.idle = new Promise<void>((resolve) => (finish = resolve));
-            try {
-                await previous;
-                if (state.failure) throw state.failure;
-                if ((client.getTransactionStatus?.() ?? "I") !== "I") {
-                    throw new TypeError("the client is already in a transaction; use ledger.fence(client, lease)");
-                }
-                await new PgConnection(client).transact(work, plan);
-            } finally {
-                finish?.();
-            }
-        },
+        transact: (work, plan) => borrow((connection) => connection.transact(work, plan)),
+        autocommit: (statement, values) => borrow((connection) => connection.call(statement, values)),
     };
 }

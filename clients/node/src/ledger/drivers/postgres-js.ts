@@ -61,5 +61,10 @@ async function transact(sql: PostgresJs, work: (connection: Connection) => Promi
 }
 
 export function postgresJs(sql: PostgresJs): Driver {
-    return sql.end ? { transact: (work) => transact(sql, work) } : { connection: connectionOf(sql) };
+    const connection = connectionOf(sql);
+    if (!sql.end) return { connection };
+    return {
+        transact: (work) => transact(sql, work),
+        autocommit: (statement, values) => connection.call(statement, values),
+    };
 }

@@ -1,3 +1,4 @@
+import { POSTGRESQL_ONLY } from "../failures.js";
 import type { Connection, Driver, Row } from "./driver.js";
 
 export interface Prisma {
@@ -6,6 +7,8 @@ export interface Prisma {
     $transaction(work: (tx: Prisma) => Promise<void>, options: object): Promise<unknown>;
     /** A transaction lacks it. */
     readonly $connect?: unknown;
+    /** Prisma has no public way to read these. They are used only for diagnostics. */
+    readonly _engineConfig?: { activeProvider?: string; transactionOptions?: { isolationLevel?: string } };
 }
 
 function connectionOf(tx: Prisma): Connection {
@@ -23,7 +26,10 @@ function connectionOf(tx: Prisma): Connection {
 
 export function prisma(client: Prisma): Driver {
     if (!client.$connect) return { connection: connectionOf(client) };
+    if (client._engineConfig?.activeProvider === "mysql") throw new TypeError(POSTGRESQL_ONLY);
     return {
+        isolation: client._engineConfig?.transactionOptions?.isolationLevel,
+        autocommit: ({ text }, values) => client.$queryRawUnsafe(text, ...values),
         transact: (work, { timeoutMs }) =>
             client.$transaction((tx) => work(connectionOf(tx)), {
                 isolationLevel: "ReadCommitted",

@@ -1,0 +1,63 @@
+// Completes the compiler's output: embeds the ledger's SQL, and builds the entry point for bundlers.
+import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createRequire, isBuiltin } from "node:module";
+
+import { build } from "esbuild";
+
+const SQL = "../../reward-ledger/sql";
+
+/** Writes the module that src/ledger/sql.d.ts declares. */
+function embedSql() {
+    const lines = Object.entries({ INSTALLER: "schema.sql", FIND_LEDGER: "find_ledger.sql" }).map(
+        ([name, file]) => `exports.${name} = ${JSON.stringify(readFileSync(`${SQL}/${file}`, "utf8"))};\n`,
+    );
+    writeFileSync("dist/src/ledger/sql.js", lines.join(""));
+    copyFileSync(`${SQL}/schema.sql`, "dist/src/ledger/schema.sql");
+}
+
+/**
+ * Turns each `require` of a built-in module into an import, because an ESM bundle has no `require`.
+ * @type {import("esbuild").Plugin}
+ */
+const importBuiltins = {
+    name: "import-builtins",
+    setup({ onResolve, onLoad }) {
+        onResolve({ filter: /^[a-z]/ }, ({ path, kind }) => {
+            // An optional dependency of the package debug.
+            if (path === "supports-color") return { path, namespace: "absent" };
+            return kind === "require-call" && isBuiltin(path) ? { path, namespace: "builtin" } : undefined;
+        });
+        onLoad({ filter: /./, namespace: "absent" }, () => ({ contents: "" }));
+        onLoad({ filter: /./, namespace: "builtin" }, ({ path }) => ({
+            contents: `import builtin from "${path}"; module.exports = builtin;`,
+        }));
+    },
+};
+
+/** @type {(directory: string) => string} */
+function licenseOf(directory) {
+    const file = readdirSync(directory).find((name) => /^license/i.test(name));
+    return `${directory}\n\n${readFileSync(`${directory}/${file}`, "utf8")}\n`;
+}
+
+/** The bundle includes ioredis, which is published only as CommonJS. */
+async function bundle() {
+    const names = Object.keys(createRequire(import.meta.url)("./dist/src/index.js"));
+    const contents = `const api = require("./index.js"); export default api; export const { ${names} } = api;`;
+    const { metafile } = await build({
+        stdin: { contents, resolveDir: "dist/src" },
+        outfile: "dist/src/bundle.mjs",
+        bundle: true,
+        platform: "node",
+        format: "esm",
+        metafile: true,
+        plugins: [importBuiltins],
+    });
+    const packages = Object.keys(metafile.inputs).flatMap(
+        (path) => path.match(/.*node_modules\/(?:@.+?\/)?[^/]+/) ?? [],
+    );
+    writeFileSync("dist/src/bundle.licenses.txt", [...new Set(packages)].map(licenseOf).join(""));
+}
+
+embedSql();
+await bundle();

@@ -1,0 +1,43 @@
+import { nextTick, startTimeout } from "../../clock.js";
+
+export const GROUP_MAX = 64;
+/** A statement that takes longer no longer counts as in flight, so that a dead connection stalls only its own group. */
+const STALLED_AFTER_MS = 1000;
+
+/** Limits the statements in flight. Requests that arrive in the meantime share the next one. */
+export class Lane<T> {
+    #queue: T[] = [];
+    #free: number;
+    readonly #send: (group: T[]) => Promise<void>;
+
+    /** `send` must not reject. */
+    constructor(inFlightMax: number, send: (group: T[]) => Promise<void>) {
+        this.#free = inFlightMax;
+        this.#send = send;
+    }
+
+    add(request: T): void {
+        if (this.#queue.push(request) === 1) nextTick(this.#flush);
+    }
+
+    /** Removes and returns the matching requests that have not been sent. */
+    remove(matches: (request: T) => boolean): T[] {
+        const removed = this.#queue.filter(matches);
+        this.#queue = this.#queue.filter((request) => !matches(request));
+        return removed;
+    }
+
+    readonly #flush = (): void => {
+        while (this.#free > 0 && this.#queue.length > 0) void this.#run(this.#queue.splice(0, GROUP_MAX));
+    };
+
+    async #run(group: T[]): Promise<void> {
+        this.#free--;
+        await new Promise<void>((resolve) => {
+            const stopTimeout = startTimeout(STALLED_AFTER_MS, resolve);
+            void this.#send(group).then(resolve).then(stopTimeout);
+        });
+        this.#free++;
+        this.#flush();
+    }
+}

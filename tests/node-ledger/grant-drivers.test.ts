@@ -1,0 +1,112 @@
+// Grants and voids on every driver, and through a query function.
+
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { test, type TestContext } from "node:test";
+
+import { type Database, Ledger, OutcomeUnknownError, type QueryFunction, WalletRejectedError } from "fence-client";
+
+import { DRIVERS, QUERY_DRIVERS } from "./drivers.js";
+import { client, newId, oddSchema, relay, url as sharedUrl } from "./fixture.js";
+import { createGame, goldOf, quest } from "./game.js";
+import { behindPgBouncer, PGBOUNCER } from "./pgbouncer.js";
+
+const BIGINT_MAX = 2n ** 63n - 1n;
+const game = await createGame();
+
+for (const [name, connect] of Object.entries({ ...DRIVERS, ...QUERY_DRIVERS })) {
+    const open = async (t: TestContext, url = game.url, schema?: string): Promise<Ledger<Database | QueryFunction>> => {
+        const driver = await connect(url);
+        t.after(() => driver.close());
+        return new Ledger(client, driver.db, { schema });
+    };
+
+    test(`${name}: grants, reads and refunds a purchase`, async (t) => {
+        const ledger = await open(t);
+        const key = { player: newId(), event: "추석-출석-2026" };
+        const details = {
+            items: { gold: 500n, rare_gems: BIGINT_MAX },
+            sourceKey: newId(),
+            metadata: { note: `'"\\ $1 ?` },
+        };
+        const purchase = { ...key, ...details };
+        assert.equal(await ledger.get(key), null);
+
+        const { claimId, ...result } = await ledger.grant(purchase);
+        assert.deepEqual(result, { outcome: "applied", delivery: "wallet", balances: details.items, fenced: true });
+        assert.deepEqual(await ledger.grant(purchase), {
+            outcome: "replayed",
+            claimId,
+            delivery: null,
+            balances: null,
+            fenced: true,
+        });
+        await assert.rejects(ledger.grant({ ...purchase, event: "other" }), { constraint: "source_key" });
+        const { grantedAt, ...record } = (await ledger.get(key)) ?? assert.fail();
+        assert.deepEqual(record, { status: "granted", claimId, delivery: "wallet", reason: null, ...details });
+        assert(Math.abs(Number(grantedAt) - Date.now()) < 600_000);
+
+        assert.deepEqual(await ledger.voidSource({ sourceKey: details.sourceKey, reason: "refunded" }), {
+            outcome: "reversed",
+            reversals: 2,
+            delivery: "wallet",
+            balances: { gold: 0n, rare_gems: 0n },
+            problem: null,
+        });
+        assert.equal((await ledger.voidEvent({ ...key, reason: "again" })).outcome, "voided");
+        assert.equal((await ledger.grant(purchase)).outcome, "voided");
+        await assert.rejects(ledger.voidEvent({ ...key, event: "quest:NaN", reason: "refunded" }), RangeError);
+        assert.equal(await goldOf(game, key.player), 0);
+    });
+
+    test(`${name}: a lost reply is an unknown outcome`, async (t) => {
+        const relayed = await relay(t, (reply) => reply.includes("applied"));
+        const ledger = await open(t, new URL(new URL(game.url).pathname, relayed).href);
+        const reward = quest();
+        await assert.rejects(ledger.grant(reward), OutcomeUnknownError);
+        await (await open(t)).grant(reward);
+        assert.equal(await goldOf(game, reward.player), 500);
+    });
+
+    test(`${name}: works behind PgBouncer`, { skip: !existsSync(PGBOUNCER) }, async (t) => {
+        const url = await behindPgBouncer(t, game.url);
+        await t.test("with default options", async (t) => {
+            for (const ledger of [await open(t, url), await open(t, url)]) {
+                const key = { player: newId(), event: "quest-1" };
+                assert.equal((await ledger.grant(quest(key.player))).outcome, "applied");
+                assert.equal((await ledger.voidEvent({ ...key, reason: "refunded" })).outcome, "reversed");
+                assert.equal((await ledger.get(key))?.status, "voided");
+            }
+        });
+    });
+
+    if (name in DRIVERS) {
+        test(`${name}: tx.grant commits or rolls back with its transaction`, async (t) => {
+            const ledger = await open(t);
+            const reward = quest();
+            const lease = ledger.playerLease(reward.player);
+            const overflow = ledger.transaction(lease, async (tx) => {
+                await tx.grant(reward);
+                await tx.grant({ ...reward, event: "quest-2", items: { gold: BIGINT_MAX } });
+            });
+            await assert.rejects(overflow, WalletRejectedError);
+            await assert.rejects(
+                ledger.transaction(lease, () => ledger.grant(reward)),
+                /use tx.grant/,
+            );
+            assert.deepEqual((await ledger.transaction(lease, (tx) => tx.grant(reward))).balances, { gold: 500n });
+            assert.equal(await goldOf(game, reward.player), 500);
+        });
+    } else {
+        test(`${name}: installs a ledger, whose grants go to the outbox`, async (t) => {
+            const ledger = await open(t, sharedUrl, oddSchema(t));
+            await assert.rejects(ledger.grant(quest()), { name: "SchemaError", message: /installSchema/ });
+            await ledger.installSchema();
+            assert.equal((await ledger.grant(quest())).delivery, "outbox");
+            await assert.rejects(
+                ledger.transaction(newId(), () => 1),
+                /create a ledger on a pg Pool/,
+            );
+        });
+    }
+}
