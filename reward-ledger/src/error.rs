@@ -82,6 +82,35 @@ impl ResetError {
     }
 }
 
+/// A setting could not be changed.
+#[derive(Debug, Clone, Error)]
+#[non_exhaustive]
+pub enum SettingError {
+    /// The change could pay a stored event again, or the role does not own the ledger. Nothing was applied.
+    #[error("{problem}")]
+    Refused {
+        /// The cause.
+        problem: String,
+    },
+    /// The store failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+impl SettingError {
+    /// Returns whether a retry on this ledger can succeed.
+    #[must_use]
+    pub fn is_retryable(&self) -> bool {
+        matches!(self, Self::Store(error) if error.is_retryable())
+    }
+
+    /// Returns whether the setting may have been changed despite the error.
+    #[must_use]
+    pub const fn may_have_applied(&self) -> bool {
+        matches!(self, Self::Store(error) if error.may_have_applied())
+    }
+}
+
 /// The store could not complete a request.
 #[derive(Debug, Clone, Error)]
 #[non_exhaustive]
@@ -132,7 +161,10 @@ impl StoreError {
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Stalled { .. } => true,
-            Self::Unavailable { failure, .. } => !matches!(**failure, StorageFailure::CorruptRow { .. }),
+            Self::Unavailable { failure, .. } => !matches!(
+                **failure,
+                StorageFailure::CorruptRow { .. } | StorageFailure::SettingRefused { .. }
+            ),
             Self::Closed | Self::Stopped { .. } | Self::Full { .. } | Self::Field(_) => false,
         }
     }
@@ -159,7 +191,6 @@ impl StoreError {
     }
 
     /// What is wrong, where a client may be told: the request's own trouble, or a sequence that needs repair.
-    #[cfg(any(test, feature = "server", feature = "test-util"))]
     pub(crate) fn own_trouble(&self) -> Option<&StorageFailure> {
         let Self::Unavailable { failure, .. } = self else {
             return None;
@@ -243,13 +274,25 @@ pub enum StorageFailure {
         /// The problem, and the statement that repairs it.
         message: String,
     },
+    /// The type of player id changed while the request was in flight.
+    #[error("the ledger's type of player id has changed; retry")]
+    PlayerIdTypeChanged,
+    /// The ledger refused to change a setting.
+    #[error("{problem}")]
+    SettingRefused {
+        /// The cause.
+        problem: String,
+    },
 }
 
 impl StorageFailure {
     /// Whether it concerns one request and not the storage: the store goes on.
     pub(crate) const fn is_of_one_request(&self) -> bool {
         match self {
-            Self::CorruptRow { .. } | Self::ImportUnfinished => true,
+            Self::CorruptRow { .. }
+            | Self::ImportUnfinished
+            | Self::PlayerIdTypeChanged
+            | Self::SettingRefused { .. } => true,
             Self::Files { .. }
             | Self::Database { .. }
             | Self::UnsafeSetting { .. }

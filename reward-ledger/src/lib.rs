@@ -92,7 +92,9 @@ pub use archive::{Exporter, ImportError, import};
 pub use audit::{AuditReport, Expectations, OutsideRecords, RecordDetails, Violation};
 pub use clock::{Clock, SystemClock};
 pub use config::LedgerBuilder;
-pub use error::{Certainty, ClaimError, InvalidConfig, OpenError, ResetError, StorageFailure, StoreError};
+pub use error::{
+    Certainty, ClaimError, InvalidConfig, OpenError, ResetError, SettingError, StorageFailure, StoreError,
+};
 pub use event_id::{EventIdBuilder, EventParts, InvalidEventId, RandomLook, RewardEventId};
 #[cfg(feature = "server")]
 pub use http::{Access, BearerTokens, Service, ServiceError};
@@ -120,6 +122,6 @@ pub use types::{
     Amount, AttemptId, Authority, Bundle, Claim, ClaimBuilder, ClaimField, ClaimId, Contradiction, Delivery,
     DeliveryProgress, DeliveryState, Doubt, FenceReset, FenceState, Finding, FoundBy, InvalidClaim,
     InvalidField, InvalidReceipt, Item, Note, OrderId, Partition, PaymentAttempt, PaymentResult,
-    PaymentStart, PaymentStatus, PlayerId, PublisherId, Reason, Receipt, Reversal, Settled, Settlement,
-    SourceVoid, UnixMillis, Verdict, Void,
+    PaymentStart, PaymentStatus, PlayerId, PlayerIdType, PublisherId, Reason, Receipt, Reversal, Settings,
+    Settled, Settlement, SourceVoid, UnixMillis, Verdict, Void,
 };

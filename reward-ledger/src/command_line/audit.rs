@@ -51,7 +51,9 @@ pub(super) async fn audit(args: AuditArgs, common: &Common) -> Result<Ended, Fai
     if args.expected.is_none() && args.sheet != SheetArgs::default() {
         return Err(BadArguments("the options for a CSV file require --expected").into());
     }
+    let id_type = common.player_id_type(Intent::Read).await?;
     let options = PayoutOptions {
+        player_id_type: id_type.widened(),
         allow_random_event_id: true,
         ..args.sheet.options()
     };
@@ -70,9 +72,10 @@ pub(super) async fn audit(args: AuditArgs, common: &Common) -> Result<Ended, Fai
         said: 0,
         written: Ok(()),
     };
+    let books = Books::new(id_type);
     let report = match backend {
-        Backend::Local(ledger) => audit_here(ledger, inputs, period, &mut findings).await?,
-        Backend::Remote(remote) => audit_there(remote, inputs, period, &mut findings).await?,
+        Backend::Local(ledger) => audit_here(ledger, inputs, books, period, &mut findings).await?,
+        Backend::Remote(remote) => audit_there(remote, inputs, books, period, &mut findings).await?,
     };
     findings.end(&report)?;
     Ok(match text(&report, "violations_found") {
@@ -85,12 +88,13 @@ pub(super) async fn audit(args: AuditArgs, common: &Common) -> Result<Ended, Fai
 async fn audit_here(
     ledger: &Ledger,
     inputs: Vec<Input<'_>>,
+    mut books: Books,
     period: Option<Period>,
     findings: &mut Findings,
 ) -> Result<Value, Failure> {
     let mut say = |violation: &Violation| findings.say(&json!(json::Violation::from(violation)));
     // Any file may have lines of any kind, so all are read before the tables are walked.
-    let (mut books, mut early) = (Books::default(), AuditReport::default());
+    let mut early = AuditReport::default();
     for mut input in inputs {
         while input.read(&mut books)?.is_some() {
             if books.receipts.len() == RECEIPTS {
@@ -111,10 +115,11 @@ async fn audit_here(
 async fn audit_there(
     remote: &Remote,
     inputs: Vec<Input<'_>>,
+    mut books: Books,
     period: Option<Period>,
     findings: &mut Findings,
 ) -> Result<Value, Failure> {
-    let (mut books, mut lines, mut report) = (Books::default(), Vec::new(), AuditReport::default());
+    let (mut lines, mut report) = (Vec::new(), AuditReport::default());
     for mut input in inputs {
         while let Some(line) = input.read(&mut books)? {
             lines.push(line);

@@ -16,7 +16,9 @@ use crate::payout::Payer;
 use crate::store::{
     Amended, ClaimRecord, Cursor, Deliveries, OutboxQuery, PaymentQuery, Payments, Pruned, Records,
 };
-use crate::types::{AttemptId, Bundle, Claim, ClaimId, Delivery, FenceState, PlayerId, Reason};
+use crate::types::{
+    AttemptId, Bundle, Claim, ClaimId, Delivery, FenceState, PlayerId, PlayerIdType, Reason, Settings,
+};
 
 pub(super) enum Backend {
     Local(Ledger),
@@ -98,6 +100,21 @@ async fn get<T: Response>(remote: &Remote, path: &[&str], what: &str) -> Result<
 }
 
 impl Backend {
+    pub(super) async fn settings(&self) -> Result<Settings, Failure> {
+        let remote = remote!(self, ledger => ledger.settings().await?);
+        let values = remote.ask(remote.get(&["settings"], &Value::Null)).await?;
+        Ok(serde_json::from_value(values.into_value())?)
+    }
+
+    /// A service that is too old to report its settings reads all ids as the type auto.
+    pub(super) async fn player_id_type(&self) -> Result<PlayerIdType, Failure> {
+        let is_older = |problem: &Problem| problem.kind == "not-found";
+        match self.settings().await {
+            Err(error) if error.downcast_ref().is_some_and(is_older) => Ok(PlayerIdType::Auto),
+            settings => Ok(settings?.player_id_type()),
+        }
+    }
+
     /// The outcomes of all items, or the first refusal.
     pub(super) async fn claim_bundle(&self, bundle: &Bundle) -> Result<Vec<ClaimOutcome>, Failure> {
         let remote = remote!(self, ledger => json::bundle_outcomes(ledger.claim_bundle(bundle).await?));

@@ -5,13 +5,14 @@ use lease_core::{Fence, FenceToken, LeaseName};
 use serde_json::{Value, json};
 
 use super::other_ledgers::OtherLedgerArgs;
+use super::settings::PlayerArg;
 use super::{Common, Ended, Failure, Intent};
 use crate::core::ClaimOutcome;
 use crate::event_id::RewardEventId;
 use crate::json;
 use crate::payout::Payer as _;
 use crate::store::ClaimRecord;
-use crate::types::{Amount, Claim, Item, PlayerId};
+use crate::types::{Amount, Claim, Item};
 
 #[derive(Args)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
@@ -23,8 +24,8 @@ pub(super) struct ClaimArgs {
     #[arg(long, env = "FENCE_TOKEN")]
     fence_token: u64,
     /// Player id
-    #[arg(long, allow_negative_numbers = true, value_parser = super::player)]
-    player: PlayerId,
+    #[arg(long, allow_negative_numbers = true)]
+    player: PlayerArg,
     /// Reward event id, such as season-2026-week-34:player-42:rank-3
     #[arg(long)]
     event: String,
@@ -69,23 +70,26 @@ fn bundled(text: &str) -> Result<(Item, Amount), Failure> {
 #[derive(Args)]
 pub(super) struct GetArgs {
     /// Player id
-    #[arg(allow_negative_numbers = true, value_parser = super::player)]
-    player: PlayerId,
+    #[arg(allow_negative_numbers = true)]
+    player: PlayerArg,
     /// Reward event id, in any spelling
     event: String,
 }
 
 pub(super) async fn claim(args: ClaimArgs, common: &Common) -> Result<Ended, Failure> {
+    let player = args
+        .player
+        .to_write(common.player_id_type(Intent::Create).await?)?;
     let event = if args.allow_random_event_id {
-        RewardEventId::parse_allowing_random_look(&args.event)?
+        RewardEventId::parse_of(player, &args.event)?
     } else {
-        RewardEventId::parse_for(args.player, &args.event)?
+        RewardEventId::parse_for(player, &args.event)?
     };
     let fence = Fence::new(
         LeaseName::new(&args.resource)?,
         FenceToken::new(args.fence_token)?,
     );
-    let mut claim = Claim::builder(fence, args.player, event, args.amount)
+    let mut claim = Claim::builder(fence, player, event, args.amount)
         .item(&args.item)
         .attempt(&args.attempt);
     if let Some(key) = args.source_key {
@@ -98,7 +102,7 @@ pub(super) async fn claim(args: ClaimArgs, common: &Common) -> Result<Ended, Fai
         claim = claim.metadata(key, value);
     }
     let bundle = claim.build_bundle(args.also)?;
-    let events = Vec::from_iter(bundle.claims().iter().map(|claim| (&args.player, claim.event())));
+    let events = Vec::from_iter(bundle.claims().iter().map(|claim| (&player, claim.event())));
     args.other_ledgers
         .check(common, Intent::Create, &events, None)
         .await?;
@@ -152,9 +156,10 @@ pub(super) fn say_record(common: &Common, record: &ClaimRecord) -> std::io::Resu
 }
 
 pub(super) async fn get(args: GetArgs, common: &Common) -> Result<Ended, Failure> {
-    let event = RewardEventId::parse_allowing_random_look(&args.event)?;
+    let player = args.player.to_find(common.player_id_type(Intent::Read).await?)?;
+    let event = RewardEventId::parse_of(player, &args.event)?;
     let ledger = common.open(Intent::Read).await?;
-    let Some(record) = ledger.record(args.player, &event).await? else {
+    let Some(record) = ledger.record(player, &event).await? else {
         return common.end(Ended::Refused, "no such claim", Value::Null);
     };
     say_record(common, &record)?;

@@ -20,6 +20,7 @@ mod remote;
 mod reversals;
 mod secrets;
 mod serve;
+mod settings;
 mod sheet;
 mod support;
 mod watched;
@@ -40,7 +41,7 @@ use tracing_subscriber::EnvFilter;
 use self::backend::Backend;
 use self::opening::{Intent, StoreArgs};
 use self::output::{say_error, say_progress};
-use crate::types::{InvalidField, PlayerId};
+use crate::types::InvalidField;
 
 /// What help says of the whole.
 const AFTER_HELP: &str = "\
@@ -100,8 +101,11 @@ struct Common {
 }
 
 impl Common {
-    /// Opens the ledger until the command ends.
+    /// Opens the ledger until the command ends. Later calls return the same one.
     async fn open(&self, intent: Intent) -> Result<&Backend, Failure> {
+        if let Some(backend) = self.opened.get() {
+            return Ok(backend);
+        }
         let backend = self.store.backend(intent).await?;
         Ok(self.opened.get_or_init(|| backend))
     }
@@ -153,6 +157,8 @@ enum Command {
     /// Show and reset fences
     #[command(subcommand)]
     Fence(fences::FenceCommand),
+    /// Show or change the settings that are stored in the ledger
+    Settings(Invocation<settings::SettingsArgs>),
     /// Create or upgrade the ledger and exit; on PostgreSQL, run it as the owner of the tables
     #[command(mut_arg("store", migrate::optional_store))]
     Migrate(Invocation<migrate::MigrateArgs>),
@@ -241,6 +247,7 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
         Command::Export(it) => it.run(archive::export).await,
         Command::Import(it) => it.run(archive::import).await,
         Command::Fence(command) => fences::fence(command).await,
+        Command::Settings(it) => it.run(settings::settings).await,
         Command::Migrate(it) => it.run(migrate::migrate).await,
         Command::Completions { shell } => {
             let mut script = Vec::new();
@@ -251,11 +258,6 @@ async fn carry_out(command: Command) -> Result<Ended, Failure> {
             Ok(Ended::Done)
         }
     }
-}
-
-/// Parses a player id. Unlike the API, arguments may write a number as `+7` or `007`.
-fn player(text: &str) -> Result<PlayerId, InvalidField> {
-    PlayerId::parse(text).or_else(|error| text.parse().map(PlayerId::new).map_err(|_| error))
 }
 
 /// An error of the system, with the file that it is about.
@@ -333,6 +335,7 @@ mod tests {
                 "reward-ledger import",
                 "reward-ledger fence get",
                 "reward-ledger fence reset",
+                "reward-ledger settings",
                 "reward-ledger migrate",
             ]
         );

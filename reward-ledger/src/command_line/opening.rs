@@ -71,7 +71,7 @@ struct NoLedger(PathBuf);
     not(any(feature = "sled", feature = "postgres")),
     expect(unused_variables, reason = "memory is always new")
 )]
-fn is_missing(error: &Failure) -> bool {
+pub(super) fn is_missing(error: &Failure) -> bool {
     [
         #[cfg(feature = "sled")]
         error.is::<NoLedger>(),

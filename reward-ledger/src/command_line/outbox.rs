@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 
 use super::backend::Backend;
 use super::output::say_progress;
+use super::settings::PlayerArg;
 use super::{BadArguments, Common, Ended, Failure, Intent, Invocation, each_page};
 use crate::json;
 use crate::store::{Amended, OutboxQuery};
-use crate::types::{ClaimId, Delivery, PlayerId, Reason};
+use crate::types::{ClaimId, Delivery, Reason};
 
 #[derive(Subcommand)]
 pub(super) enum OutboxCommand {
@@ -64,8 +65,8 @@ pub(super) struct RetryArgs {
 #[derive(Args)]
 struct Filter {
     /// Only rows of this player
-    #[arg(long, allow_negative_numbers = true, value_parser = super::player)]
-    player: Option<PlayerId>,
+    #[arg(long, allow_negative_numbers = true)]
+    player: Option<PlayerArg>,
     /// Only rows whose event id starts with this text
     #[arg(long, value_name = "TEXT")]
     event_prefix: Option<String>,
@@ -81,10 +82,10 @@ struct Filter {
 }
 
 impl Filter {
+    /// Whether a row matches the fields other than the player.
     fn matches(&self, row: &Delivery) -> bool {
         let (event, note) = (row.receipt.event().as_str(), row.progress.note().as_str());
-        self.player.is_none_or(|player| player.is(row.receipt.player()))
-            && event.starts_with(self.event_prefix.as_deref().unwrap_or_default())
+        event.starts_with(self.event_prefix.as_deref().unwrap_or_default())
             && self.kind.as_ref().is_none_or(|kind| kind == row.kind())
             && self
                 .outcome
@@ -100,9 +101,17 @@ impl Filter {
         query: OutboxQuery,
         mut visit: impl AsyncFnMut(Delivery) -> Result<(), Failure>,
     ) -> Result<Ended, Failure> {
+        let id_type = ledger.player_id_type().await?;
+        let player = self.player.map(|it| it.to_find(id_type)).transpose()?;
+        let is_of_player =
+            |row: &Delivery| player.is_none_or(|it| it.is(id_type.rekey(row.receipt.player())));
         each_page(async |after| {
             let found = ledger.deliveries(query, after).await?;
-            for row in found.deliveries.into_iter().filter(|row| self.matches(row)) {
+            for row in found
+                .deliveries
+                .into_iter()
+                .filter(|row| is_of_player(row) && self.matches(row))
+            {
                 visit(row).await?;
             }
             Ok(found.next)

@@ -53,11 +53,18 @@ pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, F
         Some((resource, token)) => Some(Fence::new(LeaseName::new(resource)?, FenceToken::new(token)?)),
         None => None,
     };
+    let intent = if args.dry_run {
+        Intent::Preview
+    } else {
+        Intent::Create
+    };
+    let file = fs::read(&args.file).map_err(of_file(&args.file))?;
     let options = PayoutOptions {
+        player_id_type: common.player_id_type(intent).await?,
         allow_random_event_id: args.allow_random_event_id,
         ..args.sheet.options()
     };
-    let read = Payout::read(&fs::read(&args.file).map_err(of_file(&args.file))?, &options);
+    let read = Payout::read(&file, &options);
     let mut payout = read.map_err(|error| {
         format!(
             "nothing was paid, because {} cannot be used:\n{error}",
@@ -69,11 +76,6 @@ pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, F
         .results
         .clone()
         .or((!args.dry_run).then(|| args.file.with_added_extension("results.csv")));
-    let intent = if args.dry_run {
-        Intent::Preview
-    } else {
-        Intent::Create
-    };
     let distinct = payout.rows().iter().filter(|row| row.duplicate_of.is_none());
     let events = Vec::from_iter(distinct.map(|row| (&row.player, &row.event)));
     args.other_ledgers.check(common, intent, &events, None).await?;

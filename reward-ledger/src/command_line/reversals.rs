@@ -7,13 +7,14 @@ use serde_json::json;
 
 use super::other_ledgers::OtherLedgerArgs;
 use super::output::{list, say_progress, text};
+use super::settings::PlayerArg;
 use super::support::Filter;
 use super::{BadArguments, Common, Ended, Failure, Intent, each_page};
 use crate::clock::{Clock as _, SystemClock};
 use crate::event_id::RewardEventId;
 use crate::json;
 use crate::ledger::{ClaimFilter, CountedReversals, Selected};
-use crate::types::{ClaimId, Item, PlayerId, Reason};
+use crate::types::{ClaimId, Item, Reason};
 
 #[derive(Args)]
 pub(super) struct ReverseArgs {
@@ -31,7 +32,8 @@ pub(super) struct ReverseArgs {
 }
 
 pub(super) async fn reverse(args: ReverseArgs, common: &Common) -> Result<Ended, Failure> {
-    let filter = args.filter.checked()?;
+    let intent = if args.dry_run { Intent::Read } else { Intent::Write };
+    let filter = args.filter.checked(common, intent).await?;
     if filter.without_open_ends() == ClaimFilter::default() {
         return Err(
             BadArguments("select the claims, as with --player and --event, or --event-prefix").into(),
@@ -46,7 +48,6 @@ pub(super) async fn reverse(args: ReverseArgs, common: &Common) -> Result<Ended,
         .map(Reason::new)
         .transpose()?
         .filter(|_| !args.dry_run);
-    let intent = if args.dry_run { Intent::Read } else { Intent::Write };
     let ledger = common.open(intent).await?;
     let mut listing = Listing::default();
     if let Some(expected) = args.expect {
@@ -117,8 +118,8 @@ impl Listing {
 #[derive(Args)]
 pub(super) struct VoidArgs {
     /// Player id
-    #[arg(allow_negative_numbers = true, value_parser = super::player, required_unless_present = "source_key")]
-    player: Option<PlayerId>,
+    #[arg(allow_negative_numbers = true, required_unless_present = "source_key")]
+    player: Option<PlayerArg>,
     /// Reward event id, in any spelling
     #[arg(required_unless_present = "source_key")]
     event: Option<String>,
@@ -133,17 +134,20 @@ pub(super) struct VoidArgs {
 }
 
 pub(super) async fn void(args: VoidArgs, common: &Common) -> Result<Ended, Failure> {
-    let event = args
-        .event
-        .map(RewardEventId::parse_allowing_random_look)
-        .transpose()?;
     let reason = Reason::new(&args.reason)?;
-    let events = Vec::from_iter(args.player.as_ref().zip(event.as_ref()));
+    let ids = match args.player.zip(args.event) {
+        Some((player, event)) => {
+            let player = player.to_write(common.player_id_type(Intent::Write).await?)?;
+            Some((player, RewardEventId::parse_of(player, &event)?))
+        }
+        None => None,
+    };
+    let events = Vec::from_iter(ids.iter().map(|(player, event)| (player, event)));
     args.other_ledgers
         .check(common, Intent::Write, &events, args.source_key.as_deref())
         .await?;
     let ledger = common.open(Intent::Write).await?;
-    let Some((player, event)) = args.player.zip(event) else {
+    let Some((player, event)) = ids else {
         let key = args.source_key.unwrap_or_default();
         let result = ledger.void_source(&key, reason).await?;
         let mut words = format!("{}: source key {key}", text(&result, "outcome"));

@@ -42,7 +42,6 @@ impl SheetArgs {
     pub(super) fn options(&self) -> PayoutOptions {
         PayoutOptions {
             encoding: self.encoding.clone(),
-            allow_random_event_id: false,
             allow_suspect_cells: self.allow_suspect_cells,
             thousands_separator: self.thousands_separator,
             columns: self.column.clone(),
@@ -50,6 +49,7 @@ impl SheetArgs {
             item: self.item.clone(),
             expect_rows: self.expect_rows,
             expect_total: self.expect_total,
+            ..PayoutOptions::default()
         }
     }
 }

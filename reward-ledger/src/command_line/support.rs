@@ -7,6 +7,7 @@ use lease_core::{FenceToken, LeaseName};
 
 use super::claims::say_record;
 use super::output::{list, text};
+use super::settings::PlayerArg;
 use super::{Common, Ended, Failure, Intent, each_page};
 use crate::clock::{Clock as _, SystemClock};
 use crate::event_id::RewardEventId;
@@ -14,13 +15,13 @@ use crate::json;
 use crate::ledger::ClaimFilter;
 use crate::payout::Payer as _;
 use crate::store::PaymentQuery;
-use crate::types::{Item, PaymentAttempt, PlayerId, UnixMillis};
+use crate::types::{Item, PaymentAttempt, UnixMillis};
 
 #[derive(Args)]
 pub(super) struct Filter {
     /// Only claims of this player
-    #[arg(long, allow_negative_numbers = true, value_parser = super::player)]
-    player: Option<PlayerId>,
+    #[arg(long, allow_negative_numbers = true)]
+    player: Option<PlayerArg>,
     /// Only claims of this event: in any spelling together with --player, otherwise in its stored one
     #[arg(long)]
     event: Option<String>,
@@ -48,13 +49,13 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    pub(super) fn checked(self) -> Result<ClaimFilter, Failure> {
+    pub(super) async fn checked(self, common: &Common, intent: Intent) -> Result<ClaimFilter, Failure> {
         Ok(ClaimFilter {
-            player: self.player,
-            event: self
-                .event
-                .map(RewardEventId::parse_allowing_random_look)
-                .transpose()?,
+            player: match self.player {
+                Some(player) => Some(player.to_find(common.player_id_type(intent).await?)?),
+                None => None,
+            },
+            event: self.event.map(RewardEventId::parse_untyped).transpose()?,
             event_prefix: self.event_prefix,
             item: self.item.map(Item::new).transpose()?,
             source_key: self.source_key,
@@ -67,7 +68,7 @@ impl Filter {
 }
 
 pub(super) async fn find(filter: Filter, common: &Common) -> Result<Ended, Failure> {
-    let filter = filter.checked()?;
+    let filter = filter.checked(common, Intent::Read).await?;
     let ledger = common.open(Intent::Read).await?;
     each_page(async |after| {
         let page = ledger.search(&filter, after).await?;
@@ -82,13 +83,14 @@ pub(super) async fn find(filter: Filter, common: &Common) -> Result<Ended, Failu
 #[derive(Args)]
 pub(super) struct TotalsArgs {
     /// Player id
-    #[arg(allow_negative_numbers = true, value_parser = super::player)]
-    player: PlayerId,
+    #[arg(allow_negative_numbers = true)]
+    player: PlayerArg,
 }
 
 pub(super) async fn totals(args: TotalsArgs, common: &Common) -> Result<Ended, Failure> {
     let ledger = common.open(Intent::Read).await?;
-    let totals = ledger.totals(args.player).await?;
+    let player = args.player.to_find(common.player_id_type(Intent::Read).await?)?;
+    let totals = ledger.totals(player).await?;
     let lines = list(&totals, "totals").map(|total| {
         let [net, item, granted, reversed] =
             ["net", "item", "granted", "reversed"].map(|field| text(total, field));

@@ -96,7 +96,25 @@ impl RewardEventId {
     /// # Errors
     /// [`InvalidEventId`] if the text is invalid or looks random.
     pub fn parse_for(player: impl Into<PlayerId>, text: impl AsRef<str>) -> Result<Self, InvalidEventId> {
-        Self::parse_allowing_random_look(text)?.not_random_for(player.into())
+        let player = player.into();
+        Self::parse_of(player, text.as_ref())?.not_random_for(player)
+    }
+
+    /// Like [`RewardEventId::parse_for`], but accepts ids that look random.
+    pub(crate) fn parse_of(player: PlayerId, text: &str) -> Result<Self, InvalidEventId> {
+        Ok(Self::parse_with(text, |digits| player.text() == Some(digits))?.of(player))
+    }
+
+    /// Parses an id that is valid for some player of some type.
+    #[cfg(feature = "server")]
+    pub(crate) fn parse_untyped(text: impl AsRef<str>) -> Result<Self, InvalidEventId> {
+        Self::parse_with(text.as_ref(), |_| true)
+    }
+
+    /// Completes [`RewardEventId::parse_untyped`] once the player is known.
+    #[cfg(feature = "server")]
+    pub(crate) fn check_spelling(&self, player: PlayerId) -> Result<(), InvalidEventId> {
+        parts::check_spelling(self.as_str(), |digits| player.text() == Some(digits))
     }
 
     pub(crate) fn not_random_for(&self, player: PlayerId) -> Result<Self, InvalidEventId> {
@@ -119,7 +137,7 @@ impl RewardEventId {
     pub(crate) fn other_player(&self, player: PlayerId) -> Option<PlayerId> {
         let named = self.parts().map(|parts| parts.player);
         let named = named.or_else(|| self.0.player.as_ref().and(of_player::named(self.canonical())));
-        named.filter(|named| !named.is(player))
+        named.filter(|named| !named.is(player) && named.to_string() != player.to_string())
     }
 
     /// Like [`RewardEventId::parse`], but accepts ids that look random. Every retry of a reward must use the same id.
@@ -127,7 +145,10 @@ impl RewardEventId {
     /// # Errors
     /// [`InvalidEventId`] if the text is invalid.
     pub fn parse_allowing_random_look(text: impl AsRef<str>) -> Result<Self, InvalidEventId> {
-        let text = text.as_ref();
+        Self::parse_with(text.as_ref(), |_| false)
+    }
+
+    fn parse_with(text: &str, is_exact: impl Fn(&str) -> bool) -> Result<Self, InvalidEventId> {
         check_length("reward event id", 1, EVENT_ID_BYTES_MAX, text.len())?;
         if let Some(found) = forbidden_character(text) {
             return Err(InvalidEventId::Character {
@@ -135,7 +156,7 @@ impl RewardEventId {
                 found,
             });
         }
-        parts::check_spelling(text)?;
+        parts::check_spelling(text, is_exact)?;
         let id = Self::new(text);
         check_length(
             "normalized reward event id",

@@ -123,7 +123,8 @@ fn written_version(text: &str) -> Option<u32> {
 }
 
 /// Refuses a second spelling of a typed id: a written version 1, or numbers with zeros or a plus before them.
-pub(super) fn check_spelling(text: &str) -> Result<(), InvalidEventId> {
+/// `is_exact` tells whether such a number is the text of the player's id.
+pub(super) fn check_spelling(text: &str, is_exact: impl Fn(&str) -> bool) -> Result<(), InvalidEventId> {
     let mut segments = text.split(':').skip(1);
     let Some(digits) = segments.next().and_then(|s| s.strip_prefix(PLAYER_PREFIX)) else {
         return Ok(());
@@ -132,7 +133,7 @@ pub(super) fn check_spelling(text: &str) -> Result<(), InvalidEventId> {
         return Ok(());
     };
     // A long id of fixed width keeps its zeros.
-    if player.to_string() != digits && !is_hex_id(digits) {
+    if player.to_string() != digits && !is_hex_id(digits) && !is_exact(digits) {
         return Err(InvalidEventId::Spelling {
             part: "player",
             found: digits.to_owned(),

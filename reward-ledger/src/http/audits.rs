@@ -21,6 +21,7 @@ use super::{BODY_BYTES_MAX, Reply, State};
 use crate::audit::{Period, Violation};
 use crate::json::{self, BadField, Books, Fields, Raw};
 use crate::mutex::lock;
+use crate::types::PlayerIdType;
 
 /// Bytes of the books that an audit is sent at the most: some 50,000 receipts. The command line takes files of any size.
 pub(super) const BOOKS_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -59,7 +60,11 @@ struct AuditRequest {
 ))]
 pub(super) async fn audit_against(state: State, headers: HeaderMap, body: Body) -> Reply {
     let reservation = state.bulk.audits.reserve_for(&body).await;
-    let books = read_books(&json_text(&headers, &read_body(body, BOOKS_BYTES_MAX).await?)?)?;
+    let id_type = state.ledger.player_id_type().await?;
+    let books = read_books(
+        &json_text(&headers, &read_body(body, BOOKS_BYTES_MAX).await?)?,
+        id_type,
+    )?;
     answer(state, &headers, books, reservation).await
 }
 
@@ -85,7 +90,7 @@ fn parse_object(text: &str) -> Result<Fields, BadField> {
     Fields::parse(text.as_bytes())
 }
 
-fn read_books(text: &str) -> Result<Books, BadField> {
+fn read_books(text: &str, id_type: PlayerIdType) -> Result<Books, BadField> {
     let (rest, records) = match split_records(text) {
         Ok(parts) => parts,
         Err(error) => {
@@ -97,7 +102,7 @@ fn read_books(text: &str) -> Result<Books, BadField> {
         }
     };
     let mut fields = parse_object(&rest)?;
-    let mut books = Books::default();
+    let mut books = Books::new(id_type);
     let request: AuditRequest = fields.part()?;
     let [from, to] = [request.from_ms, request.to_ms].map(|at| Some(at?.0.get()));
     let period = Period::of(from, to).map_err(|why| BadField::new("from_ms", why))?;

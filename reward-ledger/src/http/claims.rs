@@ -11,8 +11,10 @@ use super::problem::Problem;
 use super::request::{Json, Path, answer, ok};
 use super::{Reply, State, roles};
 use crate::core::{BatchOutcome, ClaimOutcome};
+use crate::error::{ClaimError, StoreError};
+use crate::event_id::RewardEventId;
 use crate::json::{self, BadField, Fields, Raw};
-use crate::types::{Amount, Claim, ClaimBuilder, InvalidClaim};
+use crate::types::{Amount, Claim, ClaimBuilder, InvalidClaim, PlayerId};
 
 // Without the fence, which `Fields::fence` reads, and without item and amount. `openapi::document` adds them.
 #[derive(Deserialize, ToSchema)]
@@ -44,11 +46,10 @@ fn read_claim(mut fields: Fields) -> Result<Claim, BadField> {
 /// Reads the remaining fields of a claim.
 fn builder(request: ClaimRequest, mut fields: Fields, amount: Amount) -> Result<ClaimBuilder, BadField> {
     let (player, event) = (request.player_id.0, request.reward_event_id.0);
+    event.check_spelling(player).map_err(bad_event)?;
     let event = match request.allow_random_event_id {
         Some(true) => event,
-        Some(false) | None => event
-            .not_random_for(player)
-            .map_err(|error| BadField::new("reward_event_id", error.to_string()))?,
+        Some(false) | None => event.not_random_for(player).map_err(bad_event)?,
     };
     let mut builder = match request.unfenced {
         Some(true) => Claim::unfenced_builder(player, event, amount),
@@ -65,6 +66,10 @@ fn builder(request: ClaimRequest, mut fields: Fields, amount: Amount) -> Result<
         builder = builder.metadata(key, value);
     }
     Ok(builder.attempt(request.attempt_id.0))
+}
+
+fn bad_event(error: impl std::error::Error) -> BadField {
+    BadField::new("reward_event_id", error.to_string())
 }
 
 fn invalid(error: InvalidClaim) -> BadField {
@@ -223,9 +228,11 @@ pub(super) async fn batch(state: State, Json(body): Json) -> Reply {
             claim.map_err(|bad| bad.within(&format!("claims[{index}]")))
         })
         .collect::<Result<Vec<Claim>, BadField>>()?;
+    let players = Vec::from_iter(claims.iter().map(Claim::player));
+    let failed = |error| batch_problem(error, state.ledger.first_refused(&players));
     if dry_run == Some(true) {
         roles::record_dry_run();
-        let outcomes = state.ledger.preview(claims).await?;
+        let outcomes = state.ledger.preview(claims).await.map_err(failed)?;
         let would_apply = || json!({ "outcome": "would-apply" });
         let results = outcomes
             .iter()
@@ -234,10 +241,14 @@ pub(super) async fn batch(state: State, Json(body): Json) -> Reply {
         return ok(BatchResults { results });
     }
     let outcome = match mode {
-        Mode::Each => BatchOutcome::Accepted(state.metrics.timed(state.ledger.claim_each(claims)).await?),
-        Mode::All => state.metrics.timed(state.ledger.claim_all(claims)).await?,
+        Mode::Each => state
+            .metrics
+            .timed(state.ledger.claim_each(claims))
+            .await
+            .map(BatchOutcome::Accepted),
+        Mode::All => state.metrics.timed(state.ledger.claim_all(claims)).await,
     };
-    match outcome {
+    match outcome.map_err(failed)? {
         BatchOutcome::Accepted(outcomes) => {
             roles::record_grants(&outcomes);
             outcomes.iter().for_each(|outcome| state.metrics.note(outcome));
@@ -259,6 +270,16 @@ pub(super) async fn batch(state: State, Json(body): Json) -> Reply {
     }
 }
 
+/// Names the claim whose player id was refused, if that is the error.
+fn batch_problem(error: ClaimError, refused: Option<usize>) -> Problem {
+    match (error, refused) {
+        (ClaimError::Store(StoreError::Field(invalid)), Some(index)) => {
+            BadField::new(format!("claims[{index}].player_id"), invalid.to_string()).into()
+        }
+        (error, _) => error.into(),
+    }
+}
+
 /// One claim's answer among others: its kind, with the receipt or what there is to know of the refusal.
 fn result(outcome: &ClaimOutcome) -> Value {
     let what = if outcome.is_accepted() {
@@ -275,8 +296,17 @@ fn result(outcome: &ClaimOutcome) -> Value {
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct ClaimPath {
-    pub(super) player_id: json::Player,
-    pub(super) reward_event_id: json::Event,
+    player_id: json::Player,
+    reward_event_id: json::Event,
+}
+
+impl ClaimPath {
+    pub(super) fn ids(path: Fields) -> Result<(PlayerId, RewardEventId), BadField> {
+        let key: Self = path.read()?;
+        let (player, event) = (key.player_id.0, key.reward_event_id.0);
+        event.check_spelling(player).map_err(bad_event)?;
+        Ok((player, event))
+    }
 }
 
 /// Get a claim with its delivery and reversal
@@ -285,8 +315,8 @@ pub(super) struct ClaimPath {
     responses((status = 200, description = "The claim", body = json::ClaimRecord), (status = 404)),
 )]
 pub(super) async fn record(state: State, Path(path): Path) -> Reply {
-    let key: ClaimPath = path.read()?;
-    let record = state.ledger.record(key.player_id.0, &key.reward_event_id.0);
+    let (player, event) = ClaimPath::ids(path)?;
+    let record = state.ledger.record(player, &event);
     let record = record.await?.ok_or_else(|| Problem::not_found("claim"))?;
     ok(json::ClaimRecord::from(&record))
 }

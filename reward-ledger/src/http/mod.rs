@@ -35,6 +35,7 @@ mod request_tests;
 mod reversals;
 mod roles;
 mod search;
+mod settings;
 mod stalls;
 #[cfg(test)]
 mod tests;
@@ -213,6 +214,7 @@ static API: LazyLock<Api> = LazyLock::new(|| {
         .merge(voids)
         .routes(routes!(claims::record))
         .routes(routes!(search::totals))
+        .routes(routes!(settings::get))
         .routes(routes!(fences::get))
         .routes(routes!(payments::start))
         .routes(routes!(payments::list))

@@ -13,6 +13,7 @@ use super::request::{Params, ok, read_body};
 use super::{Reply, State, roles};
 use crate::json::{self, BadField};
 use crate::payout::{Payout, PayoutOptions};
+use crate::types::PlayerIdType;
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -53,7 +54,7 @@ struct PayoutParams {
 }
 
 impl PayoutParams {
-    fn options(&self) -> Result<PayoutOptions, BadField> {
+    fn options(&self, player_id_type: PlayerIdType) -> Result<PayoutOptions, BadField> {
         let names = [
             ("player_id", &self.player_id_column),
             ("reward_event_id", &self.reward_event_id_column),
@@ -69,6 +70,7 @@ impl PayoutParams {
             ));
         }
         Ok(PayoutOptions {
+            player_id_type,
             encoding: self.encoding.clone(),
             allow_random_event_id: self.allow_random_event_id == Some(Flag::True),
             allow_suspect_cells: self.allow_suspect_cells == Some(Flag::True),
@@ -117,7 +119,7 @@ pub(super) async fn pay(state: State, Params(params): Params, body: Body) -> Rep
     let params: PayoutParams = params.read()?;
     let reservation = state.bulk.writes.reserve_for(&body).await;
     let file = read_body(body, BOOKS_BYTES_MAX).await?;
-    let options = params.options()?;
+    let options = params.options(state.ledger.player_id_type().await?)?;
     let bulk = state.bulk.clone();
     // The task holds the reservation, because it continues if the client disconnects.
     let task = tokio::task::spawn_blocking(move || (reservation, read(&file, &options, &bulk)));

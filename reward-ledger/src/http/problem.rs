@@ -105,7 +105,11 @@ impl From<StoreError> for Problem {
     /// The store is down: nothing is lost, and the same request may be sent again; also where it may have been applied.
     fn from(error: StoreError) -> Self {
         if let StoreError::Field(invalid) = &error {
-            return BadField::new(invalid.what(), invalid.to_string()).into();
+            let field = match invalid.what() {
+                "player id" => "player_id",
+                other => other,
+            };
+            return BadField::new(field, invalid.to_string()).into();
         }
         let detail = match error.own_trouble() {
             Some(trouble) => format!("{error}: {trouble}"),

@@ -35,10 +35,11 @@ struct ReversalResult {
     ),
 )]
 pub(super) async fn reverse_one(state: State, Path(path): Path<true>, Json(body): Json) -> Reply {
-    let (key, ReasonRequest { reason }): (ClaimPath, _) = (path.read()?, body.read()?);
+    let (player, event) = ClaimPath::ids(path)?;
+    let ReasonRequest { reason } = body.read()?;
     let filter = ClaimFilter {
-        player: Some(key.player_id.0),
-        event: Some(key.reward_event_id.0),
+        player: Some(player),
+        event: Some(event),
         ..ClaimFilter::default()
     };
     let page = state
@@ -180,11 +181,9 @@ async fn reverse_counted(
     responses((status = 200, description = "The void or the reversals", body = json::VoidResult), (status = 422)),
 )]
 pub(super) async fn void(state: State, Path(path): Path<true>, Json(body): Json) -> Reply {
-    let (key, ReasonRequest { reason }): (ClaimPath, _) = (path.read()?, body.read()?);
-    let outcome = state
-        .ledger
-        .void(key.player_id.0, &key.reward_event_id.0, reason.0)
-        .await?;
+    let (player, event) = ClaimPath::ids(path)?;
+    let ReasonRequest { reason } = body.read()?;
+    let outcome = state.ledger.void(player, &event, reason.0).await?;
     ok(json::VoidResult::try_from(outcome).map_err(refused)?)
 }
 

@@ -142,7 +142,9 @@ fn claim(row: ClaimRow) -> Result<ArchivedGrant, BadField> {
 
 pub(super) fn reversal(row: Reversal, receipt: &types::Receipt) -> Result<types::Reversal, BadField> {
     let (claim_id, player, event) = (row.claim_id.0, row.player_id.0, row.reward_event_id.0);
-    if (claim_id, player, event.as_str()) != (receipt.claim_id(), receipt.player(), receipt.event().as_str())
+    if claim_id != receipt.claim_id()
+        || player.to_string() != receipt.player().to_string()
+        || event != *receipt.event()
     {
         return Err(contradicts("reversal", "receipt"));
     }

@@ -12,7 +12,7 @@ use crate::error::StoreError;
 use crate::event_id::RewardEventId;
 use crate::ledger::Ledger;
 use crate::limits::VIOLATIONS_KEPT_MAX;
-use crate::types::{Amount, Receipt};
+use crate::types::{Amount, PlayerIdType, Receipt};
 
 /// Names of ignored fields that a report lists at the most.
 const IGNORED_MAX: usize = 32;
@@ -30,6 +30,7 @@ pub(crate) enum BookKind {
 /// What was read so far, by its kind.
 #[derive(Debug, Default)]
 pub(crate) struct Books {
+    id_type: PlayerIdType,
     pub(crate) expectations: Expectations,
     /// `None` where no effect or charge was shown.
     pub(crate) outside: Option<OutsideRecords>,
@@ -42,6 +43,14 @@ pub(crate) struct Books {
 }
 
 impl Books {
+    /// Creates empty records for a ledger with this type of player id.
+    pub(crate) fn new(id_type: PlayerIdType) -> Self {
+        Self {
+            id_type: id_type.widened(),
+            ..Self::default()
+        }
+    }
+
     /// Takes a line of any kind. `place` says where in the input it is.
     pub(crate) fn take(&mut self, mut fields: Fields, place: impl Display) -> Result<BookKind, BadField> {
         match (
@@ -66,7 +75,8 @@ impl Books {
                 Ok(BookKind::Outside)
             }
             (None, None) if fields.has("claim_id") => {
-                self.receipts.push(super::Receipt::read(fields)?);
+                self.receipts
+                    .push(super::Receipt::read(fields)?.rekeyed(self.id_type));
                 Ok(BookKind::Receipt)
             }
             (None, None) => {
@@ -106,6 +116,8 @@ impl Books {
 
     fn expect(&mut self, mut fields: Fields) -> Result<(), BadField> {
         let player = fields.get::<Option<Player>>("player_id")?;
+        let player = player.map(|it| self.id_type.admit(it.0)).transpose();
+        let player = player.map_err(|error| BadField::new("player_id", error.to_string()))?;
         let subject = (
             fields.get::<Option<String>>("kind")?,
             fields.get::<Option<String>>("reward_event_id")?,
@@ -125,10 +137,10 @@ impl Books {
             }
             (Some(kind), None) => expectations.kind(kind, amount()?),
             (None, Some(event)) => {
-                let event = RewardEventId::parse_allowing_random_look(&event)
+                let event = RewardEventId::parse_untyped(&event)
                     .map_err(|error| BadField::new("reward_event_id", error.to_string()))?;
                 match player {
-                    Some(Player(player)) => expectations.grant(
+                    Some(player) => expectations.grant(
                         player,
                         &event,
                         fields.get::<Option<Item>>("item")?.map(|item| item.0),

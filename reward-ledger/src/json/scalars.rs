@@ -59,13 +59,14 @@ macro_rules! scalars {
 }
 
 scalars! {
-    Player(types::PlayerId) as PlayerId, |text| Ok(types::PlayerId::parse(text)?), ToString::to_string;
+    // The ledger validates the id against its type.
+    Player(types::PlayerId) as PlayerId, |text| Ok(types::PlayerId::parse_untyped(text)?), ToString::to_string;
     Count(u64) as Unsigned, integer, ToString::to_string;
     Id(types::ClaimId) as Unsigned, |text| integer(text).map(types::ClaimId::new), ToString::to_string;
     Millis(types::UnixMillis) as Unsigned, |text| integer(text).map(types::UnixMillis::new), |at| at.get().to_string();
     Amount(types::Amount) as Positive, |text| Ok(types::Amount::new(integer(text)?)?), ToString::to_string;
     Token(FenceToken) as Positive, |text| Ok(FenceToken::new(integer(text)?)?), |token| token.get().to_string();
-    Event(RewardEventId) as EventId, |text| Ok(RewardEventId::parse_allowing_random_look(text)?), |id| id.as_str().into();
+    Event(RewardEventId) as EventId, |text| Ok(RewardEventId::parse_untyped(text)?), |id| id.as_str().into();
     // An id that was granted stays readable even if today's rules would refuse it.
     StoredEvent(RewardEventId) as EventId, |text| Ok(RewardEventId::stored(text)?), |id| id.as_str().into();
     Attempt(types::AttemptId) as Name, |text| Ok(types::AttemptId::new(text)?), ToString::to_string;
@@ -171,8 +172,8 @@ impl Format {
         let positive = one_to(i64::MAX.unsigned_abs());
         match self {
             Self::PlayerId => matching(&format!("[0-9A-Za-z_.:@|+={{}}-]{{1,{PLAYER_ID_BYTES_MAX}}}")).description(Some(
-                "A decimal integer, a UUID or other text. Text that looks like a padded or rounded number, or like a \
-                 missing value, is refused",
+                "A decimal integer, a UUID or other text, as the setting player_id_type requires. Text that looks like \
+                 a rounded number or a missing value is refused, as is a padded number unless the type is text",
             )),
             Self::SourceKey => matching(&format!("[!-~]{{1,{SOURCE_KEY_BYTES_MAX}}}"))
                 .description(Some("What paid for the reward, such as a transaction id. Only one player can redeem it")),

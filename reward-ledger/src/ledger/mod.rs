@@ -5,13 +5,15 @@ mod payments;
 mod receipts;
 mod reversals;
 mod search;
+mod settings;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use lease_core::{FenceToken, LeaseName};
 
 pub use self::reversals::{CountedReversals, Reversals, Selected};
 pub use self::search::{ClaimFilter, ItemTotal};
+use self::settings::{all_typed, typed};
 use crate::audit::{Against, AuditReport, Expectations, OutsideRecords, Violation, audit};
 use crate::config::{LedgerBuilder, LedgerConfig};
 use crate::core::{BatchOutcome, ClaimOutcome, ReversalOutcome, SourceVoidOutcome, VoidOutcome};
@@ -20,11 +22,11 @@ use crate::event_id::RewardEventId;
 use crate::limits::{BATCH_CLAIMS_MAX, QUERY_ROWS_MAX, RESOURCE_BYTES_MAX};
 use crate::store::{
     BatchRequest, ClaimRecord, ClaimRequest, Cursor, Health, Query, Records, ResetRequest, ReversalRequest,
-    Standing, Store,
+    Standing, Store, StoreFuture,
 };
 use crate::types::{
-    Authority, Bundle, Claim, FenceState, PlayerId, Reason, Receipt, SourceVoid, UnixMillis, Void,
-    check_length, check_source_key,
+    Authority, Bundle, Claim, FenceState, PlayerId, PlayerIdType, Reason, Receipt, SourceVoid, UnixMillis,
+    Void, check_length, check_source_key,
 };
 
 /// A reward ledger. Clones are cheap and share the store.
@@ -32,6 +34,7 @@ use crate::types::{
 pub struct Ledger {
     store: Arc<dyn Store>,
     config: Arc<LedgerConfig>,
+    assumed_id_type: Arc<Mutex<PlayerIdType>>,
 }
 
 impl Ledger {
@@ -50,6 +53,7 @@ impl Ledger {
         Self {
             store,
             config: Arc::new(config),
+            assumed_id_type: Arc::default(),
         }
     }
 
@@ -73,12 +77,14 @@ impl Ledger {
     pub async fn claim(&self, claim: Claim) -> Result<ClaimOutcome, ClaimError> {
         self.check_authority(&claim)?;
         let at = self.now();
-        let request = ClaimRequest {
-            claim,
-            at,
-            forget_before: at.before(self.config.refusals_kept),
-        };
-        Ok(self.store.claim(request).await?)
+        let written = self.write_typed(|id_type| {
+            Ok(self.store.claim(ClaimRequest {
+                claim: typed(&claim, id_type)?,
+                at,
+                forget_before: at.before(self.config.refusals_kept),
+            }))
+        });
+        Ok(written.await?)
     }
 
     /// Processes several claims in one commit, and returns one result for each, in order.
@@ -89,7 +95,8 @@ impl Ledger {
     /// # Cancel safety
     /// As [`Ledger::claim`].
     pub async fn claim_each(&self, claims: Vec<Claim>) -> Result<Vec<ClaimOutcome>, ClaimError> {
-        Ok(self.store.claim_each(self.batch(claims)?).await?)
+        self.batch(&claims, |request| self.store.claim_each(request))
+            .await
     }
 
     /// Grants all of the claims or none.
@@ -100,7 +107,7 @@ impl Ledger {
     /// # Cancel safety
     /// As [`Ledger::claim`].
     pub async fn claim_all(&self, claims: Vec<Claim>) -> Result<BatchOutcome, ClaimError> {
-        Ok(self.store.claim_all(self.batch(claims)?).await?)
+        self.batch(&claims, |request| self.store.claim_all(request)).await
     }
 
     /// Grants all items of a bundle or none. Resending it returns the original receipts, and other contents under the
@@ -125,6 +132,7 @@ impl Ledger {
     /// Safe.
     pub async fn preview(&self, claims: Vec<Claim>) -> Result<Vec<Option<ClaimOutcome>>, ClaimError> {
         check_batch(&claims)?;
+        let claims = all_typed(&claims, self.player_id_type().await?).map_err(StoreError::from)?;
         Ok(self.store.preview(claims).await?)
     }
 
@@ -143,8 +151,10 @@ impl Ledger {
         event: &RewardEventId,
         reason: Reason,
     ) -> Result<VoidOutcome, StoreError> {
+        let player = player.into();
+        let player = self.player_id_type().await?.admit(player)?;
         self.store
-            .void(Void::new(player.into(), event, self.now(), reason))
+            .void(Void::new(player, event, self.now(), reason))
             .await
     }
 
@@ -170,17 +180,24 @@ impl Ledger {
         self.store.void_source(void).await
     }
 
-    fn batch(&self, claims: Vec<Claim>) -> Result<BatchRequest, ClaimError> {
-        check_batch(&claims)?;
-        for claim in &claims {
+    async fn batch<'a, T>(
+        &self,
+        claims: &[Claim],
+        send: impl Fn(BatchRequest) -> StoreFuture<'a, T>,
+    ) -> Result<T, ClaimError> {
+        check_batch(claims)?;
+        for claim in claims {
             self.check_authority(claim)?;
         }
         let at = self.now();
-        Ok(BatchRequest {
-            claims,
-            at,
-            forget_before: at.before(self.config.refusals_kept),
-        })
+        let written = self.write_typed(|id_type| {
+            Ok(send(BatchRequest {
+                claims: all_typed(claims, id_type)?,
+                at,
+                forget_before: at.before(self.config.refusals_kept),
+            }))
+        });
+        Ok(written.await?)
     }
 
     fn check_authority(&self, claim: &Claim) -> Result<(), ClaimError> {
@@ -205,7 +222,7 @@ impl Ledger {
         reason: Reason,
     ) -> Result<ReversalOutcome, StoreError> {
         let request = ReversalRequest {
-            player: player.into(),
+            player: self.resolve(player.into()).await?,
             event: event.clone(),
             reason,
             at: self.now(),
@@ -241,7 +258,8 @@ impl Ledger {
         player: impl Into<PlayerId>,
         event: &RewardEventId,
     ) -> Result<Option<ClaimRecord>, StoreError> {
-        self.store.record(player.into(), event.clone()).await
+        let player = self.resolve(player.into()).await?;
+        self.store.record(player, event.clone()).await
     }
 
     /// Returns a page of at most `rows_max` matching claims, capped at [`QUERY_ROWS_MAX`]. Pass the page's `next` as
@@ -254,10 +272,13 @@ impl Ledger {
     /// Safe.
     pub async fn find(
         &self,
-        query: Query,
+        mut query: Query,
         after: Option<Cursor>,
         rows_max: usize,
     ) -> Result<Records, StoreError> {
+        if let Query::Player(player) = &mut query {
+            *player = self.resolve(*player).await?;
+        }
         self.store
             .find(query, after, rows_max.clamp(1, QUERY_ROWS_MAX))
             .await

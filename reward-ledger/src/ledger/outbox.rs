@@ -18,10 +18,13 @@ impl Ledger {
     /// Cancel safe.
     pub async fn deliveries(
         &self,
-        query: OutboxQuery,
+        mut query: OutboxQuery,
         after: Option<ClaimId>,
         rows_max: usize,
     ) -> Result<Deliveries, StoreError> {
+        if let OutboxQuery::OpenOf(player) = &mut query {
+            *player = self.resolve(*player).await?;
+        }
         self.store()
             .deliveries(query, after, rows_max.clamp(1, QUERY_ROWS_MAX))
             .await

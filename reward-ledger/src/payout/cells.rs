@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::types::{Amount, PlayerId, spelling};
+use crate::types::{Amount, PlayerId, PlayerIdType, spelling};
 
 /// Characters of a cell that a problem quotes.
 const VALUE_SHOWN_MAX: usize = 100;
@@ -30,12 +30,12 @@ pub(super) fn is_scientific(text: &str) -> bool {
     text.contains(['e', 'E']) && text.replace(',', ".").parse::<f64>().is_ok()
 }
 
-pub(super) fn player(text: &str) -> Result<PlayerId, String> {
+pub(super) fn player(text: &str, id_type: PlayerIdType) -> Result<PlayerId, String> {
     // Only the other rows can show whether `12E15` is a hexadecimal id; see `exponents`.
     if is_scientific(text) && !is_hexadecimal(text) {
         return Err(format!("was rounded by a spreadsheet; {AS_TEXT}"));
     }
-    PlayerId::parse(text).map_err(|error| error.to_string())
+    id_type.parse(text).map_err(|error| error.to_string())
 }
 
 /// Whether a cell has an apostrophe that a results file puts before text that looks like a formula.

@@ -12,7 +12,7 @@ use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::event_id::RewardEventId;
 use crate::ledger::ClaimFilter;
 use crate::store::ClaimRecord;
-use crate::types::{ClaimField, PlayerId, Receipt};
+use crate::types::{ClaimField, PlayerId, PlayerIdType, Receipt};
 
 /// Searches that run at once. A file needs one for each player whose event id may be damaged.
 const SEARCHES_MAX: usize = 32;
@@ -20,6 +20,7 @@ const SEARCHES_MAX: usize = 32;
 /// Passes each claim that matches one of the filters to `take`.
 pub(super) async fn search<P: Payer>(
     payer: &P,
+    id_type: PlayerIdType,
     filters: Vec<ClaimFilter>,
     mut take: impl FnMut(ClaimRecord),
 ) -> Result<(), P::Error> {
@@ -33,7 +34,10 @@ pub(super) async fn search<P: Payer>(
         );
         let pages = try_join_all(searches).await?;
         for ((filter, _), page) in batch.into_iter().zip(pages) {
-            page.records.into_iter().for_each(&mut take);
+            for mut record in page.records {
+                record.receipt = record.receipt.rekeyed(id_type);
+                take(record);
+            }
             pending.extend(page.next.map(|next| (filter, Some(next))));
         }
     }
@@ -148,7 +152,7 @@ impl Payout {
         let key = |player: PlayerId, event: &RewardEventId| (player.canonical(), event.to_canonical());
         let listed = HashSet::<_>::from_iter(self.rows.iter().map(|row| key(row.player, &row.event)));
         let mut twins = BTreeMap::<usize, ClaimRecord>::new();
-        search(payer, filters, |record| {
+        search(payer, self.id_type, filters, |record| {
             let paid = &record.receipt;
             // A claim that the file also has intact is not being paid twice by accident.
             if listed.contains(&key(paid.player(), paid.event())) {

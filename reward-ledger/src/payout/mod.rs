@@ -7,8 +7,11 @@ mod cells;
 mod damage_tests;
 mod exponents;
 mod history;
+#[cfg(test)]
+mod id_type_tests;
 mod likeness;
 mod options;
+mod padding;
 mod read;
 mod respellings;
 mod results;
@@ -25,12 +28,14 @@ pub use options::PayoutOptions;
 pub use read::InvalidPayout;
 
 use crate::core::ClaimOutcome;
-use crate::error::ClaimError;
+use crate::error::{ClaimError, StoreError};
 use crate::event_id::RewardEventId;
 use crate::ledger::{ClaimFilter, Ledger};
 use crate::limits::{BATCH_CLAIMS_MAX, QUERY_ROWS_MAX};
 use crate::store::{Cursor, Records};
-use crate::types::{Amount, AttemptId, Authority, Claim, ClaimId, Item, PlayerId, Receipt};
+use crate::types::{
+    Amount, AttemptId, Authority, Claim, ClaimId, InvalidField, Item, PlayerId, PlayerIdType, Receipt,
+};
 
 /// A CSV file with the columns `player_id`, `reward_event_id`, `item` and `amount`, and the result of each row.
 ///
@@ -55,6 +60,7 @@ pub struct Payout {
     /// How many warnings are about the file alone. Each check replaces the rest.
     file_warnings: usize,
     delimiter: u8,
+    id_type: PlayerIdType,
     allows_suspects: bool,
 }
 
@@ -207,6 +213,14 @@ impl Payout {
         fence: Option<&Fence>,
         progress: impl FnMut(u64),
     ) -> Result<(), ClaimError> {
+        // Duplicates were found by comparing ids.
+        if ledger.player_id_type().await?.widened() != self.id_type.widened() {
+            let (what, problem) = (
+                "player_id_type",
+                "differs from the ledger's; read the file again with the ledger's type",
+            );
+            return Err(StoreError::Field(InvalidField::Format { what, problem }).into());
+        }
         self.check_with(ledger, fence, progress).await
     }
 
@@ -224,7 +238,7 @@ impl Payout {
         fence: &Fence,
         mut progress: impl FnMut(u64),
     ) -> Result<(), ClaimError> {
-        self.check_with(ledger, Some(fence), &mut progress).await?;
+        self.check(ledger, Some(fence), &mut progress).await?;
         let checked = self.rows.len() as u64;
         self.pay_with(ledger, fence, |paid| progress(checked + paid))
             .await

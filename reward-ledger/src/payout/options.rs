@@ -1,10 +1,14 @@
 //! What the caller says about a payout file.
 
+use crate::types::PlayerIdType;
+
 /// How a payout file is read.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent options")]
 pub struct PayoutOptions {
+    /// The ledger's type of player id, from [`Ledger::settings`](crate::Ledger::settings).
+    pub player_id_type: PlayerIdType,
     /// The encoding of a file that is neither UTF-8 nor UTF-16, such as `cp949`.
     pub encoding: Option<String>,
     /// Accepts event ids that look random. Every run must use the same ids.

@@ -10,9 +10,9 @@ use super::cells::{self, problem};
 use super::shape::{self, SplitAmounts};
 use super::sheet::{self, COLUMNS, Header, Record, trimmed};
 use super::suspects::Suspects;
-use super::{Payout, PayoutOptions, PayoutRow, likeness, respellings};
+use super::{Payout, PayoutOptions, PayoutRow, likeness, padding, respellings};
 use crate::event_id::RewardEventId;
-use crate::types::{InvalidClaim, Item, spelling};
+use crate::types::{InvalidClaim, Item, PlayerIdType, spelling};
 
 /// Problems that an error lists. The rest are counted.
 const PROBLEMS_SHOWN_MAX: usize = 20;
@@ -100,6 +100,9 @@ impl Payout {
         let mut suspect = suspects.finish(&mut warnings);
         suspect.append(split.finish(&header, &mut warnings));
         suspect.append(respellings::within(&rows));
+        if options.player_id_type == PlayerIdType::Text {
+            suspect.append(padding::dropped_zeros(&rows));
+        }
         if options.allow_suspect_cells {
             warnings.extend(suspect.lines());
         } else {
@@ -119,6 +122,7 @@ impl Payout {
             file_warnings: warnings.len(),
             warnings,
             delimiter: header.delimiter,
+            id_type: options.player_id_type,
             allows_suspects: options.allow_suspect_cells,
         })
     }
@@ -211,9 +215,10 @@ fn texts<'a>(cells: [&'a str; 4], options: &PayoutOptions) -> Result<[Cow<'a, st
 
 fn row(number: u64, cells: [&str; 4], options: &PayoutOptions) -> Result<PayoutRow, String> {
     let [player, event, item, amount] = texts(cells, options)?;
-    let player = cells::player(&player).map_err(|why| problem("player_id", &player, why))?;
+    let player =
+        cells::player(&player, options.player_id_type).map_err(|why| problem("player_id", &player, why))?;
     let parsed = match options.allow_random_event_id {
-        true => RewardEventId::parse_allowing_random_look(&event).map(|event| event.of(player)),
+        true => RewardEventId::parse_of(player, &event),
         false => RewardEventId::parse_for(player, &event),
     };
     let id = parsed.map_err(|why| problem("reward_event_id", &event, why))?;

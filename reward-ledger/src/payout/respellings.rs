@@ -83,7 +83,7 @@ impl Payout {
 
         let filters = Vec::from_iter(players.iter().map(|id| filter(|it| it.player = Some(*id))));
         let mut paid = HashMap::new();
-        let searched = search(payer, filters, |record| {
+        let searched = search(payer, self.id_type, filters, |record| {
             let (player, event) = (record.receipt.player(), record.receipt.event());
             let key = loose_key(player, event);
             if record.reversal.is_none()

@@ -3,6 +3,7 @@
 use super::InvalidPayout;
 use super::cells::{self, is_digits, problem};
 use super::sheet::{Header, Record, trimmed};
+use crate::types::PlayerIdType;
 
 /// Endings of the names of columns that hold numbers.
 const NUMERIC: [&str; 9] = [
@@ -40,7 +41,9 @@ fn has_several_rows(text: &str, header: &Header) -> bool {
         let is_prose = !has_digit(player) && !has_digit(event) && line.contains(", ");
         let amount = amount.map(cells::unmarked).unwrap_or_default();
         let is_amount = cells::readings(&amount, None).next().is_some();
-        is_amount && !is_prose && player.is_some_and(|id| cells::player(&cells::unmarked(id)).is_ok())
+        is_amount
+            && !is_prose
+            && player.is_some_and(|id| cells::player(&cells::unmarked(id), PlayerIdType::Text).is_ok())
     };
     text.contains('\n') && (text.matches('"').count() % 2 == 1 || text.lines().filter(is_row).count() > 1)
 }

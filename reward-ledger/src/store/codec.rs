@@ -67,6 +67,7 @@ impl Row {
         let encoded = match self {
             Self::Head(row) => encode(row),
             Self::Import(row) => encode(row),
+            Self::Settings(row) => encode(row),
             Self::Fence(_, row) => encode(row),
             Self::Claim(.., receipt) => Ok(receipt.as_bytes().to_vec()),
             Self::Spelling(.., event) => Ok(event.as_str().into()),
@@ -96,6 +97,7 @@ impl Row {
         Ok(match key {
             Key::Head() => Self::Head(decode(value)?),
             Key::Import() => Self::Import(decode(value)?),
+            Key::Settings() => Self::Settings(decode(value)?),
             Key::Fence(resource) => Self::Fence(resource, decode(value)?),
             Key::Claim(player, event) => Self::Claim(player, event, Receipt::from_bytes(value)?),
             Key::Spelling(player, event) => {

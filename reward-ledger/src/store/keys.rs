@@ -3,7 +3,7 @@
 //!
 //! | first byte | row | rest of the key |
 //! |---|---|---|
-//! | `m` | head, import; on sled also format, conversion, grant count | name |
+//! | `m` | head, import, settings; on sled also format, conversion, grant count | name |
 //! | `g` | on sled, a packed grant | claim id |
 //! | `f` | fence | resource |
 //! | `c` | claim | player, event |
@@ -40,6 +40,7 @@ impl Key {
         match self {
             Self::Head() => b"mhead".to_vec(),
             Self::Import() => b"mimport".to_vec(),
+            Self::Settings() => b"msettings".to_vec(),
             Self::Fence(resource) => join(b'f', &[resource.as_bytes()]),
             Self::Claim(key, event) => join(b'c', &[&player(*key), event.as_bytes()]),
             Self::Spelling(key, event) => join(b's', &[&player(*key), event.as_bytes()]),
@@ -169,6 +170,7 @@ impl<'a> Rest<'a> {
             b'm' => match self.all_but(0)? {
                 b"head" => Key::Head(),
                 b"import" => Key::Import(),
+                b"settings" => Key::Settings(),
                 _ => return None,
             },
             b'f' => Key::Fence(LeaseName::new(self.all_but(0)?).ok()?),

@@ -67,8 +67,8 @@ use crate::core::{
 use crate::error::{Cause, StorageFailure, StoreError};
 use crate::event_id::RewardEventId;
 use crate::types::{
-    AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, Receipt, Settled,
-    SourceVoid, UnixMillis, Void,
+    AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, PlayerIdType,
+    Receipt, Settings, Settled, SourceVoid, UnixMillis, Void,
 };
 
 /// The answer of a store, later.
@@ -186,6 +186,20 @@ pub trait Store: Sealed + fmt::Debug + Send + Sync + 'static {
         after: Option<AttemptId>,
         rows_max: usize,
     ) -> StoreFuture<'_, Payments>;
+
+    // Settings.
+
+    /// Returns the stored settings, even during an import.
+    #[doc(hidden)]
+    fn settings(&self) -> StoreFuture<'_, Settings>;
+
+    /// Sets the type of player id, unless that could pay a stored event again.
+    #[doc(hidden)]
+    fn set_player_id_type(&self, id_type: PlayerIdType) -> StoreFuture<'_, ()>;
+
+    /// Stores those settings of an export that do not have their default.
+    #[doc(hidden)]
+    fn restore_settings(&self, settings: Settings) -> StoreFuture<'_, ()>;
 
     // The whole of it.
 

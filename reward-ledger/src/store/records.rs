@@ -15,7 +15,7 @@ use crate::core::{ClaimOutcome, ConflictSubject};
 use crate::event_id::RewardEventId;
 use crate::types::{
     Amount, AttemptId, ClaimBody, ClaimField, FenceReset, FenceState, InvalidField, Item, PlayerId, Reason,
-    Receipt, SourceVoid, UnixMillis, Void,
+    Receipt, Settings, SourceVoid, UnixMillis, Void,
 };
 
 /// Where the ledger stands: one row.
@@ -45,6 +45,10 @@ pub(crate) struct ImportRow {
 }
 
 impl Record for ImportRow {
+    const VERSION: u8 = 1;
+}
+
+impl Record for Settings {
     const VERSION: u8 = 1;
 }
 
@@ -157,10 +161,10 @@ impl VoidRow {
     }
 
     /// The void of an event or of a source key, as the text of its `key` says.
-    pub(crate) fn archived(&self, key: &str) -> Result<ArchivedClaim, InvalidField> {
+    pub(crate) fn archived(&self, player: PlayerKey, key: &str) -> Result<ArchivedClaim, InvalidField> {
         match key.strip_prefix(SOURCE_VOID_PREFIX) {
             Some(source_key) => self.source_void(source_key).map(ArchivedClaim::SourceVoided),
-            None => self.void().map(ArchivedClaim::Voided),
+            None => self.void(player).map(ArchivedClaim::Voided),
         }
     }
 
@@ -182,9 +186,9 @@ impl VoidRow {
         })
     }
 
-    pub(crate) fn void(&self) -> Result<Void, InvalidField> {
+    pub(crate) fn void(&self, key: PlayerKey) -> Result<Void, InvalidField> {
         let (player, event) = (
-            PlayerId::stored(&self.player)?,
+            PlayerId::stored_under(key, &self.player)?,
             RewardEventId::stored(&self.event)?,
         );
         Ok(Void::new(

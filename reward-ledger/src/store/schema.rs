@@ -7,7 +7,7 @@ use super::payment_records::PaymentRow;
 use super::records::{AttemptRow, FenceRow, HeadRow, ImportRow, LedgerRow, SourceRow, VoidRow};
 use crate::error::{Cause, StorageFailure};
 use crate::event_id::RewardEventId;
-use crate::types::{AttemptId, ClaimId, Partition, PlayerId, Receipt, UnixMillis};
+use crate::types::{AttemptId, ClaimId, Partition, PlayerId, Receipt, Settings, UnixMillis};
 
 /// The number under which a player's rows are stored. Two text ids can share one.
 pub(crate) type PlayerKey = i64;
@@ -70,6 +70,7 @@ macro_rules! tables {
 tables! {
     Head "head" head() -> HeadRow;
     Import "import" import() -> ImportRow;
+    Settings "settings" settings() -> Settings;
     Fence "fence" fence(resource: LeaseName) -> FenceRow;
     Claim "claim" claim(player: PlayerKey, event: String) -> Receipt;
     // The first spelling of an event, unless that is the canonical one.

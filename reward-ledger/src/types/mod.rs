@@ -13,9 +13,11 @@ mod order_id;
 mod partition;
 mod payment;
 mod player_id;
+mod player_id_type;
 mod receipt;
 mod receipt_bytes;
 mod reversal;
+mod settings;
 pub(crate) mod spelling;
 #[cfg(test)]
 mod tests;
@@ -40,9 +42,11 @@ pub use payment::{
 };
 pub use player_id::PlayerId;
 pub(crate) use player_id::is_hex_id;
+pub use player_id_type::PlayerIdType;
 pub use receipt::Receipt;
 pub use receipt_bytes::InvalidReceipt;
 pub use reversal::Reversal;
+pub use settings::Settings;
 pub use text::{AttemptId, Item, Note, OrderId, PublisherId, Reason};
 pub use unix_millis::UnixMillis;
 pub use void::{SourceVoid, Void};

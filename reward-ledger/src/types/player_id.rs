@@ -16,7 +16,8 @@ const MISSING_VALUES: [&str; 5] = ["null", "nil", "none", "undefined", "nan"];
 
 /// A player id: a signed 64-bit number, or text such as a UUID.
 ///
-/// An id keeps its spelling, and `==` compares spellings. The ledger compares [canonical forms](Self::canonical).
+/// An id keeps its spelling, and `==` compares spellings. The ledger compares [canonical forms](Self::canonical). It reads
+/// the spelling by its own [type of player id](crate::PlayerIdType), however the id was parsed.
 ///
 /// ```
 /// use reward_ledger::PlayerId;
@@ -89,13 +90,38 @@ impl PlayerId {
         })
     }
 
+    /// Like [`PlayerId::stored`], for a row whose `key` shows whether the id is exact text.
+    pub(crate) fn stored_under(key: i64, text: &str) -> Result<Self, InvalidField> {
+        let player = Self::stored(text)?;
+        Ok(if player.key == key { player } else { player.exact() })
+    }
+
+    /// Parses an id that is valid under any type, for a ledger to validate.
+    #[cfg(feature = "server")]
+    pub(crate) fn parse_untyped(text: &str) -> Result<Self, InvalidField> {
+        Self::parse(text).or_else(|_| super::PlayerIdType::Text.parse(text))
+    }
+
     fn of_text(text: &str) -> Self {
-        let canonical = canonical(text);
-        let key = canonical.parse().unwrap_or_else(|_| {
-            let digest = Sha256::digest(&canonical);
-            i64::from_be_bytes(digest.first_chunk().copied().unwrap_or_default())
-        });
-        Self::new(key).spelled(text)
+        Self::new(key_of(&canonical(text))).spelled(text)
+    }
+
+    /// The id that has only this spelling.
+    pub(super) fn exact(self) -> Self {
+        self.text()
+            .map_or(self, |text| Self::new(key_of(text)).spelled(text))
+    }
+
+    /// Whether the id is a number, a UUID or hexadecimal, and so has several spellings unless it is exact text.
+    pub(crate) fn has_spellings(self) -> bool {
+        let id = canonical(&self.to_string());
+        is_decimal(&id) || is_hex_id(&id) || uuid(&id).is_some()
+    }
+
+    /// Whether the player that this spelling names depends on the ledger's type.
+    pub(crate) fn depends_on_type(self) -> bool {
+        self.text()
+            .is_some_and(|text| self.has_spellings() && Self::parse(text) != Ok(self.exact()))
     }
 
     fn spelled(self, text: &str) -> Self {
@@ -121,12 +147,17 @@ impl PlayerId {
     }
 
     /// Returns the form in which ids are compared. A UUID is hyphenated and in lower case, as are 12 or more hexadecimal
-    /// digits, which are padded to 16, and a number has no leading zeros. Other ids are case-sensitive.
+    /// digits, which are padded to 16, and a number has no leading zeros. Other ids are case-sensitive, and
+    /// [exact text](crate::PlayerIdType::Text) is unchanged.
     #[must_use]
     pub fn canonical(self) -> Self {
-        match self.text().map(canonical) {
-            Some(text) if text.parse::<i64>().is_err() => self.spelled(&text),
-            Some(_) | None => self.keyed(),
+        let Some(text) = self.text() else {
+            return self;
+        };
+        match canonical(text) {
+            usual if usual == text || self.key == key_of(text) => self,
+            usual if usual.parse::<i64>().is_err() => self.spelled(&usual),
+            _ => self.keyed(),
         }
     }
 
@@ -153,12 +184,29 @@ impl PlayerId {
     }
 }
 
+fn key_of(canonical: &str) -> i64 {
+    let number = canonical
+        .parse()
+        .ok()
+        .filter(|number: &i64| number.to_string() == canonical);
+    number.unwrap_or_else(|| {
+        let digest = Sha256::digest(canonical);
+        i64::from_be_bytes(digest.first_chunk().copied().unwrap_or_default())
+    })
+}
+
+/// Whether the text is digits, with an optional sign.
+pub(super) fn is_decimal(text: &str) -> bool {
+    let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
+    !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit())
+}
+
 pub(crate) fn is_hex_id(text: &str) -> bool {
     text.len() >= HEX_ID_DIGITS_MIN && text.bytes().all(|b| b.is_ascii_hexdigit())
 }
 
 /// The canonical form of a UUID in any spelling.
-fn uuid(text: &str) -> Option<String> {
+pub(super) fn uuid(text: &str) -> Option<String> {
     let lower = text.to_ascii_lowercase();
     let braced = lower.strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
     let mut id = braced

@@ -46,6 +46,20 @@ impl Receipt {
         Self::seal(receipt_bytes::encode(&grant).into(), grant)
     }
 
+    /// Corrects a receipt that was read from JSON, which does not show the type of its player id.
+    #[cfg(feature = "server")]
+    pub(crate) fn rekeyed(self, id_type: super::PlayerIdType) -> Self {
+        let player = id_type.rekey(self.player());
+        if player == self.player() {
+            return self;
+        }
+        let claim = Claim {
+            player,
+            ..self.claim().clone()
+        };
+        Self::issue(&claim, self.claim_id(), self.recorded_at())
+    }
+
     fn seal(bytes: Box<[u8]>, grant: Grant) -> Self {
         Self(Arc::new(Sealed {
             grant,

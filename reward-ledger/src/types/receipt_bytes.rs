@@ -213,8 +213,9 @@ impl<'a> Rest<'a> {
         }
         let mut extras = Extras::default();
         if self.has_tag(PLAYER) {
-            let key = std::mem::replace(player, PlayerId::stored(self.text("player")?)?);
-            if player.keyed() != key {
+            let key = player.key();
+            *player = PlayerId::stored_under(key, self.text("player")?)?;
+            if player.key() != key {
                 return Err(InvalidField::Format {
                     what: "player id",
                     problem: "does not match its key",

@@ -75,6 +75,7 @@ async fn an_application_may_use_only_its_own_routes() {
                 "GET /v1/payments/order_id",
                 "POST /v1/payments/order_id/attempt_id/report",
                 "GET /v1/players/player_id/totals",
+                "GET /v1/settings",
                 "POST /v1/voids",
             ]
         );

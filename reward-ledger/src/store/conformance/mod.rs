@@ -11,6 +11,7 @@ mod dead_letters;
 mod operations;
 mod outbox;
 mod payments;
+mod player_id_types;
 mod purchases;
 mod retention;
 mod support;
@@ -97,6 +98,9 @@ pub async fn check<F: AsyncFn(Protections) -> LedgerBuilder>(open: F) {
 async fn check_support_and_purchases(fresh: &impl AsyncFn() -> LedgerBuilder) {
     support::spellings_of_a_player_collect_once(fresh().await).await;
     support::players_with_one_key_never_get_each_others_claims(fresh().await).await;
+    player_id_types::a_type_refuses_other_ids_and_keeps_earlier_claims(fresh().await).await;
+    player_id_types::each_spelling_of_exact_text_is_a_player(fresh().await).await;
+    player_id_types::a_change_that_could_pay_again_is_refused(fresh().await, fresh().await).await;
     support::filters_combine_and_reversals_follow_them(fresh().await).await;
     support::payments_are_listed_by_status(fresh().await).await;
     purchases::a_source_key_pays_one_player(fresh().await).await;

@@ -48,6 +48,7 @@ fn entry(rows: &dyn Rows, row: Row) -> Joined {
         Row::Payment(..) => payment(rows, &row),
         Row::Head(_)
         | Row::Import(_)
+        | Row::Settings(_)
         | Row::Fence(..)
         | Row::Spelling(..)
         | Row::Void(..)

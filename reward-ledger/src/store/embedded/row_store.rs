@@ -24,8 +24,8 @@ use crate::store::{
     Snapshot, Standing, Store, StoreFuture, Table, TablePages, split_failure,
 };
 use crate::types::{
-    AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, Receipt, Settled,
-    SourceVoid, UnixMillis, Void,
+    AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, PlayerIdType,
+    Receipt, Settings, Settled, SourceVoid, UnixMillis, Void,
 };
 
 /// A store over ordered rows.
@@ -182,6 +182,28 @@ impl<S: RowStore> Store for S {
 
     fn payments(&self, order: OrderId) -> StoreFuture<'_, Vec<PaymentAttempt>> {
         self.serve(move |transaction| read_payments(transaction.rows(), &order))
+    }
+
+    fn settings(&self) -> StoreFuture<'_, Settings> {
+        self.run(1, |transaction| transaction.settings())
+    }
+
+    fn set_player_id_type(&self, id_type: PlayerIdType) -> StoreFuture<'_, ()> {
+        Box::pin(async move {
+            let mut after = None;
+            loop {
+                after = self
+                    .serve(move |it| it.set_player_id_type(id_type, after.as_ref()))
+                    .await?;
+                if after.is_none() {
+                    return Ok(());
+                }
+            }
+        })
+    }
+
+    fn restore_settings(&self, settings: Settings) -> StoreFuture<'_, ()> {
+        self.run(1, |it| it.update_settings(|stored| stored.merge(settings)))
     }
 
     fn standing(&self) -> StoreFuture<'_, Standing> {

@@ -123,7 +123,7 @@ fn claim(row: &mut Fields<'_>) -> Decoded<Entry> {
             outbox: about.map(ClaimId::new),
         }),
         has_answer: row.get::<bool>()? && is_own_answer,
-        redeemer: row.parsed(PlayerId::stored)?,
+        redeemer: row.parsed(|text| PlayerId::stored_under(player, text))?,
         voided_at: row.time()?,
     }))
 }

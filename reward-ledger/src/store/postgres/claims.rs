@@ -149,7 +149,7 @@ fn outcome(claim: &Claim, at: UnixMillis, row: &Row) -> Decoded<ClaimOutcome> {
         .parsed(RewardEventId::stored)?
         .map(|event| event.of(claim.player()));
     let void = row
-        .parsed(PlayerId::stored)?
+        .parsed(|text| PlayerId::stored_under(claim.player().key(), text))?
         .zip(row.parsed(RewardEventId::stored)?);
     let (reversal, reason) = (row.id()?, row.reason()?);
     // SQL cannot normalize every event id, so only here is a reused attempt id told from a respelled event.

@@ -66,6 +66,7 @@ mod scan;
 mod scan_tests;
 mod schema;
 mod sequence;
+mod settings;
 #[cfg(test)]
 mod settings_tests;
 #[cfg(test)]

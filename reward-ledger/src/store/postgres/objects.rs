@@ -22,6 +22,7 @@ pub(super) const RELATIONS: &[(&str, &[&str])] = &[
     ("reward_outbox_head", ALL),
     ("reward_outbox_pruned", APPEND),
     ("reward_reversal", APPEND),
+    ("reward_setting", READ),
     ("reward_subject_lock", UPDATE),
     ("reward_void", APPEND),
 ];

@@ -13,7 +13,7 @@ use super::scan::Scan;
 use super::trouble::{Trouble, failed};
 use super::{
     Access, LOCK_LEDGER, PostgresStore, audit, claims, fences, import, lookup, origin, outbox, payments,
-    reversals,
+    reversals, settings,
 };
 use crate::core::{
     BatchOutcome, ClaimOutcome, PaymentOutcome, PaymentReport, ReportOutcome, ReversalOutcome,
@@ -29,8 +29,8 @@ use crate::store::{
     Standing, Store, StoreFuture,
 };
 use crate::types::{
-    AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, Receipt, Settled,
-    SourceVoid, UnixMillis, Void,
+    AttemptId, Claim, ClaimId, FenceState, OrderId, PaymentAttempt, PaymentStart, PlayerId, PlayerIdType,
+    Receipt, Settings, Settled, SourceVoid, UnixMillis, Void,
 };
 
 /// The sequence may be behind the stored rows.
@@ -74,6 +74,8 @@ impl Store for PostgresStore {
         lacking(receipts: Vec<Receipt>) -> Vec<(Receipt, Option<Receipt>)> = Inspect, lookup::lacking;
         begin_import(exported_at: UnixMillis) -> ImportStart = Import, import::begin;
         restore(rows: Vec<Archived>, exported_at: UnixMillis) -> Restored = Import, import::restore;
+        set_player_id_type(id_type: PlayerIdType) -> () = Exclusive, settings::set_player_id_type;
+        restore_settings(exported: Settings) -> () = Import, settings::restore;
     }
 
     fn claim(&self, request: ClaimRequest) -> StoreFuture<'_, ClaimOutcome> {
@@ -108,6 +110,10 @@ impl Store for PostgresStore {
             Access::ReadOnly => Read,
         };
         self.run(mode, claims, |link, it| Box::pin(claims::preview(link, it)))
+    }
+
+    fn settings(&self) -> StoreFuture<'_, Settings> {
+        self.run(Inspect, (), |link, ()| Box::pin(settings::read(link)))
     }
 
     fn standing(&self) -> StoreFuture<'_, Standing> {

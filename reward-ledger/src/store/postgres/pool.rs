@@ -268,7 +268,12 @@ impl Pool {
 
     fn report(&self, trouble: &Trouble) {
         match trouble {
-            Trouble::Overtaken(_) | Trouble::Refused(StorageFailure::ImportUnfinished) => {}
+            Trouble::Overtaken(_)
+            | Trouble::Refused(
+                StorageFailure::ImportUnfinished
+                | StorageFailure::PlayerIdTypeChanged
+                | StorageFailure::SettingRefused { .. },
+            ) => {}
             Trouble::Refused(failure) if is_of_one_request(failure) => {
                 tracing::warn!(cause = describe(failure), "the database refused a request");
             }

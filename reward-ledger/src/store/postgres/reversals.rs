@@ -14,12 +14,12 @@ use crate::store::{ArchivedClaim, ReversalRequest, corrupt};
 use crate::types::{ClaimId, Delivery, PlayerId, Reason, Receipt, Reversal, SourceVoid, UnixMillis, Void};
 
 pub(super) const VOIDS: &str =
-    "SELECT event_key, player_text, reward_event_id, at_ms, reason FROM reward_void";
+    "SELECT player_id, event_key, player_text, reward_event_id, at_ms, reason FROM reward_void";
 const INSERT_VOIDS: &str = "INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason) \
      SELECT * FROM unnest($1::bigint[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::text[]) ON CONFLICT DO NOTHING";
 const DRAW: &str = "SELECT nextval('reward_claim_number') FROM generate_series(1, $1::bigint)";
 const REDEEMER: &str =
-    "SELECT coalesce(player_text, player_id::text) FROM reward_claim WHERE redeemed_source = $1";
+    "SELECT player_id, coalesce(player_text, player_id::text) FROM reward_claim WHERE redeemed_source = $1";
 const OF_SOURCE: &str = "SELECT reward_claims_of_source($1)";
 const LOCK_SUBJECTS: &str = "SELECT reward_lock_subject(subject)::text FROM unnest($1::text[]) subject ORDER BY reward_subject_hash(subject)";
 
@@ -190,14 +190,15 @@ async fn lock_void(
 
 /// A row of [`VOIDS`].
 pub(super) fn read_void(row: &mut Fields<'_>) -> Decoded<ArchivedClaim> {
-    let key: &str = row.get()?;
+    let (player, key): (i64, &str) = (row.get()?, row.get()?);
     let void = VoidRow {
         player: row.get()?,
         event: row.get()?,
         at_ms: row.count()?,
         reason: row.get()?,
     };
-    void.archived(key).map_err(|error| corrupt("void", key, error))
+    void.archived(player, key)
+        .map_err(|error| corrupt("void", key, error))
 }
 
 /// Stores the voids that are not stored yet.
@@ -241,7 +242,10 @@ pub(super) async fn rest_of_bundles(link: &Link, receipts: &[Receipt]) -> Result
 
 pub(super) async fn redeemer(link: &Link, source_key: &str) -> Result<Option<PlayerId>, Trouble> {
     let players = link
-        .select(REDEEMER, &[&source_key], |row| row.parsed(PlayerId::stored))
+        .select(REDEEMER, &[&source_key], |row| {
+            let key = row.get()?;
+            row.parsed(|text| PlayerId::stored_under(key, text))
+        })
         .await?;
     Ok(players.into_iter().flatten().next())
 }

@@ -4,14 +4,15 @@ use super::differential_tests::{Dice, UUID, seeds};
 use super::tests::ledger;
 use crate::event_id::RewardEventId;
 use crate::testing::server::{PostgresServer, connect, installed_or_skip};
-use crate::types::{Claim, OrderId, PlayerId};
+use crate::types::{Claim, OrderId, PlayerIdType};
 
 /// A player id and an event id made of pieces that the rules treat specially.
 fn spelling(dice: &mut Dice) -> (String, String) {
     let players = format!(
         "7 0 -7 007 +7 -0 7.5 1e+5 1e5 +inf NULL - a/b abc G:aB3 auth0|x 76561198000000001 9223372036854775808 \
          -9223372036854775808 -9223372036854775809 0123456789012345 018446744073709551615 5A3F0C19B7E2468 \
-         05a3f0c19b7e2468 0aaaaaaaaaaaaaaa abcdef123456 {UUID} {{{UUID}}} URN:uuid:{UUID} {{abc}} {} {} 0{}",
+         05a3f0c19b7e2468 0aaaaaaaaaaaaaaa abcdef123456 04102605 18446744073709551615 18446744073709551616 \
+         {UUID} {{{UUID}}} URN:uuid:{UUID} {{abc}} {} {} 0{}",
         UUID.to_uppercase().replace('-', ""),
         "0".repeat(32),
         "1".repeat(32),
@@ -53,14 +54,20 @@ async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
     }
     let url = PostgresServer::shared().await.database().await;
     let (_ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
-    let select = "SELECT canonical, key, reward_event_key($2, canonical, $3) FROM reward_player($1)";
+    let select = "SELECT canonical, key, reward_event_key($2, canonical, $3), reward_player_has_spellings($1) \
+         FROM reward_player($1, $4)";
     let select = session.prepare(select).await.unwrap();
     let (mut dice, mut accepted) = (Dice(seeds().pop().unwrap()), 0);
     for _ in 0..6_000 {
         let ((player, event), allow_random_look) = (spelling(&mut dice), dice.below(2) == 0);
-        let expected = PlayerId::parse(&player).ok().and_then(|player| {
+        // The stricter types accept few ids, so they are drawn less often.
+        let id_type: PlayerIdType = dice
+            .pick(&["auto", "auto", "auto", "text", "text", "text", "integer", "uuid"])
+            .parse()
+            .unwrap();
+        let expected = id_type.parse(&player).ok().and_then(|player| {
             let event = match allow_random_look {
-                true => RewardEventId::parse_allowing_random_look(&event),
+                true => RewardEventId::parse_of(player, &event),
                 false => RewardEventId::parse_for(player, &event),
             };
             let claim = Claim::unfenced_builder(player, event.ok()?, 1).build().ok()?;
@@ -68,13 +75,17 @@ async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
                 player.canonical().to_string(),
                 player.key(),
                 claim.event().canonical().to_owned(),
+                player.has_spellings(),
             ))
         });
         let actual = match session
-            .query_opt(&select, &[&player, &event, &allow_random_look])
+            .query_opt(
+                &select,
+                &[&player, &event, &allow_random_look, &id_type.to_string()],
+            )
             .await
         {
-            Ok(row) => row.map(|row| (row.get(0), row.get(1), row.get(2))),
+            Ok(row) => row.map(|row| (row.get(0), row.get(1), row.get(2), row.get(3))),
             Err(error) => {
                 assert_eq!(
                     error.code().unwrap().code(),
@@ -84,7 +95,7 @@ async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
                 None
             }
         };
-        assert_eq!(actual, expected, "{player} {event} {allow_random_look}");
+        assert_eq!(actual, expected, "{id_type} {player} {event} {allow_random_look}");
         accepted += u32::from(actual.is_some());
     }
     assert!((2_000..5_000).contains(&accepted), "{accepted}");

@@ -46,6 +46,11 @@ impl Trouble {
                 let message = error.as_db_error().map_or("", DbError::message).to_owned();
                 return StorageFailure::SequenceBehind { message }.into();
             }
+            Some(("23514", Some("player_id"))) => return StorageFailure::PlayerIdTypeChanged.into(),
+            Some(("55000" | "42501", Some("settings"))) => {
+                let problem = error.as_db_error().map_or("", DbError::message).to_owned();
+                return StorageFailure::SettingRefused { problem }.into();
+            }
             Some(("XX001", _)) => return corrupt("ledger", "of this request", error).into(),
             Some(_) | None => {}
         }

@@ -248,6 +248,7 @@ impl SledRows {
             Key::Attempt(..) => grant::answer,
             Key::Head()
             | Key::Import()
+            | Key::Settings()
             | Key::Spelling(..)
             | Key::Void(..)
             | Key::Source(_)

@@ -59,7 +59,9 @@ fn export(rows: &dyn Rows, row: &Row) -> Result<Option<Archived>, StorageFailure
         }
         Row::Ledger(player, id, line) => return check_outbox(*id, *player, &line.event),
         Row::Outbox(id, outbox) => return claim(rows, *id, outbox),
-        Row::Void(_, key, void) => Archived::Claim(void.archived(key).map_err(|it| row.key().corrupt(it))?),
+        Row::Void(player, key, void) => {
+            Archived::Claim(void.archived(*player, key).map_err(|it| row.key().corrupt(it))?)
+        }
         Row::Attempt(id, token, answer) => {
             let applied = rows.claim(answer.player, answer.event.clone())?;
             if answer.outcome(*token, applied.as_ref()).is_err() {
@@ -80,6 +82,7 @@ fn export(rows: &dyn Rows, row: &Row) -> Result<Option<Archived>, StorageFailure
         ),
         Row::Head(_)
         | Row::Import(_)
+        | Row::Settings(_)
         | Row::Spelling(..)
         | Row::Source(..)
         | Row::Reversal(..)

@@ -21,6 +21,7 @@ use crate::types::{AttemptId, Claim, ClaimId, DeliveryProgress, Reason, Receipt,
 impl Transaction<'_> {
     /// Answers one claim.
     pub(crate) fn claim(&mut self, claim: &Claim, at: UnixMillis) -> Result<ClaimOutcome, StorageFailure> {
+        self.check_player(claim.player())?;
         let view = self.view(claim, at)?;
         let decision = decide(&view, claim, self.protections);
         for _ in 1..self.protections.decide_rounds() {

@@ -10,6 +10,7 @@ mod outbox;
 mod payments;
 mod read;
 mod restore;
+mod settings;
 mod voids;
 
 pub(crate) use archive::{archive, has_answer};
@@ -30,7 +31,7 @@ use crate::limits::PRUNE_ROWS_MAX;
 use crate::store::records::{FenceRow, HeadRow, ImportRow};
 use crate::store::schema::{Index, Key, Range, Row, Tables as _};
 use crate::store::{ResetRequest, Standing, split_failure};
-use crate::types::{ClaimId, FenceState, UnixMillis};
+use crate::types::{ClaimId, FenceState, PlayerIdType, UnixMillis};
 
 /// A transaction in the making; it may answer many requests, each on top of the ones before it.
 pub(crate) struct Transaction<'a> {
@@ -41,6 +42,7 @@ pub(crate) struct Transaction<'a> {
     forgotten: Option<UnixMillis>,
     /// The import that this ledger began with, if it did.
     import: Option<ImportRow>,
+    id_type: PlayerIdType,
 }
 
 impl<'a> Transaction<'a> {
@@ -49,6 +51,7 @@ impl<'a> Transaction<'a> {
         Ok(Self {
             head,
             import: rows.import()?,
+            id_type: rows.settings()?.unwrap_or_default().player_id_type(),
             rows: Overlay::new(rows),
             protections,
             forgotten: None,
@@ -100,11 +103,14 @@ impl<'a> Transaction<'a> {
         keeps: fn(&T) -> bool,
         work: impl FnOnce(&mut Self) -> Result<T, StorageFailure>,
     ) -> Result<T, StorageFailure> {
-        let (savepoint, before) = (self.rows.savepoint(), (self.head, self.forgotten, self.import));
+        let (savepoint, before) = (
+            self.rows.savepoint(),
+            (self.head, self.forgotten, self.import, self.id_type),
+        );
         let result = work(self);
         if !result.as_ref().is_ok_and(keeps) {
             self.rows.roll_back(savepoint);
-            (self.head, self.forgotten, self.import) = before;
+            (self.head, self.forgotten, self.import, self.id_type) = before;
         }
         result
     }

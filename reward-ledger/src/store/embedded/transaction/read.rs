@@ -66,7 +66,7 @@ pub(crate) fn read_void(
     let canonical = || event.canonical().to_owned();
     let void = rows
         .void(player.key(), canonical())?
-        .map(|row| row.void())
+        .map(|row| row.void(player.key()))
         .transpose();
     void.map_err(|source| Key::Void(player.key(), canonical()).corrupt(source))
 }
@@ -108,11 +108,13 @@ pub(crate) fn read_redeemer(
     let Some(key) = source_key else {
         return Ok(None);
     };
-    let player = rows
-        .source(key.to_owned())?
-        .map(|row| PlayerId::stored(&row.player));
-    player
-        .transpose()
+    let Some(row) = rows.source(key.to_owned())? else {
+        return Ok(None);
+    };
+    let id_type = rows.settings()?.unwrap_or_default().player_id_type();
+    id_type
+        .stored(&row.player)
+        .map(Some)
         .map_err(|source| Key::Source(key.to_owned()).corrupt(source))
 }
 

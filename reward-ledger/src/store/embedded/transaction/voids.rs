@@ -12,6 +12,7 @@ use crate::types::{Reason, Receipt, Reversal, SourceVoid, UnixMillis, Void};
 
 impl Transaction<'_> {
     pub(crate) fn void(&mut self, void: &Void) -> Result<VoidOutcome, StorageFailure> {
+        self.check_player(void.player)?;
         let earlier = read_void(&self.rows, void.player, &void.event)?;
         let granted = read_any_spelling(&self.rows, void.player, &void.event)?;
         if let Some(refusal) = reversal::check_void(void, granted.as_ref(), earlier.as_ref()) {
