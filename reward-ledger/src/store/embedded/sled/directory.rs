@@ -25,6 +25,8 @@ use crate::store::schema::Tables as _;
 pub(super) const DATABASE: &str = "sled";
 /// The format of the rows: their keys and which there are. Each record has a version of its own besides.
 const FORMAT: u32 = 5;
+/// Replaces [`FORMAT`] when a setting is first stored, because older versions would ignore the setting.
+pub(super) const FORMAT_WITH_SETTINGS: u32 = 6;
 pub(super) const FORMAT_KEY: &[u8] = b"mformat";
 /// The oldest format that is converted when it is opened.
 const OLDEST_FORMAT: u32 = 2;
@@ -229,14 +231,14 @@ fn check_format(dir: &Path, rows: &Tree) -> Result<(), OpenError> {
                 .try_into()
                 .map_err(|_| corrupt(dir)("the format row is not a number"))?;
             match u32::from_be_bytes(bytes) {
-                FORMAT => Ok(()),
+                FORMAT | FORMAT_WITH_SETTINGS => Ok(()),
                 OLDEST_FORMAT..FORMAT => rows
                     .apply([current, (startup::CONVERTING.to_vec(), Some(Vec::new()))].into())
                     .map_err(files(dir, "write the format")),
                 found => Err(OpenError::Format {
                     dir: dir.to_owned(),
                     found,
-                    known: FORMAT,
+                    known: FORMAT_WITH_SETTINGS,
                 }),
             }
         }

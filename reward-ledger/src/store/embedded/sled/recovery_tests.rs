@@ -61,7 +61,7 @@ async fn another_format_is_refused() {
             refused,
             OpenError::Format {
                 found: 9,
-                known: 5,
+                known: 6,
                 ..
             }
         ),
@@ -182,4 +182,17 @@ async fn unreadable(ledger: &Ledger, receipts: &[Receipt], case: usize) -> u32 {
         }
     }
     0
+}
+
+#[tokio::test]
+async fn only_a_stored_setting_shuts_out_older_versions() {
+    let dir = tempfile::tempdir().unwrap();
+    for (id_type, format) in [("auto", 5_u32), ("uuid", 6)] {
+        let ledger = open(dir.path());
+        ledger.set_player_id_type(id_type.parse().unwrap()).await.unwrap();
+        ledger.close().await.unwrap();
+        super::corrupt_tests::tamper(dir.path(), |rows| {
+            assert_eq!(rows[super::directory::FORMAT_KEY], format.to_be_bytes());
+        });
+    }
 }

@@ -7,6 +7,7 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use super::directory::{FORMAT_KEY, FORMAT_WITH_SETTINGS};
 use super::grant::{self, GRANTS, Grant};
 use super::id_set::IdSet;
 use super::index::CompactMap;
@@ -169,6 +170,12 @@ impl SledRows {
                 batch.extend(self.may_store(&key).then_some((key, None)));
                 continue;
             };
+            if let Row::Settings(_) = row {
+                batch.push((
+                    FORMAT_KEY.to_vec(),
+                    Some(FORMAT_WITH_SETTINGS.to_be_bytes().to_vec()),
+                ));
+            }
             if let Row::Index(Index::Open(..) | Index::Due(..)) = row {
                 self.index.insert(&key, 0);
                 open_id(&key).into_iter().for_each(|id| self.open.insert(id));
