@@ -2,13 +2,14 @@
 
 use serde_json::json;
 
-use super::FORMAT;
 use super::checksum::{Sums, write_json};
 use super::order::AttemptOrder;
+use super::{FORMAT, FORMAT_WITH_SETTINGS};
 use crate::error::StoreError;
-use crate::json::write_archived;
+use crate::json::{without_nulls, write_archived};
 use crate::ledger::Ledger;
 use crate::store::{ArchiveTable, Archived, Cursor, Snapshot};
+use crate::types::Settings;
 
 /// Exports a consistent snapshot of a ledger as JSON lines, one page at a time.
 #[derive(Debug)]
@@ -83,18 +84,23 @@ impl Exporter {
     async fn begin(&mut self) -> Result<String, StoreError> {
         // Before the moment itself: whatever is sent after it is sent after this.
         let at = self.ledger.now();
-        let snapshot = self.snapshot.insert(self.ledger.store().snapshot().await?);
+        let snapshot = self.ledger.store().snapshot().await?;
+        // Read after the snapshot, because a change of a setting is valid for all rows before it.
+        let settings = Some(self.ledger.settings().await?).filter(|it| *it != Settings::default());
+        let format = settings.as_ref().map_or(FORMAT, |_| FORMAT_WITH_SETTINGS);
+        let snapshot = self.snapshot.insert(snapshot);
         let order = match snapshot.sorts_attempts_by_length() {
             true => AttemptOrder::Length,
             false => AttemptOrder::Bytes,
         };
         let begin = json!({
             "row": "begin",
-            "format": FORMAT.to_string(),
+            "format": format.to_string(),
             "at_ms": at.get().to_string(),
             "attempt_order": order.to_string(),
+            "settings": settings,
         });
-        Ok(format!("{}\n", Sums::default().seal(begin)))
+        Ok(format!("{}\n", Sums::default().seal(without_nulls(begin))))
     }
 
     /// Returns the number of rows exported so far.

@@ -9,6 +9,7 @@ use crate::audit::{Against, Violation, audit};
 use crate::error::StoreError;
 use crate::ledger::Ledger;
 use crate::store::{ImportStart, Restored};
+use crate::types::PlayerIdType;
 
 /// Why an import stopped. Rows already imported remain, and the ledger serves no requests until the import is finished.
 #[derive(Debug, Error)]
@@ -32,7 +33,8 @@ pub enum ImportError {
         /// The cause.
         problem: String,
     },
-    /// The ledger is not empty, or has an unfinished import of another export. Nothing was changed.
+    /// The ledger is not empty, has an unfinished import of another export, or has another type of player id. Nothing was
+    /// changed.
     #[error("{problem}")]
     NotHere {
         /// The cause.
@@ -120,6 +122,7 @@ pub(crate) async fn import_from(
 ) -> Result<u64, ImportError> {
     let exported_at = reader.exported_at;
     let not_here = |problem| Err(ImportError::NotHere { problem });
+    check_id_type(ledger, reader.settings.player_id_type()).await?;
     match ledger.store().begin_import(exported_at).await? {
         ImportStart::GoOn => {}
         ImportStart::IsInAlready => {
@@ -133,6 +136,9 @@ pub(crate) async fn import_from(
         }
         ImportStart::NotEmpty => return not_here("the ledger is not empty; import into an empty ledger"),
     }
+    // The type could change until the import began.
+    check_id_type(ledger, reader.settings.player_id_type()).await?;
+    ledger.store().restore_settings(reader.settings.clone()).await?;
     let mut done = 0;
     while let Some(Batch { lines, rows }) = reader.batch()? {
         match ledger.store().restore(rows, exported_at).await? {
@@ -149,6 +155,17 @@ pub(crate) async fn import_from(
     }
     ledger.store().finish_import().await?;
     Ok(done)
+}
+
+/// Fails if the ledger was given a type of player id that the export contradicts.
+async fn check_id_type(ledger: &Ledger, exported: PlayerIdType) -> Result<(), ImportError> {
+    let own = ledger.player_id_type().await?;
+    if own == PlayerIdType::Auto || own == exported || own.widened() == exported {
+        return Ok(());
+    }
+    let problem =
+        "the ledger has another type of player id than the export; import into a ledger with the type auto";
+    Err(ImportError::NotHere { problem })
 }
 
 /// Looks for rows that disagree where the ledger writes them in one transaction. Other violations, such as a wrong

@@ -1,6 +1,6 @@
 //! Export and import: the whole ledger as JSON lines, from any store into any other.
 //!
-//! An export is a snapshot. Its first line has the time, and its last line counts the others. A row's line has
+//! An export is a snapshot. Its first line has the time and the settings, and its last line counts the others. A row's line has
 //! everything that is stored about the row, including a receipt's exact bytes.
 //!
 //! An import needs an empty ledger, which serves nothing until the last line is in, because a claim that is still missing
@@ -19,7 +19,9 @@ pub(crate) use import::import_from;
 pub use import::{ImportError, import};
 pub(crate) use reader::Reader;
 
-/// The format that is written.
+/// The format of a ledger that has settings. Others keep [`FORMAT`], which older versions read.
+const FORMAT_WITH_SETTINGS: u64 = 5;
+/// The same without settings.
 const FORMAT: u64 = 4;
 /// The same without voids and version 2 receipts.
 const FORMAT_WITHOUT_VOIDS: u64 = 3;

@@ -7,16 +7,19 @@ use serde_json::Value;
 
 use super::checksum::Sums;
 use super::order::{AttemptOrder, Order};
-use super::{FORMAT, FORMAT_WITHOUT_CHECKSUMS, FORMAT_WITHOUT_VOIDS, ImportError};
+use super::{FORMAT, FORMAT_WITH_SETTINGS, FORMAT_WITHOUT_CHECKSUMS, FORMAT_WITHOUT_VOIDS, ImportError};
 use crate::json::{BadField, Count, Fields, Millis, read_archived, read_line};
-use crate::store::Archived;
-use crate::types::UnixMillis;
+use crate::store::{Archived, ArchivedClaim};
+use crate::types::{Settings, UnixMillis};
 
 /// Rows that one transaction of an import puts in.
 const ROWS: usize = 256;
+/// The size of the settings as JSON. An embedded store keeps them in one row.
+const SETTINGS_BYTES_MAX: usize = 1_024;
 
 pub(crate) struct Reader<R> {
     pub(super) exported_at: UnixMillis,
+    pub(super) settings: Settings,
     lines: Lines<R>,
     /// The number of the last line read, as an editor counts.
     pub(super) line: u64,
@@ -41,6 +44,7 @@ impl<R: BufRead> Reader<R> {
         let mut reader = Self {
             lines: Lines::new(input).map_err(|error| unreadable(error, 1))?,
             exported_at: UnixMillis::new(0),
+            settings: Settings::default(),
             line: 0,
             rows: 0,
             sums: None,
@@ -60,7 +64,7 @@ impl<R: BufRead> Reader<R> {
         }
         match fields.get::<Count>("format")?.0 {
             FORMAT_WITHOUT_CHECKSUMS => self.order = Order::any_of(AttemptOrder::ALL),
-            FORMAT_WITHOUT_VOIDS | FORMAT => {
+            FORMAT_WITHOUT_VOIDS | FORMAT | FORMAT_WITH_SETTINGS => {
                 Sums::default().unseal(&line)?;
                 fields.take("checksum");
                 let name: String = fields.get("attempt_order")?;
@@ -70,10 +74,17 @@ impl<R: BufRead> Reader<R> {
             }
             other => {
                 let problem = format!(
-                    "{other} is not supported; this version reads formats {FORMAT_WITHOUT_CHECKSUMS} to {FORMAT}"
+                    "{other} is not supported; this version reads formats {FORMAT_WITHOUT_CHECKSUMS} to {FORMAT_WITH_SETTINGS}"
                 );
                 return Err(BadField::new("format", problem));
             }
+        }
+        self.settings = fields.get::<Option<_>>("settings")?.unwrap_or_default();
+        if serde_json::json!(self.settings).to_string().len() > SETTINGS_BYTES_MAX {
+            return Err(BadField::new(
+                "settings",
+                format!("exceed the limit of {SETTINGS_BYTES_MAX} bytes"),
+            ));
         }
         let Millis(at) = fields.get("at_ms")?;
         fields.end()?;
@@ -103,7 +114,12 @@ impl<R: BufRead> Reader<R> {
             Some(sums) => sums.unseal(&line)?,
             None => line,
         };
-        let row = read_archived(line)?;
+        let mut row = read_archived(line)?;
+        // Other rows contain their player's key.
+        if let Archived::Claim(ArchivedClaim::Voided(void)) = &mut row {
+            void.player = self.settings.player_id_type().rekey(void.player);
+            void.event = void.event.of(void.player);
+        }
         self.order.admit(&row)?;
         self.rows += 1;
         Ok(row)

@@ -12,6 +12,7 @@ mod repairs;
 mod replication;
 mod restores;
 mod roles;
+mod settings;
 mod startup;
 mod tls;
 mod transactions_page;

@@ -1,0 +1,234 @@
+//! The stored settings through every entry point, and on their way between stores.
+
+use std::fs;
+
+use reward_ledger::testing::server::execute;
+use serde_json::{Value, json};
+
+use super::{ADVISORY_LOCKS, empty_database, fails, run, shared_server, sql, wait_for_value};
+use crate::program::{Exit, Serving};
+use crate::{done, refused};
+
+const UPPER: &str = "5F0C4A7E-8A44-4C0E-9A53-0D8F5C9B2A11";
+const FENCE: &str = "--resource lock --fence-token 7";
+
+/// The URL of an empty database, as its owner.
+async fn database() -> Option<String> {
+    let server = shared_server().await?;
+    Some(server.uri("postgres", &empty_database(server).await))
+}
+
+fn claim(store: &str, player: &str, name: &str) -> Exit {
+    let ids = format!("--player {player} --event s:player-{player}:{name} --attempt {player}-{name}");
+    run(store, &format!("claim {FENCE} {ids} --item gold --amount 5"))
+}
+
+fn request(player: &str) -> Value {
+    json!({
+        "resource": "lock", "fence_token": 7, "player_id": player, "reward_event_id": format!("s:player-{player}:a"),
+        "item": "gold", "amount": 5, "attempt_id": player,
+    })
+}
+
+fn statement(player: &str) -> String {
+    format!(
+        "SELECT outcome FROM ledger_claim('lock', 7, '{player}', 's:player-{player}:a', 'gold', 5, 'sql-{player}')"
+    )
+}
+
+async fn sql_fails(url: &str, text: &str, message: &str) {
+    let error = format!("{:?}", execute(url, text).await.unwrap_err());
+    assert!(error.contains(message), "{text}: {error}");
+}
+
+#[tokio::test]
+async fn every_entry_point_follows_a_change_of_type() {
+    let Some(store) = database().await else { return };
+    let (service, dir) = (Serving::start(&store), tempfile::tempdir().unwrap());
+    let (url, file) = (
+        format!("http://{}", service.address),
+        dir.path().join("sheet.csv"),
+    );
+    for (id_type, good, bad) in [("integer", "42", "dragon77"), ("uuid", UPPER, &UPPER[1..])] {
+        sql(&store, &format!("SELECT ledger_set_player_id_type('{id_type}')")).await;
+        let why = format!("have the type {id_type}");
+        let batch = json!({ "mode": "each", "claims": [request(good), request(bad)] });
+        let sheet = format!("player_id,reward_event_id,item,amount\n{good},b,gold,5\n{bad},b,gold,5\n");
+        fs::write(&file, &sheet).unwrap();
+        for (path, body, place) in [
+            ("/v1/claims", request(bad).to_string(), "player_id"),
+            ("/v1/claims/batch", batch.to_string(), "claims[1].player_id"),
+            ("/v1/payouts?resource=lock&fence_token=7", sheet, "row 3"),
+        ] {
+            let (status, problem) = service.post(path, &body);
+            assert!(
+                status == 400 && problem.contains(&why) && problem.contains(place),
+                "{problem}"
+            );
+        }
+        for store in [&store, &url] {
+            for exit in [
+                claim(store, bad, "a"),
+                run(store, &format!("void {bad} a --reason refund")),
+            ] {
+                assert!(exit.code == Some(2) && exit.stderr.contains(&why), "{exit:?}");
+            }
+            fails(
+                run(store, &format!("payout {} {FENCE}", file.display())),
+                &["row 3", &why],
+            );
+        }
+        sql_fails(&store, &statement(bad), &why).await;
+        sql_fails(
+            &store,
+            &format!("SELECT ledger_void('{bad}', 'a', 'refund')"),
+            &why,
+        )
+        .await;
+        // As an older service writes a void.
+        let void = format!(
+            "SELECT reward_begin(true); INSERT INTO reward_void VALUES (1, 'a', '{bad}', 'a', 1, 'refund')"
+        );
+        sql_fails(&store, &void, &why).await;
+        done(&claim(&url, good, "a"), "applied");
+    }
+    assert_eq!(sql(&store, "SELECT count(*) FROM reward_claim").await, ["2"]);
+    refused(
+        &run(&store, "settings --player-id-type text"),
+        "could be paid again",
+    );
+    assert_eq!(run(&url, "settings --player-id-type auto").code, Some(2));
+    done(&run(&url, "settings"), "player_id_type = uuid");
+}
+
+#[tokio::test]
+async fn exact_ids_are_paid_once_and_move_between_stores() {
+    let Some((store, copy)) = database().await.zip(database().await) else {
+        return;
+    };
+    let (service, dir) = (Serving::start(&store), tempfile::tempdir().unwrap());
+    let (url, path) = (format!("http://{}", service.address), dir.path().display());
+    done(&run(&store, "export"), r#""format":"4""#);
+    done(
+        &run(&store, "settings --player-id-type text"),
+        "player_id_type = text",
+    );
+    for player in [UPPER, &UPPER.to_lowercase(), "04102605", "4102605"] {
+        let (status, receipt) = service.post("/v1/claims", &request(player).to_string());
+        assert_eq!(status, 201, "{receipt}");
+        assert_eq!(sql(&store, &statement(player)).await, ["replayed"]);
+        done(&claim(&url, player, "a"), "replayed");
+        let (_, report) = service.post("/v1/audit", &format!(r#"{{"books": [{receipt}]}}"#));
+        assert!(report.contains(r#""clean":true"#), "{report}");
+        assert_eq!(
+            run(&url, &format!("outbox list --all --player {player}"))
+                .stdout
+                .lines()
+                .count(),
+            1
+        );
+        done(
+            &run(
+                &url,
+                &format!("void {player} s:player-{player}:b --reason refund"),
+            ),
+            "voided",
+        );
+        done(
+            &run(
+                &url,
+                &format!("reverse --player {player} --expect 1 --reason refund"),
+            ),
+            "reversed",
+        );
+    }
+    sql(
+        &store,
+        "INSERT INTO reward_setting VALUES ('wallet', 'game.credit')",
+    )
+    .await;
+
+    let sled = format!("sled:{path}/ledger");
+    for (from, to, file) in [(&url, &sled, "first"), (&sled, &copy, "second")] {
+        done(&run(from, &format!("export --to {path}/{file}")), "");
+        done(&run(to, &format!("import --from {path}/{file}")), "imported");
+        done(
+            &run(to, "settings"),
+            "player_id_type = text\nwallet = game.credit",
+        );
+        done(&run(to, "audit"), "4 claims");
+    }
+    for player in [UPPER, "04102605"] {
+        done(&claim(&sled, player, "a"), "replayed");
+        refused(&claim(&sled, player, "b"), "voided");
+    }
+}
+
+#[tokio::test]
+async fn an_import_keeps_ids_from_before_the_type_and_never_reinterprets_them() {
+    let Some(copy) = database().await else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let (store, file) = (
+        format!("sled:{}/ledger", dir.path().display()),
+        dir.path().join("export"),
+    );
+    done(&claim(&store, UPPER, "a"), "applied");
+    done(&run(&store, "void dragon77 a --reason refund"), "voided");
+    fs::write(&file, run(&store, "export").stdout).unwrap();
+    let import = format!("import --from {}", file.display());
+    done(&run(&copy, "settings --player-id-type text"), "text");
+    fails(run(&copy, &import), &["another type of player id"]);
+    done(&run(&copy, "settings --player-id-type integer"), "integer");
+    done(&run(&copy, &import), "imported");
+    done(&run(&copy, "settings"), "integer");
+    done(&run(&copy, &format!("totals {UPPER}")), "5 gold");
+}
+
+#[tokio::test]
+async fn only_the_owner_changes_a_setting() {
+    let Some(server) = shared_server().await else {
+        return;
+    };
+    let name = server.restricted_database().await;
+    let (owner, app) = (server.url(&name), server.uri(&name, &name));
+    for objects in ["TABLES", "FUNCTIONS"] {
+        sql(
+            &owner,
+            &format!("GRANT ALL ON ALL {objects} IN SCHEMA public TO {name}"),
+        )
+        .await;
+    }
+    for change in [
+        "SELECT ledger_set_player_id_type('uuid')",
+        "INSERT INTO reward_setting VALUES ('wallet', 'credit')",
+        "UPDATE reward_setting SET value = 'text'",
+        "DELETE FROM reward_setting",
+        "TRUNCATE reward_setting",
+    ] {
+        sql_fails(&app, change, "only the owner").await;
+    }
+    refused(&run(&app, "settings --player-id-type uuid"), "only the owner");
+    done(&run(&app, "settings"), "player_id_type = auto");
+}
+
+#[tokio::test]
+async fn a_claim_that_waited_for_a_change_uses_the_new_type() {
+    let Some(store) = database().await else { return };
+    done(&run(&store, "migrate"), "up to date");
+    let (owner, connection) = tokio_postgres::connect(&store, tokio_postgres::NoTls)
+        .await
+        .unwrap();
+    let changing = async move {
+        owner
+            .batch_execute("BEGIN; SELECT ledger_set_player_id_type('integer')")
+            .await
+            .unwrap();
+        let commit = async {
+            wait_for_value(&store, &format!("{ADVISORY_LOCKS} AND NOT granted"), "1").await;
+            owner.batch_execute("COMMIT").await.unwrap();
+        };
+        let claim = statement("dragon77");
+        tokio::join!(sql_fails(&store, &claim, "have the type integer"), commit);
+    };
+    tokio::join!(changing, connection).1.unwrap();
+}
