@@ -1,4 +1,4 @@
-// The baseline: a Redis lock, and the tables and statements of benches/src/hand_written.rs.
+// The baseline: a Redis lock, and the tables and statements of benches/src/hand_written.rs without its outbox.
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
@@ -17,11 +17,7 @@ export const HAND_WRITTEN_SCHEMA = `
         UNIQUE (player_id, reward_event_id));
     CREATE TABLE reward_ledger (
         id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, player_id bigint NOT NULL, reward_event_id text NOT NULL,
-        amount bigint NOT NULL, created_at timestamptz NOT NULL DEFAULT now(), UNIQUE (player_id, reward_event_id));
-    CREATE TABLE reward_outbox (
-        id bigint PRIMARY KEY, player_id bigint NOT NULL, reward_event_id text NOT NULL,
-        state text NOT NULL DEFAULT 'pending');
-    CREATE INDEX ON reward_outbox (id) WHERE state = 'pending'`;
+        amount bigint NOT NULL, created_at timestamptz NOT NULL DEFAULT now(), UNIQUE (player_id, reward_event_id))`;
 
 const STATEMENTS = {
     fence: `INSERT INTO resource_fence AS f (resource, token) VALUES ($1, $2)
@@ -29,8 +25,23 @@ const STATEMENTS = {
     claim: `INSERT INTO reward_claim (player_id, reward_event_id, fence_token) VALUES ($1, $2, $3)
         ON CONFLICT DO NOTHING RETURNING claim_id`,
     ledger: "INSERT INTO reward_ledger (player_id, reward_event_id, amount) VALUES ($1, $2, $3)",
-    outbox: "INSERT INTO reward_outbox (id, player_id, reward_event_id) VALUES ($1, $2, $3)",
 };
+
+const ONE_STATEMENT = `
+    WITH fence AS (${STATEMENTS.fence}), claim AS (
+        INSERT INTO reward_claim (player_id, reward_event_id, fence_token) SELECT $3, $4, token FROM fence
+        ON CONFLICT DO NOTHING RETURNING player_id, reward_event_id
+    ), entry AS (
+        INSERT INTO reward_ledger (player_id, reward_event_id, amount) SELECT *, $5::bigint FROM claim
+    )
+    INSERT INTO wallet SELECT player_id, $5 FROM claim ON CONFLICT (player) DO UPDATE SET gold = wallet.gold + $5`;
+
+const LOAD = `
+    WITH reward AS (SELECT * FROM json_to_recordset($1) AS (player bigint, resource text, event text)),
+        fence AS (INSERT INTO resource_fence SELECT resource, 1 FROM reward ON CONFLICT DO NOTHING),
+        claim AS (INSERT INTO reward_claim (player_id, reward_event_id, fence_token) SELECT player, event, 1 FROM reward),
+        entry AS (INSERT INTO reward_ledger (player_id, reward_event_id, amount) SELECT player, event, $2::bigint FROM reward)
+    INSERT INTO wallet SELECT player, $2 FROM reward ON CONFLICT (player) DO UPDATE SET gold = wallet.gold + $2`;
 
 const RELEASE = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) else return 0 end";
 /** The default of fence-client. */
@@ -45,20 +56,27 @@ export async function withRedisLock(redis: Redis, name: string, work: (fence: Fe
     assert(await redis.eval(RELEASE, 1, name, owner), "the lock was lost");
 }
 
-/** Runs the statements between BEGIN and COMMIT. A credited reward has no outbox row. */
-export async function payByHand(
-    db: pg.ClientBase,
-    fence: Fence,
-    { player, event }: Reward,
-    { credited, prepared }: { credited: boolean; prepared: boolean },
-): Promise<void> {
+/** Runs the statements between BEGIN and COMMIT. */
+export async function payByHand(db: pg.ClientBase, fence: Fence, { player, event }: Reward): Promise<void> {
     const run = (name: keyof typeof STATEMENTS, values: unknown[]): Promise<pg.QueryResult<Record<string, string>>> =>
-        db.query({ name: prepared ? name : undefined, text: STATEMENTS[name], values });
+        db.query({ text: STATEMENTS[name], values });
 
     assert((await run("fence", [fence.name, fence.token])).rowCount, "the token is stale");
     const [claim] = (await run("claim", [player, event, fence.token])).rows;
     if (!claim) return;
     await run("ledger", [player, event, GOLD]);
-    if (!credited) await run("outbox", [claim.claim_id, player, event]);
     await db.query(CREDIT_WALLET, [player, GOLD]);
+}
+
+/** The same writes as one prepared statement in autocommit mode. */
+export async function payInOneStatement(
+    pool: pg.Pool,
+    { name, token }: Fence,
+    { player, event }: Reward,
+): Promise<void> {
+    await pool.query({ name: "whole-job", text: ONE_STATEMENT, values: [name, token, player, event, GOLD] });
+}
+
+export async function loadByHand(pool: pg.Pool, rewards: Reward[]): Promise<void> {
+    await pool.query(LOAD, [JSON.stringify(rewards), GOLD]);
 }

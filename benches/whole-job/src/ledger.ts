@@ -1,8 +1,6 @@
-// The documented transaction, on the typed ledger and as one SQL statement.
-
 import { readFileSync } from "node:fs";
 
-import type { Fence, FencedTransaction } from "fence-client";
+import type { FencedTransaction, Ledger } from "fence-client";
 import type pg from "pg";
 
 import { CREDIT_WALLET, GOLD, type Reward } from "./reward.js";
@@ -10,11 +8,11 @@ import { CREDIT_WALLET, GOLD, type Reward } from "./reward.js";
 const SCHEMA = new URL("../../../../reward-ledger/sql/schema.sql", import.meta.url);
 
 export const TAKE_OVER = "SELECT ledger.ledger_take_over($1, $2)";
-const WHOLE_JOB = `
-    INSERT INTO wallet
-    SELECT $3, $7 FROM ledger.ledger_claim_items($1, ledger.ledger_take_over($1, $2), $3::bigint, $4, $5, credited => $6)
-    WHERE outcome = 'applied'
-    ON CONFLICT (player) DO UPDATE SET gold = wallet.gold + excluded.gold`;
+export const REGISTER_WALLET = `
+    CREATE FUNCTION credit(entry ledger.ledger_entry) RETURNS bigint LANGUAGE sql AS $$
+        INSERT INTO wallet VALUES (entry.player_id::bigint, entry.amount)
+        ON CONFLICT (player) DO UPDATE SET gold = wallet.gold + excluded.gold RETURNING gold $$;
+    SELECT ledger.ledger_set_wallet('credit')`;
 
 /** Reads the schema from the repository, so that a change to it needs no Rust build. */
 export function ledgerSchema(): string {
@@ -26,23 +24,19 @@ export function ledgerSchema(): string {
 }
 
 /** Claims and credits the reward, and returns the claim's outcome. */
-export async function payWithLedger(
-    tx: FencedTransaction,
-    { player, event }: Reward,
-    { credited }: { credited: boolean },
-): Promise<string> {
-    const { applied, outcome } = await tx.claim({ player, event, items: { gold: GOLD }, credited });
+export async function payWithLedger(tx: FencedTransaction, { player, event }: Reward): Promise<string> {
+    const { applied, outcome } = await tx.claim({ player, event, items: { gold: GOLD } });
     if (applied) await tx.query(CREDIT_WALLET, [player, GOLD]);
     return outcome;
 }
 
-/** The same work as one statement in autocommit mode. */
-export async function payInOneStatement(
-    pool: pg.Pool,
-    { name, token }: Fence,
-    { player, event }: Reward,
-    { credited }: { credited: boolean },
-): Promise<void> {
-    const values = [name, token, player, event, { gold: GOLD }, credited, GOLD];
-    await pool.query({ name: "whole-job", text: WHOLE_JOB, values });
+export async function loadLedger(pool: pg.Pool, ledger: Ledger, rewards: Reward[]): Promise<void> {
+    const requests = rewards.map(({ player, event }) => ({
+        player,
+        event,
+        items: { gold: GOLD },
+        resource: ledger.playerLease(player),
+        token: 1,
+    }));
+    await pool.query("SELECT count(*) FROM ledger.ledger_grant_many($1)", [JSON.stringify(requests)]);
 }

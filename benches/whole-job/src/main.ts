@@ -11,7 +11,7 @@ import type { Setup } from "./setup.js";
 
 const REGRESSION_EXIT_CODE = 3;
 
-const { rows, rounds, seconds, redisConnections } = parseOptions();
+const { rows, rounds, seconds, players, redisConnections } = parseOptions();
 const { LEASE_NODES, LEASE_SENTINELS } = process.env;
 assert(LEASE_NODES && LEASE_SENTINELS, "start the benchmark with benches/whole-job/run");
 console.log(`${postgresVersion()}\nNode.js ${process.version}`);
@@ -29,6 +29,7 @@ const setup: Setup = {
     redisPids: [primary.pid, firstReplica.pid, secondReplica.pid],
     rounds,
     seconds,
+    players,
 };
 
 for (const { name, min = 0, max = Infinity, measure } of rows) {

@@ -6,6 +6,7 @@ export interface Options {
     readonly rows: readonly Row[];
     readonly rounds: number;
     readonly seconds: number;
+    readonly players: number;
     readonly redisConnections: number;
 }
 
@@ -28,6 +29,7 @@ export function parseOptions(): Options {
             row: { type: "string", multiple: true },
             rounds: { type: "string", default: "11" },
             seconds: { type: "string", default: "2" },
+            players: { type: "string", default: "100000" },
             "redis-connections": { type: "string", default: "1" },
         },
     });
@@ -35,6 +37,7 @@ export function parseOptions(): Options {
         rows: values.row?.flatMap((names) => names.split(",")).map(rowNamed) ?? ROWS,
         rounds: positive("--rounds", values.rounds, "integer"),
         seconds: positive("--seconds", values.seconds, "number"),
+        players: positive("--players", values.players, "integer"),
         redisConnections: positive("--redis-connections", values["redis-connections"], "integer"),
     };
 }

@@ -11,8 +11,9 @@ export interface Reward {
     readonly event: string;
 }
 
-/** The same scattered keys as in benches/src/rewards.rs. No player repeats. */
-export function rewardNumber(number: number): Reward {
-    const player = String(FIRST_PLAYER + BigInt(Math.imul(number, 0x9e37_79b9) >>> 0));
-    return { player, resource: `lock:reward:${player}`, event: `season-2026-week-34:player-${player}:rank-3` };
+/** The same scattered keys as in benches/src/rewards.rs. After `players` rewards, the players return for the next week. */
+export function rewardNumber(number: number, players = Infinity): Reward {
+    const player = String(FIRST_PLAYER + BigInt(Math.imul(number % players, 0x9e37_79b9) >>> 0));
+    const week = 34 + Math.floor(number / players);
+    return { player, resource: `lock:reward:${player}`, event: `season-2026-week-${week}:player-${player}:rank-3` };
 }

@@ -12,4 +12,5 @@ export interface Setup {
     readonly redisPids: readonly number[];
     readonly rounds: number;
     readonly seconds: number;
+    readonly players: number;
 }

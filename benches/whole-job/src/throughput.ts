@@ -2,53 +2,26 @@
 
 import assert from "node:assert/strict";
 
-import { Ledger } from "fence-client";
-
 import { treeCpuUs } from "./cpu.js";
-import { createDatabase, type Database, transaction } from "./database.js";
-import { HAND_WRITTEN_SCHEMA, payByHand, withRedisLock } from "./hand-written.js";
-import { ledgerSchema, payInOneStatement, payWithLedger } from "./ledger.js";
-import { GOLD, type Reward, rewardNumber } from "./reward.js";
+import { rewardNumber } from "./reward.js";
 import { alternate, median, reportRatio } from "./rounds.js";
+import { query } from "./servers/postgres.js";
 import type { Setup } from "./setup.js";
+import { baselineSystem, grantSystem, oneStatementSystem, type System, verifyWallets } from "./systems.js";
+
+const EARLIER_CLAIMS_PER_PLAYER = 10;
+const LOAD_BATCH = 500;
 
 interface Workload {
     readonly callers: number;
-    readonly credited: boolean;
-}
-
-interface System extends Database {
-    readonly lockPids: readonly number[];
-    readonly pay: (reward: Reward, caller: number) => Promise<unknown>;
-    rewards: number;
+    /** The number of players that take turns. Without it, every player is new. */
+    readonly players?: number;
 }
 
 /** Rewards per second, and microseconds of CPU time per reward. */
 type Sample = Record<"rate" | "node" | "postgres" | "locks", number>;
 
-async function ledgerSystem(setup: Setup, style: { credited: boolean; oneStatement: boolean }): Promise<System> {
-    const database = await createDatabase(setup.postgres, ledgerSchema());
-    const ledger = new Ledger(setup.leases, database.pool);
-    const pay: System["pay"] = (reward) =>
-        style.oneStatement
-            ? setup.leases.withLease(reward.resource, (lease) => payInOneStatement(database.pool, lease, reward, style))
-            : ledger.transaction(reward.resource, (tx) => payWithLedger(tx, reward, style));
-    return { ...database, lockPids: setup.leasePids, pay, rewards: 0 };
-}
-
-async function baselineSystem(setup: Setup, style: { credited: boolean; prepared: boolean }): Promise<System> {
-    const database = await createDatabase(setup.postgres, HAND_WRITTEN_SCHEMA);
-    const pay: System["pay"] = (reward, caller) => {
-        const redis = setup.redis[caller % setup.redis.length];
-        assert(redis);
-        return withRedisLock(redis, reward.resource, (fence) =>
-            transaction(database.pool, (db) => payByHand(db, fence, reward, style)),
-        );
-    };
-    return { ...database, lockPids: setup.redisPids, pay, rewards: 0 };
-}
-
-async function measure({ postgres, seconds }: Setup, system: System, callers: number): Promise<Sample> {
+async function measure({ postgres, seconds }: Setup, system: System, { callers, players }: Workload): Promise<Sample> {
     const before = {
         rewards: system.rewards,
         postgres: treeCpuUs([postgres.pid]),
@@ -59,7 +32,7 @@ async function measure({ postgres, seconds }: Setup, system: System, callers: nu
     const elapsedSeconds = (): number => (performance.now() - before.ms) / 1000;
     await Promise.all(
         Array.from({ length: callers }, async (_, caller) => {
-            while (elapsedSeconds() < seconds) await system.pay(rewardNumber(system.rewards++), caller);
+            while (elapsedSeconds() < seconds) await system.pay(rewardNumber(system.rewards++, players), caller);
         }),
     );
     const rewards = system.rewards - before.rewards;
@@ -72,11 +45,6 @@ async function measure({ postgres, seconds }: Setup, system: System, callers: nu
     };
 }
 
-async function verifyWallets({ pool, rewards }: System): Promise<void> {
-    const { rows } = await pool.query("SELECT gold::int, count(*)::int AS wallets FROM wallet GROUP BY gold");
-    assert.deepEqual(rows, [{ gold: GOLD, wallets: rewards }]);
-}
-
 function summarize(samples: readonly Sample[]): Record<string, number> {
     const medianOf = (key: keyof Sample): number => Math.round(median(samples.map((sample) => sample[key])));
     return {
@@ -87,27 +55,51 @@ function summarize(samples: readonly Sample[]): Record<string, number> {
     };
 }
 
-/** Returns the ledger's rate as a multiple of the baseline's. */
-export async function compareThroughput(setup: Setup, { callers, credited }: Workload): Promise<number> {
-    await using withLedger = await ledgerSystem(setup, { credited, oneStatement: false });
-    await using inOneStatement = await ledgerSystem(setup, { credited, oneStatement: true });
-    await using byHand = await baselineSystem(setup, { credited, prepared: false });
-    await using byHandPrepared = await baselineSystem(setup, { credited, prepared: true });
-    const systems = [withLedger, inOneStatement, byHand, byHandPrepared];
-    const [ledger, single, baseline, prepared] = await alternate(setup.rounds, systems, (system) =>
-        measure(setup, system, callers),
-    );
-    assert(ledger && single && baseline && prepared);
-    await Promise.all(systems.map(verifyWallets));
+/** Returns the first system's rate as a multiple of the last one's, which is the baseline. */
+async function compare(setup: Setup, systems: System[], workload: Workload): Promise<number> {
+    const samples = await alternate(setup.rounds, systems, (system) => measure(setup, system, workload));
+    await Promise.all(systems.map((system) => verifyWallets(system, workload.players)));
+    const results = systems.map(({ title }, index) => ({ title, samples: samples[index] ?? [] }));
+    console.table(Object.fromEntries(results.map(({ title, samples }) => [title, summarize(samples)])));
 
-    console.table({
-        ledger: summarize(ledger),
-        "ledger, one statement": summarize(single),
-        baseline: summarize(baseline),
-        "prepared baseline": summarize(prepared),
-    });
-    const rates = (samples: Sample[]): number[] => samples.map(({ rate }) => rate);
-    reportRatio("ledger / prepared baseline", rates(ledger), rates(prepared));
-    reportRatio("ledger, one statement / baseline", rates(single), rates(baseline));
-    return reportRatio("ledger / baseline", rates(ledger), rates(baseline));
+    const [grant, ...others] = results.map(({ title, samples }) => ({ title, rates: samples.map(({ rate }) => rate) }));
+    const baseline = others.pop();
+    assert(grant && baseline);
+    for (const { title, rates } of others) {
+        reportRatio(`${title} / baseline`, rates, baseline.rates);
+        reportRatio(`grant / ${title}`, grant.rates, rates);
+    }
+    return reportRatio("grant / baseline", grant.rates, baseline.rates);
+}
+
+export async function compareNewPlayers(setup: Setup, callers: number): Promise<number> {
+    await using grant = await grantSystem(setup);
+    await using storeless = await grantSystem(setup, { leased: false });
+    await using oneStatement = await oneStatementSystem(setup);
+    await using baseline = await baselineSystem(setup);
+    return await compare(setup, [grant, storeless, oneStatement, baseline], { callers });
+}
+
+async function loadHistory(system: System, players: number): Promise<void> {
+    const claims = players * EARLIER_CLAIMS_PER_PLAYER;
+    while (system.rewards < claims) {
+        const length = Math.min(LOAD_BATCH, players, claims - system.rewards);
+        await system.load(Array.from({ length }, () => rewardNumber(system.rewards++, players)));
+    }
+    await query(system.adminUrl, "VACUUM ANALYZE");
+}
+
+/** Measures 1 and 64 callers on the same databases, because loading them is slow. Returns the ratio with 64. */
+export async function compareReturningPlayers(setup: Setup): Promise<number> {
+    const { players } = setup;
+    await using grant = await grantSystem(setup);
+    await using oneStatement = await oneStatementSystem(setup);
+    await using baseline = await baselineSystem(setup);
+    const systems = [grant, oneStatement, baseline];
+    await Promise.all(systems.map((system) => loadHistory(system, players)));
+    await query(grant.adminUrl, "CHECKPOINT");
+    console.log(`${players} players with ${grant.rewards} claims; 1 caller`);
+    await compare(setup, systems, { callers: 1, players });
+    console.log("64 callers");
+    return await compare(setup, systems, { callers: 64, players });
 }

@@ -28,7 +28,7 @@ const TOTALS = `
         (SELECT count(*)::int FROM ledger.reward_outbox) AS deliveries`;
 
 function pay(ledger: Ledger, lease: Fence | string, reward: Reward): Promise<string> {
-    return ledger.transaction(lease, (tx) => payWithLedger(tx, reward, { credited: false }));
+    return ledger.transaction(lease, (tx) => payWithLedger(tx, reward));
 }
 
 /** Fills the pool with attempts at the paused worker's reward. Returns the time from the grant to the payment. */

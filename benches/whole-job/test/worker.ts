@@ -22,7 +22,7 @@ function pause(): void {
 
 async function pauseBeforeCommit(url: string, lease: Fence): Promise<void> {
     await new Ledger(client, openPool(url)).transaction(lease, async (tx) => {
-        for (const event of events) await payWithLedger(tx, { ...reward, event }, { credited: false });
+        for (const event of events) await payWithLedger(tx, { ...reward, event });
         pause();
     });
 }
@@ -37,7 +37,7 @@ async function pauseMidStatement(url: string, lease: Fence): Promise<void> {
         types: { pausing: { to: pg.types.builtins.INT2, from: [], serialize, parse: Number } },
     });
     await new Ledger(client, sql).transaction(lease, async (tx) => {
-        for (const event of events) await payWithLedger(tx, { ...reward, event }, { credited: false });
+        for (const event of events) await payWithLedger(tx, { ...reward, event });
         await tx.query("SELECT gold FROM wallet WHERE player = $1 LIMIT $2::smallint", [reward.player, 1]);
     });
 }

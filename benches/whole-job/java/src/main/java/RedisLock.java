@@ -1,0 +1,50 @@
+import io.lettuce.core.ScriptOutputType;
+import io.lettuce.core.SetArgs;
+import io.lettuce.core.api.sync.RedisCommands;
+import redis.clients.jedis.Jedis;
+import redis.clients.jedis.params.SetParams;
+
+/** A lock with a fencing token, which one replica has confirmed. */
+interface RedisLock {
+    /** The default of fence-client. */
+    int TTL_MS = 10_000;
+    String RELEASE = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) else return 0 end";
+
+    long acquire(String name, String owner);
+
+    boolean release(String name, String owner);
+
+    /** All callers share one connection, as in the Node.js benchmark. */
+    record Shared(RedisCommands<String, String> redis) implements RedisLock {
+        @Override
+        public long acquire(String name, String owner) {
+            return checked(redis.set(name, owner, SetArgs.Builder.nx().px(TTL_MS)), redis.incr("fencing-token"), redis.waitForReplication(1, TTL_MS));
+        }
+
+        @Override
+        public boolean release(String name, String owner) {
+            return redis.eval(RELEASE, ScriptOutputType.BOOLEAN, new String[] {name}, owner);
+        }
+    }
+
+    /** Each caller has a connection. */
+    record PerCaller(ThreadLocal<Jedis> connections) implements RedisLock {
+        @Override
+        public long acquire(String name, String owner) {
+            Jedis redis = connections.get();
+            return checked(redis.set(name, owner, new SetParams().nx().px(TTL_MS)), redis.incr("fencing-token"), redis.waitReplicas(1, TTL_MS));
+        }
+
+        @Override
+        public boolean release(String name, String owner) {
+            return connections.get().eval(RELEASE, 1, name, owner).equals(1L);
+        }
+    }
+
+    private static long checked(String locked, long token, long replicas) {
+        if (locked == null || replicas == 0) {
+            throw new IllegalStateException("the lock is held, or no replica has it");
+        }
+        return token;
+    }
+}

@@ -1,0 +1,76 @@
+// The ways to pay a reward that the benchmark compares. Each has its own database.
+
+import assert from "node:assert/strict";
+
+import { type Fence, Ledger } from "fence-client";
+import type pg from "pg";
+
+import { createDatabase, type Database, transaction } from "./database.js";
+import { HAND_WRITTEN_SCHEMA, loadByHand, payByHand, payInOneStatement, withRedisLock } from "./hand-written.js";
+import { ledgerSchema, loadLedger, REGISTER_WALLET } from "./ledger.js";
+import { GOLD, type Reward } from "./reward.js";
+import { query } from "./servers/postgres.js";
+import type { Setup } from "./setup.js";
+
+export interface System extends Database {
+    readonly title: string;
+    readonly lockPids: readonly number[];
+    readonly pay: (reward: Reward, caller: number) => Promise<unknown>;
+    /** Pays up to 1,000 different players without their locks, to fill the database. */
+    readonly load: (rewards: Reward[]) => Promise<void>;
+    /** The number of rewards paid so far. */
+    rewards: number;
+}
+
+export async function grantSystem(setup: Setup, { leased } = { leased: true }): Promise<System> {
+    const database = await createDatabase(setup.postgres, ledgerSchema());
+    await query(database.adminUrl, REGISTER_WALLET);
+    const ledger = new Ledger(leased ? setup.leases : null, database.pool);
+    return {
+        ...database,
+        title: leased ? "grant" : "grant without a store",
+        lockPids: leased ? setup.leasePids : [],
+        pay: ({ player, event }) => ledger.grant({ player, event, items: { gold: GOLD } }),
+        load: (rewards) => loadLedger(database.pool, ledger, rewards),
+        rewards: 0,
+    };
+}
+
+type Write = (pool: pg.Pool, fence: Fence, reward: Reward) => Promise<void>;
+
+async function redisSystem(setup: Setup, title: string, write: Write): Promise<System> {
+    const database = await createDatabase(setup.postgres, HAND_WRITTEN_SCHEMA);
+    return {
+        ...database,
+        title,
+        lockPids: setup.redisPids,
+        pay(reward, caller) {
+            const redis = setup.redis[caller % setup.redis.length];
+            assert(redis);
+            return withRedisLock(redis, reward.resource, (fence) => write(database.pool, fence, reward));
+        },
+        load: (rewards) => loadByHand(database.pool, rewards),
+        rewards: 0,
+    };
+}
+
+export function baselineSystem(setup: Setup): Promise<System> {
+    return redisSystem(setup, "baseline", (pool, fence, reward) =>
+        transaction(pool, (db) => payByHand(db, fence, reward)),
+    );
+}
+
+export function oneStatementSystem(setup: Setup): Promise<System> {
+    return redisSystem(setup, "Redis lock, one statement", payInOneStatement);
+}
+
+/** Each reward must be in a wallet once, and the players must have been paid in turn. */
+export async function verifyWallets({ pool, rewards }: System, players = rewards): Promise<void> {
+    const { rows } = await pool.query(
+        "SELECT count(*)::int, sum(gold)::float8, min(gold)::int, max(gold)::int FROM wallet",
+    );
+    const each = rewards / players;
+    assert.deepEqual(rows, [
+        { count: players, sum: GOLD * rewards, min: GOLD * Math.floor(each), max: GOLD * Math.ceil(each) },
+    ]);
+}
