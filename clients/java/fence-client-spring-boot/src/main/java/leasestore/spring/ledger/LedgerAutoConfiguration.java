@@ -6,9 +6,11 @@ import leasestore.ledger.Ledger;
 import leasestore.ledger.LedgerListener;
 import leasestore.spring.LeaseStoreAutoConfiguration;
 import leasestore.spring.WithLease;
+import org.flywaydb.core.api.callback.Callback;
 import org.springframework.aop.Advisor;
 import org.springframework.aop.support.DefaultPointcutAdvisor;
 import org.springframework.aop.support.annotation.AnnotationMatchingPointcut;
+import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
@@ -86,8 +88,14 @@ public class LedgerAutoConfiguration {
     @ConditionalOnClass(name = "org.flywaydb.core.Flyway")
     static class Migration {
         @Bean
-        LedgerMigration leaseStoreLedgerMigration(LedgerProperties properties) {
-            return new LedgerMigration(properties);
+        Callback leaseStoreLedgerMigration(LedgerProperties properties) {
+            return new LedgerMigration(properties).asCallback();
+        }
+
+        @Bean
+        @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+        static CallbackRestorer leaseStoreCallbackRestorer(BeanFactory beans) {
+            return new CallbackRestorer(() -> beans.getBean("leaseStoreLedgerMigration", Callback.class));
         }
     }
 }

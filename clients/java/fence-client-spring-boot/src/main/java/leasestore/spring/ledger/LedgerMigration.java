@@ -1,5 +1,7 @@
 package leasestore.spring.ledger;
 
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
@@ -16,7 +18,7 @@ import org.slf4j.LoggerFactory;
  * Installs the ledger before the application's migrations, which can then register a wallet. It is a callback, because
  * a migration leaves a row in Flyway's history, and a build without that migration fails validation.
  */
-final class LedgerMigration implements Callback {
+final class LedgerMigration {
     private static final Logger LOG = LoggerFactory.getLogger(LedgerMigration.class);
     /** Version 0.3.0 was a repeatable migration. After a rollback, it runs again and changes nothing. */
     private static final String OLD_ROWS = " WHERE version IS NULL AND script = 'leasestore.spring.ledger.LedgerMigration'";
@@ -27,18 +29,24 @@ final class LedgerMigration implements Callback {
         this.properties = properties;
     }
 
-    @Override
-    public boolean supports(Event event, Context context) {
-        return event == Event.BEFORE_VALIDATE || (event == Event.BEFORE_MIGRATE && properties.flyway());
+    /** The signatures of the interface differ between the Flyway versions of Spring Boot 3 and 4, so a proxy implements it. */
+    Callback asCallback() {
+        InvocationHandler handler = (proxy, method, arguments) -> switch (method.getName()) {
+            case "supports" -> arguments[0] == Event.BEFORE_VALIDATE || (arguments[0] == Event.BEFORE_MIGRATE && properties.flyway());
+            case "canHandleInTransaction" -> true;
+            case "handle" -> {
+                handle((Event) arguments[0], (Context) arguments[1]);
+                yield null;
+            }
+            case "getCallbackName", "toString" -> "lease-store ledger";
+            case "equals" -> proxy == arguments[0];
+            case "hashCode" -> hashCode();
+            default -> InvocationHandler.invokeDefault(proxy, method, arguments);
+        };
+        return (Callback) Proxy.newProxyInstance(Callback.class.getClassLoader(), new Class<?>[] {Callback.class}, handler);
     }
 
-    @Override
-    public boolean canHandleInTransaction(Event event, Context context) {
-        return true;
-    }
-
-    @Override
-    public void handle(Event event, Context context) {
+    private void handle(Event event, Context context) {
         try {
             String product = context.getConnection().getMetaData().getDatabaseProductName();
             if (!product.equals("PostgreSQL")) {
@@ -53,11 +61,6 @@ final class LedgerMigration implements Callback {
         } catch (SQLException error) {
             throw new FlywayException("cannot migrate the ledger: " + error.getMessage(), error);
         }
-    }
-
-    @Override
-    public String getCallbackName() {
-        return "lease-store ledger";
     }
 
     private void install(Connection connection) throws SQLException {
