@@ -37,6 +37,12 @@
         <module>../../examples/workers/java</module>
       </modules>
     </profile>
+    <profile>
+      <id>benchmark</id>
+      <modules>
+        <module>../../benches/whole-job/java</module>
+      </modules>
+    </profile>
   </profiles>
 
   <properties>
