@@ -1,33 +1,23 @@
 package com.example.rewards;
 
-import leasestore.ledger.Claim;
+import java.util.Map;
+import leasestore.ledger.Grant;
+import leasestore.ledger.GrantResult;
 import leasestore.ledger.Ledger;
-import leasestore.ledger.LedgerTransaction;
-import leasestore.spring.Leases;
-import leasestore.spring.WithLease;
-import org.springframework.jdbc.core.simple.JdbcClient;
+import leasestore.ledger.VoidResult;
 import org.springframework.stereotype.Service;
-import org.springframework.transaction.annotation.Transactional;
 
 @Service
-public class Rewards {
-    private final Ledger ledger;
-    private final JdbcClient jdbc;
-
-    Rewards(Ledger ledger, JdbcClient jdbc) {
-        this.ledger = ledger;
-        this.jdbc = jdbc;
+public record Rewards(Ledger ledger) {
+    public GrantResult grant(long player, String event) {
+        return ledger.grant(Grant.of(player, event).item("gold", 500));
     }
 
-    @WithLease(name = "lock:player-#{#player}", waitUpTo = "10s")
-    @Transactional
-    public boolean grant(long player, String event) {
-        LedgerTransaction tx = ledger.fence(Leases.current());
-        boolean applied = tx.claim(Claim.of(player, event).item("gold", 500).credited()).applied();
-        if (applied) {
-            jdbc.sql("INSERT INTO wallet VALUES (?, 'gold', 500) ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + 500")
-                .param(player).update();
-        }
-        return applied;
+    public GrantResult purchase(long player, String purchase, Map<String, Long> items) {
+        return ledger.grant(Grant.of(player, "purchase:" + purchase).items(items).sourceKey(purchase));
+    }
+
+    public VoidResult refund(String purchase) {
+        return ledger.voidSource(purchase, "refunded by the store");
     }
 }

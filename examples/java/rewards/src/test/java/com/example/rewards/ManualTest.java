@@ -13,7 +13,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 
 /** The code in the manual is copied from the examples, whose tests run it. */
 class ManualTest {
-    private static final Pattern BLOCK = Pattern.compile("```(?:java|xml|properties)\n(.*?)```", Pattern.DOTALL);
+    private static final Pattern BLOCK = Pattern.compile("```(?:java|xml|properties|sql)\n(.*?)```", Pattern.DOTALL);
 
     @ParameterizedTest
     @CsvSource({"java.md, rewards payments", "spring.md, rewards ../../clients/java/fence-client-spring-boot", "from-redis.md, from-redis"})
@@ -21,7 +21,7 @@ class ManualTest {
         var sources = new StringBuilder();
         for (String example : examples.split(" ")) {
             try (var files = Files.walk(Path.of("..", example))) {
-                for (Path file : files.filter(path -> path.toString().matches("((?!/target/).)*\\.(java|xml|properties)")).toList()) {
+                for (Path file : files.filter(path -> path.toString().matches("((?!/target/).)*\\.(java|xml|properties|sql)")).toList()) {
                     sources.append(withoutSpace(Files.readString(file)));
                 }
             }

@@ -5,17 +5,15 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.util.List;
 import java.util.Map;
 import javax.sql.DataSource;
 import leasestore.client.FenceClient;
-import leasestore.client.Lease;
 import leasestore.client.LeaseLostException;
 import leasestore.junit.LeaseStoreExtension;
-import leasestore.ledger.Ledger;
-import leasestore.ledger.StaleTokenException;
+import leasestore.ledger.GrantResult;
 import leasestore.spring.Leases;
 import leasestore.spring.WithLease;
-import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -28,8 +26,8 @@ import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.test.context.DynamicPropertyRegistry;
 import org.springframework.test.context.DynamicPropertySource;
 import org.springframework.transaction.annotation.Transactional;
+import org.springframework.util.function.SingletonSupplier;
 
-/** Needs an empty wallet table at JDBC_URL. */
 @EnabledIfEnvironmentVariable(named = "JDBC_URL", matches = ".+")
 @SpringBootTest
 @Import(RewardsTest.Unfenced.class)
@@ -51,26 +49,26 @@ class RewardsTest {
         properties.add("lease-store.addresses", STORE::address);
     }
 
-    @BeforeAll
-    static void installTheLedger(@Autowired Ledger ledger) {
-        ledger.installSchema();
-    }
-
     @Test
     @Transactional // rolls back, so that the test can run again
-    void aRewardIsPaidOnce(@Autowired Rewards rewards, @Autowired JdbcClient jdbc) {
-        assertTrue(rewards.grant(42, "s34:player-42:rank-3"));
-        assertFalse(rewards.grant(42, "s34:player-42:rank-3"));
-        assertEquals(500, jdbc.sql("SELECT balance FROM wallet WHERE player = 42").query(Long.class).single());
+    void aRewardIsPaidOnce(@Autowired Rewards rewards) {
+        assertEquals(Map.of("gold", 500L), rewards.grant(42, "s34:rank-3").balances());
+        assertFalse(rewards.grant(42, "s34:rank-3").applied());
+    }
+
+    @DynamicPropertySource
+    static void useTestDatabase(DynamicPropertyRegistry properties) {
+        properties.add("spring.datasource.url", SingletonSupplier.of(TestDatabase::create));
     }
 
     @Test
-    void aLateWriteIsRefused(@Autowired Rewards rewards, @Autowired Ledger ledger, @Autowired JdbcClient jdbc) {
-        Lease ended = STORE.client().lease("lock:player-43").acquire();
-        ended.release();
-        rewards.grant(43, "s34:player-43:rank-3");
-        assertEquals("credited", jdbc.sql("SELECT note FROM ledger.reward_outbox WHERE player_id = 43").query(String.class).single());
-        assertThrows(StaleTokenException.class, () -> ledger.transaction(ended, tx -> null));
+    void aSwordIsGrantedOnlyWithItsPrice(@Autowired Rewards rewards, @Autowired Shop shop, @Autowired JdbcClient jdbc) {
+        assertThrows(IllegalStateException.class, () -> shop.buySword(43, "order-1"));
+        rewards.grant(43, "s34:rank-3");
+        assertTrue(shop.buySword(43, "order-1").applied());
+        assertFalse(shop.buySword(43, "order-1").applied());
+        shop.spend(43, 50);
+        assertEquals(List.of(350L, 1L), jdbc.sql("SELECT balance FROM wallet WHERE player = 43 ORDER BY item").query(Long.class).list());
     }
 
     @Test
@@ -90,13 +88,12 @@ class RewardsTest {
     }
 
     @Test
-    void aRefundCancelsItsPurchaseInEitherOrder(@Autowired DataSource database, @Autowired JdbcClient jdbc) {
-        var rewards = new PlainRewards(STORE.client(), database);
+    void aRefundCancelsItsPurchaseInEitherOrder(@Autowired Rewards rewards, @Autowired JdbcClient jdbc) {
         var items = Map.of("gems", 5L, "gold", 200L);
-        assertTrue(rewards.purchase(45, "pi_1", items));
-        assertEquals(2, rewards.refund("pi_1").size());
-        assertEquals(0, rewards.refund("pi_2").size());
-        assertFalse(rewards.purchase(45, "pi_2", items));
+        assertEquals(items, rewards.purchase(45, "pi_1", items).balances());
+        assertEquals(2, rewards.refund("pi_1").reversals());
+        assertEquals(0, rewards.refund("pi_2").reversals());
+        assertEquals(GrantResult.Outcome.VOIDED, rewards.purchase(45, "pi_2", items).outcome());
         assertEquals(0, jdbc.sql("SELECT sum(balance) FROM wallet WHERE player = 45").query(Long.class).single());
     }
 
