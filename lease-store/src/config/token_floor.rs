@@ -1,9 +1,11 @@
 //! The floor that the token counter starts above, so that no token of an earlier life can come again.
 //!
 //! A directory may be an old copy, and a cluster may be built anew beside a ledger that remembers the tokens of the one
-//! before. So at each start of a single voter the counter is lifted to the milliseconds since 2026 times 4,096: above
-//! all that an earlier life can have issued, unless it granted 4,096 leases in each millisecond of its life. It stays
-//! below 2^53 until 2095. This is the only place where a wall clock matters.
+//! before. So every new leader raises the counter to the milliseconds since 2026 times 4,096. That is above every
+//! earlier token, unless the store averaged 4,096 grants per millisecond, and it stays below 2^53 until 2095.
+//!
+//! The time is the median of the voters' wall clocks. The counter never falls, so the order of tokens depends on a clock
+//! only after the log was lost or rolled back.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -70,24 +72,41 @@ pub struct FloorError {
 }
 
 impl TokenFloor {
-    /// The same for a leader among so many voters: where there are others, the log that they share is the memory, and no one
-    /// directory can be an old copy.
-    pub(crate) const fn among(self, voters: usize) -> Self {
-        match self {
-            Self::WallClock if voters > 1 => Self::Keep,
-            Self::WallClock | Self::At(_) | Self::Keep => self,
-        }
+    /// The floor that a new leader raises, given the clocks of some of the `voters`. `opened` tells whether the log
+    /// has a floor already.
+    pub(crate) fn at_election(
+        self,
+        opened: Opened,
+        clocks: &[Duration],
+        voters: usize,
+    ) -> Result<Option<Floor>, FloorError> {
+        let now_ms = median_ms(clocks);
+        // A cluster that has a counter can do without a floor, so it neither trusts one clock nor stops for a wrong one.
+        let is_optional = voters > 1 && opened == Opened::Yes;
+        let is_unconfirmed = is_optional && clocks.len() < 2;
+        Ok(match self {
+            Self::At(token) if is_unconfirmed => Some(Floor { token, from_ms: None }),
+            Self::At(token) => Some(configured_floor(token, now_ms)),
+            Self::Keep if opened == Opened::Yes => None,
+            Self::WallClock if is_unconfirmed => None,
+            Self::WallClock if is_optional => floor_at(now_ms).ok(),
+            Self::WallClock | Self::Keep => Some(floor_at(now_ms)?),
+        })
     }
+}
 
-    /// The floor to raise at the start of a leadership; `opened` tells whether the log has one already.
-    pub(crate) fn at_start<R: Rt>(self, opened: Opened) -> Result<Option<Floor>, FloorError> {
-        match self {
-            Self::Keep if opened == Opened::No => floor_at(wall_clock_ms::<R>()).map(Some),
-            Self::WallClock => floor_at(wall_clock_ms::<R>()).map(Some),
-            Self::At(token) => Ok(Some(configured_floor(token, wall_clock_ms::<R>()))),
-            Self::Keep => Ok(None),
-        }
-    }
+/// The median of the plausible clocks, or any clock if none is. Of two it takes the earlier, because a counter that has
+/// moved too far cannot be lowered.
+fn median_ms(clocks: &[Duration]) -> u64 {
+    let mut all = clocks.iter().copied().map(millis);
+    let mut plausible: Vec<u64> = all.clone().filter(|ms| floor_at(*ms).is_ok()).collect();
+    plausible.sort_unstable();
+    let median = plausible.get(plausible.len().saturating_sub(1) / 2).copied();
+    median.or_else(|| all.next()).unwrap_or_default()
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 impl Floor {
@@ -124,7 +143,7 @@ fn configured_floor(token: u64, now_ms: u64) -> Floor {
 }
 
 fn wall_clock_ms<R: Rt>() -> u64 {
-    u64::try_from(unix_time::<R>().as_millis()).unwrap_or(u64::MAX)
+    millis(unix_time::<R>())
 }
 
 fn floor_at(now_ms: u64) -> Result<Floor, FloorError> {
@@ -201,6 +220,24 @@ mod tests {
             assert_eq!(configured_floor(configured, now_ms).token, floor);
         }
         assert_eq!(configured_floor(current - 1, 0).token, current - 1);
+    }
+
+    #[test]
+    fn one_wrong_clock_neither_stops_an_election_nor_moves_the_floor_ahead() {
+        let [behind, now, ahead] = [1, 2, 3].map(|days| EARLIEST_MS + days * 86_400_000);
+        for (clocks, expected) in [
+            (vec![ahead, now, now], Some(now)),
+            (vec![now, behind, now], Some(now)),
+            (vec![ahead, now], Some(now)),
+            (vec![0, now], Some(now)),
+            (vec![now, u64::MAX], Some(now)),
+            (vec![ahead], None),
+            (vec![0, 0], None),
+        ] {
+            let clocks: Vec<_> = clocks.into_iter().map(Duration::from_millis).collect();
+            let floor = TokenFloor::WallClock.at_election(Opened::Yes, &clocks, 3);
+            assert_eq!(floor, expected.map(floor_at).transpose(), "{clocks:?}");
+        }
     }
 
     #[test]

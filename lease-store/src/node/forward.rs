@@ -50,6 +50,8 @@ impl LeaderTime {
 pub(crate) struct Pong {
     pub(crate) role: PeerRole,
     pub(crate) readiness: Readiness,
+    /// The peer's wall clock, as the time since 1970. Releases before 0.4.0 do not report it.
+    pub(crate) wall_clock: Option<Duration>,
 }
 
 /// Whether a node's readiness probes succeed. A node with a stalled disk still answers pings promptly.

@@ -2,10 +2,11 @@
 //!
 //! Owns: the role. Asks: Raft. Asked by: nobody; it publishes. Stops: when Raft stops.
 //!
-//! A leadership is opened by an entry of its own: it tells the machine which life of this node parks callers now, and,
-//! where this node is alone, lifts the token counter above all that an earlier life can have issued. Only when that
+//! A leadership is opened by an entry of its own: it tells the machine which life of this node parks callers now, and
+//! raises the token counter above all that a lost part of the log can have issued. Only when that
 //! entry is applied does the role become `Leading`, so nothing is granted before this start's floor.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use crate::node::error::StoreError;
 use crate::node::forward::{Forward, Forwarded};
 use crate::node::replica::{Node, Replica};
 use crate::node::role::{Leading, Role};
+use crate::node::wall_clocks::{Readings, WallClocks};
 use crate::raft::data_dir::Quarantine;
 use crate::raft::leadership::{LeadershipWatch, Leading as Elected, Role as RaftRole};
 use crate::raft::node::Standing;
@@ -29,8 +31,10 @@ use crate::runtime::Rt;
 
 /// How long until a role that could not be taken up is tried again.
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// How often a new node looks whether its addition is committed.
+/// How often a node checks whether its addition is committed, or its peers have reported their clocks.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// How long a new leader waits for a clock that would decide between two others: the time to reconnect to a peer.
+const CLOCKS_WITHIN: Duration = Duration::from_millis(500);
 
 /// How far this node has come in registering its incarnation with the state machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +53,7 @@ pub(crate) struct Leadership<R: Rt> {
     pub(crate) id: u64,
     pub(crate) incarnation: u64,
     pub(crate) floor: TokenFloor,
+    pub(crate) wall_clocks: Arc<WallClocks<R>>,
     pub(crate) limits: Option<Limits>,
     pub(crate) limit_overrides: LimitOverrides,
     pub(crate) quotas: Vec<Quota>,
@@ -61,14 +66,21 @@ impl<R: Rt> Leadership<R> {
     pub(crate) async fn run(self) {
         let mut watched: LeadershipWatch<R, _> = self.node.leadership();
         let mut registration = Registration::Unchecked;
-        while let Some(role) = watched.changed().await {
+        let mut provisional = None;
+        loop {
+            let changed = tokio::select! {
+                biased;
+                changed = watched.changed() => changed,
+                never = self.correct_floor(provisional.take()) => match never {},
+            };
+            let Some(role) = changed else { break };
             while watched.role() == role {
                 let follows = matches!(role, RaftRole::Following { leader: Some(_) });
                 if follows && registration != Registration::Done && !self.is_admitted() {
                     R::sleep(LOOK_EVERY).await;
                     continue;
                 }
-                match self.take_up(role, &mut registration).await {
+                match self.take_up(role, &mut registration, &mut provisional).await {
                     Ok(taken) => {
                         self.publish(taken);
                         break;
@@ -89,11 +101,13 @@ impl<R: Rt> Leadership<R> {
         self.publish(Role::Following { leader: None });
     }
 
-    /// What this node may do in a role that Raft gave it, once the cluster knows of its life.
+    /// What this node may do in a role that Raft gave it, once the cluster knows of its life. A leadership is
+    /// `provisional` if its floor comes from inconclusive clocks.
     async fn take_up(
         &self,
         role: RaftRole<R::Instant>,
         registration: &mut Registration,
+        provisional: &mut Option<Leading<R::Instant>>,
     ) -> Result<Role<R::Instant>, OpenError> {
         let leader = match role {
             RaftRole::Leading(_) => self.id,
@@ -105,7 +119,10 @@ impl<R: Rt> Leadership<R> {
             *registration = Registration::Checked;
         }
         let taken = if let RaftRole::Leading(elected) = role {
-            Role::Leading(self.open(elected).await?)
+            let readings = self.read_clocks().await?;
+            let leading = self.open(elected, &readings).await?;
+            *provisional = (!readings.is_conclusive()).then_some(leading);
+            Role::Leading(leading)
         } else {
             if *registration != Registration::Done {
                 self.introduce(leader, self.incarnation).await?;
@@ -156,13 +173,52 @@ impl<R: Rt> Leadership<R> {
         own.is_some_and(|own| own.standing != Standing::Learner || !status.change_under_way)
     }
 
-    /// How many nodes count for the quorum.
-    fn voters(&self) -> usize {
-        let members = self.node.status().members;
-        members
-            .iter()
-            .filter(|member| member.standing == Standing::Voter)
-            .count()
+    async fn conclusive_clocks(&self) -> Readings {
+        loop {
+            let readings = self.wall_clocks.read(&self.node.status());
+            if readings.is_conclusive() {
+                return readings;
+            }
+            R::sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Waits briefly for conclusive clocks, and then settles for those of a majority.
+    async fn read_clocks(&self) -> Result<Readings, OpenError> {
+        if let Ok(readings) = R::timeout(CLOCKS_WITHIN, self.conclusive_clocks()).await {
+            return Ok(readings);
+        }
+        let readings = self.wall_clocks.read(&self.node.status());
+        readings
+            .has_majority()
+            .then_some(readings)
+            .ok_or(OpenError::NoClocks)
+    }
+
+    /// Raises the floor of a provisional leadership again, once the missing clock has been reported.
+    async fn correct_floor(&self, provisional: Option<Leading<R::Instant>>) -> Infallible {
+        if let Some(leading) = provisional {
+            while let Err(error) = self.raise_floor(leading, self.conclusive_clocks().await).await {
+                tracing::debug!(%error, "cannot raise the token floor yet");
+                R::sleep(TRY_AGAIN_AFTER).await;
+            }
+        }
+        std::future::pending().await
+    }
+
+    async fn raise_floor(&self, leading: Leading<R::Instant>, readings: Readings) -> Result<(), OpenError> {
+        if let Some(floor) = self
+            .floor
+            .at_election(Opened::Yes, &readings.clocks, readings.voters)?
+        {
+            let body = encode(&[Command::RaiseTokenFloor { floor: floor.token }])?;
+            let pending = self
+                .node
+                .propose(leading.time(R::now()), body, leading.id)
+                .await?;
+            pending.await?;
+        }
+        Ok(())
     }
 
     const fn node_started(&self, incarnation: u64) -> Command {
@@ -173,7 +229,11 @@ impl<R: Rt> Leadership<R> {
         }
     }
 
-    async fn open(&self, elected: Elected<R::Instant>) -> Result<Leading<R::Instant>, OpenError> {
+    async fn open(
+        &self,
+        elected: Elected<R::Instant>,
+        readings: &Readings,
+    ) -> Result<Leading<R::Instant>, OpenError> {
         let clock = match elected.anchor {
             Some(anchor) => ClusterClock::new(anchor.stamp, anchor.applied_at),
             None => ClusterClock::new(Timestamp::ZERO, R::now()),
@@ -183,7 +243,9 @@ impl<R: Rt> Leadership<R> {
         } else {
             Opened::No
         };
-        let floor = self.floor.among(self.voters()).at_start::<R>(opened)?;
+        let floor = self
+            .floor
+            .at_election(opened, &readings.clocks, readings.voters)?;
         // The floor comes first: what is due may be granted to others in this very entry.
         let raise = floor.map(|floor| Command::RaiseTokenFloor { floor: floor.token });
         let mut commands: Vec<Command> = raise.into_iter().collect();
@@ -205,7 +267,8 @@ impl<R: Rt> Leadership<R> {
         let body = encode(&commands)?;
         let pending = self.node.propose(clock.at(R::now()), body, elected.id).await?;
         pending.await?;
-        if let Some(floor) = floor {
+        // Among several voters, the floor may not be from this node's clock, and no election is that quick.
+        if let Some(floor) = floor.filter(|_| readings.voters == 1) {
             floor.wait_out::<R>().await;
         }
         let held_off_ms = self.replica.look(LeaseMachine::held_off_ms);
@@ -237,6 +300,8 @@ fn encode(commands: &[Command]) -> Result<Bytes, codec::CodecError> {
 /// Why a leadership was not opened. Another one may be, here or elsewhere.
 #[derive(Debug, thiserror::Error)]
 enum OpenError {
+    #[error("a majority of the voters has not answered a ping yet")]
+    NoClocks,
     #[error(transparent)]
     Floor(#[from] FloorError),
     #[error(transparent)]

@@ -5,9 +5,12 @@ mod data_dir;
 mod emptied;
 mod member_list;
 mod old_copy;
+mod rollback;
 mod token_floor;
 
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use lease_core::wire::{AcquireReply, Reply};
 use tests::clock::{Deadline, SOON, wait_until};
@@ -16,8 +19,30 @@ use tests::resp::words;
 use tests::show::show;
 use tests::{Client, Launch, Node, run_command};
 
+/// The growth of the token floor.
+const TOKENS_PER_DAY: u64 = 86_400_000 << 12;
 /// The parts of an error message that tell the operator how to rejoin.
 const REJOIN: &[&str] = &["cluster remove", "--join", "cluster add"];
+
+/// A copy of an idle node's directory.
+struct VolumeSnapshot {
+    directory: PathBuf,
+    copy: PathBuf,
+}
+
+impl VolumeSnapshot {
+    fn of(directory: PathBuf) -> Self {
+        let copy = directory.with_extension("copy");
+        let status = Command::new("cp").arg("-a").args([&directory, &copy]).status();
+        assert!(status.unwrap().success());
+        Self { directory, copy }
+    }
+
+    fn roll_back(self) {
+        fs::remove_dir_all(&self.directory).unwrap();
+        fs::rename(self.copy, self.directory).unwrap();
+    }
+}
 
 /// A node with a peer address, but with neither `--cluster` nor `--join`.
 fn alone(trio: &Trio, id: u64) -> Launch {

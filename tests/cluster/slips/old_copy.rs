@@ -1,33 +1,11 @@
 //! A member's directory is rolled back, as by a VM snapshot.
 
-use std::fs;
-use std::path::PathBuf;
-use std::process::Command;
-
 use tests::clock::wait_until;
 use tests::cluster::{NODES, Trio, others};
 
-use super::{REJOIN, acquire, expect_held, expect_refused, grow, joining, run_once, start_joining};
-
-/// A copy of a stopped node's directory.
-struct VolumeSnapshot {
-    directory: PathBuf,
-    copy: PathBuf,
-}
-
-impl VolumeSnapshot {
-    fn of(directory: PathBuf) -> Self {
-        let copy = directory.with_extension("copy");
-        let status = Command::new("cp").arg("-a").args([&directory, &copy]).status();
-        assert!(status.unwrap().success());
-        Self { directory, copy }
-    }
-
-    fn roll_back(self) {
-        fs::remove_dir_all(&self.directory).unwrap();
-        fs::rename(self.copy, self.directory).unwrap();
-    }
-}
+use super::{
+    REJOIN, VolumeSnapshot, acquire, expect_held, expect_refused, grow, joining, run_once, start_joining,
+};
 
 /// Rolls a follower back to before a grant that it forwarded. `meanwhile` runs before it restarts.
 fn expect_quarantine(meanwhile: impl FnOnce(&Trio, u64)) {

@@ -9,7 +9,7 @@ use tests::cluster::{NODES, Trio, others};
 use tests::http::Request;
 use tests::{Exit, Launch, Node, run_command};
 
-use super::{acquire, expect_held};
+use super::{TOKENS_PER_DAY, acquire, expect_held};
 use crate::client::runtime;
 
 /// The lowest floor that is refused.
@@ -58,7 +58,8 @@ fn raising_the_floor_through_a_follower_ends_a_lockout() {
     let write = |token| runtime.block_on(ledger.claim(claim(token))).unwrap();
     let mut trio = Trio::form(NODES);
     let refused = acquire(trio.node(1), "before");
-    let foreign = acquire(&Launch::in_memory().start(), "job");
+    // Ahead of the clock, or the election below would end the lockout by itself.
+    let foreign = refused + TOKENS_PER_DAY;
     assert!(matches!(write(foreign), ClaimOutcome::Applied(_)));
     assert!(matches!(write(refused), ClaimOutcome::Stale { .. }));
 

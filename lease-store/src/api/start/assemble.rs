@@ -24,6 +24,7 @@ use crate::node::stalls::{Detector, SharedStalls, Stalls};
 use crate::node::supervisor::{PeerServing, Supervisor};
 use crate::node::timers::Timers;
 use crate::node::waiters::Waiters;
+use crate::node::wall_clocks::WallClocks;
 use crate::raft::error::StartError as RaftStartError;
 use crate::runtime::{Rt, Tasks};
 
@@ -46,6 +47,7 @@ pub(super) struct Assembly<R: Rt> {
     orphans: Arc<Orphans>,
     waiters: Arc<Waiters>,
     metrics: Arc<Metrics>,
+    wall_clocks: Arc<WallClocks<R>>,
     pub(super) forward: Arc<dyn Forward>,
     pub(super) directory: Arc<Directory>,
     pub(super) peers: Option<PeerServing<R>>,
@@ -85,6 +87,7 @@ impl<R: Rt> Assembly<R> {
             orphans,
             waiters,
             metrics: Arc::default(),
+            wall_clocks: Arc::new(WallClocks::new()),
             forward: Arc::new(NobodyElse),
             directory: Arc::default(),
             peers: None,
@@ -174,6 +177,7 @@ impl<R: Rt> Assembly<R> {
                 node: self.node.clone(),
                 forward: Arc::clone(&self.forward),
                 health: health.clone(),
+                wall_clocks: Arc::clone(&self.wall_clocks),
             };
             tasks.spawn("health_prober", prober.run(roles.add()));
         }
@@ -225,6 +229,7 @@ impl<R: Rt> Assembly<R> {
             id: self.config.node,
             incarnation: self.incarnation,
             floor: self.config.floor,
+            wall_clocks: Arc::clone(&self.wall_clocks),
             limits: self.config.limits,
             limit_overrides: self.config.limit_overrides.unwrap_or_default(),
             quotas: self.config.quotas.clone(),

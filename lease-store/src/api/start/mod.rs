@@ -25,7 +25,7 @@ use crate::raft::data_dir::{DataDir, DataDirError};
 use crate::raft::error::StartError as RaftStartError;
 use crate::raft::failure::NodeFailure;
 use crate::raft::node::{NodeConfig, RaftNode, Storage};
-use crate::runtime::Rt;
+use crate::runtime::{Rt, unix_time};
 
 /// The incarnation of a store in memory: it remembers no earlier one.
 const FIRST_INCARNATION: u64 = 1;
@@ -128,7 +128,7 @@ impl<R: Rt> Store<R> {
     /// Starts a store of one node.
     pub(crate) async fn start_alone(config: StoreConfig) -> Result<Self, StartError> {
         // An absurd clock is told at once, and not as a leadership that never opens.
-        config.floor.at_start::<R>(Opened::Yes)?;
+        config.floor.at_election(Opened::Yes, &[unix_time::<R>()], 1)?;
         let (storage, identity) = open_storage::<R>(&config).await?;
         let raft = NodeConfig::alone(config.node, storage)
             .with_snapshots(config.snapshots.after_bytes, config.snapshots.entries_kept);

@@ -15,7 +15,7 @@ use crate::node::health::SharedHealth;
 use crate::node::proposer::{Origin, ProposerHandle};
 use crate::node::replica::Node;
 use crate::node::role::Role;
-use crate::runtime::Rt;
+use crate::runtime::{Rt, unix_time};
 
 /// Serves what other nodes forward.
 #[derive(Debug)]
@@ -33,7 +33,11 @@ impl<R: Rt> RequestHandler<R> {
         let request = Request::decode(request)
             .inspect_err(|error| tracing::warn!(%error, "peer sent a malformed request"));
         Some(match request.ok()? {
-            Request::Ping => encode_pong(self.leader_state(), self.health.borrow().readiness),
+            Request::Ping => encode_pong(
+                self.leader_state(),
+                self.health.borrow().readiness,
+                unix_time::<R>(),
+            ),
             Request::Submit(commands) => encode_outcomes(&self.submit(commands).await),
             Request::ChangeMembers(change) => {
                 encode_attempt(&self.controller.change(change, Origin::Peer).await)

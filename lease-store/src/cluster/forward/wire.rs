@@ -27,7 +27,8 @@ const SUBMIT_WITH_DEADLINES: u8 = 4;
 
 /// A submission without commands. Older releases answer it too, but without their time.
 pub(crate) const PING: &[u8] = &[FORMAT, SUBMIT];
-/// Ends the pong of a node that is not ready. Older releases ignore it.
+/// The readiness in a pong. Release 0.3.0 omits `READY`, and earlier ones omit both.
+const READY: u8 = 0;
 const NOT_READY: u8 = 1;
 
 const APPLIED: u8 = 1;
@@ -140,15 +141,22 @@ pub(super) fn decode_outcomes(bytes: Bytes, asked: usize) -> Result<Outcomes, Ma
     }
 }
 
-/// The answer to [`PING`]: the leader's time and the milliseconds since its last contact with a quorum, or zeros.
-pub(super) fn encode_pong(leader: Option<(LeaderTime, Duration)>, readiness: Readiness) -> Bytes {
+/// The answer to [`PING`]: the leader's time and the milliseconds since its last contact with a quorum, or zeros;
+/// then the readiness and the wall clock. A release ignores the trailing fields that it does not know.
+pub(super) fn encode_pong(
+    leader: Option<(LeaderTime, Duration)>,
+    readiness: Readiness,
+    wall_clock: Duration,
+) -> Bytes {
     let (time, quorum_age) = leader.unzip();
     let mut out = BytesMut::from(PING);
     put_time(&mut out, time);
     out.put_u32_le(quorum_age.map_or(0, |age| u32::try_from(age.as_millis()).unwrap_or(u32::MAX)));
-    if readiness == Readiness::Failing {
-        out.put_u8(NOT_READY);
-    }
+    out.put_u8(match readiness {
+        Readiness::Ready => READY,
+        Readiness::Failing => NOT_READY,
+    });
+    out.put_u64_le(u64::try_from(wall_clock.as_millis()).unwrap_or(u64::MAX));
     out.freeze()
 }
 
@@ -158,16 +166,18 @@ pub(super) fn decode_pong(bytes: Bytes) -> Result<Pong, Malformed> {
         return Ok(Pong {
             role: PeerRole::OlderRelease,
             readiness: Readiness::Ready,
+            wall_clock: None,
         });
     }
     let time = take_time(&mut bytes)?;
     let quorum_age = Duration::from_millis(bytes.try_get_u32_le().map_err(|_| Malformed)?.into());
     Ok(Pong {
         role: time.map_or(PeerRole::NotServing, |time| PeerRole::Leader { time, quorum_age }),
-        readiness: match bytes.first() {
-            Some(&NOT_READY) => Readiness::Failing,
-            Some(_) | None => Readiness::Ready,
+        readiness: match bytes.try_get_u8() {
+            Ok(NOT_READY) => Readiness::Failing,
+            Ok(_) | Err(_) => Readiness::Ready,
         },
+        wall_clock: bytes.try_get_u64_le().ok().map(Duration::from_millis),
     })
 }
 

@@ -22,31 +22,40 @@ const LEADER_TIME: LeaderTime = LeaderTime {
 
 #[test]
 fn a_ping_is_an_empty_submission_that_older_releases_answer_without_a_time() {
-    let readiness = Readiness::Ready;
-    let ready = |role| Ok(Pong { role, readiness });
     assert_eq!(Request::Ping.encode(), PING);
-    assert_eq!(
-        decode_pong(encode_outcomes(&Vec::new())),
-        ready(PeerRole::OlderRelease)
-    );
-    assert_eq!(
-        decode_pong(encode_pong(None, readiness)),
-        ready(PeerRole::NotServing)
-    );
-    let (time, quorum_age) = (LEADER_TIME, Duration::from_millis(300));
-    let bytes = Bytes::from(recorded(
-        "sent/forward-pong",
-        &encode_pong(Some((time, quorum_age)), readiness),
-    ));
-    assert_eq!(
-        decode_pong(bytes.clone()),
-        ready(PeerRole::Leader { time, quorum_age })
-    );
-    assert!(decode_pong(bytes.slice(..10)).is_err());
+    let older = Pong {
+        role: PeerRole::OlderRelease,
+        readiness: Readiness::Ready,
+        wall_clock: None,
+    };
+    assert_eq!(decode_pong(encode_outcomes(&Vec::new())), Ok(older));
+}
 
-    let failing = encode_pong(Some((time, quorum_age)), Readiness::Failing);
-    assert_eq!(failing, [&bytes[..], &[1]].concat());
-    assert_eq!(decode_pong(failing).unwrap().readiness, Readiness::Failing);
+#[test]
+fn a_pong_extends_those_of_earlier_releases() {
+    let (time, quorum_age) = (LEADER_TIME, Duration::from_millis(300));
+    let (role, clock) = (
+        PeerRole::Leader { time, quorum_age },
+        Duration::from_millis(0x0102),
+    );
+    let pong = |readiness, wall_clock| {
+        Ok(Pong {
+            role,
+            readiness,
+            wall_clock,
+        })
+    };
+    for (readiness, byte) in [(Readiness::Ready, 0), (Readiness::Failing, 1)] {
+        let whole = encode_pong(Some((time, quorum_age)), readiness, clock);
+        let released = recorded("sent/forward-pong", &whole[..22]);
+        assert_eq!(whole, [&released[..], &[byte, 2, 1, 0, 0, 0, 0, 0, 0]].concat());
+        assert!(decode_pong(whole.slice(..10)).is_err());
+        assert_eq!(decode_pong(released.into()), pong(Readiness::Ready, None));
+        assert_eq!(decode_pong(whole.slice(..23)), pong(readiness, None));
+        assert_eq!(decode_pong(whole), pong(readiness, Some(clock)));
+    }
+    let follower = decode_pong(encode_pong(None, Readiness::Ready, clock));
+    assert_eq!(follower.unwrap().role, PeerRole::NotServing);
 }
 
 #[test]

@@ -13,6 +13,7 @@ use super::{Health, SharedHealth};
 use crate::node::forward::Forward;
 use crate::node::replica::Node;
 use crate::node::role::Role;
+use crate::node::wall_clocks::WallClocks;
 use crate::raft::node::Standing;
 use crate::raft::types::LeadershipId;
 use crate::runtime::Rt;
@@ -22,6 +23,7 @@ pub(crate) struct Prober<R: Rt> {
     pub(crate) node: Node<R>,
     pub(crate) forward: Arc<dyn Forward>,
     pub(crate) health: SharedHealth<R::Instant>,
+    pub(crate) wall_clocks: Arc<WallClocks<R>>,
 }
 
 impl<R: Rt> Prober<R> {
@@ -70,6 +72,7 @@ impl<R: Rt> Prober<R> {
             None => ping.await,
         };
         if let Some(pong) = answer {
+            self.wall_clocks.record(peer, pong.wall_clock);
             self.record(|health| health.note_answer(peer, pong, R::now() - sent_at));
         }
     }

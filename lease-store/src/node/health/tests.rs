@@ -65,8 +65,15 @@ impl Follower {
         if reply != Never {
             let round_trip = Duration::from_millis(if reply == Late { 500 } else { 1 });
             let readiness = Readiness::Ready;
-            self.health
-                .note_answer(peer, Pong { role, readiness }, round_trip);
+            self.health.note_answer(
+                peer,
+                Pong {
+                    role,
+                    readiness,
+                    wall_clock: None,
+                },
+                round_trip,
+            );
         }
     }
 

@@ -1,0 +1,76 @@
+//! A quorum has lost acknowledged grants. Its tokens must still rise, even if one wall clock is wrong.
+
+use std::fs;
+
+use tests::clock::wait_until;
+use tests::cluster::{NODES, Trio, others};
+
+use super::{TOKENS_PER_DAY, VolumeSnapshot, acquire};
+
+/// Returns a stopped cluster whose volumes are from before a grant, and the token of that grant.
+fn rolled_back() -> (Trio, u64) {
+    let mut trio = Trio::form(NODES);
+    let snapshots = NODES.map(|id| VolumeSnapshot::of(trio.directory(id)));
+    let lost = acquire(trio.node(1), "job");
+    NODES.into_iter().for_each(|id| trio.kill(id));
+    snapshots.into_iter().for_each(VolumeSnapshot::roll_back);
+    (trio, lost)
+}
+
+fn spawn_with_clock(trio: &mut Trio, id: u64, days_ahead: i64) {
+    let orders = trio.directory(id).with_extension("orders");
+    fs::write(&orders, format!("clock {}", days_ahead * 86_400)).unwrap();
+    trio.spawn_as(id, trio.launch(id).faults(&orders, &orders));
+}
+
+#[test]
+fn tokens_rise_after_all_volumes_are_restored_and_a_wrong_clock_does_not_move_them_far() {
+    for days_ahead in [0, 365, -7_000] {
+        let (mut trio, lost) = rolled_back();
+        spawn_with_clock(&mut trio, 1, days_ahead);
+        trio.start(2);
+        trio.wait_until_ready(1);
+        let first = acquire(trio.node(2), "job");
+        assert!(first > lost, "{days_ahead} days: {first} after {lost}");
+
+        wait_until("the node with the wrong clock leads", || {
+            (trio.cluster_command(2, &["transfer", "1"]).code == Some(0)).then_some(())
+        });
+        let second = acquire(trio.node(2), "other");
+        assert!(
+            first < second && second < lost + TOKENS_PER_DAY,
+            "{days_ahead} days: {second} after {first}"
+        );
+    }
+}
+
+#[test]
+fn a_voter_that_starts_late_outvotes_a_clock_that_is_behind() {
+    let (mut trio, lost) = rolled_back();
+    spawn_with_clock(&mut trio, 1, -1);
+    trio.start(2);
+    trio.start(3);
+    let mut grants = 0;
+    wait_until("the counter jumps", || {
+        grants += 1;
+        (acquire(trio.node(2), &format!("job-{grants}")) > lost + grants).then_some(())
+    });
+}
+
+#[test]
+fn a_name_that_is_granted_again_by_an_old_copy_and_a_lagging_node_has_a_higher_token() {
+    let mut trio = Trio::form(NODES);
+    let leader = trio.leader();
+    let [lagging, copied] = others(leader);
+    trio.kill(lagging);
+    let snapshot = VolumeSnapshot::of(trio.directory(copied));
+    let lost = acquire(trio.node(leader), "job");
+    trio.kill(copied);
+    trio.kill(leader);
+    snapshot.roll_back();
+
+    trio.spawn(copied);
+    trio.start(lagging);
+    let token = acquire(trio.node(lagging), "job");
+    assert!(token > lost, "{token} after {lost}");
+}
