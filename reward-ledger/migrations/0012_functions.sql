@@ -1399,7 +1399,8 @@ BEGIN
                 unused := set_config('lock_timeout', '2ms', true);
             WHEN SQLSTATE 'FN000' OR data_exception OR integrity_constraint_violation OR program_limit_exceeded THEN
                 outcome := 'refused';
-                GET STACKED DIAGNOSTICS error_code = RETURNED_SQLSTATE, error_message = MESSAGE_TEXT, error_constraint = CONSTRAINT_NAME;
+                GET STACKED DIAGNOSTICS error_code = RETURNED_SQLSTATE, error_constraint = CONSTRAINT_NAME, error_message = PG_EXCEPTION_HINT;
+                error_message := concat_ws('. ', SQLERRM, nullif(error_message, ''));
         END;
 
         IF outcome IS NULL THEN

@@ -211,6 +211,10 @@ async fn retry(args: RetryArgs, common: &Common) -> Result<Ended, Failure> {
 
 fn answer(common: &Common, amended: &Amended) -> Result<Ended, Failure> {
     let (ended, words, row) = match (amended, amended.rejection()) {
+        // The wallet function has rejected it again.
+        (Amended::Done(row), _) if matches!(row.progress.state(), crate::DeliveryState::Dead { .. }) => {
+            (Ended::Refused, in_words(row), row)
+        }
         (Amended::Done(row), _) => (Ended::Done, in_words(row), row),
         (_, Some((_, why, row))) => {
             let why = why.replace("give a reason", "give --reason");

@@ -101,9 +101,7 @@ pub(super) async fn payout(args: PayoutArgs, common: &Common) -> Result<Ended, F
     if let Some(fence) = fence.as_ref().filter(|_| !args.dry_run) {
         let progress = progress("paying", &payout);
         let paid = payout.pay_with(backend, fence, progress).await;
-        paid.inspect_err(|_| {
-            say_progress("the payout is incomplete; run it again to pay the remaining rows")
-        })?;
+        paid.inspect_err(|_| report_incomplete(&payout))?;
     }
     let ended = report(&payout, &args, common)?;
     if let Some((path, file)) = path.as_deref().zip(results) {
@@ -145,6 +143,21 @@ fn progress(action: &'static str, payout: &Payout) -> impl FnMut(u64) + use<> {
         true => bar.set_position(rows),
         false => lines(rows),
     }
+}
+
+fn report_incomplete(payout: &Payout) {
+    for row in payout
+        .rows()
+        .iter()
+        .filter(|row| row.is_unpaid())
+        .take(REFUSED_SHOWN_MAX)
+    {
+        say_progress(&format!(
+            "row {}: {} of player {}: not confirmed",
+            row.number, row.event, row.player
+        ));
+    }
+    say_progress("the payout is incomplete; run it again to pay the remaining rows");
 }
 
 fn report(payout: &Payout, args: &PayoutArgs, common: &Common) -> Result<Ended, Failure> {

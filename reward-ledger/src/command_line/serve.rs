@@ -111,6 +111,9 @@ pub(super) async fn serve(args: ServeArgs, common: &Common) -> Result<Ended, Fai
         service = service.encrypted_by(tls);
     }
     let (publishing, mut target) = args.publish.start(&ledger)?.unzip();
+    if target.is_some() {
+        warn_of_wallet(&ledger).await;
+    }
     spawn(keep_reloading(hangup, move || {
         for (tokens, file) in &mut token_files {
             if file.reload() {
@@ -210,5 +213,17 @@ async fn keep_reloading(mut hangup: Signal, mut reload: impl FnMut() + Send + 's
             Ok(again) => reload = again,
             Err(_) => return,
         }
+    }
+}
+
+async fn warn_of_wallet(ledger: &Ledger) {
+    if ledger
+        .settings()
+        .await
+        .is_ok_and(|settings| settings.values().contains_key("wallet"))
+    {
+        tracing::warn!(
+            "a wallet function is registered; on PostgreSQL, it receives the entries instead of --target"
+        );
     }
 }

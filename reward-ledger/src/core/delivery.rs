@@ -159,13 +159,16 @@ pub(crate) fn corrected(mut row: DeliveryProgress) -> DeliveryProgress {
 /// on that person's word, and is still asked about first.
 ///
 /// A delivered row needs a new reason, since a repeat may be a retry of the request. It is sent without a status query: the
-/// target has already claimed once that it was applied.
+/// target has already claimed once that it was applied. A credited row is never sent.
 pub(crate) fn retry(
     row: &DeliveryProgress,
     at: UnixMillis,
     front: Option<UnixMillis>,
     reason: Option<&Reason>,
 ) -> Option<DeliveryProgress> {
+    if row.is_credited() {
+        return None;
+    }
     let doubt = match row.state {
         DeliveryState::Dead { .. } | DeliveryState::Discarded { .. } => row.doubt,
         DeliveryState::Delivered { .. } if reason.is_some() && reason != row.resend_reason.as_ref() => {

@@ -101,7 +101,8 @@ impl History {
                 | ClaimOutcome::Stale { .. }
                 | ClaimOutcome::Conflict { .. }
                 | ClaimOutcome::SpellingConflict { .. }
-                | ClaimOutcome::Voided(_)) => other.clone(),
+                | ClaimOutcome::Voided(_)
+                | ClaimOutcome::Rejected { .. }) => other.clone(),
             };
         }
         let granted = self

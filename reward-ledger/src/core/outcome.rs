@@ -38,6 +38,12 @@ pub enum ClaimOutcome {
     },
     /// The event or its source key was voided before the grant. Retrying does not help.
     Voided(Void),
+    /// The ledger's wallet function rejected the claim, or one in its all-or-nothing batch. Nothing was stored, so the
+    /// claim can be sent again once the cause is removed.
+    Rejected {
+        /// The function's error.
+        reason: String,
+    },
 }
 
 impl ClaimOutcome {
@@ -46,9 +52,11 @@ impl ClaimOutcome {
     pub const fn receipt(&self) -> Option<&Receipt> {
         match self {
             Self::Applied(receipt) | Self::Replayed(receipt) => Some(receipt),
-            Self::Stale { .. } | Self::Conflict { .. } | Self::SpellingConflict { .. } | Self::Voided(_) => {
-                None
-            }
+            Self::Stale { .. }
+            | Self::Conflict { .. }
+            | Self::SpellingConflict { .. }
+            | Self::Voided(_)
+            | Self::Rejected { .. } => None,
         }
     }
 
@@ -64,7 +72,7 @@ impl ClaimOutcome {
         self.receipt().is_some()
     }
 
-    /// Returns `applied`, `replayed`, `stale-token`, `conflict` or `voided`, as in JSON.
+    /// Returns `applied`, `replayed`, `stale-token`, `conflict`, `voided` or `rejected`, as in JSON.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -73,6 +81,7 @@ impl ClaimOutcome {
             Self::Stale { .. } => "stale-token",
             Self::Conflict { .. } | Self::SpellingConflict { .. } => "conflict",
             Self::Voided(_) => "voided",
+            Self::Rejected { .. } => "rejected",
         }
     }
 }
@@ -112,6 +121,7 @@ impl fmt::Display for ClaimOutcome {
                 )
             }
             Self::Voided(void) => write!(f, "the event or its source key was voided: {}", void.reason),
+            Self::Rejected { reason } => f.write_str(reason),
         }
     }
 }

@@ -109,9 +109,10 @@ const fn status(outcome: &ClaimOutcome) -> StatusCode {
         ClaimOutcome::Applied(_) => StatusCode::CREATED,
         ClaimOutcome::Replayed(_) => StatusCode::OK,
         ClaimOutcome::Stale { .. } => StatusCode::CONFLICT,
-        ClaimOutcome::Conflict { .. } | ClaimOutcome::SpellingConflict { .. } | ClaimOutcome::Voided(_) => {
-            StatusCode::UNPROCESSABLE_ENTITY
-        }
+        ClaimOutcome::Conflict { .. }
+        | ClaimOutcome::SpellingConflict { .. }
+        | ClaimOutcome::Voided(_)
+        | ClaimOutcome::Rejected { .. } => StatusCode::UNPROCESSABLE_ENTITY,
     }
 }
 

@@ -18,7 +18,7 @@ use crate::store::Health;
 /// How long the store is asked how far it has come: scrapers wait some seconds.
 const STANDING_WITHIN: Duration = Duration::from_secs(1);
 
-const OUTCOMES: [&str; 4] = ["applied", "replayed", "stale", "conflict"];
+const OUTCOMES: [&str; 5] = ["applied", "replayed", "stale", "conflict", "rejected"];
 /// The upper bounds of the latency buckets, in seconds.
 const BOUNDS: [f64; 14] = [
     0.001,
@@ -48,7 +48,7 @@ pub(super) struct Metrics {
     /// Connections that were closed unanswered.
     pub(super) connections_refused: AtomicU64,
     /// By the position in [`OUTCOMES`].
-    claims: [AtomicU64; 4],
+    claims: [AtomicU64; OUTCOMES.len()],
     /// Claim requests by the first of [`BOUNDS`] that they met.
     latencies: [AtomicU64; BOUNDS.len()],
     latency_sum_micros: AtomicU64,
@@ -71,7 +71,7 @@ impl Metrics {
     }
 
     pub(super) fn note(&self, outcome: &ClaimOutcome) {
-        let [applied, replayed, stale, conflict] = &self.claims;
+        let [applied, replayed, stale, conflict, rejected] = &self.claims;
         let counter = match outcome {
             ClaimOutcome::Applied(_) => applied,
             ClaimOutcome::Replayed(_) => replayed,
@@ -79,6 +79,7 @@ impl Metrics {
             ClaimOutcome::Conflict { .. }
             | ClaimOutcome::SpellingConflict { .. }
             | ClaimOutcome::Voided(_) => conflict,
+            ClaimOutcome::Rejected { .. } => rejected,
         };
         counter.fetch_add(1, Ordering::Relaxed);
     }

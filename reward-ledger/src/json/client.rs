@@ -122,6 +122,9 @@ impl Response for Option<ClaimOutcome> {
                 applied: refusal.object("applied")?,
             },
             "voided" => ClaimOutcome::Voided(refusal.get::<Void>("void")?.into()),
+            "rejected" => ClaimOutcome::Rejected {
+                reason: refusal.get("reason")?,
+            },
             "conflict" => conflict(&mut refusal)?,
             _ => return Err(BadField::new("outcome", "is unknown to this version")),
         }))

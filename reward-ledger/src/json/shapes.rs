@@ -259,6 +259,7 @@ pub(crate) fn refused_outcome(outcome: &ClaimOutcome) -> Value {
             "earlier_reward_event_id": earlier.as_str(),
         }),
         ClaimOutcome::Voided(void) => json!({ "void": super::Void::from(void) }),
+        ClaimOutcome::Rejected { reason } => json!({ "reason": reason }),
     }
 }
 

@@ -87,7 +87,8 @@ impl Ledger {
         Ok(written.await?)
     }
 
-    /// Processes several claims in one commit, and returns one result for each, in order.
+    /// Processes several claims, and returns one result for each, in order. They share one commit, unless one of them is
+    /// blocked or rejected in PostgreSQL.
     ///
     /// # Errors
     /// [`ClaimError`]. Check [`ClaimError::may_have_applied`]: the request may have succeeded.

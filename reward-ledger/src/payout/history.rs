@@ -89,7 +89,7 @@ fn rows_like(index: &Index, paid: &Receipt) -> Vec<usize> {
 }
 
 impl PayoutRow {
-    pub(super) fn is_unpaid(&self) -> bool {
+    pub(crate) fn is_unpaid(&self) -> bool {
         self.duplicate_of.is_none() && self.outcome.is_none()
     }
 

@@ -225,7 +225,8 @@ impl Payout {
     }
 
     /// Runs [`Payout::check`] and, unless a row is [refused](Payout::refused), pays the unpaid rows. It stops after a
-    /// batch with a refusal. `progress` receives the number of rows checked plus the number paid.
+    /// batch with a refusal, but passes over a row that the wallet rejects or whose player is locked.
+    /// `progress` receives the number of rows checked plus the number paid.
     ///
     /// # Errors
     /// [`ClaimError`]. Some rows may have been paid; call it again to pay the rest.
@@ -275,25 +276,41 @@ impl Payout {
         mut progress: impl FnMut(u64),
     ) -> Result<(), P::Error> {
         let mut is_refused = self.refused().next().is_some();
-        let mut done = 0;
+        let (mut done, mut result) = (0, Ok(()));
         for rows in self.rows.chunks_mut(BATCH_CLAIMS_MAX) {
             if is_refused {
                 break;
             }
-            done += rows.len() as u64;
-            let mut unpaid = Vec::from_iter(rows.iter_mut());
-            unpaid.retain(|row| row.duplicate_of.is_none() && row.outcome.is_none());
-            if !unpaid.is_empty() {
-                let outcomes = payer
-                    .claim_each(unpaid.iter().map(|row| row.claim(Some(fence))).collect())
-                    .await?;
-                is_refused = !outcomes.iter().all(ClaimOutcome::is_accepted);
-                for (row, outcome) in unpaid.into_iter().zip(outcomes) {
-                    row.outcome = Some(outcome);
-                }
+            let size = rows.len();
+            let unpaid = Vec::from_iter(rows.iter_mut().filter(|row| row.is_unpaid()));
+            let claims = Vec::from_iter(unpaid.iter().map(|row| row.claim(Some(fence))));
+            let paid = match claims.is_empty() {
+                true => Ok(Vec::new()),
+                false => payer.claim_each(claims.clone()).await,
+            };
+            let outcomes = match paid {
+                Ok(outcomes) => outcomes.into_iter().map(Some).collect(),
+                // A batch with a locked player fails after the others are paid.
+                Err(error) => match payer.preview(claims).await {
+                    Ok(outcomes) if unpaid.len() < size || outcomes.iter().any(Option::is_some) => {
+                        result = Err(error);
+                        outcomes
+                    }
+                    Ok(_) | Err(_) => return Err(error),
+                },
+            };
+            is_refused = outcomes.iter().flatten().any(stops_a_payout);
+            for (row, outcome) in unpaid.into_iter().zip(outcomes) {
+                row.outcome = outcome;
             }
+            done += size as u64;
             progress(done);
         }
-        Ok(())
+        result
     }
+}
+
+/// A rejection concerns one wallet. Any other refusal casts doubt on the file or the lease.
+const fn stops_a_payout(outcome: &ClaimOutcome) -> bool {
+    !outcome.is_accepted() && !matches!(outcome, ClaimOutcome::Rejected { .. })
 }

@@ -291,6 +291,7 @@ impl AttemptRow {
                 ..
             }
             | ClaimOutcome::Voided(_)
+            | ClaimOutcome::Rejected { .. }
             | ClaimOutcome::SpellingConflict { .. } => return None,
         };
         Some(Self::new(body, at, answer))

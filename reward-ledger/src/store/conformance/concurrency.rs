@@ -111,7 +111,8 @@ async fn one_event_each(ledger: &Ledger, number: u64) -> Option<(u64, u64)> {
         ClaimOutcome::Replayed(_) | ClaimOutcome::Stale { .. } => None,
         other @ (ClaimOutcome::Conflict { .. }
         | ClaimOutcome::SpellingConflict { .. }
-        | ClaimOutcome::Voided(_)) => {
+        | ClaimOutcome::Voided(_)
+        | ClaimOutcome::Rejected { .. }) => {
             unreachable!("all claims agree, yet {other:?}")
         }
     }

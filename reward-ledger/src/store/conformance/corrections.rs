@@ -60,9 +60,10 @@ fn kind(outcome: &ClaimOutcome) -> &'static str {
         ClaimOutcome::Applied(_) => "applied",
         ClaimOutcome::Replayed(_) => "replayed",
         ClaimOutcome::Stale { .. } => "stale",
-        ClaimOutcome::Conflict { .. } | ClaimOutcome::SpellingConflict { .. } | ClaimOutcome::Voided(_) => {
-            "conflict"
-        }
+        ClaimOutcome::Conflict { .. }
+        | ClaimOutcome::SpellingConflict { .. }
+        | ClaimOutcome::Voided(_)
+        | ClaimOutcome::Rejected { .. } => "conflict",
     }
 }
 

@@ -171,6 +171,7 @@ fn applied(outcome: ClaimOutcome) -> Receipt {
         | ClaimOutcome::Stale { .. }
         | ClaimOutcome::Conflict { .. }
         | ClaimOutcome::Voided(_)
+        | ClaimOutcome::Rejected { .. }
         | ClaimOutcome::SpellingConflict { .. }) => {
             unreachable!("expected a claim to be applied, it was {other:?}")
         }

@@ -64,7 +64,7 @@ pub(super) async fn inspect(reads: Arc<Pool>) -> Result<Inspection<'static>, Sto
         (Found::query(include_str!("sql/audit_outbox.sql")), |row| {
             Table::Outbox.entry(outbox(row))
         }),
-        (include_str!("sql/audit_answers.sql").into(), |row| {
+        (super::export::answers("c.receipt"), |row| {
             Table::Attempts.entry(row.answer().and_then(|it| Ok(Entry::Attempt(it, row.receipt()?))))
         }),
         (payments, |row| Table::Payments.entry(payment(row))),

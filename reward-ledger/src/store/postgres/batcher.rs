@@ -7,6 +7,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use super::claims::{self, Decided};
+use super::isolation::serve_alone;
 use super::link::BEGIN;
 use super::pool::{Lent, Pool, Tries};
 use super::stage::PostgresStage;
@@ -34,6 +35,9 @@ pub(super) struct Job {
     pub(super) reply: oneshot::Sender<Result<Vec<ClaimOutcome>, StoreError>>,
 }
 
+/// Whether a failure splits a group instead of retrying it.
+pub(super) type Splits<'a> = &'a (dyn Fn(&Trouble) -> bool + Sync);
+
 /// Serves a mailbox until it is closed. If one job holds up its group, each is retried by itself, while the next group goes
 /// ahead.
 pub(super) async fn run(mut mailbox: mpsc::Receiver<Job>, pool: Arc<Pool>) {
@@ -51,9 +55,9 @@ pub(super) async fn run(mut mailbox: mpsc::Receiver<Job>, pool: Arc<Pool>) {
             continue;
         }
         let mut tries = Tries::start(&pool.config);
-        for job in serve(&pool, group, &mut tries, is_held_up).await {
-            let (pool, mut tries) = (Arc::clone(&pool), tries.clone());
-            alone.spawn(async move { serve(&pool, vec![job], &mut tries, |_| false).await });
+        for job in serve(&pool, group, &mut tries, &is_held_up).await {
+            let (pool, tries) = (Arc::clone(&pool), tries.clone());
+            alone.spawn(async move { serve_alone(&pool, job, tries).await });
         }
         while alone.try_join_next().is_some() {}
     }
@@ -65,7 +69,7 @@ fn is_held_up(trouble: &Trouble) -> bool {
 }
 
 /// Answers a group, or returns its jobs if it must be split.
-async fn serve(pool: &Pool, group: Vec<Job>, tries: &mut Tries, splits: fn(&Trouble) -> bool) -> Vec<Job> {
+pub(super) async fn serve(pool: &Pool, group: Vec<Job>, tries: &mut Tries, splits: Splits<'_>) -> Vec<Job> {
     let result = loop {
         let lent = match pool.take(tries).await {
             Ok(lent) => lent,

@@ -26,7 +26,7 @@ pub(super) fn statement(requests: &[&BatchRequest]) -> String {
     let is_single = matches!(requests, [request] if request.claims.len() == 1);
     let array = if is_single { ONE_REQUEST } else { REQUESTS };
     format!(
-        "SELECT claim_id, (decision).* FROM reward_claim_many({array}, $16::integer[], $17::bigint, $18::boolean)"
+        "SELECT claim_id, (decision).* FROM reward_claim_and_credit({array}, $16::integer[], $17::bigint, $18::boolean)"
     )
 }
 

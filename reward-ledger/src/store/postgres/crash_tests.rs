@@ -63,7 +63,8 @@ async fn claim_for_ever(url: &str, worker: u64) {
                     ClaimOutcome::Stale { .. }
                     | ClaimOutcome::Conflict { .. }
                     | ClaimOutcome::SpellingConflict { .. }
-                    | ClaimOutcome::Voided(_) => {
+                    | ClaimOutcome::Voided(_)
+                    | ClaimOutcome::Rejected { .. } => {
                         say(&format!("broken {player} {event}"));
                     }
                 }

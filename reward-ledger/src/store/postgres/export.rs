@@ -55,7 +55,7 @@ fn sources(table: ArchiveTable) -> Vec<Source<Archived>> {
                 |row| reversals::read_void(row).map(Archived::Claim),
             ),
         ],
-        ArchiveTable::Attempts => vec![(include_str!("sql/export_answers.sql").into(), attempt)],
+        ArchiveTable::Attempts => vec![(answers("c.player_id IS NOT NULL") + "ORDER BY 1, 2", attempt)],
         ArchiveTable::Payments => {
             let query = format!(
                 "SELECT {} FROM payment_attempt p ORDER BY attempt_id",
@@ -64,6 +64,11 @@ fn sources(table: ArchiveTable) -> Vec<Source<Archived>> {
             vec![(query, |row| payments::read(row).map(Archived::Payment))]
         }
     }
+}
+
+/// The query for all answers. Its last column is `claim`, an expression on the claim `c`.
+pub(super) fn answers(claim: &str) -> String {
+    include_str!("sql/answers.sql").replace("{claim}", claim)
 }
 
 fn fence(row: &mut Fields<'_>) -> Decoded<Archived> {

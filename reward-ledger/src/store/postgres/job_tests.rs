@@ -17,14 +17,14 @@ const VOID_EVENT: &str =
 const DEBITS: &str = "G:ab gems -5, G:ab gold -500";
 const TAKE: &str = "SELECT player_id, amount FROM ledger_take_deliveries()";
 
-async fn expect(session: &Client, steps: &[(&str, &str)]) {
+pub(super) async fn expect(session: &Client, steps: &[(&str, &str)]) {
     for (statements, expected) in steps {
         assert_eq!(run(session, statements).await, *expected, "{statements}");
     }
 }
 
 /// The result of `second`, which has to wait for the transaction of `first`.
-async fn race(url: &str, first: &str, second: &str) -> String {
+pub(super) async fn race(url: &str, first: &str, second: &str) -> String {
     let (winner, loser) = (connect(url).await.unwrap(), connect(url).await.unwrap());
     winner.batch_execute(&format!("BEGIN; {first}")).await.unwrap();
     let mut result = std::pin::pin!(run(&loser, second));

@@ -1,7 +1,7 @@
 //! The shared store: PostgreSQL, for any number of processes at once.
 //!
 //! ```text
-//! Ledger clones ──claims, by resource──────────────▶ batchers (a group is one call of reward_claim_many) ──▶ server
+//! Ledger clones ──claims, by resource──────────────▶ batchers (a group is one call of the claim writer)  ──▶ server
 //!        ├────────outbox, payments, corrections────▶ the pool that writes ────────────────────────────────▶ server
 //!        ├────────reads────────────────────────────▶ the pool that reads ─────────────────────────────────▶ server
 //!        └────────an audit or an export────────────▶ one snapshot, over a connection of its own ──────────▶ server
@@ -28,11 +28,14 @@ mod export;
 #[cfg(test)]
 mod failover_tests;
 mod fences;
+#[cfg(test)]
+mod grant_tests;
 mod grants;
 #[cfg(test)]
 mod hazard_tests;
 mod health;
 mod import;
+mod isolation;
 #[cfg(test)]
 mod job_tests;
 mod link;
@@ -82,6 +85,8 @@ mod tests;
 #[cfg(test)]
 mod tls_tests;
 mod trouble;
+#[cfg(test)]
+mod wallet_tests;
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex};

@@ -22,6 +22,7 @@ const OPEN: &str = include_str!("sql/open_rows.sql");
 pub(super) const LOCK_HEADS: &str = "SELECT FROM reward_outbox_head \
      WHERE player_id = ANY (ARRAY(SELECT player_id FROM reward_outbox WHERE claim_id = ANY ($1))) \
      ORDER BY player_id FOR UPDATE";
+const CREDIT: &str = "SELECT reward_credit_outbox($1)::text WHERE reward_wallet() IS NOT NULL";
 const LOCK_ROW: &str = "SELECT FROM reward_outbox WHERE claim_id = $1 FOR UPDATE";
 const FRONT: &str = "SELECT due_ms FROM reward_outbox_head WHERE player_id = $1";
 const ALL: &str = "(SELECT claim_id FROM reward_claim WHERE claim_id > $1 ORDER BY 1 LIMIT $2) UNION ALL \
@@ -165,7 +166,26 @@ pub(super) async fn amend(link: &Link, request: &AmendRequest) -> Result<Amended
         .await?;
     let (amended, changed) = request.apply(row, other, front.into_iter().flatten().next());
     put(link, &changed).await?;
-    Ok(amended)
+    let current = credit(link, &changed).await?.into_iter().next();
+    Ok(current.map_or(amended, Amended::Done))
+}
+
+/// Passes the open ones among `rows` to the wallet function, and returns all of them as they are then. Without a wallet, it
+/// returns none.
+pub(super) async fn credit(link: &Link, rows: &[Delivery]) -> Result<Vec<Delivery>, Trouble> {
+    let ids = columns!(rows, |it| [id_column(it.id)]);
+    if link.rows("credit the wallet", CREDIT, &ids).await?.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut current = Vec::new();
+    for found in Found::all(link, "SELECT unnest($1::bigint[])", &ids).await? {
+        let (row, _) = found.listed()?;
+        if let DeliveryState::Dead { .. } = row.progress.state() {
+            tracing::warn!(id = %row.id, cause = row.progress.note.as_str(), "an entry became a dead letter");
+        }
+        current.push(row);
+    }
+    Ok(current)
 }
 
 /// Prunes the delivered grants among the next rows. One that is corrupt or disagrees with its claim stays, for the audit.

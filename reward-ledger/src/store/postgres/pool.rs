@@ -33,6 +33,8 @@ const SHORT_LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '5ms'";
 /// Below the default patience, so that a request also gets a full wait for a lock that is merely busy.
 const SHORT_FOR: Duration = Duration::from_secs(5);
 
+/// Lets a transaction open outbox rows although a wallet is registered. It passes new ones to [`super::outbox::credit`].
+const CREDITS_WALLET: &str = "SET LOCAL reward.credits_wallet = on";
 /// Records the transaction under its connection's name, if it has written anything. With a synchronous standby it always
 /// does: a replay may rest on a commit that is visible but not replicated, and only a commit of its own waits for that.
 const NOTE_COMMIT: &str = "INSERT INTO reward_lane (lane, committed) SELECT $1::text::uuid, txid_current() \
@@ -161,7 +163,7 @@ impl Pool {
         // Applications never hold WRITERS_LOCK, so it gets the full wait.
         let first = format!(
             "{PLANNING}; {LOCK_TIMEOUT}; SELECT pg_advisory_xact_lock{shared}({WRITERS_LOCK}), reward_begin({}); \
-             {lock_timeout}; {check}",
+             {CREDITS_WALLET}; {lock_timeout}; {check}",
             self.config.options.allows_fsync_off
         );
         link.begin_with(BEGIN, &first).await?;

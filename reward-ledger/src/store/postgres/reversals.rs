@@ -85,6 +85,7 @@ async fn reverse(
         .into());
     }
     outbox::put(link, &made).await?;
+    outbox::credit(link, &made).await?;
     Ok(outcomes)
 }
 

@@ -26,13 +26,14 @@ fn spelling(dice: &mut Dice) -> (String, String) {
         _ => player.to_owned(),
     };
     let mut event = [
-        dice.pick(&["s", "s", "S", ":s", "a/b", ""]),
+        dice.pick(&["s", "s", "S", ":s", "a/b", "", "추석", "Éте"]),
         dice.pick(&[
             ":player-",
             ":player-",
             ":player-",
             "::Player-",
             ":playerx",
+            "：рlayer–",
             "-",
             "a",
         ]),
@@ -40,8 +41,7 @@ fn spelling(dice: &mut Dice) -> (String, String) {
     ]
     .concat();
     for _ in 0..dice.below(4) {
-        let parts =
-            ":x :x :Gold : :v1 :v2 :V02 :v0 :v4294967295 :a/b a :d5a3f0c19b7e2468 :abcdefghij0123456789";
+        let parts = ":x :x :Gold : :v1 :v2 :V02 :v0 :v4294967295 :ЖΣ :ｖ２ :a/b a :d5a3f0c19b7e2468 :abcdefghij0123456789";
         event.push_str(dice.pick(&Vec::from_iter(parts.split(' '))));
     }
     (player.to_owned(), event)
@@ -99,6 +99,55 @@ async fn sql_accepts_and_normalizes_ids_as_the_library_does() {
         accepted += u32::from(actual.is_some());
     }
     assert!((2_000..5_000).contains(&accepted), "{accepted}");
+}
+
+#[tokio::test]
+async fn sql_treats_every_character_as_the_library_does() {
+    if !installed_or_skip() {
+        return;
+    }
+    let url = PostgresServer::shared().await.database().await;
+    let (_ledger, session) = (ledger(&url).await, connect(&url).await.unwrap());
+    let select = session
+        .prepare("SELECT reward_event_key($1, '7', true)")
+        .await
+        .unwrap();
+    let is_plain = |c: &char| {
+        let id = format!("s:player-7:{c}");
+        !c.is_ascii() && RewardEventId::parse(&id).is_ok_and(|event| event.canonical() == id)
+    };
+    // The other planes have no cases, normal forms or invisible characters. Unchanged characters share an id.
+    let all = ('\u{1}'..='\u{1ffff}')
+        .chain('\u{2f800}'..='\u{2faff}')
+        .chain('\u{e0000}'..='\u{e01ff}');
+    let (plain, special): (Vec<_>, Vec<_>) = all.partition(is_plain);
+    let mut unsupported = 0;
+    for characters in special.chunks(1).chain(plain.chunks(48)) {
+        let id = format!(
+            "S:player-7:{}",
+            String::from_iter(characters.iter().flat_map(|c| [*c, '.']))
+        );
+        let expected = RewardEventId::parse_allowing_random_look(&id).ok();
+        let actual = match session.query_one(&select, &[&id]).await {
+            Err(error)
+                if error
+                    .as_db_error()
+                    .unwrap()
+                    .message()
+                    .contains("may not normalize") =>
+            {
+                unsupported += characters.len();
+                continue;
+            }
+            row => row.ok().map(|row| row.get::<_, String>(0)),
+        };
+        assert_eq!(
+            actual.as_deref(),
+            expected.as_ref().map(RewardEventId::canonical),
+            "{id:?}"
+        );
+    }
+    assert!(unsupported < 1_000, "{unsupported}");
 }
 
 #[tokio::test]

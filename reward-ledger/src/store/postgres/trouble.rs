@@ -112,10 +112,20 @@ pub(super) fn is_lock_timeout(trouble: &Trouble) -> bool {
     sql_state(trouble.failure()) == Some(&SqlState::LOCK_NOT_AVAILABLE)
 }
 
+/// The server's message, if the wallet function rejected an entry.
+pub(super) fn wallet_rejection(failure: &StorageFailure) -> Option<&str> {
+    let error = failure
+        .source()?
+        .downcast_ref::<tokio_postgres::Error>()?
+        .as_db_error()?;
+    (error.code().code() == "FN008").then(|| error.message())
+}
+
 /// Whether one request's data is at fault rather than the database: a corrupt row, a value that the server cannot store
 /// (classes 22 and 54), or one that a user's constraint or trigger refuses (classes 23 and P0).
 pub(super) fn is_of_one_request(failure: &StorageFailure) -> bool {
     failure.is_of_one_request()
+        || wallet_rejection(failure).is_some()
         || (matches!(
             failure,
             StorageFailure::Database {

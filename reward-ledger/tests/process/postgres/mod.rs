@@ -16,6 +16,7 @@ mod settings;
 mod startup;
 mod tls;
 mod transactions_page;
+mod wallet;
 
 use std::process::Command;
 use std::time::Duration;

@@ -1,20 +1,22 @@
-//! Runs the SQL blocks of `docs/ledger/transactions.md`, under a role that has only the page's grants.
+//! Runs the SQL blocks of the pages on rewards, transactions and older calls, under a role that has only their grants.
 
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
 
-use reward_ledger::testing::server::execute;
+use reward_ledger::testing::server::{PostgresServer, execute};
 
 use super::{own_server, run, sql, wait_for_value};
 use crate::done;
 
-const PAGE: &str = include_str!("../../../../docs/ledger/transactions.md");
+const REWARDS: &str = include_str!("../../../../docs/ledger/rewards.md");
+const TRANSACTIONS: &str = include_str!("../../../../docs/ledger/transactions.md");
+const OLDER_CALLS: &str = include_str!("../../../../docs/reference/compatibility.md");
 const IDLE_TRANSACTIONS: &str =
     "SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction' AND backend_xid IS NOT NULL";
 
 /// All SQL blocks between a heading and the next one.
-fn blocks<const N: usize>(heading: &str) -> [&'static str; N] {
-    let (_, rest) = PAGE.split_once(&format!("# {heading}\n")).unwrap();
+fn blocks<const N: usize>(page: &'static str, heading: &str) -> [&'static str; N] {
+    let (_, rest) = page.split_once(&format!("# {heading}\n")).unwrap();
     let section = rest.split("\n#").next().unwrap();
     let starts = section.split("```sql\n").skip(1);
     let blocks: Vec<_> = starts.map(|start| start.split_once("```").unwrap().0).collect();
@@ -61,38 +63,61 @@ impl Database {
     }
 }
 
-#[tokio::test]
-async fn the_examples_keep_the_wallet_the_order_and_the_outbox_consistent() {
-    let Some(server) = own_server().await else { return };
+async fn set_up(server: &PostgresServer) -> Database {
     let db = Database {
         owner: server.uri("postgres", "postgres"),
         game: server.uri("game", "postgres"),
     };
-    let [grants, tables] = blocks("Setup");
+    let [wallet, grants] = blocks(REWARDS, "Registering the wallet");
+    let [orders] = blocks(TRANSACTIONS, "Setup");
     db.operator("migrate", "");
-    sql(
-        &db.owner,
+    for block in [
         "CREATE ROLE game LOGIN; GRANT CREATE ON SCHEMA public TO game",
-    )
-    .await;
-    sql(&db.owner, grants).await;
-    sql(&db.game, tables).await;
+        wallet,
+        grants,
+    ] {
+        sql(&db.owner, block).await;
+    }
+    sql(&db.game, orders).await;
+    db
+}
 
+#[tokio::test]
+async fn the_examples_with_a_wallet_function_apply_once() {
+    let Some(server) = own_server().await else { return };
+    let db = set_up(&server).await;
+    let [grant] = blocks(REWARDS, "Granting");
+    let [purchase, refund] = blocks(REWARDS, "Purchases and refunds");
+    let [never_negative] = blocks(REWARDS, "When the wallet rejects an entry");
+    let [fenced] = blocks(TRANSACTIONS, "A fenced write");
+    db.applies_once(grant, &["42 gold 500"]).await;
+    sql(&db.owner, never_negative).await;
+    db.applies_once(purchase, &["42 gems 5", "42 gold 700"]).await;
+    db.applies_once(refund, &["42 gold 500"]).await;
+    db.applies_once(fenced, &["42 gold 530"]).await;
+    db.operator("audit", "0 deliveries open, 0 dead: no violation");
+}
+
+#[tokio::test]
+async fn the_examples_keep_the_wallet_the_order_and_the_outbox_consistent() {
+    let Some(server) = own_server().await else { return };
+    let db = set_up(&server).await;
+    sql(&db.owner, "SELECT ledger.ledger_set_wallet(NULL)").await;
     rewards_and_refunds(&db).await;
     backlog_and_operators(&db).await;
     payments(&db).await;
     db.operator("audit", "0 deliveries open, 0 dead: no violation");
-    let [single] = blocks("In one statement");
+    let [single] = blocks(OLDER_CALLS, "In one statement");
     db.applies_once(&single.replace("42", "44"), &["42 gold 30", "44 gold 500"])
         .await;
-    sql(&db.game, "DELETE FROM wallet WHERE player = 44").await;
+    sql(&db.owner, "DELETE FROM wallet WHERE player = 44").await;
     claim_inside_an_update(&db).await;
     timeouts(&db).await;
 }
 
 async fn rewards_and_refunds(db: &Database) {
-    let [reward] = blocks("Granting a reward");
-    let [purchase, refund] = blocks("Purchases and refunds");
+    let [reward] = blocks(OLDER_CALLS, "Granting a reward");
+    let [purchase, refund] = blocks(OLDER_CALLS, "Purchases and refunds");
     let mut earlier = db
         .pause_after("SELECT ledger.ledger_take_over('lock:player-42', 100)")
         .await;
@@ -108,8 +133,8 @@ async fn rewards_and_refunds(db: &Database) {
 }
 
 async fn backlog_and_operators(db: &Database) {
-    let [close] = blocks("Closing the backlog");
-    let [deliver] = blocks("Operators' grants and reversals");
+    let [close] = blocks(OLDER_CALLS, "Closing the backlog");
+    let [deliver] = blocks(OLDER_CALLS, "Operators' grants and reversals");
     let old_worker = "INSERT INTO wallet SELECT 43, 'gold', 70 \
          FROM ledger.ledger_claim('lock:player-43', 1, 43, 'quest-1', 'gold', 70, 'old')";
     sql(&db.game, old_worker).await;
@@ -134,8 +159,8 @@ async fn backlog_and_operators(db: &Database) {
 }
 
 async fn payments(db: &Database) {
-    let [start, report] = blocks("Payments");
-    let [unresolved] = blocks("Unresolved attempts");
+    let [start, report] = blocks(TRANSACTIONS, "Payments");
+    let [unresolved] = blocks(TRANSACTIONS, "Unresolved attempts");
     let of_any_age = unresolved.replace("5 minutes", "0");
     let order = "SELECT status FROM orders";
     sql(&db.game, "INSERT INTO orders VALUES ('order-1')").await;
@@ -161,7 +186,7 @@ async fn payments(db: &Database) {
 
 /// The statement that the page warns of loses its reward in the way that the page describes.
 async fn claim_inside_an_update(db: &Database) {
-    let [wrong] = blocks("Never claim inside an UPDATE");
+    let [wrong] = blocks(OLDER_CALLS, "Never claim inside an UPDATE");
     let wrong = wrong.replace("101", "103");
     let mut other = db.pause_after("UPDATE wallet SET balance = balance").await;
     tokio::join!(db.applies_once(&wrong, &["42 gold 30"]), async {
@@ -173,7 +198,7 @@ async fn claim_inside_an_update(db: &Database) {
 }
 
 async fn timeouts(db: &Database) {
-    let [since_17, before_17, terminate] = blocks("Timeouts");
+    let [since_17, before_17, terminate] = blocks(TRANSACTIONS, "Timeouts");
     let mut worker = db
         .pause_after("SELECT ledger.ledger_take_over('lock:paused', 1)")
         .await;

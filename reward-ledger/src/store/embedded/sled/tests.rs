@@ -51,7 +51,8 @@ pub(super) async fn grant(ledger: &Ledger, name: &str) -> Receipt {
         | ClaimOutcome::Stale { .. }
         | ClaimOutcome::Conflict { .. }
         | ClaimOutcome::SpellingConflict { .. }
-        | ClaimOutcome::Voided(_)) => {
+        | ClaimOutcome::Voided(_)
+        | ClaimOutcome::Rejected { .. }) => {
             panic!("{other:?}")
         }
     }

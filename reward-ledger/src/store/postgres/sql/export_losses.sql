@@ -10,7 +10,8 @@ WHERE NOT EXISTS (
     SELECT FROM reward_claim c WHERE (c.claim_id, c.player_id, c.reward_event_id) = (l.id, l.player_id, l.reward_event_id))
     AND NOT EXISTS (SELECT FROM reward_reversal v WHERE v.reversal_id = l.id)
 UNION ALL
-SELECT 'claim', c.claim_id::text, 'attempt' FROM reward_claim c WHERE NOT EXISTS (
+SELECT 'claim', c.claim_id::text, 'attempt' FROM reward_claim c
+WHERE c.attempt_id <> 'sql.' || to_hex(c.recorded_at_ms) || '.' || c.claim_id AND NOT EXISTS (
     SELECT FROM claim_answer w JOIN claim_attempt a USING (attempt_id)
     WHERE w.attempt_id = c.attempt_id COLLATE "C" AND w.fence_token = coalesce(c.fence_token, 0) AND w.outcome = 'accepted'
         AND a.player_id = c.player_id AND a.reward_event_id = c.reward_event_id AND a.resource IS NOT DISTINCT FROM c.resource)

@@ -1,0 +1,256 @@
+//! The wallet function: its registration, its privileges, and the entries that reach it.
+
+use std::time::Duration;
+
+use tokio_postgres::Client;
+
+use super::application_tests::{event, opened, refund, run};
+use super::job_tests::{expect, race};
+use super::tests::{applied, gold, is_sound};
+use super::{PostgresConfig, PostgresStore};
+use crate::core::{BatchOutcome, ClaimOutcome};
+use crate::ledger::Ledger;
+use crate::store::Amended;
+use crate::testing::server::{connect, installed_or_skip};
+use crate::types::ClaimId;
+
+/// Players 1 to 200 have accounts, which cannot be overdrawn. For any other, the function returns null.
+const WALLET: &str = "CREATE TABLE wallet (player bigint PRIMARY KEY, balance bigint CONSTRAINT covered CHECK (balance >= 0)); \
+     INSERT INTO wallet SELECT generate_series(1, 200), 0; \
+     CREATE FUNCTION credit(entry ledger_entry) RETURNS bigint LANGUAGE sql AS \
+       'UPDATE wallet SET balance = balance + entry.amount WHERE player = entry.player_id::bigint RETURNING balance'";
+const REGISTER: &str = "SELECT ledger_set_wallet('credit')";
+pub(super) const TOTAL: &str = "SELECT sum(balance) FROM wallet";
+const PURCHASE: &str = r#"SELECT outcome, delivery, balances
+    FROM ledger_grant(7, 'pack', '{"gold": 500, "gems": 5}', unfenced => true, source_key => 'pi_1')"#;
+const APPLIED: &str = r#"applied wallet {"gems": "5", "gold": "505"}"#;
+const VOID_SOURCE: &str = "SELECT outcome, reversals, delivery FROM ledger_void_source_key('pi_1', 'refund')";
+const VOID_EVENT: &str = "SELECT outcome, reversals, delivery FROM ledger_void_event(7, 'pack', 'refund')";
+const GET: &str = "SELECT status, items, source_key, delivery, reason FROM ledger_get(7, 'pack')";
+
+pub(super) async fn with_wallet() -> (String, Ledger, Client) {
+    let (url, ledger, session) = opened().await;
+    expect(&session, &[(WALLET, ""), (REGISTER, "0")]).await;
+    (url, ledger, session)
+}
+
+#[tokio::test]
+async fn a_purchase_and_its_refund_reach_the_wallet_once_in_either_order() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (_, ledger, session) = with_wallet().await;
+    for void in [VOID_SOURCE, VOID_EVENT] {
+        let steps = [
+            ("BEGIN", ""),
+            (void, "voided 0 null"),
+            (PURCHASE, "voided null null"),
+            (TOTAL, "0"),
+            ("ROLLBACK", ""),
+        ];
+        expect(&session, &steps).await;
+    }
+    let steps = [
+        (GET, ""),
+        (PURCHASE, APPLIED),
+        (PURCHASE, "replayed null null"),
+        (&PURCHASE.replace("pack", "other"), "FN003 source_key"),
+        (&PURCHASE.replace("500", "501"), "FN003 reward_event_id"),
+        (TOTAL, "505"),
+        (GET, r#"granted {"gems": "5", "gold": "500"} pi_1 wallet null"#),
+        (VOID_SOURCE, "reversed 2 wallet"),
+        (VOID_EVENT, "voided 0 null"),
+        (PURCHASE, "voided null null"),
+        (TOTAL, "0"),
+        ("SELECT * FROM ledger_take_deliveries()", ""),
+        ("BEGIN READ ONLY", ""),
+        (GET, r#"voided {"gems": "5", "gold": "500"} pi_1 wallet refund"#),
+    ];
+    expect(&session, &steps).await;
+    for id in 1..=4 {
+        let amended = ledger.resend_delivery(ClaimId::new(id), refund()).await.unwrap();
+        assert!(matches!(amended, Amended::Refused(_)), "{amended:?}");
+    }
+    is_sound(&ledger).await;
+}
+
+#[tokio::test]
+async fn a_rejected_reversal_is_a_dead_letter_until_it_is_retried() {
+    if !installed_or_skip() {
+        return;
+    }
+    for through_library in [false, true] {
+        let (_, ledger, session) = with_wallet().await;
+        expect(
+            &session,
+            &[
+                (PURCHASE, APPLIED),
+                ("UPDATE wallet SET balance = 100 WHERE player = 7", ""),
+            ],
+        )
+        .await;
+        match through_library {
+            true => drop(ledger.void(7, &event("pack"), refund()).await.unwrap()),
+            false => assert_eq!(run(&session, VOID_EVENT).await, "reversed 2 dead_letter"),
+        }
+        let retry = async || drop(ledger.retry_delivery(ClaimId::new(4)).await.unwrap());
+        retry().await;
+        let steps = [
+            (PURCHASE, "voided null null"),
+            (
+                "SELECT claim_id, note ~ 'covered' FROM reward_outbox WHERE state = 'dead'",
+                "4 t",
+            ),
+            (TOTAL, "95"),
+            ("UPDATE wallet SET balance = 2000 WHERE player = 7", ""),
+        ];
+        expect(&session, &steps).await;
+        retry().await;
+        // Only the transaction that credited a row can turn it into a dead letter.
+        run(&session, "SELECT ledger_internal_hold(4, 'again')").await;
+        retry().await;
+        assert_eq!(run(&session, TOTAL).await, "1500");
+        is_sound(&ledger).await;
+    }
+}
+
+#[tokio::test]
+async fn a_rejected_or_locked_player_does_not_stop_the_librarys_batch() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, ledger, session) = with_wallet().await;
+    let claims = |name| Vec::from_iter((0..20).map(|player| gold(1, player, name).build().unwrap()));
+    let whole = ledger.claim_all(claims("a")).await.unwrap();
+    assert!(matches!(whole, BatchOutcome::Refused(_)), "{whole:?}");
+    let outcomes = ledger.claim_each(claims("a")).await.unwrap();
+    let names = Vec::from_iter(outcomes.iter().map(ClaimOutcome::name));
+    assert_eq!(names, [vec!["rejected"], vec!["applied"; 19]].concat());
+    assert_eq!(run(&session, TOTAL).await, "9500");
+    assert_eq!(ledger.get(0, &event("a")).await.unwrap(), None);
+
+    let config = PostgresConfig::builder(&url).patience(Duration::from_secs(3));
+    let impatient = Ledger::open(PostgresStore::open_with(config.build().unwrap()).await.unwrap());
+    run(&session, "BEGIN; SELECT ledger_take_over('lock:player-1', 1)").await;
+    assert!(
+        impatient
+            .claim_each(claims("b"))
+            .await
+            .unwrap_err()
+            .may_have_applied()
+    );
+    expect(&session, &[(TOTAL, "18500"), ("COMMIT", "")]).await;
+    ledger.claim_each(claims("b")).await.unwrap();
+    assert_eq!(run(&session, TOTAL).await, "19000");
+    is_sound(&ledger).await;
+}
+
+#[tokio::test]
+async fn entries_without_a_lease_wait_for_the_players_transaction() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, _ledger, _) = with_wallet().await;
+    for (lease, entry, expected) in [
+        ("lock:player-7", PURCHASE, APPLIED),
+        ("reward:player-7", VOID_SOURCE, "reversed 2 wallet"),
+    ] {
+        let fence = format!("SELECT ledger_take_over('{lease}', 1)");
+        assert_eq!(race(&url, &fence, entry).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn registration_credits_nothing_twice() {
+    if !installed_or_skip() {
+        return;
+    }
+    for (pending, total) in [("credit", "505"), ("skip", "0")] {
+        let (_, ledger, session) = opened().await;
+        let register = format!("SELECT ledger_set_wallet('credit', pending => '{pending}')");
+        let older =
+            r#"SELECT outcome FROM ledger_claim_items('r', 1, 8, 'a', '{"gold": 1}', credited => false)"#;
+        let older_service = "SELECT FROM reward_claim_many(ARRAY[reward_claim_request('r', 1, '9', 'auto', 'a', 'gold', 1, 'try', \
+             NULL, false, false, NULL, NULL)], '{1}', 0, true)";
+        let steps = [
+            (PURCHASE, "applied outbox null"),
+            (REGISTER, "42883"),
+            (WALLET, ""),
+            (REGISTER, "55000 pending"),
+            (&register, "2"),
+            (&register, "0"),
+            (PURCHASE, "replayed null null"),
+            (older, "55000 wallet"),
+            (older_service, "55000 wallet"),
+            ("SELECT ledger_void(7, 'pack', 'refund')", "55000 wallet"),
+            (&older.replace("false", "true"), "applied"),
+            (
+                "SELECT amount FROM ledger_void(8, 'a', 'refund', credited => true)",
+                "-1",
+            ),
+            (TOTAL, total),
+            ("SELECT ledger_set_wallet(NULL)", "0"),
+            (VOID_EVENT, "reversed 2 outbox"),
+        ];
+        expect(&session, &steps).await;
+        is_sound(&ledger).await;
+    }
+}
+
+#[tokio::test]
+async fn a_grant_that_never_reached_the_wallet_is_not_debited() {
+    if !installed_or_skip() {
+        return;
+    }
+    for (void, expected) in [
+        (VOID_EVENT, "reversed 2 dead_letter"),
+        ("SELECT ledger_void(7, 'pack', 'refund', credited => true)", ""),
+    ] {
+        let (_, ledger, session) = opened().await;
+        let steps = [
+            (PURCHASE, "applied outbox null"),
+            ("UPDATE reward_outbox SET in_doubt = true, first_sent_ms = 1", ""),
+            (WALLET, ""),
+            ("UPDATE wallet SET balance = 1000 WHERE player = 7", ""),
+            ("SELECT ledger_set_wallet('credit', 'credit')", "2"),
+            (void, expected),
+            (TOTAL, "1000"),
+        ];
+        expect(&session, &steps).await;
+        assert_eq!(ledger.standing().await.unwrap().outbox_dead, 4);
+    }
+}
+
+#[tokio::test]
+async fn the_wallet_runs_with_its_callers_role_and_settings() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, ledger, owner) = opened().await;
+    let setup = "CREATE ROLE wallet_caller; GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA public TO wallet_caller; \
+         CREATE TABLE seen (what text); GRANT INSERT ON seen TO wallet_caller; \
+         CREATE FUNCTION credit(entry ledger_entry) RETURNS bigint LANGUAGE sql AS $$ \
+           INSERT INTO seen VALUES (concat_ws(' ', current_user, current_setting('search_path'), \
+             current_setting('enable_seqscan'), current_setting('plan_cache_mode'))) RETURNING 1::bigint $$";
+    expect(&owner, &[(setup, ""), (REGISTER, "0")]).await;
+    let seen = "WITH calls AS (DELETE FROM seen RETURNING what) SELECT what, count(*) FROM calls GROUP BY 1";
+
+    let steps = [
+        ("SET ROLE wallet_caller; SET search_path = game, public", ""),
+        ("SELECT ledger_set_wallet(NULL)", "42501"),
+        ("BEGIN", ""),
+        (PURCHASE, r#"applied wallet {"gems": "1", "gold": "1"}"#),
+        (VOID_EVENT, "reversed 2 wallet"),
+        (
+            "SELECT current_setting('search_path'), current_setting('lock_timeout')",
+            "game, public 0",
+        ),
+        ("COMMIT", ""),
+    ];
+    expect(&connect(&url).await.unwrap(), &steps).await;
+    assert_eq!(run(&owner, seen).await, "wallet_caller game, public on auto 4");
+
+    applied(ledger.claim(gold(1, 7, "a").build().unwrap()).await.unwrap());
+    let _reversed = ledger.reverse(7, &event("a"), refund()).await.unwrap();
+    assert_eq!(run(&owner, seen).await, r#"postgres "$user", public on auto 2"#);
+}

@@ -1,0 +1,89 @@
+//! The commands and the service on a ledger with a wallet function.
+
+use tokio::task::JoinSet;
+use tokio_postgres::NoTls;
+
+use super::{Service, empty_database, fails, run, shared_server, sql};
+use crate::{done, refused};
+
+const WALLET: &str = "CREATE TABLE wallet (player bigint PRIMARY KEY CONSTRAINT banned CHECK (player <> 1), balance bigint); \
+     CREATE FUNCTION credit(entry ledger.ledger_entry) RETURNS bigint LANGUAGE sql AS \
+       'INSERT INTO wallet VALUES (entry.player_id::bigint, entry.amount) \
+        ON CONFLICT (player) DO UPDATE SET balance = wallet.balance + excluded.balance RETURNING balance'";
+const TOTAL: &str = "SELECT coalesce(sum(balance), 0) FROM wallet";
+
+/// A ledger in a schema of its own, next to a wallet that rejects player 1 and is not registered yet.
+async fn ledger_and_wallet() -> Option<String> {
+    let server = shared_server().await?;
+    let store = server.uri("postgres", &empty_database(server).await);
+    done(&run(&store, "migrate --schema ledger"), "up to date");
+    sql(&store, WALLET).await;
+    Some(store)
+}
+
+#[tokio::test]
+async fn a_payout_passes_over_a_rejected_or_locked_player_and_a_rerun_completes_it() {
+    let Some(store) = ledger_and_wallet().await else {
+        return;
+    };
+    sql(&store, "SELECT ledger.ledger_set_wallet('credit')").await;
+    let scratch = tempfile::tempdir().unwrap();
+    let payout = |store: &str, event: &str| {
+        let rows = String::from_iter((1..=1000).map(|player| format!("{player},{event},gold,1\n")));
+        let file = scratch.path().join("payout.csv");
+        std::fs::write(&file, format!("player_id,reward_event_id,item,amount\n{rows}")).unwrap();
+        run(
+            store,
+            &format!("payout {} --resource season --fence-token 1", file.display()),
+        )
+    };
+    let service = Service::start(&store, "");
+    for store in [&format!("http://{}", service.http.address), &store] {
+        let exit = payout(store, "spring");
+        refused(&exit, "rejected: 1 gold in 1 rows");
+        assert!(
+            exit.stderr.contains("of player 1: the wallet function") && exit.stderr.contains("banned"),
+            "{exit:#?}"
+        );
+    }
+    assert_eq!(sql(&store, TOTAL).await, ["999"]);
+    sql(&store, "ALTER TABLE wallet DROP CONSTRAINT banned").await;
+    done(&payout(&store, "spring"), "applied: 1 gold");
+
+    let (paused, connection) = tokio_postgres::connect(&store, NoTls).await.unwrap();
+    let mut session = JoinSet::from_iter([connection]);
+    paused
+        .batch_execute("BEGIN; SELECT ledger.ledger_take_over('lock:player-1', 1)")
+        .await
+        .unwrap();
+    let said = fails(payout(&store, "winter"), &["of player 1: not confirmed"]);
+    assert_eq!(said.matches("not confirmed").count(), 1, "{said}");
+    assert_eq!(sql(&store, TOTAL).await, ["1999"]);
+    session.shutdown().await;
+    done(&payout(&store, "winter"), "applied: 1 gold");
+    assert_eq!(sql(&store, TOTAL).await, ["2000"]);
+    done(&run(&store, "audit"), "no violation");
+}
+
+#[tokio::test]
+async fn an_import_credits_nothing_and_keeps_the_wallet() {
+    let (Some(store), Some(copy)) = (ledger_and_wallet().await, ledger_and_wallet().await) else {
+        return;
+    };
+    let grant = r#"SELECT outcome FROM ledger.ledger_grant(7, 'pack', '{"gold": 500, "gems": 5}', 'lock:player-7', 1,
+        source_key => 'pi_1', metadata => '{"store": "web"}')"#;
+    sql(&store, "SELECT ledger.ledger_set_wallet('credit')").await;
+    sql(&store, grant).await;
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = scratch.path().display();
+    done(&run(&store, &format!("export --to {dir}/export")), "");
+    for copy in [&format!("sled:{dir}/copy"), &copy] {
+        done(&run(copy, &format!("import --from {dir}/export")), "imported");
+        done(&run(copy, "audit"), "no violation");
+        refused(&run(copy, "outbox retry 1 --reason again"), "credited");
+    }
+    assert_eq!(sql(&copy, grant).await, ["replayed"]);
+    assert_eq!(sql(&copy, TOTAL).await, ["0"]);
+    done(&run(&copy, "void --source-key pi_1 --reason refund"), "");
+    assert_eq!(sql(&copy, TOTAL).await, ["-505"]);
+}
