@@ -1,9 +1,10 @@
-// A reward worker: holds a lease while it works, then claims the reward and credits the wallet in one transaction.
+// A reward worker: holds a lease while it works, then grants the reward under that lease.
+// Without such work, `ledger.grant` takes the lease itself.
 //
 // Setup:
 //   npm ci && npm install --no-save PATH/fence-client-0.4.0.tgz
 //   reward-ledger migrate --store postgres://USER@HOST/DATABASE --schema ledger
-//   psql -c 'CREATE TABLE wallet (player bigint, item text, balance bigint NOT NULL, PRIMARY KEY (player, item))'
+//   psql -f wallet.sql
 //
 // node worker.js PLAYER EVENT AMOUNT TTL_MS WORK_MS
 //   LEASE_SERVERS    the nodes, such as 10.0.0.1:7420,10.0.0.2:7420,10.0.0.3:7420
@@ -12,6 +13,7 @@
 // WORK_MS stands in for the work. Prints one line:
 //   applied    the reward was paid
 //   replayed   it had been paid before
+//   voided     it was cancelled
 //   held       another worker has the lease; try again later
 //   lost       the lease ended during the work, and nothing was written
 //   stale      the lease ended unnoticed, and the database refused the write
@@ -20,9 +22,6 @@
 const { setTimeout: sleep } = require("node:timers/promises");
 const { FenceClient, LeaseLostError, Ledger, StaleTokenError } = require("fence-client");
 const { Pool } = require("pg");
-
-const CREDIT = `INSERT INTO wallet VALUES ($1, 'gold', $2)
-  ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + excluded.balance`;
 
 /**
  * @param {Ledger} ledger
@@ -35,11 +34,8 @@ async function work(ledger, lease, { player, event, amount }, workMs) {
   try {
     // Slow work runs before the transaction, and stops when the lease is lost.
     await sleep(workMs, undefined, { signal: lease.signal });
-    return await ledger.transaction(lease, async (tx) => {
-      const { applied, outcome } = await tx.claim({ player, event, items: { gold: amount }, credited: true });
-      if (applied) await tx.query(CREDIT, [player, amount]);
-      return outcome;
-    });
+    const { outcome } = await ledger.transaction(lease, (tx) => tx.grant({ player, event, items: { gold: amount } }));
+    return outcome;
   } catch (error) {
     if (error instanceof StaleTokenError) return "stale";
     if (error instanceof Error && error.cause instanceof LeaseLostError) return "lost";
@@ -56,10 +52,11 @@ async function main() {
   }
   const client = await FenceClient.connect(servers, { password });
   const pool = new Pool();
+  const ledger = new Ledger(client, pool);
   try {
-    const lease = await client.tryAcquire(`lock:reward:player-${player}`, { ttlMs: Number(ttlMs) });
+    const lease = await client.tryAcquire(ledger.playerLease(player), { ttlMs: Number(ttlMs) });
     if (!lease) return "held";
-    return await work(new Ledger(client, pool), lease, { player, event, amount }, Number(workMs));
+    return await work(ledger, lease, { player, event, amount }, Number(workMs));
   } finally {
     // Closing the client releases the lease.
     await Promise.all([client.close(), pool.end()]);

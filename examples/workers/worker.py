@@ -4,7 +4,7 @@ python worker.py PLAYER EVENT AMOUNT TTL_MS WORK_MS
     REDIS_URL   the lease store, such as redis://127.0.0.1:7420
     PGHOST, PGUSER, PGDATABASE   as libpq reads them
 The database needs the setup in worker.js.
-Prints one line: applied, replayed, stale or held. WORK_MS stands for the work, and for whatever pauses it.
+Prints one line: applied, replayed, voided, stale or held. WORK_MS stands for the work, and for whatever pauses it.
 """
 
 import os
@@ -18,13 +18,11 @@ from psycopg.types.json import Jsonb
 
 # Somebody else holds the lease, or did since. It is not ours to retry.
 STALE = "FN001"
-CLAIM = "SELECT outcome FROM ledger.ledger_claim_items(%s, %s, %s, %s, %s, credited => true)"
-CREDIT = """INSERT INTO wallet VALUES (%s, 'gold', %s)
-    ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + excluded.balance"""
+GRANT = "SELECT outcome FROM ledger.ledger_grant(%s, %s, %s, %s, %s)"
 
 
 def work(player: int, event: str, amount: int, ttl_ms: int, work_ms: int) -> str:
-    lease = f"lock:reward:player-{player}"
+    lease = f"lock:player-{player}"
     # Unique for every try: the store tells the token of whoever holds the lease under this very value.
     owner = str(uuid.uuid4())
     store = redis.Redis.from_url(os.environ["REDIS_URL"])
@@ -40,11 +38,8 @@ def work(player: int, event: str, amount: int, ttl_ms: int, work_ms: int) -> str
         token = issued
         time.sleep(work_ms / 1000)
         # The fence is checked in the transaction that writes, so that no pause in between matters.
-        with psycopg.connect("") as db:
-            db.execute("SELECT ledger.ledger_take_over(%s, %s)", (lease, token))
-            (outcome,) = db.execute(CLAIM, (lease, token, player, event, Jsonb({"gold": amount}))).fetchone()
-            if outcome == "applied":
-                db.execute(CREDIT, (player, amount))
+        with psycopg.connect("", autocommit=True) as db:
+            (outcome,) = db.execute(GRANT, (player, event, Jsonb({"gold": amount}), lease, token)).fetchone()
             return outcome
     except psycopg.Error as error:
         if error.sqlstate == STALE:

@@ -12,15 +12,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { LeaseLostError } from "fence-client";
 import { JOBS } from "./jobs.mjs";
 import { client, pool } from "./ledger.mjs";
+import { buySword } from "./shop.mjs";
 
 const TTL_MS = Number(env.TTL_MS);
 /** Less than the wait that precedes a takeover. */
 const BYSTANDER_MS_MAX = 500;
-/** The requests that each job must have been paused at, besides BEGIN and COMMIT. */
+/** The requests that each job must have been paused at. */
 const REQUESTS = {
-  reward: ["ledger_claim_items", "INSERT INTO wallet"],
-  refund: ["ledger_void", "INSERT INTO wallet"],
-  payment: ["ledger_payment_start", "POST charge", "ledger_payment_report", "UPDATE orders"],
+  reward: ["LEASE.ACQUIRE", "ledger_grant_many"],
+  refund: ["ledger_void_source_key"],
+  payment: ["BEGIN", "ledger_payment_start", "POST charge", "ledger_payment_report", "UPDATE orders", "COMMIT"],
 };
 
 /** @type {Map<string, {order: number, cents: number}>} By idempotency key. */
@@ -142,7 +143,7 @@ describe("a worker that is paused at any step", { concurrency: true, timeout: 30
         t.diagnostic(step);
         steps.push(step);
       }
-      for (const request of ["BEGIN", ...requests, "COMMIT"]) {
+      for (const request of requests) {
         assert(steps.some((step) => step.includes(request)), `the worker never paused at ${request}`);
       }
     });
@@ -153,6 +154,16 @@ test("a reward whose refund came first is acknowledged", async () => {
   const player = nextId++;
   await deliver("refund", player);
   assert.equal(await deliver("reward", player), "voided");
+});
+
+test("a sword is sold once, and only to a player who can pay", async () => {
+  const player = nextId++;
+  const buy = () => buySword(player, 1).catch((error) => (error instanceof LeaseLostError ? buy() : Promise.reject(error)));
+  await assert.rejects(buy(), /not enough gold/);
+  await deliver("reward", player);
+  await Promise.all([buy(), buy()]);
+  const { rows } = await pool.query("SELECT item, balance::int FROM wallet WHERE player = $1 ORDER BY item", [player]);
+  assert.deepEqual(rows, [{ item: "gold", balance: 400 }, { item: "sword", balance: 1 }]);
 });
 
 test("the consumer and the payment each need at most 15 lines, with the setup and without imports", () => {

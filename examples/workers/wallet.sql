@@ -1,0 +1,9 @@
+-- The workers' wallet. The ledger calls `credit` for every grant and reversal.
+CREATE TABLE wallet (player bigint, item text, balance bigint NOT NULL, PRIMARY KEY (player, item));
+
+CREATE FUNCTION credit(entry ledger.ledger_entry) RETURNS bigint LANGUAGE sql AS $$
+    INSERT INTO wallet VALUES (entry.player_id::bigint, entry.item, entry.amount)
+    ON CONFLICT (player, item) DO UPDATE SET balance = wallet.balance + excluded.balance
+    RETURNING balance
+$$;
+SELECT ledger.ledger_set_wallet('credit');
