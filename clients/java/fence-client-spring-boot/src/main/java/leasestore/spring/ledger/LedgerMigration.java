@@ -64,6 +64,8 @@ final class LedgerMigration {
     }
 
     private void install(Connection connection) throws SQLException {
+        // Flyway has already set the search path in this transaction, which fixes its isolation level.
+        connection.commit();
         try (var statement = connection.createStatement()) {
             statement.execute("SET TRANSACTION ISOLATION LEVEL READ COMMITTED");
             statement.execute(properties.schema() == null ? Ledger.schemaSql() : Ledger.schemaSql(properties.schema()));

@@ -40,7 +40,7 @@ class FlywayRollbackTest {
         for (boolean installsLedger : List.of(true, false)) {
             JdbcClient.create(database).sql(ROW_OF_0_3_0).update();
             assertThrows(FlywayValidateException.class, withoutLedger::migrate);
-            start(url, installsLedger);
+            start(url + "&options=-c%20default_transaction_isolation=serializable", installsLedger);
             assertTrue(withoutLedger.migrate().success);
         }
     }
