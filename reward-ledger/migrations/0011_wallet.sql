@@ -6,3 +6,6 @@ CREATE TYPE ledger_entry AS (
     item      text,
     amount    bigint
 );
+
+-- Leaves room for a fence's next version on its page, so that a new token adds no index entry.
+ALTER TABLE resource_fence SET (fillfactor = 95);

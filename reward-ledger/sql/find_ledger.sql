@@ -5,8 +5,7 @@
 WITH request AS (
     SELECT named, preferred,
         -- A search path names a schema if the connection set it, or if the session set it to just that schema.
-        -- Tools set it to public without being asked.
-        named IS NOT NULL OR (preferred IS NULL AND current_schema() IS DISTINCT FROM 'public' AND EXISTS (
+        named IS NOT NULL OR (preferred IS NULL AND EXISTS (
             SELECT FROM pg_catalog.pg_settings
             WHERE name = 'search_path' AND (source = 'client' OR (source = 'session' AND strpos(setting, ',') = 0))
         )) AS is_explicit
@@ -17,7 +16,9 @@ WITH request AS (
     WHERE relname = 'reward_migration' AND relkind = 'r' AND relpersistence <> 't'
 ), candidates AS (
     SELECT name, place FROM request, unnest(
-        preferred || current_schemas(false)::text[] || CASE WHEN NOT is_explicit THEN ARRAY['public', 'ledger'] END
+        preferred || current_schemas(false)::text[]
+            -- Tools set the search path to public without being asked.
+            || CASE WHEN NOT is_explicit OR current_schema() = 'public' THEN ARRAY['public', 'ledger'] END
     ) WITH ORDINALITY AS path (name, place)
 ), choice AS (
     SELECT coalesce(named, (SELECT name FROM candidates JOIN ledgers USING (name) ORDER BY place LIMIT 1),

@@ -28,8 +28,7 @@ DECLARE
 WITH request AS (
     SELECT named, preferred,
         -- A search path names a schema if the connection set it, or if the session set it to just that schema.
-        -- Tools set it to public without being asked.
-        named IS NOT NULL OR (preferred IS NULL AND current_schema() IS DISTINCT FROM 'public' AND EXISTS (
+        named IS NOT NULL OR (preferred IS NULL AND EXISTS (
             SELECT FROM pg_catalog.pg_settings
             WHERE name = 'search_path' AND (source = 'client' OR (source = 'session' AND strpos(setting, ',') = 0))
         )) AS is_explicit
@@ -40,7 +39,9 @@ WITH request AS (
     WHERE relname = 'reward_migration' AND relkind = 'r' AND relpersistence <> 't'
 ), candidates AS (
     SELECT name, place FROM request, unnest(
-        preferred || current_schemas(false)::text[] || CASE WHEN NOT is_explicit THEN ARRAY['public', 'ledger'] END
+        preferred || current_schemas(false)::text[]
+            -- Tools set the search path to public without being asked.
+            || CASE WHEN NOT is_explicit OR current_schema() = 'public' THEN ARRAY['public', 'ledger'] END
     ) WITH ORDINALITY AS path (name, place)
 ), choice AS (
     SELECT coalesce(named, (SELECT name FROM candidates JOIN ledgers USING (name) ORDER BY place LIMIT 1),
@@ -3130,6 +3131,9 @@ CREATE TYPE ledger_entry AS (
     item      text,
     amount    bigint
 );
+
+-- Leaves room for a fence's next version on its page, so that a new token adds no index entry.
+ALTER TABLE resource_fence SET (fillfactor = 95);
 $migration$],
 ['12', 'functions', $migration$
 -- Generated from sql/functions by scripts/ledger-sql. Do not edit.
@@ -3285,8 +3289,9 @@ DECLARE
         || $re$\u2000-\u200B\u200E\u200F\u2028-\u202F\u205F-\u206F\u2800\u3000\u3164\uFEFF\uFFA0\uFFF0-\uFFFB\uFFFD$re$
         || $re$\U0001BCA0-\U0001BCA3\U0001D173-\U0001D17A\U000E0000-\U000E00FF\U000E01F0-\U000E0FFF$re$;
     -- Their normal forms were defined after Unicode 13, so they depend on the server's version.
-    recent     pg_catalog.text := $re$\uA7F1-\uA7F4\U000105C0-\U000105FF\U00010780-\U000107BF\U00011380-\U000113FF$re$
-        || $re$\U00016100-\U0001613F\U00016D40-\U00016D7F\U0001CCD6-\U0001CCF9\U0001E030-\U0001E08F$re$;
+    recent     pg_catalog.text := $re$\u0558\u058B\u058C\u209D-\u209F\uA7F1-\uA7F4\U000105C0-\U000105FF\U00010780-\U000107BF$re$
+        || $re$\U00011380-\U000113CF\U00016100-\U0001613F\U00016D60-\U00016D6F\U0001B123-\U0001B126\U0001CCD6-\U0001CCF9$re$
+        || $re$\U0001D6A6\U0001DF95\U0001DFCD-\U0001DFFF\U0001E030-\U0001E06F$re$;
     lookalikes pg_catalog.text := '"'
         || $json$\u2010\u2012\u2013\u2014\u2015\u2043\u2212\u02D7\u2018\u2019\u201A\u201B\u2032\u02BC\u201C\u201D\u201E$json$
         || $json$\u201F\u2236\uA789\u2044\u2215\u0391\u0410\u0392\u0412\u0421\u0395\u0415\u0397\u041D\u0399\u0406\u0408$json$

@@ -226,7 +226,6 @@ async fn invalid_arguments_are_refused() {
     let claims = items.map(|items| format!("ledger_claim_items('r', 1, 1, 'a', {items})"));
     for call in claims.iter().map(String::as_str).chain([
         "ledger_take_over(NULL, 1)",
-        "ledger_void(NULL, 'a', 'b')",
         "ledger_void(1, NULL, 'b')",
         "ledger_void(1, 's:player-2:a', 'b')",
         "ledger_void(1, 'a', '')",
@@ -239,6 +238,8 @@ async fn invalid_arguments_are_refused() {
     ]) {
         assert_eq!(run(&session, &format!("SELECT {call}")).await, "23514", "{call}");
     }
+    let without_player = "SELECT ledger_void(NULL, 'a', 'b')";
+    assert_eq!(run(&session, without_player).await, "23514 player_id");
     assert_eq!(ledger.audit().await.unwrap().claims, 0);
 }
 
