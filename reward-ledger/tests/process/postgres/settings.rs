@@ -85,6 +85,8 @@ async fn every_entry_point_follows_a_change_of_type() {
             &why,
         )
         .await;
+        let grant = format!(r#"SELECT ledger_grant('{bad}', 'a', '{{"gold": 5}}', 'lock', 7)"#);
+        sql_fails(&store, &grant, &why).await;
         // As an older service writes a void.
         let void = format!(
             "SELECT reward_begin(true); INSERT INTO reward_void VALUES (1, 'a', '{bad}', 'a', 1, 'refund')"
@@ -215,20 +217,19 @@ async fn only_the_owner_changes_a_setting() {
 async fn a_claim_that_waited_for_a_change_uses_the_new_type() {
     let Some(store) = database().await else { return };
     done(&run(&store, "migrate"), "up to date");
-    let (owner, connection) = tokio_postgres::connect(&store, tokio_postgres::NoTls)
-        .await
-        .unwrap();
-    let changing = async move {
-        owner
-            .batch_execute("BEGIN; SELECT ledger_set_player_id_type('integer')")
-            .await
-            .unwrap();
-        let commit = async {
-            wait_for_value(&store, &format!("{ADVISORY_LOCKS} AND NOT granted"), "1").await;
-            owner.batch_execute("COMMIT").await.unwrap();
-        };
-        let claim = statement("dragon77");
-        tokio::join!(sql_fails(&store, &claim, "have the type integer"), commit);
+    // Commits once the claim is waiting.
+    let change = format!(
+        "DO $$ BEGIN PERFORM ledger_set_player_id_type('integer'); \
+         WHILE ({ADVISORY_LOCKS} AND NOT granted) = 0 LOOP PERFORM pg_sleep(0.01); END LOOP; END $$"
+    );
+    let claim = async {
+        wait_for_value(
+            &store,
+            &format!("{ADVISORY_LOCKS} AND mode = 'ExclusiveLock'"),
+            "1",
+        )
+        .await;
+        sql_fails(&store, &statement("dragon77"), "have the type integer").await;
     };
-    tokio::join!(changing, connection).1.unwrap();
+    tokio::join!(sql(&store, &change), claim);
 }
