@@ -1,8 +1,6 @@
 //! The commands and the service on a ledger with a wallet function.
 
-use tokio::task::JoinSet;
-use tokio_postgres::NoTls;
-
+use super::migration_locks::Transaction;
 use super::{Service, empty_database, fails, run, shared_server, sql};
 use crate::{done, refused};
 
@@ -50,16 +48,11 @@ async fn a_payout_passes_over_a_rejected_or_locked_player_and_a_rerun_completes_
     sql(&store, "ALTER TABLE wallet DROP CONSTRAINT banned").await;
     done(&payout(&store, "spring"), "applied: 1 gold");
 
-    let (paused, connection) = tokio_postgres::connect(&store, NoTls).await.unwrap();
-    let mut session = JoinSet::from_iter([connection]);
-    paused
-        .batch_execute("BEGIN; SELECT ledger.ledger_take_over('lock:player-1', 1)")
-        .await
-        .unwrap();
+    let paused = Transaction::begin(&store, "SELECT ledger.ledger_take_over('lock:player-1', 1)");
     let said = fails(payout(&store, "winter"), &["of player 1: not confirmed"]);
     assert_eq!(said.matches("not confirmed").count(), 1, "{said}");
     assert_eq!(sql(&store, TOTAL).await, ["1999"]);
-    session.shutdown().await;
+    drop(paused);
     done(&payout(&store, "winter"), "applied: 1 gold");
     assert_eq!(sql(&store, TOTAL).await, ["2000"]);
     done(&run(&store, "audit"), "no violation");
