@@ -1,6 +1,7 @@
 //! The choice of a ledger when no schema is named. `tests/schema/entry-points` covers the clients and Flyway.
 
 use reward_ledger::testing::server::execute;
+use reward_ledger::{Ledger, PostgresStore};
 
 use super::migration_locks::Transaction;
 use super::{ADVISORY_LOCKS, claim, command, empty_database, run, shared_server, sql, wait_for_value};
@@ -94,5 +95,6 @@ async fn simultaneous_first_starts_create_one_ledger() {
     assert!(command_line.wait().unwrap().success());
     assert_eq!(sql(&store, LEDGERS).await, ["ledger"]);
     assert!(format!("{refusal:?}").contains("try again"), "{refusal:?}");
-    done(&run(&store, &claim(1)), "replayed");
+    let library = Ledger::open(PostgresStore::open(&store).await.unwrap());
+    assert_eq!(library.audit().await.unwrap().claims, 1);
 }

@@ -25,6 +25,7 @@ async fn reads_do_not_upgrade_a_ledger() {
         ("get 42 pack", "gold"),
         ("find --player 42", "pack"),
         ("reverse --event pack --reason test --dry-run", "500"),
+        ("settings", "player_id_type = auto"),
         ("payments", "pay-2"),
         ("fence get lock:42", "7"),
         ("outbox list --all", "grant/42/"),
