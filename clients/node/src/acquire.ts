@@ -53,7 +53,7 @@ export class Acquire {
 
     async run(): Promise<Result> {
         const { operations, nameQueues } = this.#session;
-        operations.add(this.task);
+        const link = operations.add(this.task);
         if (this.#request.waitMs > 0) this.#turn = new Turn(nameQueues, this.#request, this.task);
         let isGranted = false;
         try {
@@ -64,7 +64,7 @@ export class Acquire {
             // An attempt without an answer may still arrive, even after its retry was refused as held.
             if (!isGranted && (this.#attempts.mayHaveApplied || (this.task.isAborted && this.#wasSent))) this.#cancel();
             this.#leaveQueues(isGranted);
-            operations.delete(this.task);
+            operations.remove(link);
         }
     }
 

@@ -4,6 +4,7 @@ import { ClientClosedError, describe, type Holder } from "./errors.js";
 import type { Hold } from "./hold.js";
 import { type AfterLoss, type Handle, type Lease, type MultiLease, OneName, SeveralNames } from "./lease.js";
 import { type ClientOptions, type LeaseOptions, type LeaseRequest, leaseRequest } from "./options.js";
+import { Queue } from "./queue.js";
 import { Session } from "./session.js";
 import { settingsOf } from "./settings.js";
 import type { Task } from "./task.js";
@@ -26,7 +27,7 @@ export class FenceClient implements AsyncDisposable {
     readonly owner: string;
     readonly #session: Session;
     /** The acquires in progress, which `close` aborts. */
-    readonly #acquiring = new Map<Task, LeaseRequest>();
+    readonly #acquiring = new Queue<[Task, LeaseRequest]>();
     readonly #work = new AwaitMarker();
     #closing: Promise<void> | undefined;
 
@@ -112,12 +113,12 @@ export class FenceClient implements AsyncDisposable {
      */
     async close(): Promise<void> {
         if (!this.#closing) {
-            for (const [task, request] of this.#acquiring) task.abort(closedError(request));
+            for (const [task, request] of this.#acquiring.values()) task.abort(closedError(request));
             // Assigned first, because the signals' listeners may call the client.
             this.#closing = Promise.resolve().then(() => this.#session.close());
         }
         const { scopes, operations } = this.#session;
-        const isInsideWork = scopes.items.size > 0 && (await this.#work.awaitsCaller());
+        const isInsideWork = scopes.size > 0 && (await this.#work.awaitsCaller());
         await (isInsideWork ? operations.finished() : this.#closing);
     }
 
@@ -140,12 +141,12 @@ export class FenceClient implements AsyncDisposable {
         signal?.throwIfAborted();
         const acquire = new Acquire(this.#session, request);
         const stopFollowing = signal && acquire.task.follow(signal);
-        this.#acquiring.set(acquire.task, request);
+        const link = this.#acquiring.add([acquire.task, request]);
         try {
             return await acquire.run();
         } finally {
             stopFollowing?.();
-            this.#acquiring.delete(acquire.task);
+            this.#acquiring.remove(link);
         }
     }
 

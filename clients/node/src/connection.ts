@@ -5,6 +5,7 @@ import { Redis } from "ioredis";
 
 import { now, startRunningTimeout, startTimeout } from "./clock.js";
 import { DialConnector, type Dialer } from "./dialer.js";
+import { Queue } from "./queue.js";
 import type { Endpoint, Settings } from "./settings.js";
 import { type Identity, identityOf } from "./survey.js";
 import { WriteBatches } from "./write-batches.js";
@@ -96,7 +97,7 @@ export class Connection {
     readonly #redis: Redis;
     readonly #opened: Promise<void>;
     /** For each call in progress, the function that fails it. */
-    readonly #calls = new Set<(error: unknown) => void>();
+    readonly #calls = new Queue<(error: unknown) => void>();
     /** A retired connection takes no new calls, and closes after its last one. */
     #state: "opening" | "open" | "retired" = "opening";
     #socketError: Error | undefined;
@@ -149,11 +150,11 @@ export class Connection {
             const finish = () => {
                 stopTimeout?.();
                 signal?.removeEventListener("abort", abort);
-                this.#calls.delete(fail);
+                this.#calls.remove(link);
                 if (this.isRetired) this.retire();
             };
             const fail = (cause: unknown) => {
-                if (!this.#calls.has(fail)) return;
+                if (!this.#calls.has(link)) return;
                 const error = this.#callError(cause, sentAt !== undefined);
                 // A new connection authenticates again, perhaps with a newer password.
                 if (error.code === "NOAUTH") this.#state = "retired";
@@ -170,7 +171,7 @@ export class Connection {
                 finish();
             };
             const send = () => {
-                if (!this.#calls.has(fail)) return;
+                if (!this.#calls.has(link)) return;
                 stopTimeout ??= startTimeout(timeoutMs, expire);
                 const [name, ...args] = command();
                 const at = (sentAt = now());
@@ -188,7 +189,7 @@ export class Connection {
                 }
                 fail(new CallError(`${this.#address}: ${timedOut(timeoutMs)}`, "unreachable", sentAt !== undefined));
             };
-            this.#calls.add(fail);
+            const link = this.#calls.add(fail);
             signal?.addEventListener("abort", abort);
             if (this.isOpen) {
                 this.#write(send);
@@ -202,7 +203,7 @@ export class Connection {
     /** Closes the socket, and fails the calls in progress with `reason`. */
     close(reason = "the connection was closed"): void {
         this.#socketError ??= new Error(reason);
-        for (const fail of this.#calls) fail(this.#socketError);
+        for (const fail of this.#calls.values()) fail(this.#socketError);
         this.retire();
     }
 

@@ -104,12 +104,12 @@ export abstract class Handle implements LeaseHandle {
     beginScope(): () => Promise<void> {
         const { scopes } = this.#session;
         const scope: Scope = { holds: this.#holds, askToStop: () => this.#askToStop() };
-        scopes.add(scope);
+        const link = scopes.add(scope);
         for (const hold of this.#holds) hold.isScoped = true;
         return () => {
             // `close` removes the scopes that it has stopped waiting for.
-            if (!scopes.items.has(scope)) return Promise.resolve();
-            scopes.delete(scope);
+            if (!scopes.has(link)) return Promise.resolve();
+            scopes.remove(link);
             return this[Symbol.asyncDispose]();
         };
     }

@@ -1,18 +1,15 @@
+import { type Link, Queue } from "./queue.js";
+
 /** The operations in progress that `close` waits for. */
-export class Pending<T> {
-    readonly items = new Set<T>();
+export class Pending<T> extends Queue<T> {
     readonly #onEmpty: (() => void)[] = [];
 
-    add(item: T): void {
-        this.items.add(item);
-    }
-
-    delete(item: T): void {
-        this.items.delete(item);
-        while (this.items.size === 0 && this.#onEmpty.length > 0) this.#onEmpty.pop()?.();
+    override remove(link: Link<T>): void {
+        super.remove(link);
+        while (this.size === 0 && this.#onEmpty.length > 0) this.#onEmpty.pop()?.();
     }
 
     async finished(): Promise<void> {
-        while (this.items.size > 0) await new Promise<void>((resolve) => this.#onEmpty.push(resolve));
+        while (this.size > 0) await new Promise<void>((resolve) => this.#onEmpty.push(resolve));
     }
 }

@@ -80,7 +80,7 @@ export class Session {
             hold.lose("closed", "the client was closed");
             this.inBackground(this.release(hold));
         }
-        for (const scope of this.scopes.items) scope.askToStop();
+        for (const scope of this.scopes.values()) scope.askToStop();
         const stopTimeout = startTimeout(this.settings.closeTimeoutMs, () => this.#abandonScopes());
         await this.scopes.finished();
         stopTimeout();
@@ -92,15 +92,15 @@ export class Session {
     }
 
     #abandonScopes(): void {
-        const [first] = this.scopes.items;
+        const first = this.scopes.first?.value;
         if (!first) return;
-        const others = this.scopes.items.size > 1 ? ` and ${this.scopes.items.size - 1} more` : "";
+        const others = this.scopes.size > 1 ? ` and ${this.scopes.size - 1} more` : "";
         const names = first.holds.map((hold) => hold.name);
         const problem = `the work under ${describe(names)}${others} did not end within closeTimeoutMs`;
         this.settings.warn(new FenceError(`${problem}; its leases are left to expire`));
-        for (const scope of this.scopes.items) {
-            for (const hold of scope.holds) this.#abandon(hold);
-            this.scopes.delete(scope);
+        for (let link = this.scopes.first; link; link = this.scopes.first) {
+            for (const hold of link.value.holds) this.#abandon(hold);
+            this.scopes.remove(link);
         }
     }
 
@@ -117,12 +117,12 @@ export class Session {
     async #send(action: string, name: string, command: () => Command): Promise<string | undefined> {
         const attempts = new Attempts(() => `${action} ${describe([name])}`, this.settings.operationTimeoutMs);
         const task = new Task();
-        this.operations.add(task);
+        const link = this.operations.add(task);
         try {
             const { reply } = await this.#releaseSender.send(command, attempts, task);
             return Array.isArray(reply) && reply[0] === "lost" ? (reply[1] as string) : undefined;
         } finally {
-            this.operations.delete(task);
+            this.operations.remove(link);
         }
     }
 }

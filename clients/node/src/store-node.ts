@@ -1,5 +1,6 @@
 import { now } from "./clock.js";
 import { type Admit, type Answer, type Call, CallError, Connection } from "./connection.js";
+import { Queue } from "./queue.js";
 import type { Endpoint, Settings } from "./settings.js";
 import { WRITE_BATCH_MAX } from "./write-batches.js";
 
@@ -26,7 +27,7 @@ export class StoreNode {
     readonly #onSilence: (since: number) => void;
     readonly #shared: { request?: Connection; renewal?: Connection } = {};
     readonly #waiting = new Set<Connection>();
-    readonly #busy = new Map<Call, Connection>();
+    readonly #busy = new Queue<Connection>();
     #idle: Connection[] = [];
     #reopenAt = 0;
 
@@ -106,11 +107,11 @@ export class StoreNode {
     }
 
     async #send(connection: Connection, call: Call): Promise<Answer> {
-        this.#busy.set(call, connection);
+        const link = this.#busy.add(connection);
         try {
             return await connection.call(call);
         } finally {
-            this.#busy.delete(call);
+            this.#busy.remove(link);
         }
     }
 

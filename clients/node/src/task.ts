@@ -1,11 +1,12 @@
 import { startTimeout } from "./clock.js";
 import type { CallSignal } from "./connection.js";
+import { Queue } from "./queue.js";
 
 /** A longer timer would fire at once. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
 interface Followers {
-    readonly tasks: Set<Task>;
+    readonly tasks: Queue<Task>;
     readonly abortTasks: () => void;
 }
 
@@ -56,9 +57,9 @@ export class Task implements CallSignal {
     follow(signal: AbortSignal): () => void {
         const { tasks, abortTasks } = followersOfSignal.get(signal) ?? addFollowers(signal);
         if (tasks.size === 0) signal.addEventListener("abort", abortTasks);
-        tasks.add(this);
+        const link = tasks.add(this);
         return () => {
-            tasks.delete(this);
+            tasks.remove(link);
             if (tasks.size === 0) signal.removeEventListener("abort", abortTasks);
         };
     }
@@ -77,9 +78,9 @@ export class Task implements CallSignal {
 }
 
 function addFollowers(signal: AbortSignal): Followers {
-    const tasks = new Set<Task>();
+    const tasks = new Queue<Task>();
     // A polyfill may not pass its signal to the listener as `this`.
-    const followers = { tasks, abortTasks: () => tasks.forEach((task) => task.abort(signal.reason)) };
+    const followers = { tasks, abortTasks: () => tasks.values().forEach((task) => task.abort(signal.reason)) };
     followersOfSignal.set(signal, followers);
     return followers;
 }
