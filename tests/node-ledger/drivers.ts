@@ -98,14 +98,6 @@ export const DRIVERS: Record<string, (url: string) => Driver | Promise<Driver>> 
             close: () => db.$client.end(),
         });
     },
-    "Prisma 6"(url) {
-        const prisma = new Prisma6Client({ adapter: new Prisma6Pg({ connectionString: url }) });
-        return driver(prisma, {
-            begin: (work) => prisma.$transaction(work),
-            insert: (db, subject) => db.credit.create({ data: { subject } }),
-            close: () => prisma.$disconnect(),
-        });
-    },
     "Prisma 7"(url) {
         const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url }) });
         return driver(prisma, {
@@ -115,6 +107,12 @@ export const DRIVERS: Record<string, (url: string) => Driver | Promise<Driver>> 
         });
     },
 };
+
+/** It leaks the connection of a failed COMMIT or ROLLBACK and then cannot disconnect, so it skips the takeover tests. */
+export function prisma6(url: string): QueryDriver {
+    const db = new Prisma6Client({ adapter: new Prisma6Pg({ connectionString: url }) });
+    return { db, close: () => db.$disconnect() };
+}
 
 interface QueryDriver {
     readonly db: Database | QueryFunction;

@@ -6,15 +6,16 @@ import { test, type TestContext } from "node:test";
 
 import { type Database, Ledger, OutcomeUnknownError, type QueryFunction, WalletRejectedError } from "fence-client";
 
-import { DRIVERS, QUERY_DRIVERS } from "./drivers.js";
+import { DRIVERS, prisma6, QUERY_DRIVERS } from "./drivers.js";
 import { client, newId, oddSchema, relay, url as sharedUrl } from "./fixture.js";
 import { createGame, goldOf, quest } from "./game.js";
 import { behindPgBouncer, PGBOUNCER } from "./pgbouncer.js";
 
 const BIGINT_MAX = 2n ** 63n - 1n;
+const ALL_DRIVERS: typeof QUERY_DRIVERS = { ...DRIVERS, "Prisma 6": prisma6, ...QUERY_DRIVERS };
 const game = await createGame();
 
-for (const [name, connect] of Object.entries({ ...DRIVERS, ...QUERY_DRIVERS })) {
+for (const [name, connect] of Object.entries(ALL_DRIVERS)) {
     const open = async (t: TestContext, url = game.url, schema?: string): Promise<Ledger<Database | QueryFunction>> => {
         const driver = await connect(url);
         t.after(() => driver.close());
@@ -80,7 +81,7 @@ for (const [name, connect] of Object.entries({ ...DRIVERS, ...QUERY_DRIVERS })) 
         });
     });
 
-    if (name in DRIVERS) {
+    if (!(name in QUERY_DRIVERS)) {
         test(`${name}: tx.grant commits or rolls back with its transaction`, async (t) => {
             const ledger = await open(t);
             const reward = quest();
