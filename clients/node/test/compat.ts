@@ -8,6 +8,9 @@ import { pathToFileURL } from "node:url";
 import ts from "typescript";
 
 const PACKAGE = "fence-client";
+/** The type parameters of two builds are unrelated, so a generic type is compared with this database as its argument. */
+const TYPE_ARGUMENT = "{ query: () => void }";
+const INSTANCE = "$instance";
 const OPTIONS: ts.CompilerOptions = {
     strict: true,
     exactOptionalPropertyTypes: true,
@@ -39,7 +42,19 @@ function comparable(text: string): string {
         for (const [name, signatures] of overloads) members.push(`${name}: { ${signatures} };`);
         return `${text.slice(statement.pos, statement.members.pos)} ${members.join("\n")} }`;
     });
-    return statements.join("");
+    return [...statements, ...file.statements.map(instanceAlias)].join("");
+}
+
+function instanceAlias(node: ts.Statement): string {
+    if (!ts.isClassDeclaration(node) && !ts.isInterfaceDeclaration(node) && !ts.isTypeAliasDeclaration(node)) return "";
+    if (!node.name || !node.typeParameters || !(ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Export)) return "";
+    const typeArguments = node.typeParameters.map(() => TYPE_ARGUMENT).join();
+    return `\ntype ${node.name.text}${INSTANCE} = ${node.name.text}<${typeArguments}>;`;
+}
+
+function declaredType(checker: ts.TypeChecker, symbol: ts.Symbol): ts.Type {
+    const alias = checker.resolveName(symbol.name + INSTANCE, symbol.declarations?.[0], ts.SymbolFlags.Type, true);
+    return checker.getDeclaredTypeOfSymbol(alias ?? symbol);
 }
 
 function isPrivate(member: ts.NamedDeclaration): boolean {
@@ -76,8 +91,9 @@ function exportedTypes(program: ts.Program, entry: string): Map<string, ts.Type>
     assert(module, `${entry} is not a module`);
     const types = new Map<string, ts.Type>();
     for (const exported of checker.getExportsOfModule(module)) {
+        if (exported.name.endsWith(INSTANCE)) continue;
         const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
-        if (symbol.flags & ts.SymbolFlags.Type) types.set(exported.name, checker.getDeclaredTypeOfSymbol(symbol));
+        if (symbol.flags & ts.SymbolFlags.Type) types.set(exported.name, declaredType(checker, symbol));
         if (symbol.flags & ts.SymbolFlags.Value) types.set(`typeof ${exported.name}`, checker.getTypeOfSymbol(symbol));
     }
     return types;
