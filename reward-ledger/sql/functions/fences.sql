@@ -37,7 +37,7 @@ CREATE OR REPLACE FUNCTION reward_lock_named_player(resource text) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
     unused pg_catalog.text;
-    place  integer := strpos(':' || resource, ':player-');
+    place  integer := strpos(':' || translate(resource, '-_/.', '::::'), ':player:');
     player bigint;
 BEGIN
     IF place = 0 THEN

@@ -115,7 +115,7 @@ END
 $$;
 
 -- Records grants and credits them. Each array has an element for each request.
-CREATE OR REPLACE FUNCTION reward_grant(requests jsonb, path text,
+CREATE OR REPLACE FUNCTION reward_grant(requests jsonb, path text, deferred text,
     OUT outcomes text[], OUT claim_ids bigint[], OUT balances jsonb[], OUT delivery text)
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -127,7 +127,7 @@ BEGIN
     claim_ids := granted.claim_ids;
     delivery := reward_delivery(granted.wallet);
     IF granted.wallet IS NOT NULL AND granted.owners IS NOT NULL THEN
-        amounts := reward_call_wallet(granted.wallet, granted.entries, path);
+        amounts := reward_call_wallet(granted.wallet, granted.entries, path, deferred);
         FOR entry IN 1 .. cardinality(amounts) LOOP
             place := granted.owners[entry];
             balances[place] := coalesce(balances[place], '{}') || jsonb_build_object((granted.entries[entry]).item, amounts[entry]::text);
@@ -151,7 +151,7 @@ BEGIN
     END IF;
     granted := reward_grant(jsonb_build_array(jsonb_build_object(
         'player', player, 'event', event, 'items', items, 'resource', resource, 'token', token, 'unfenced', unfenced,
-        'source_key', source_key, 'source_once', source_once, 'metadata', metadata, 'allow_random_look', allow_random_look)), path);
+        'source_key', source_key, 'source_once', source_once, 'metadata', metadata, 'allow_random_look', allow_random_look)), path, NULL);
     outcome := granted.outcomes[1];
     claim_id := granted.claim_ids[1];
     delivery := CASE outcome WHEN 'applied' THEN granted.delivery END;
@@ -199,7 +199,7 @@ BEGIN
         groups := groups[2:];
         size := jsonb_array_length(requests);
         BEGIN
-            granted := reward_grant(requests, path);
+            granted := reward_grant(requests, path, 'settle');
             outcome := NULL;
         EXCEPTION
             WHEN lock_not_available OR deadlock_detected THEN

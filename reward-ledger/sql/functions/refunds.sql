@@ -13,11 +13,14 @@ BEGIN
     wallet := reward_wallet();
     -- The reversals are written as open rows, and closed below.
     unused := set_config('reward.credits_wallet', 'on', true);
+    -- Older calls may have granted an incomplete id, which must remain voidable.
     IF by_source THEN
-        unused := reward_check_complete('source key', subject, true, NULL);
+        PERFORM reward_check_complete('source key', subject, true, NULL)
+        WHERE NOT EXISTS (SELECT FROM reward_claim WHERE redeemed_source = subject);
         ids := ARRAY(SELECT reward_void_source(subject, reason, false));
     ELSE
-        unused := reward_check_complete('event id', event, true, NULL);
+        PERFORM reward_check_complete('event id', event, true, NULL)
+        FROM reward_player(subject) p WHERE NOT EXISTS (SELECT FROM reward_claim_of(p.key, event));
         ids := ARRAY(SELECT reward_void_event(subject, event, reason, false));
     END IF;
     unused := set_config('reward.credits_wallet', '', true);
@@ -46,6 +49,8 @@ CREATE OR REPLACE FUNCTION reward_refund(by_source boolean, subject text, event 
 LANGUAGE plpgsql SET lock_timeout = 0 AS $$
 DECLARE
     unused pg_catalog.text := set_config('lock_timeout', greatest(1, 1000 * date_part('epoch', wait))::integer::text, true);
+    -- The caller's own earlier writes may not satisfy their deferred constraints yet.
+    checks pg_catalog.text := CASE WHEN txid_current_if_assigned() IS NULL THEN 'probe' END;
     voided pg_catalog.record := ledger_internal_void(by_source, subject, event, reason);
 BEGIN
     reversals := cardinality(voided.entries) + voided.held;
@@ -54,7 +59,7 @@ BEGIN
         EXIT WHEN voided.wallet IS NULL;
         BEGIN
             balances := coalesce(balances, '{}') || jsonb_build_object(
-                (voided.entries[place]).item, (reward_call_wallet(voided.wallet, voided.entries[place:place], path))[1]::text);
+                (voided.entries[place]).item, (reward_call_wallet(voided.wallet, voided.entries[place:place], path, checks))[1]::text);
         EXCEPTION WHEN SQLSTATE 'FN008' THEN
             problem := SQLERRM;
             PERFORM ledger_internal_hold((voided.entries[place]).id, problem);
@@ -111,10 +116,10 @@ DECLARE
     granted   record;
 BEGIN
     unused := reward_check_import();
-    unused := reward_check_complete('event id', event, true, NULL);
     SELECT * INTO granted FROM reward_claim_spelled(parsed.key, event, canonical) c
     WHERE reward_player_canonical(coalesce(c.player_text, c.player_id::text)) = reward_player_canonical(player::text);
     IF NOT FOUND THEN
+        unused := reward_check_complete('event id', event, true, NULL);
         SELECT 'voided', v.reason INTO status, reason FROM reward_void v WHERE v.player_id = parsed.key AND v.event_key = canonical;
         IF FOUND THEN
             RETURN NEXT;

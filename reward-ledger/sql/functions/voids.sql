@@ -100,7 +100,10 @@ DECLARE
     now_ms bigint;
 BEGIN
     PERFORM reward_check_source_key(source_key), reward_receipt_text('reason', reason, 1, 256);
-    PERFORM reward_begin(true), reward_check_numbering(), reward_lock_subject(source_key);
+    PERFORM reward_begin(true), reward_check_numbering();
+    -- A transaction that holds the player's fence may need the key next, so a known player is locked first.
+    PERFORM reward_lock_subject(player_id::text) FROM reward_claim WHERE redeemed_source = source_key;
+    PERFORM reward_lock_subject(source_key);
     PERFORM reward_lock_subject(player_id::text) FROM reward_claim WHERE redeemed_source = source_key;
     now_ms := reward_now_ms();
     INSERT INTO reward_void (player_id, event_key, player_text, reward_event_id, at_ms, reason)

@@ -19,7 +19,10 @@ $$;
 
 -- Passes entries to the wallet in order, under the search path `path`, and returns their balances. Raises FN008 if the wallet
 -- rejects one. Errors that a retry may cure pass unchanged.
-CREATE OR REPLACE FUNCTION reward_call_wallet(wallet text, entries ledger_entry[], path text, OUT balances bigint[])
+--
+-- A deferred constraint would fail the whole transaction at its commit, so `deferred` can check those here. 'settle' is for
+-- the ledger's own transactions. 'probe' leaves the caller's constraint modes unchanged, and the commit checks them again.
+CREATE OR REPLACE FUNCTION reward_call_wallet(wallet text, entries ledger_entry[], path text, deferred text, OUT balances bigint[])
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     -- The name may come from an imported file, so it is quoted again.
@@ -30,6 +33,16 @@ BEGIN
     EXECUTE call INTO balances USING entries;
     IF array_position(balances, NULL) IS NOT NULL THEN
         RAISE 'it returned null instead of the new balance' USING ERRCODE = 'null_value_not_allowed';
+    ELSIF deferred = 'settle' THEN
+        SET CONSTRAINTS ALL IMMEDIATE;
+        SET CONSTRAINTS ALL DEFERRED;
+    ELSIF deferred = 'probe' THEN
+        BEGIN
+            SET CONSTRAINTS ALL IMMEDIATE;
+            RAISE SQLSTATE 'FN0OK';
+        EXCEPTION WHEN SQLSTATE 'FN0OK' THEN
+            NULL;
+        END;
     END IF;
 EXCEPTION
     WHEN lock_not_available OR transaction_rollback OR insufficient_resources OR operator_intervention OR system_error THEN
@@ -42,7 +55,7 @@ END
 $$;
 
 -- Like reward_call_wallet, with the session's defaults in place of the settings that the service makes for its own statements.
--- The SET clauses restore those afterwards.
+-- The SET clauses restore those afterwards. The service passes no path.
 CREATE OR REPLACE FUNCTION reward_call_wallet_with_defaults(wallet text, entries ledger_entry[], path text DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql SET enable_seqscan = on SET enable_bitmapscan = on SET enable_hashjoin = on SET enable_mergejoin = on
 SET jit = off SET plan_cache_mode = auto AS $$
@@ -50,7 +63,7 @@ BEGIN
     IF cardinality(entries) > 0 THEN
         PERFORM set_config(name, NULL, true)
         FROM unnest('{enable_seqscan,enable_bitmapscan,enable_hashjoin,enable_mergejoin,jit,plan_cache_mode}'::text[]) name;
-        PERFORM reward_call_wallet(wallet, entries, path);
+        PERFORM reward_call_wallet(wallet, entries, path, CASE WHEN path IS NULL THEN 'settle' END);
     END IF;
 END
 $$;
@@ -125,6 +138,9 @@ BEGIN
     ELSIF closed > 0 THEN
         PERFORM reward_outbox_mark_credited(ids) WHERE pending = 'skip';
         PERFORM reward_credit_outbox(ids, path);
+        IF EXISTS (SELECT FROM reward_outbox WHERE claim_id = ANY (ids) AND state = 'dead') THEN
+            RAISE WARNING 'some rows could not be credited, and became dead letters; see reward-ledger outbox list';
+        END IF;
     END IF;
     unused := set_config('search_path', path, true);
 END

@@ -120,7 +120,7 @@ impl Amended {
                         "the application credited it, so a resend would apply it twice"
                     }
                     (DeliveryState::Delivered { .. }, None) => {
-                        "if the target did not apply it, give a reason to resend it"
+                        "if the target did not apply it, give a reason to resend it; with a wallet function, grant a new event"
                     }
                     (DeliveryState::Delivered { .. }, Some(_)) => {
                         "it was already resent; another resend needs a new reason"

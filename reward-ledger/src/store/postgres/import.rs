@@ -15,6 +15,10 @@ use crate::types::{Delivery, PaymentAttempt, UnixMillis};
 const ACTION: &str = "import rows";
 const BEGIN: &str = "INSERT INTO reward_import (exported_ms, is_finished) VALUES ($1, false) \
      ON CONFLICT (one) DO UPDATE SET exported_ms = excluded.exported_ms, is_finished = false";
+/// With a wallet function, nothing would deliver these rows, and an import must not credit them.
+const HOLD_OPEN_ROWS: &str = "UPDATE reward_outbox SET state = 'dead', due_ms = NULL, ended_ms = reward_now_ms(), \
+       note = 'held: it was undelivered in the export; retry it with a reason, or discard it' \
+     WHERE due_ms IS NOT NULL AND (SELECT reward_wallet()) IS NOT NULL";
 
 /// The position in the batch of a row that cannot be imported, and the reason.
 type Problem = Option<(usize, String)>;
@@ -41,6 +45,7 @@ pub(super) async fn begin(link: &Link, exported_at: &UnixMillis) -> Result<Impor
 }
 
 pub(super) async fn finish(link: &Link) -> Result<(), Trouble> {
+    link.run(ACTION, HOLD_OPEN_ROWS).await?;
     link.run(ACTION, "UPDATE reward_import SET is_finished = true")
         .await
 }

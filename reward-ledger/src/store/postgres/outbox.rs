@@ -23,6 +23,7 @@ pub(super) const LOCK_HEADS: &str = "SELECT FROM reward_outbox_head \
      WHERE player_id = ANY (ARRAY(SELECT player_id FROM reward_outbox WHERE claim_id = ANY ($1))) \
      ORDER BY player_id FOR UPDATE";
 const CREDIT: &str = "SELECT reward_credit_outbox($1)::text WHERE reward_wallet() IS NOT NULL";
+const HAS_WALLET: &str = "SELECT WHERE reward_wallet() IS NOT NULL";
 const LOCK_ROW: &str = "SELECT FROM reward_outbox WHERE claim_id = $1 FOR UPDATE";
 const FRONT: &str = "SELECT due_ms FROM reward_outbox_head WHERE player_id = $1";
 const ALL: &str = "(SELECT claim_id FROM reward_claim WHERE claim_id > $1 ORDER BY 1 LIMIT $2) UNION ALL \
@@ -160,6 +161,12 @@ pub(super) async fn amend(link: &Link, request: &AmendRequest) -> Result<Amended
     };
     if is_reversed && row.reversal.is_none() && other.is_none() {
         return Err(corrupt("reversal", row.id, "its outbox row is missing").into());
+    }
+    // Its target may have written to the table that the wallet function now credits.
+    if matches!(row.progress.state(), DeliveryState::Delivered { .. })
+        && !link.rows("read the settings", HAS_WALLET, &[]).await?.is_empty()
+    {
+        return Ok(Amended::Refused(row));
     }
     let front = link
         .select(FRONT, &[&row.receipt.player().key()], |row| row.time())

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio_postgres::Client;
 
 use super::application_tests::{event, opened, refund, run};
+use super::hazard_tests::until_somebody_waits;
 use super::job_tests::{expect, race};
 use super::tests::{applied, gold, is_sound};
 use super::{PostgresConfig, PostgresStore};
@@ -153,7 +154,7 @@ async fn entries_without_a_lease_wait_for_the_players_transaction() {
     let (url, _ledger, _) = with_wallet().await;
     for (lease, entry, expected) in [
         ("lock:player-7", PURCHASE, APPLIED),
-        ("reward:player-7", VOID_SOURCE, "reversed 2 wallet"),
+        ("reward:player:7", VOID_SOURCE, "reversed 2 wallet"),
     ] {
         let fence = format!("SELECT ledger_take_over('{lease}', 1)");
         assert_eq!(race(&url, &fence, entry).await, expected);
@@ -253,4 +254,71 @@ async fn the_wallet_runs_with_its_callers_role_and_settings() {
     applied(ledger.claim(gold(1, 7, "a").build().unwrap()).await.unwrap());
     let _reversed = ledger.reverse(7, &event("a"), refund()).await.unwrap();
     assert_eq!(run(&owner, seen).await, r#"postgres "$user", public on auto 2"#);
+}
+
+#[tokio::test]
+async fn a_deferred_constraint_rejects_only_its_own_entry() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (_, ledger, session) = with_wallet().await;
+    let group = r#"SELECT outcome FROM ledger_grant_many((SELECT jsonb_agg(jsonb_build_object('player', n)
+        || '{"event": "a", "items": {"gold": 1}, "unfenced": true}') FROM generate_series(7, 8) n))"#;
+    let constraint = "CREATE TABLE allowed (balance bigint PRIMARY KEY); INSERT INTO allowed VALUES (1); \
+         ALTER TABLE wallet ADD FOREIGN KEY (balance) REFERENCES allowed INITIALLY DEFERRED NOT VALID";
+    let steps = [
+        (PURCHASE, APPLIED),
+        (constraint, ""),
+        (group, "refused, applied"),
+        (VOID_EVENT, "reversed 2 dead_letter"),
+        (TOTAL, "506"),
+    ];
+    expect(&session, &steps).await;
+    let outcome = ledger.claim(gold(1, 9, "a").build().unwrap()).await.unwrap();
+    assert_eq!(outcome.name(), "rejected");
+}
+
+#[tokio::test]
+async fn an_older_delivery_can_be_voided_but_not_credited_again() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (_, ledger, session) = opened().await;
+    applied(
+        ledger
+            .claim(gold(1, 7, "quest-undefined").build().unwrap())
+            .await
+            .unwrap(),
+    );
+    let deliver = "UPDATE reward_outbox SET state = 'delivered', due_ms = NULL, ended_ms = 1; \
+         UPDATE wallet SET balance = 500 WHERE player = 7";
+    expect(&session, &[(WALLET, ""), (deliver, ""), (REGISTER, "0")]).await;
+    ledger.resend_delivery(ClaimId::new(1), refund()).await.unwrap();
+    let steps = [
+        (TOTAL, "500"),
+        (&VOID_EVENT.replace("pack", "rank-undefined"), "23514"),
+        (
+            &VOID_EVENT.replace("pack", "quest-undefined"),
+            "reversed 1 wallet",
+        ),
+        (TOTAL, "0"),
+    ];
+    expect(&session, &steps).await;
+}
+
+#[tokio::test]
+async fn a_waiting_refund_does_not_deadlock_with_the_next_grant_of_its_source_key() {
+    if !installed_or_skip() {
+        return;
+    }
+    let (url, _ledger, worker) = with_wallet().await;
+    let purchase = PURCHASE.replace("unfenced", "source_once => false, unfenced");
+    run(&worker, &purchase).await;
+    run(&worker, "BEGIN; SELECT ledger_take_over('lock:player-7', 1)").await;
+    let webhook = connect(&url).await.unwrap();
+    let (refunded, _) = tokio::join!(run(&webhook, VOID_SOURCE), async {
+        until_somebody_waits(&connect(&url).await.unwrap()).await;
+        run(&worker, &format!("{}; COMMIT", purchase.replace("pack", "bonus"))).await
+    });
+    assert_eq!(refunded, "reversed 4 wallet");
 }

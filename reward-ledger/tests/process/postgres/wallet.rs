@@ -1,7 +1,7 @@
 //! The commands and the service on a ledger with a wallet function.
 
 use super::migration_locks::Transaction;
-use super::{Service, empty_database, fails, run, shared_server, sql};
+use super::{Service, claim, empty_database, fails, run, shared_server, sql};
 use crate::{done, refused};
 
 const WALLET: &str = "CREATE TABLE wallet (player bigint PRIMARY KEY CONSTRAINT banned CHECK (player <> 1), balance bigint); \
@@ -79,4 +79,22 @@ async fn an_import_credits_nothing_and_keeps_the_wallet() {
     assert_eq!(sql(&copy, TOTAL).await, ["0"]);
     done(&run(&copy, "void --source-key pi_1 --reason refund"), "");
     assert_eq!(sql(&copy, TOTAL).await, ["-505"]);
+}
+
+#[tokio::test]
+async fn an_imported_pending_row_waits_for_an_operator() {
+    let Some(store) = ledger_and_wallet().await else {
+        return;
+    };
+    sql(&store, "SELECT ledger.ledger_set_wallet('credit')").await;
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = scratch.path().display();
+    for line in [claim(7), format!("export --to {dir}/export")] {
+        done(&run(&format!("sled:{dir}/old"), &line), "");
+    }
+    done(&run(&store, &format!("import --from {dir}/export")), "imported");
+    refused(&run(&store, "outbox retry 1"), "held");
+    assert_eq!(sql(&store, TOTAL).await, ["0"]);
+    done(&run(&store, "outbox retry 1 --reason unpaid"), "credited");
+    assert_eq!(sql(&store, TOTAL).await, ["500"]);
 }
