@@ -57,7 +57,7 @@ record Schema(String name) {
         String state = String.valueOf(error.getSQLState());
         return switch (state) {
             case "3F000", "42883" -> new SchemaException("the ledger in schema " + quoted() + " is missing or older than this client; "
-                + "run reward-ledger migrate, call Ledger.installSchema(), or with Spring Boot and Flyway set lease-store.ledger.flyway=true", error);
+                + "run reward-ledger migrate, call Ledger.installSchema(), or with Spring Boot and Flyway set lease-store.ledger.flyway=first", error);
             case "42501" -> new SchemaException(message + "; as the ledger's owner, run: GRANT USAGE ON SCHEMA " + quoted()
                 + " TO <role>; GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA " + quoted() + " TO <role>;", error);
             case "23514", "22021", "22P05" -> invalid(error);

@@ -6,6 +6,7 @@ import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.SQLWarning;
+import java.util.Locale;
 import leasestore.ledger.Ledger;
 import org.flywaydb.core.api.FlywayException;
 import org.flywaydb.core.api.callback.Callback;
@@ -15,7 +16,7 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Installs the ledger before the application's migrations, which can then register a wallet. It is a callback, because
+ * Installs the ledger before or after the application's versioned migrations. It is a callback, because
  * a migration leaves a row in Flyway's history, and a build without that migration fails validation.
  */
 final class LedgerMigration {
@@ -24,15 +25,22 @@ final class LedgerMigration {
     private static final String OLD_ROWS = " WHERE version IS NULL AND script = 'leasestore.spring.ledger.LedgerMigration'";
 
     private final LedgerProperties properties;
+    /** Null if Flyway does not install the ledger. */
+    private final Event installAt;
 
     LedgerMigration(LedgerProperties properties) {
         this.properties = properties;
+        installAt = switch (properties.flyway().strip().toLowerCase(Locale.ROOT)) {
+            case "first" -> Event.BEFORE_MIGRATE;
+            case "true" -> Event.AFTER_VERSIONED;
+            default -> null;
+        };
     }
 
     /** The signatures of the interface differ between the Flyway versions of Spring Boot 3 and 4, so a proxy implements it. */
     Callback asCallback() {
         InvocationHandler handler = (proxy, method, arguments) -> switch (method.getName()) {
-            case "supports" -> arguments[0] == Event.BEFORE_VALIDATE || (arguments[0] == Event.BEFORE_MIGRATE && properties.flyway());
+            case "supports" -> arguments[0] == Event.BEFORE_VALIDATE || arguments[0] == installAt;
             case "canHandleInTransaction" -> true;
             case "handle" -> {
                 handle((Event) arguments[0], (Context) arguments[1]);
@@ -50,7 +58,7 @@ final class LedgerMigration {
         try {
             String product = context.getConnection().getMetaData().getDatabaseProductName();
             if (!product.equals("PostgreSQL")) {
-                if (properties.flyway()) {
+                if (installAt != null) {
                     throw new FlywayException("the ledger supports only PostgreSQL, and this database is " + product + "; remove lease-store.ledger.flyway");
                 }
             } else if (event == Event.BEFORE_VALIDATE) {
